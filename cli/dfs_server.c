@@ -24,7 +24,7 @@
 #include "gateway/nbd/client_hints.h"
 #include "gateway/nbd/nbd_server.h"
 #include "gateway/s3/s3_server.h"
-#include "master/journals/journal_roots.h"
+#include "master/master_server.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"

@@ -6,12 +6,14 @@
 #include <string.h>
 
 #include "master/api/follower_ids.h"
+#include "master/api/keep_connected.h"
 #include "master/assign/assign.h"
 #include "master/assign/empty_volumes.h"
 #include "master/base/emptied_volumes.h"
 #include "master/base/planned_stops.h"
 #include "master/coding/coding.h"
 #include "master/health/health.h"
+#include "master/health/master_metrics.h"
 #include "master/health/page.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
@@ -26,11 +28,15 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
+#include "net/chunkq.h"
 #include "net/cluster/id_blocks.h"
 #include "net/http/cluster_key.h"
+#include "net/http/http_client.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/work.h"
+#include "net/version.h"
 
 #define SUBMIT_POOL_SPARE (4u << 20)
 #define GRPC_CLIENTS_MAX 16384u /* beside one connection for each volume server */
@@ -72,9 +78,11 @@ void master_options_init(struct master_options *o)
 
 static void on_location(void *arg, struct data_node *node, uint32_t volume_id, bool added)
 {
-    keep_connected_location(arg, node, volume_id, added);
+    struct master_server *m = arg;
+
+    keep_connected_location(&m->api, node, volume_id, added);
     if (added)
-        membership_announce_all(arg);
+        membership_announce_all(&m->heartbeats);
 }
 
 static void on_sweep(void *arg)
@@ -82,25 +90,25 @@ static void on_sweep(void *arg)
     struct master_server *m = arg;
 
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
-    server_clocks_vote(m);
-    policies_sweep(m);
-    auto_raise_sweep(m);
-    unseen_volumes_sweep(m);
-    heartbeat_sweep(m);
-    min_replicas_update(m);
-    jobs_sweep(&m->jobs, m->options.pulse_s);
+    server_clocks_vote(m->controller);
+    policies_sweep(&m->policies);
+    auto_raise_sweep(&m->policies);
+    unseen_volumes_sweep(&m->lookups);
+    heartbeat_sweep(&m->heartbeats);
+    min_replicas_update(&m->min_replicas);
+    jobs_sweep(&m->jobs, m->self.options.pulse_s);
     volume_growth_sweep(&m->grower);
-    empty_volumes_sweep(m->empty_volumes);
-    emptied_volumes_sweep(m);
-    node_reach_sweep(m);
-    admin_locks_sweep(m);
-    planned_stops_sweep(m);
-    membership_check_masters(m);
-    registry_sweep(m);
-    root_watch_step(m);
-    adoption_sweep(m);
-    assign_sweep(m);
-    assign_retry(m); /* those that wait for a server, which may have waited long enough */
+    empty_volumes_sweep(m->assigner.empty_volumes);
+    emptied_volumes_sweep(&m->emptied);
+    node_reach_sweep(&m->heartbeats);
+    admin_locks_sweep(&m->locks);
+    planned_stops_sweep(&m->stops);
+    membership_check_masters(&m->heartbeats);
+    registry_sweep(&m->journals);
+    root_watch_step(&m->journals);
+    adoption_sweep(&m->adoption);
+    assign_sweep(&m->assigner);
+    assign_retry(&m->assigner); /* those that wait for a server, which may have waited long enough */
     volume_layout_drop_idle(&m->topology);
     loop_timer_set(&m->sweep, MASTER_SWEEP_MS);
 }
@@ -114,10 +122,10 @@ static uint64_t first_vacuum_ms(uint32_t interval_s)
 static void on_vacuum_timer(void *arg)
 {
     struct master_server *m = arg;
-    uint32_t interval_s = m->options.vacuum_interval_s;
+    uint32_t interval_s = m->self.options.vacuum_interval_s;
 
-    if (master_leads(m) && !m->vacuum_disabled && !m->draining)
-        vacuum_start(m, m->options.garbage_threshold, 0, NULL, NULL);
+    if (master_leads(&m->self) && !m->vacuums.is_disabled && !m->self.draining)
+        vacuum_start(&m->vacuums, m->self.options.garbage_threshold, 0, NULL, NULL);
     loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
 }
 
@@ -143,20 +151,20 @@ static void on_tune(struct loop_msg *msg)
 
     if (interval_s == 0)
         loop_timer_cancel(&m->vacuum_timer);
-    else if (interval_s != m->options.vacuum_interval_s)
+    else if (interval_s != m->self.options.vacuum_interval_s)
         loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
-    m->options.vacuum_interval_s = interval_s;
-    m->options.garbage_threshold = t->options.garbage_threshold;
-    m->options.is_garbage_threshold_set = t->options.is_garbage_threshold_set;
-    m->options.repair_delay_ms = t->options.repair_delay_ms;
-    m->options.balance_delay_ms = t->options.balance_delay_ms;
-    m->options.client_room_percent = t->options.client_room_percent;
-    m->options.min_replicas = t->options.min_replicas;
+    m->self.options.vacuum_interval_s = interval_s;
+    m->self.options.garbage_threshold = t->options.garbage_threshold;
+    m->self.options.is_garbage_threshold_set = t->options.is_garbage_threshold_set;
+    m->self.options.repair_delay_ms = t->options.repair_delay_ms;
+    m->self.options.balance_delay_ms = t->options.balance_delay_ms;
+    m->self.options.client_room_percent = t->options.client_room_percent;
+    m->self.options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);
-    m->default_placement = t->placement;
-    m->options.raises_replication = t->options.raises_replication;
-    if (master_leads(m))
-        vacuum_policy_enable(m, !m->vacuum_disabled); /* tells the servers */
+    m->self.default_placement = t->placement;
+    m->self.options.raises_replication = t->options.raises_replication;
+    if (master_leads(&m->self))
+        vacuum_policy_enable(&m->vacuums, !m->vacuums.is_disabled); /* tells the servers */
     free(t);
 }
 
@@ -170,8 +178,18 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
     }
     *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
     CHECK(replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
-    raft_cluster_set_leader_preference(m->raft, leader_preference_of(m->options.data_center, o->leader_data_center));
+    raft_cluster_set_leader_preference(m->raft, leader_preference_of(m->self.options.data_center, o->leader_data_center));
     loop_post(m->loop, &t->msg);
+}
+
+void master_server_set_root_decoder(struct master_server *m, tail_volumes_fn *decode)
+{
+    root_watch_set_decoder(&m->journals, decode);
+}
+
+bool master_server_has_ssd_volumes(const struct master_server *m)
+{
+    return root_watch_has_ssd_volumes(&m->topology);
 }
 
 static struct raft_options raft_options_of(const struct master_options *o)
@@ -210,15 +228,18 @@ int master_peers_check(const struct master_options *o, char *why, size_t cap)
 
 static int open_raft_cluster(struct master_server *m)
 {
-    struct raft_options g = raft_options_of(&m->options);
+    struct raft_options g = raft_options_of(&m->self.options);
     int rc = raft_cluster_open(&g, m->loop, leadership_update, m, &m->raft);
 
-    return rc != 0 ? rc : sequencer_new(m->raft, m->loop, &m->sequencer);
+    if (rc == 0)
+        rc = sequencer_new(m->raft, m->loop, &m->sequencer);
+    m->self.sequencer = m->sequencer;
+    return rc;
 }
 
 static int parse_options(struct master_server *m)
 {
-    struct master_options *o = &m->options;
+    struct master_options *o = &m->self.options;
 
     if (o->port_grpc == 0)
         o->port_grpc = o->port + ADDR_GRPC_PORT_STEP;
@@ -230,10 +251,10 @@ static int parse_options(struct master_server *m)
         o->ip_bind = o->ip;
     if (o->ip_bind_cluster[0] == '\0')
         o->ip_bind_cluster = o->ip_bind;
-    size_t n = addr_join(bytes_str(o->ip), o->port, m->self);
-    memcpy(m->self_grpc, m->self, n);
-    snprintf(m->self_grpc + n, sizeof m->self_grpc - n, ".%u", o->port_grpc);
-    if (replica_placement_parse(bytes_str(o->default_replication), &m->default_placement) != 0) {
+    size_t n = addr_join(bytes_str(o->ip), o->port, m->self.address);
+    memcpy(m->self.grpc_address, m->self.address, n);
+    snprintf(m->self.grpc_address + n, sizeof m->self.grpc_address - n, ".%u", o->port_grpc);
+    if (replica_placement_parse(bytes_str(o->default_replication), &m->self.default_placement) != 0) {
         log_error("default replication '%s' is invalid", o->default_replication);
         return DFS_EINVAL;
     }
@@ -250,7 +271,7 @@ static int parse_options(struct master_server *m)
 
 static void init_grower(struct master_server *m)
 {
-    const struct master_options *o = &m->options;
+    const struct master_options *o = &m->self.options;
 
     m->grower = (struct grower){
         .loop = m->loop,
@@ -272,7 +293,7 @@ static void init_grower(struct master_server *m)
 
 static int start_http(struct master_server *m)
 {
-    const struct master_options *o = &m->options;
+    const struct master_options *o = &m->self.options;
     struct http_server_options h;
     int rc;
 
@@ -283,20 +304,20 @@ static int start_http(struct master_server *m)
     h.host = o->ip_bind;
     h.port = (uint16_t)o->port;
     h.handler = &master_http_handler;
-    h.arg = m;
+    h.arg = &m->api;
     h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = o->max_connections;
     h.connections_per_ip = o->connections_per_ip;
     h.idle_timeout_ms = o->idle_timeout_s * 1000;
-    rc = http_server_new(&h, &m->http);
+    rc = http_server_new(&h, &m->api.http);
     if (rc != 0) {
         log_error("cannot listen at %s:%u (-master.port): %s", o->ip_bind, o->port, listener_error_text(rc));
         return rc;
     }
     h.host = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind;
     h.port = o->port_admin;
-    rc = h.port != 0 ? http_server_new(&h, &m->http_admin) : 0;
+    rc = h.port != 0 ? http_server_new(&h, &m->api.http_admin) : 0;
     if (rc != 0) {
         log_error("cannot listen at %s:%u (-master.port.admin): %s", h.host, h.port, listener_error_text(rc));
         return rc;
@@ -306,8 +327,9 @@ static int start_http(struct master_server *m)
     h.host = o->metrics_ip[0] != '\0' ? o->metrics_ip : o->ip_bind;
     h.port = (uint16_t)o->metrics_port;
     h.handler = &master_metrics_handler;
+    h.arg = &m->monitor;
     if (o->more_metrics != NULL) {
-        rc = work_pool_new("dfs-m-metrics", 1, &m->metrics_pool);
+        rc = work_pool_new("dfs-m-metrics", 1, &m->monitor.metrics_pool);
         if (rc != 0)
             return rc;
     }
@@ -319,7 +341,7 @@ static int start_http(struct master_server *m)
 
 static bool admits(struct grpc_call *call)
 {
-    struct master_server *m = grpc_call_server_arg(call);
+    struct master_server *m = CONTAINER_OF(grpc_call_server_arg(call), struct master_server, receivers);
     bool from_server = cluster_key_equals(raft_cluster_fsm(m->raft)->ids.cluster_key, grpc_call_issued_key(call));
 
     return gate_admits_call(&m->gate, call, from_server);
@@ -329,14 +351,14 @@ static int start_grpc(struct master_server *m)
 {
     struct grpc_server_options g = {
         .loop = m->loop,
-        .host = m->options.ip_bind_cluster,
-        .port = (uint16_t)m->options.port_grpc,
+        .host = m->self.options.ip_bind_cluster,
+        .port = (uint16_t)m->self.options.port_grpc,
         .tls = TLS_GRPC_MASTER,
         .methods = master_grpc_methods,
         .method_count = master_grpc_method_count,
         .admits = admits,
         .max_connections = TOPOLOGY_NODES_MAX + GRPC_CLIENTS_MAX,
-        .arg = m,
+        .arg = &m->receivers,
     };
     int rc = grpc_server_new(&g, &m->grpc);
 
@@ -348,12 +370,29 @@ static int start_grpc(struct master_server *m)
 static int start_client(struct master_server *m)
 {
     struct http_client_options c;
-    uint64_t pool_bytes = m->options.file_size_limit_bytes + SUBMIT_POOL_SPARE;
-    int rc = chunk_pool_new(pool_bytes, 0, &m->chunks);
 
     http_client_options_init(&c);
     c.loop = m->loop;
-    return rc != 0 ? rc : http_client_new(&c, &m->client);
+    return http_client_new(&c, &m->client);
+}
+
+static int start_parts(struct master_server *m)
+{
+    int rc = chunk_pool_new(m->self.options.file_size_limit_bytes + SUBMIT_POOL_SPARE, 0, &m->api.chunks);
+
+    membership_expect(&m->heartbeats);
+    journal_calls_init(&m->journals);
+    policies_init(&m->policies);
+    inventory_init(&m->inventory);
+    if (rc == 0)
+        rc = follower_ids_init(&m->api);
+    if (rc == 0)
+        rc = empty_volumes_new(&m->assigner, &m->assigner.empty_volumes);
+    if (rc == 0)
+        rc = root_watch_new(&m->journals);
+    if (rc == 0)
+        rc = health_new(&m->monitor, &m->monitor.health);
+    return rc != 0 ? rc : master_page_new(&m->monitor, &m->monitor.page);
 }
 
 int master_server_new(struct loop *loop, const struct master_options *o, struct master_server **out)
@@ -363,16 +402,16 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
 
     if (m == NULL)
         return DFS_ENOMEM;
-    m->options = *o;
+    m->self.options = *o;
     m->loop = loop;
-    m->start_s = clock_wall_s();
-    m->start_ms = clock_mono_ms();
+    m->self.start_s = clock_wall_s();
+    m->self.start_ms = clock_mono_ms();
     registration_queue_init(&m->registration_queue, loop);
     loop_timer_init(&m->sweep, loop, on_sweep, m);
     loop_timer_init(&m->vacuum_timer, loop, on_vacuum_timer, m);
     rc = parse_options(m);
     if (rc == 0)
-        rc = topology_init(&m->topology, m->options.volume_size_limit_bytes);
+        rc = topology_init(&m->topology, m->self.options.volume_size_limit_bytes);
     if (rc != 0)
         goto fail;
     m->topology.on_location = on_location;
@@ -383,33 +422,14 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
         rc = open_raft_cluster(m);
     if (rc != 0)
         goto fail;
-    membership_expect(m);
     init_grower(m);
-    journal_calls_init(m);
-    policies_init(m);
     rc = relay_new(loop, raft_view(m->raft), &m->relay);
     if (rc == 0)
-        rc = leader_check_new(m, &m->leader_check);
-    if (rc == 0)
-        rc = follower_ids_init(m);
-    if (rc == 0)
-        rc = controller_new(m, &m->controller);
-    if (rc == 0)
-        rc = repair_new(m, &m->repair);
-    if (rc == 0)
-        rc = empty_volumes_new(m, &m->empty_volumes);
-    if (rc == 0)
-        rc = coding_new(m, &m->coding);
-    if (rc == 0)
-        rc = root_watch_new(m);
-    if (rc == 0)
-        rc = health_new(m, &m->health);
-    if (rc == 0)
-        rc = master_page_new(m, &m->page);
-    if (rc == 0)
-        rc = inventory_new(m, &m->inventory);
-    if (rc == 0)
         rc = start_client(m);
+    if (rc == 0)
+        rc = wiring_connect(m);
+    if (rc == 0)
+        rc = start_parts(m);
     if (rc == 0)
         rc = start_http(m);
     if (rc == 0)
@@ -420,10 +440,10 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     rc = raft_cluster_start(m->raft);
     if (rc != 0)
         goto fail;
-    m->swept_ms = loop_now_ms(loop);
+    m->heartbeats.swept_ms = loop_now_ms(loop);
     loop_timer_set(&m->sweep, MASTER_SWEEP_MS);
-    if (m->options.vacuum_interval_s != 0)
-        loop_timer_set(&m->vacuum_timer, first_vacuum_ms(m->options.vacuum_interval_s));
+    if (m->self.options.vacuum_interval_s != 0)
+        loop_timer_set(&m->vacuum_timer, first_vacuum_ms(m->self.options.vacuum_interval_s));
     *out = m;
     return 0;
 fail:
@@ -449,7 +469,8 @@ void master_server_hand_over(struct master_server *m, void (*done)(void *arg), v
     bool waits;
 
     raft_cluster_leaving(m->raft);
-    waits = master_leads(m) && raft_view(m->raft)->member_count > 1 && raft_cluster_transfer(m->raft, "", on_handed_over, m) == 0;
+    waits = master_leads(&m->self) && raft_view(m->raft)->member_count > 1 &&
+            raft_cluster_transfer(m->raft, "", on_handed_over, m) == 0;
     loop_timer_init(&m->hand_over_timer, m->loop, done, arg);
     loop_timer_set(&m->hand_over_timer, waits ? HAND_OVER_MS : 0);
 }
@@ -458,7 +479,8 @@ static void on_drain_timer(void *arg)
 {
     struct master_server *m = arg;
     void (*done)(void *) = m->drain_done;
-    uint32_t open = http_server_connections(m->http) + (m->http_admin != NULL ? http_server_connections(m->http_admin) : 0);
+    uint32_t open =
+        http_server_connections(m->api.http) + (m->api.http_admin != NULL ? http_server_connections(m->api.http_admin) : 0);
 
     if ((open > 0 || m->relay->count > 0) && loop_now_ms(m->loop) < m->drain_until_ms) {
         loop_timer_set(&m->drain_timer, 20);
@@ -471,18 +493,18 @@ static void on_drain_timer(void *arg)
 
 void master_server_drain(struct master_server *m, uint32_t timeout_ms, void (*done)(void *arg), void *arg)
 {
-    m->draining = true;
+    m->self.draining = true;
     m->drain_done = done;
     m->drain_arg = arg;
     m->drain_until_ms = loop_now_ms(m->loop) + timeout_ms;
     loop_timer_cancel(&m->vacuum_timer);
-    http_server_drain(m->http);
-    if (m->http_admin != NULL)
-        http_server_drain(m->http_admin);
+    http_server_drain(m->api.http);
+    if (m->api.http_admin != NULL)
+        http_server_drain(m->api.http_admin);
     if (m->http_metrics != NULL)
         http_server_drain(m->http_metrics);
     grpc_server_drain(m->grpc);
-    assign_refuse_all(m);
+    assign_refuse_all(&m->assigner);
     jobs_stop(&m->jobs);
     relay_drain(m->relay);
     loop_timer_init(&m->drain_timer, m->loop, on_drain_timer, m);
@@ -494,50 +516,52 @@ void master_server_free(struct master_server *m)
     if (m == NULL)
         return;
     /* First what requests wait for, so that each is answered; then the servers; then what those still use while they end. */
-    m->draining = true;
+    m->self.draining = true;
     if (m->sequencer != NULL)
         sequencer_stop(m->sequencer);
     raft_cluster_stop(m->raft);
-    journal_calls_stop(m);
-    policies_stop(m);
+    if (m->is_connected) {
+        journal_calls_stop(&m->journals);
+        policies_stop(&m->policies);
+    }
     if (m->relay != NULL)
         relay_stop(m->relay);
-    root_watch_stop(m->roots);
+    root_watch_stop(m->journals.roots);
     http_client_free(m->client);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         data_node_close(n);
-    assign_refuse_all(m);
+    assign_refuse_all(&m->assigner);
     jobs_release(&m->jobs);
-    health_stop(m->health);
-    master_page_stop(m->page);
-    inventory_stop(m->inventory);
-    work_pool_free(m->metrics_pool);
-    http_server_free(m->http);
-    http_server_free(m->http_admin);
+    health_stop(m->monitor.health);
+    master_page_stop(m->monitor.page);
+    inventory_stop(&m->inventory);
+    work_pool_free(m->monitor.metrics_pool);
+    http_server_free(m->api.http);
+    http_server_free(m->api.http_admin);
     http_server_free(m->http_metrics);
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
     leader_check_free(m->leader_check);
     controller_free(m->controller);
-    master_page_free(m->page);
-    inventory_free(m->inventory);
-    health_free(m->health);
-    root_watch_free(m->roots);
+    master_page_free(m->monitor.page);
+    inventory_release(&m->inventory);
+    health_free(m->monitor.health);
+    root_watch_free(m->journals.roots);
     coding_free(m->coding);
     repair_free(m->repair);
-    empty_volumes_free(m->empty_volumes);
-    id_table_release(&m->removals);
+    empty_volumes_free(m->assigner.empty_volumes);
+    id_table_release(&m->emptied.removals);
     plans_release(&m->grower.plans);
     adoption_release(&m->adoption);
     topology_release(&m->topology);
-    registry_release(&m->journals);
+    registry_release(&m->journals.registry);
     policies_release(&m->policies);
     sequencer_free(m->sequencer);
     raft_cluster_free(m->raft);
     relay_free(m->relay);
-    id_blocks_free(m->id_blocks);
-    chunk_pool_free(m->chunks);
+    id_blocks_free(m->api.id_blocks);
+    chunk_pool_free(m->api.chunks);
     gate_release(&m->gate);
     registration_queue_release(&m->registration_queue);
     loop_timer_release(&m->sweep);

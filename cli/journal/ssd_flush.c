@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/journals/journal_roots.h"
+#include "master/master_server.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"

@@ -5,10 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/adoption/adoption.h"
+#include "master/assign/assign.h"
 #include "master/base/emptied_volumes.h"
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/topology/legacy_shards.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -20,7 +21,7 @@
 
 struct deletion {
     struct job job;
-    struct master_server *master;
+    struct collection_deleter *deleter;
     char name[COLLECTION_NAME_MAX + 1];
     uint32_t pending;
     bool logged; /* servers that are away delete it when they are back */
@@ -46,7 +47,7 @@ static void forget_all(struct deletion *d, struct data_node *n)
 {
     for (uint32_t i = n->volume_count; i-- > 0;)
         if (i < n->volume_count && strcmp(n->volumes[i]->layout->collection, d->name) == 0)
-            topology_forget(&d->master->topology, n, n->volumes[i]->id);
+            topology_forget(d->deleter->topology, n, n->volumes[i]->id);
 }
 
 static void free_deletion(struct job *j)
@@ -60,7 +61,7 @@ static const struct job_kind deletion_kind = {.name = "deletion", .release = fre
 /* The log records a deletion only for the volumes that have a replica set. */
 static void check_directories(struct deletion *d)
 {
-    if (d->rc != 0 || !lookup_lacks_directory(d->master))
+    if (d->rc != 0 || !lookup_lacks_directory(d->deleter->lookups))
         return;
     d->rc = DFS_EUNAVAILABLE;
     snprintf(d->why, sizeof d->why, "collection '%.80s' may remain in a data directory that is missing: see `dfs status`", d->name);
@@ -68,13 +69,13 @@ static void check_directories(struct deletion *d)
 
 static void end_step(struct deletion *d)
 {
-    struct master_server *m = d->master;
+    struct collection_deleter *deleter = d->deleter;
 
     if (--d->pending > 0)
         return;
     check_directories(d);
     job_end(&d->job, d->rc, d->why);
-    assign_retry(m); /* growths were refused */
+    assign_retry(deleter->assigner); /* growths were refused */
 }
 
 static void on_deleted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
@@ -87,7 +88,7 @@ static void on_deleted(void *arg, enum grpc_status status, struct bytes message,
         forget_all(d, c->node);
     } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {
         log_warning("%s does not respond: collection '%s' is deleted there when it does", c->node->url, d->name);
-        adoption_drop_collection(d->master, c->node, d->name);
+        adoption_drop_collection(d->deleter->adoption, c->node, d->name);
     } else {
         d->rc = c->was_loading && status == grpc_status_from_err(DFS_ELOADING) ? DFS_EAGAIN : DFS_EIO; /* clients retry the first */
         snprintf(d->why, sizeof d->why, "collection '%.80s' could not be deleted at %.60s: %.*s", d->name, c->node->url,
@@ -120,7 +121,7 @@ static int delete_at(struct deletion *d, struct data_node *n)
         return DFS_ENOMEM;
     *c = (struct deletion_call){d, n, n->loading};
     req.collection = d->name;
-    rc = data_node_call(n, d->master->loop, "/volume_server_pb.VolumeServer/DeleteCollection", &req.base,
+    rc = data_node_call(n, d->deleter->loop, "/volume_server_pb.VolumeServer/DeleteCollection", &req.base,
                         &volume_server_pb__delete_collection_response__descriptor, DELETE_TIMEOUT_MS, on_deleted, c);
     if (rc != 0)
         free(c);
@@ -131,9 +132,9 @@ static int delete_at(struct deletion *d, struct data_node *n)
 
 static void call_servers(struct deletion *d)
 {
-    for (struct data_node *n = d->master->topology.nodes; n != NULL; n = n->next) {
+    for (struct data_node *n = d->deleter->topology->nodes; n != NULL; n = n->next) {
         if (!n->up)
-            adoption_drop_collection(d->master, n, d->name);
+            adoption_drop_collection(d->deleter->adoption, n, d->name);
         if (!n->up || (!n->loading && !node_has_it(n, d->name)) || reject_for_non_members(d, n) != 0)
             continue;
         int rc = delete_at(d, n);
@@ -150,8 +151,8 @@ static void on_logged(void *arg, int rc, const char *why)
     struct deletion *d = arg;
     bool for_disks = rc == DFS_ENOSPC || rc == DFS_EIO;
 
-    d->logged = rc == 0 && !raft_cluster_fsm(d->master->raft)->may_lack_sets;
-    if (rc != 0 && (!for_disks || d->master->topology.nodes_away > 0)) {
+    d->logged = rc == 0 && !raft_cluster_fsm(d->deleter->raft)->may_lack_sets;
+    if (rc != 0 && (!for_disks || d->deleter->topology->nodes_away > 0)) {
         d->rc = rc;
         snprintf(d->why, sizeof d->why, "collection '%.80s' may not be deleted everywhere: %.300s", d->name, why);
     }
@@ -160,43 +161,44 @@ static void on_logged(void *arg, int rc, const char *why)
     end_step(d);
 }
 
-int collection_may_delete(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
+int collection_may_delete(struct collection_deleter *deleter, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
-    int found = name.n == 0 ? DFS_EINVAL : collection_find(m, name, text);
+    int found = name.n == 0 ? DFS_EINVAL : collection_find(deleter->lookups, name, text);
 
     if (found == DFS_EINVAL)
         return found;
-    if (topology_collection_role(&m->topology, text) != COLLECTION_USER)
+    if (topology_collection_role(deleter->topology, text) != COLLECTION_USER)
         return DFS_EDENIED;
-    if (lookup_starting(m)) /* its volumes would come back with their servers */
+    if (lookup_starting(deleter->lookups)) /* its volumes would come back with their servers */
         return DFS_EAGAIN;
-    if (found != 0 && !fsm_sets_in_collection(&raft_cluster_fsm(m->raft)->sets, fsm_collection_hash(text)) &&
-        !legacy_shards_anywhere(&m->topology, text))
+    if (found != 0 && !fsm_sets_in_collection(&raft_cluster_fsm(deleter->raft)->sets, fsm_collection_hash(text)) &&
+        !legacy_shards_anywhere(deleter->topology, text))
         return found;
     return 0;
 }
 
-int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w)
+int collection_delete(struct collection_deleter *deleter, struct bytes name, struct job_waiter *w)
 {
     char text[COLLECTION_NAME_MAX + 1];
     struct deletion *d;
-    int rc = collection_may_delete(m, name, text);
+    int rc = collection_may_delete(deleter, name, text);
 
     if (rc != 0)
         return rc;
     d = calloc(1, sizeof *d);
     if (d == NULL)
         return DFS_ENOMEM;
-    d->master = m;
+    d->deleter = deleter;
     memcpy(d->name, text, sizeof d->name);
-    rc = job_begin(&m->jobs, &d->job, &deletion_kind, d->name);
+    rc = job_begin(deleter->jobs, &d->job, &deletion_kind, d->name);
     if (rc != 0) {
         free(d);
         return rc;
     }
     log_info("collection '%s' is being deleted", d->name);
-    emptied_volumes_note_drop(m, d->name);
-    rc = raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged, d);
+    emptied_volumes_note_drop(deleter->emptied, d->name);
+    rc = raft_cluster_propose(deleter->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged,
+                              d);
     if (rc != 0) {
         job_end(&d->job, rc, "");
         return rc;

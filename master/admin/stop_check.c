@@ -9,8 +9,10 @@
 #include "master/base/planned_stops.h"
 #include "master/base/registers.h"
 #include "master/coding/coded_volume.h"
+#include "master/journals/journals.h"
 #include "master/journals/partitions.h"
 #include "master/policy/loss.h"
+#include "master/policy/policy.h"
 #include "master/raft/members.h"
 #include "master/repair/planner.h"
 #include "master/sets/node_health.h"
@@ -45,7 +47,7 @@ struct volume_group {
 };
 
 struct check {
-    struct master_server *master;
+    struct stop_checker *checker;
     const struct stop_targets *targets;
     struct stop_targets absent; /* the targets, the faulty nodes, and the daemons whose planned stop is pending */
     struct stop_verdict *out;
@@ -125,7 +127,7 @@ static bool is_empty(const struct check *c, const struct topo_volume *v)
     for (uint32_t i = 0; i < v->replica_count; i++)
         if (replica_live_files(&v->replicas[i]) > 0)
             return false;
-    return v->layout->used_s + IDLE_S < loop_wall_s(c->master->loop);
+    return v->layout->used_s + IDLE_S < loop_wall_s(c->checker->loop);
 }
 
 /* If a complete volume cannot spare even one replica, as with 001, waiting does not help.  That is no obstacle, because new
@@ -168,7 +170,7 @@ static void judge_shards(struct check *c, const struct coded_volume *v)
 
 static int judge_volume(struct check *c, uint32_t volume_id)
 {
-    const struct topo_volume *reported = topology_find(&c->master->topology, volume_id);
+    const struct topo_volume *reported = topology_find(c->checker->topology, volume_id);
     struct set_record set;
     struct coded_volume v;
 
@@ -176,13 +178,14 @@ static int judge_volume(struct check *c, uint32_t volume_id)
         return 0;
     if (id_table_get(&c->seen, volume_id, sizeof volume_id) == NULL)
         return DFS_ENOMEM;
-    if (controller_is_active(c->master->controller) && coded_volume_get(c->master, volume_id, &v)) {
+    if (controller_is_active(c->checker->controller) && coded_volume_get(c->checker->coding, volume_id, &v)) {
         judge_shards(c, &v);
         if (reported != NULL && !set_view_has_expired(&v.replicas.set_view))
             judge_replicas(c, reported, tally_set(c, &v.replicas));
         return 0;
     }
-    bool is_deleted = fsm_sets_find(&raft_cluster_fsm(c->master->raft)->sets, volume_id, &set) && (set.flags & SET_IS_DELETED) != 0;
+    bool is_deleted =
+        fsm_sets_find(&raft_cluster_fsm(c->checker->raft)->sets, volume_id, &set) && (set.flags & SET_IS_DELETED) != 0;
 
     if (reported != NULL && !is_deleted)
         judge_replicas(c, reported, tally_without_set(c, reported));
@@ -191,9 +194,9 @@ static int judge_volume(struct check *c, uint32_t volume_id)
 
 static int judge_shards_in(struct check *c, const struct data_node *n, uint32_t dir)
 {
-    uint32_t location = controller_location(c->master->controller, n, dir);
+    uint32_t location = controller_location(c->checker->controller, n, dir);
     uint32_t count = 0;
-    const uint32_t *ids = location != 0 ? shard_sets_volumes_at(c->master->controller, location, &count) : NULL;
+    const uint32_t *ids = location != 0 ? shard_sets_volumes_at(c->checker->controller, location, &count) : NULL;
     int rc = 0;
 
     for (uint32_t i = 0; rc == 0 && i < count; i++)
@@ -206,16 +209,17 @@ static int judge_server(struct check *c, const struct data_node *n)
     int rc = 0;
 
     if (!n->up) {
-        add_line(c->out->notes, "%s is %s already.", n->url, node_is_faulty(c->master, n, NULL) ? "out of service" : "down");
+        add_line(c->out->notes, "%s is %s already.", n->url,
+                 node_is_faulty(c->checker->controller, n, NULL) ? "out of service" : "down");
         return 0;
     }
-    if (node_health_is_starting(c->master, n) && !node_is_faulty(c->master, n, NULL))
+    if (node_health_is_starting(c->checker->loop, n) && !node_is_faulty(c->checker->controller, n, NULL))
         add_line(object(c, OBSTACLE_UNKNOWN), "%s is starting, and has not reported all its volumes yet.", n->url);
     if (n->legacy_shards != NULL)
         add_line(c->out->notes, "%s has shards that SeaweedFS has made, which were not checked.", n->url);
     for (uint32_t i = 0; rc == 0 && i < n->volume_count; i++)
         rc = judge_volume(c, n->volumes[i]->id);
-    for (uint32_t i = 0; rc == 0 && controller_is_active(c->master->controller) && i < n->uuid_count; i++)
+    for (uint32_t i = 0; rc == 0 && controller_is_active(c->checker->controller) && i < n->uuid_count; i++)
         rc = judge_shards_in(c, n, i);
     return rc;
 }
@@ -233,7 +237,7 @@ static struct phrase phrase_group(const struct volume_group *g)
 
 static int check_volumes(struct check *c)
 {
-    const char *setting = min_replicas_name(raft_cluster_fsm(c->master->raft)->min_replicas);
+    const char *setting = min_replicas_name(raft_cluster_fsm(c->checker->raft)->min_replicas);
     const struct id_table *servers = &c->targets->servers;
     int rc = 0;
 
@@ -259,10 +263,10 @@ static int check_volumes(struct check *c)
 
 /* ---- new volumes ---- */
 
-static int assess(struct master_server *m, const struct loss *loss, struct loss_effect *out)
+static int assess(struct policies *policies, const struct loss *loss, struct loss_effect *out)
 {
     struct loss_model model;
-    int rc = loss_model_init(&model, m);
+    int rc = loss_model_init(&model, policies);
 
     if (rc == 0)
         rc = loss_assess(&model, loss, out);
@@ -294,12 +298,12 @@ static void add_sentence(void *text, const char *sentence)
 static int check_new_volumes(const struct check *c)
 {
     struct loss_effect effect;
-    int rc = assess(c->master, &(struct loss){.includes = is_target, .coincides = is_absent, .arg = c}, &effect);
+    int rc = assess(c->checker->policies, &(struct loss){.includes = is_target, .coincides = is_absent, .arg = c}, &effect);
     bool is_lasting = false;
 
     if (rc != 0 || effect.count == 0)
         return rc;
-    loss_effect_report(c->master, &effect, &(struct reporter){.say = add_sentence, .arg = object(c, OBSTACLE_WRITES)});
+    loss_effect_report(c->checker->policies, &effect, &(struct reporter){.say = add_sentence, .arg = object(c, OBSTACLE_WRITES)});
     for (uint32_t i = 0; i < effect.count && i < LOSS_WRITES_MAX; i++)
         is_lasting |= effect.writes[i].is_lasting;
     if (is_lasting)
@@ -325,23 +329,24 @@ static bool is_drained(const struct data_node *n, uint8_t disk_type, const void 
     return disk_type_suits(d->disk->disk_type, disk_type);
 }
 
-void stop_check_drain(struct master_server *m, const struct data_node *n, const struct disk_report *disk, const struct reporter *s)
+void stop_check_drain(struct policies *policies, const struct data_node *n, const struct disk_report *disk,
+                      const struct reporter *s)
 {
     struct loss loss = {.includes = is_drained, .arg = &(struct drained){n, disk}, .is_drain = true};
     struct loss_effect effect;
 
-    if (assess(m, &loss, &effect) != 0 || effect.count == 0)
+    if (assess(policies, &loss, &effect) != 0 || effect.count == 0)
         return;
     reportf(s, "Warning: without this %s, some collections can get no new volumes.", disk != NULL ? "disk" : "server");
-    loss_effect_report(m, &effect, s);
+    loss_effect_report(policies, &effect, s);
 }
 
 /* ---- masters ---- */
 
-static bool has_just_stopped(const struct master_server *m, const char *master)
+static bool has_just_stopped(const struct stop_checker *checker, const char *master)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
-        if (n->up || n->health == NULL || loop_now_ms(m->loop) >= n->last_heartbeat_ms + MASTER_NOTICE_MS)
+    TOPOLOGY_FOREACH_NODE (n, checker->topology) {
+        if (n->up || n->health == NULL || loop_now_ms(checker->loop) >= n->last_heartbeat_ms + MASTER_NOTICE_MS)
             continue;
         if (strcmp(n->health->daemons.addresses[OWN_MASTER], master) == 0)
             return true;
@@ -354,18 +359,18 @@ static void note_master(const struct check *c, const struct raft_member *member,
     bool is_stopping = stop_targets_have_address(c->targets, name);
     bool may_be_inside = c->targets->has_rack || (c->targets->has_data_center && member->data_center[0] == '\0');
 
-    if (is_stopping && c->is_permanent && raft_view(c->master->raft)->member_count > 1)
+    if (is_stopping && c->is_permanent && raft_view(c->checker->raft)->member_count > 1)
         add_line(c->out->notes, "It also runs the master %s. To retire that, add another master, and then run: %s", name,
-                 advice_command("dfs cluster remove -master %s %s", c->master->self, name).text);
+                 advice_command("dfs cluster remove -master %s %s", c->checker->self->address, name).text);
     else if (is_stopping)
         add_line(c->out->notes, "This includes the master %s.", name);
-    else if (may_be_inside && member->voter && node_health_beside_master(&c->master->topology, name) == NULL)
+    else if (may_be_inside && member->voter && node_health_beside_master(c->checker->topology, name) == NULL)
         add_line(c->out->notes, "It is unknown where the master %s is. If it stops too, name it as well.", name);
 }
 
 static void check_majority(const struct check *c)
 {
-    const struct raft_view *v = raft_view(c->master->raft);
+    const struct raft_view *v = raft_view(c->checker->raft);
     uint32_t voters = 0, stopping = 0, left = 0;
 
     for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
@@ -379,7 +384,7 @@ static void check_majority(const struct check *c)
         if (stop_targets_have_address(c->targets, name.text))
             stopping++;
         else if (!stop_targets_have_address(&c->absent, name.text))
-            left += !member->cannot_write && (member->self || !has_just_stopped(c->master, name.text));
+            left += !member->cannot_write && (member->self || !has_just_stopped(c->checker, name.text));
     }
     if (stopping == 0 || left > voters / 2)
         return;
@@ -413,7 +418,7 @@ static int tally_holders(const struct check *c, enum journal_kind kind, struct g
     struct partition_status p;
     int rc = 0;
 
-    for (uint32_t cursor = 0; rc == 0 && partition_status_next(c->master, kind, &cursor, &p);) {
+    for (uint32_t cursor = 0; rc == 0 && partition_status_next(c->checker->journals, kind, &cursor, &p);) {
         const char *address = p.view.reg.address;
 
         t->partitions++;
@@ -432,7 +437,7 @@ static int tally_servers(const struct check *c, enum own_daemon daemon, struct g
 {
     int rc = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
+    TOPOLOGY_FOREACH_NODE (n, c->checker->topology) {
         const char *address = node_health_is_current(n) ? n->health->daemons.addresses[daemon] : "";
 
         if (rc != 0 || address[0] == '\0')
@@ -500,7 +505,7 @@ static bool stops_disk_gateway(const struct stop_targets *t, const struct journa
 
 static bool leaves_gateway_for_clients(const struct check *c)
 {
-    const struct gateway_list *l = &c->master->journals.gateways;
+    const struct gateway_list *l = &c->checker->journals->registry.gateways;
 
     for (const struct listed_gateway *g = l->v; g < l->v + l->count; g++)
         if (listed_gateway_is_running(g, clock_mono_ms()) && !stops_gateway(&c->absent, &g->name) &&
@@ -512,7 +517,7 @@ static bool leaves_gateway_for_clients(const struct check *c)
 /* No other gateway takes over a disk that has a guest.  Only a client that names itself can move. */
 static void check_disks(const struct check *c)
 {
-    const struct fsm_journals *journals = registers_of(c->master);
+    const struct fsm_journals *journals = registers_of(c->checker->raft);
     const struct journal_register *example = NULL;
     bool clients_can_move = leaves_gateway_for_clients(c);
     uint32_t count = 0;
@@ -526,7 +531,7 @@ static void check_disks(const struct check *c)
         if (clients_can_move && attachment_has_client(&reg->attachment) && reg->attachment.gateway.can_move &&
             !attachment_is_shared(&reg->attachment)) /* the other gateway may have the other side of the migration */
             continue;
-        registry_view(c->master, reg, &view);
+        registry_view(c->checker->journals, reg, &view);
         if (view.lease_left_ms == 0 || (!attachment_is_active(&reg->attachment) && view.report.clients == 0))
             continue;
         example = reg;
@@ -543,32 +548,32 @@ static void note_planned_stop(const struct check *c, const char *address)
 {
     if (!stop_targets_have_address(c->targets, address))
         add_line(c->out->notes, "%s counts as stopped until it has been restarted, because its stop is planned. To end that: %s",
-                 address, advice_command("dfs ok-to-stop -cancel -master %s %s", c->master->self, address).text);
+                 address, advice_command("dfs ok-to-stop -cancel -master %s %s", c->checker->self->address, address).text);
 }
 
 /* Names the daemons that still run, and yet were counted as stopped. */
 static void note_planned_stops(const struct check *c)
 {
-    const struct raft_view *v = raft_view(c->master->raft);
+    const struct raft_view *v = raft_view(c->checker->raft);
     struct planned_stop stop;
 
-    for (uint32_t cursor = 0; planned_stops_next(c->master, &cursor, &stop);) {
-        const struct data_node *n = topology_node_at(&c->master->topology, bytes_str(stop.server));
+    for (uint32_t cursor = 0; planned_stops_next(c->checker->stops, &cursor, &stop);) {
+        const struct data_node *n = topology_node_at(c->checker->topology, bytes_str(stop.server));
 
-        if (n != NULL && n->up && planned_stop_is_pending(c->master, &stop))
+        if (n != NULL && n->up && planned_stop_is_pending(c->checker->stops, &stop))
             note_planned_stop(c, stop.server);
     }
     for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++)
-        if (member->up && planned_stop_is_pending_for(c->master, member))
+        if (member->up && planned_stop_is_pending_for(c->checker->stops, member))
             note_planned_stop(c, master_name(member->address).text);
 }
 
 /* The other daemons of a node with slow disks or a wrong clock still work. */
-static bool counts_as_stopped(const struct master_server *m, const struct data_node *n)
+static bool counts_as_stopped(const struct controller *k, const struct data_node *n)
 {
     struct verdict v;
 
-    return node_is_faulty(m, n, &v) && v.cause != VERDICT_SLOW && v.cause != VERDICT_CLOCK;
+    return node_is_faulty(k, n, &v) && v.cause != VERDICT_SLOW && v.cause != VERDICT_CLOCK;
 }
 
 static int add_faulty_nodes(struct check *c)
@@ -576,8 +581,8 @@ static int add_faulty_nodes(struct check *c)
     struct verdict v;
     int rc = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
-        if (rc != 0 || !counts_as_stopped(c->master, n))
+    TOPOLOGY_FOREACH_NODE (n, c->checker->topology) {
+        if (rc != 0 || !counts_as_stopped(c->checker->controller, n))
             continue;
         rc = stop_targets_add_server(&c->absent, n);
         for (size_t i = 0; rc == 0 && n->health != NULL && i < OWN_DAEMONS; i++)
@@ -586,7 +591,7 @@ static int add_faulty_nodes(struct check *c)
         if (!stop_targets_have_server(c->targets, n))
             add_line(c->out->notes, "%s counts as stopped, because it is faulty.", n->url);
     }
-    for (uint32_t cursor = 0; rc == 0 && verdict_next_lone_gateway(c->master, &cursor, &v);)
+    for (uint32_t cursor = 0; rc == 0 && verdict_next_lone_gateway(c->checker->controller, &cursor, &v);)
         rc = address_list_add(&c->absent.addresses, v.node);
     return rc;
 }
@@ -594,7 +599,7 @@ static int add_faulty_nodes(struct check *c)
 static void check_all(struct check *c, int rc)
 {
     *c->out = (struct stop_verdict){0};
-    c->absent.master = c->master;
+    c->absent.checker = c->checker;
     if (rc == 0)
         rc = stop_targets_add_with_planned(&c->absent, c->targets);
     if (rc == 0)
@@ -619,15 +624,15 @@ static void check_all(struct check *c, int rc)
 
 void stop_check(const struct stop_targets *t, struct stop_verdict *out)
 {
-    check_all(&(struct check){.master = t->master, .targets = t, .out = out}, 0);
+    check_all(&(struct check){.checker = t->checker, .targets = t, .out = out}, 0);
 }
 
-void stop_check_retirement(struct master_server *m, const struct data_node *n, struct stop_verdict *out)
+void stop_check_retirement(struct stop_checker *checker, const struct data_node *n, struct stop_verdict *out)
 {
-    struct stop_targets t = {.master = m};
+    struct stop_targets t = {.checker = checker};
     int rc = stop_targets_add_server(&t, n);
 
-    check_all(&(struct check){.master = m, .targets = &t, .out = out, .is_permanent = true}, rc);
+    check_all(&(struct check){.checker = checker, .targets = &t, .out = out, .is_permanent = true}, rc);
     stop_targets_release(&t);
 }
 

@@ -13,7 +13,7 @@
 struct data_node;
 struct disk_report;
 struct jsonw;
-struct master_server;
+struct policies;
 struct stop_targets;
 
 struct stop_verdict {
@@ -22,13 +22,27 @@ struct stop_verdict {
     char reasons[STOP_TEXT_MAX], notes[STOP_TEXT_MAX];
 };
 
+/* The owner sets all fields. */
+struct stop_checker {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+    struct planned_stops *stops;
+    struct controller *controller;
+    struct policies *policies;
+    struct journals *journals;
+    struct coding *coding;
+};
+
 /* A lack of memory is an obstacle. */
 void stop_check(const struct stop_targets *t, struct stop_verdict *out);
 /* The same for the process of one volume server, which is about to be stopped permanently. */
-void stop_check_retirement(struct master_server *m, const struct data_node *n, struct stop_verdict *out);
+void stop_check_retirement(struct stop_checker *checker, const struct data_node *n, struct stop_verdict *out);
 
 /* Warns of the writes that a drain stops or has stopped.  `disk` is a directory of the server, or NULL for all of them. */
-void stop_check_drain(struct master_server *m, const struct data_node *n, const struct disk_report *disk, const struct reporter *s);
+void stop_check_drain(struct policies *policies, const struct data_node *n, const struct disk_report *disk,
+                      const struct reporter *s);
 
 /* Reports the reasons and the notes. */
 void stop_verdict_report(const struct stop_verdict *v, const struct reporter *s);

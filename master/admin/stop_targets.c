@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/admin/stop_check.h"
 #include "master/base/planned_stops.h"
 #include "master/base/registers.h"
 #include "master/raft/members.h"
@@ -65,7 +66,7 @@ int stop_targets_add_server(struct stop_targets *t, const struct data_node *n)
     if (rc != 0 || !n->up)
         return rc;
     if (has_unknown_daemons(n))
-        return is_alone_on_host(&t->master->topology, n) ? address_list_add(&t->hosts, n->addr.host) : 0;
+        return is_alone_on_host(t->checker->topology, n) ? address_list_add(&t->hosts, n->addr.host) : 0;
     for (size_t i = 0; rc == 0 && i < OWN_DAEMONS; i++)
         if (n->health->daemons.addresses[i][0] != '\0')
             rc = address_list_add(&t->addresses, n->health->daemons.addresses[i]);
@@ -94,11 +95,11 @@ static bool includes_server(const struct topology *t, const char *name, const st
     return false;
 }
 
-static bool is_in_log(const struct master_server *m, const char *name)
+static bool is_in_log(const struct raft_cluster *raft, const char *name)
 {
-    const struct raft_view *v = raft_view(m->raft);
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-    const struct fsm_journals *journals = registers_of(m);
+    const struct raft_view *v = raft_view(raft);
+    const struct fsm *state = raft_cluster_fsm(raft);
+    const struct fsm_journals *journals = registers_of(raft);
 
     for (uint32_t i = 0; i < v->member_count; i++)
         if (is_named(master_name(v->members[i].address).text, name))
@@ -117,20 +118,20 @@ static bool is_in_log(const struct master_server *m, const char *name)
 }
 
 /* A mistyped port must not be taken for a daemon of a server that does not name them. */
-static bool is_known(const struct master_server *m, const char *name)
+static bool is_known(const struct stop_checker *checker, const char *name)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, checker->topology) {
         if (is_named(n->url, name) || strcmp(n->id, name) == 0)
             return true;
-        if (!has_unknown_daemons(n) && includes_server(&m->topology, name, n))
+        if (!has_unknown_daemons(n) && includes_server(checker->topology, name, n))
             return true;
     }
-    return is_in_log(m, name);
+    return is_in_log(checker->raft, name);
 }
 
 int stop_targets_add_name(struct stop_targets *t, const char *name, const struct reporter *why)
 {
-    const struct topology *topology = &t->master->topology;
+    const struct topology *topology = t->checker->topology;
     char text[ADDR_TEXT_MAX];
     struct addr at;
     bool has_port = addr_parse(bytes_str(name), &at) == 0;
@@ -141,7 +142,7 @@ int stop_targets_add_name(struct stop_targets *t, const char *name, const struct
         addr_format(&at, text);
     else
         label_text(bytes_str(name), text, sizeof text);
-    if (text[0] == '\0' || !is_known(t->master, text)) {
+    if (text[0] == '\0' || !is_known(t->checker, text)) {
         reportf(why, "'%s' is not a known node or host: `dfs node ls` lists the nodes.", text);
         return DFS_ENOTFOUND;
     }
@@ -172,7 +173,7 @@ static bool host_is_in(const struct topology *t, const char *host, const char *d
 
 static int add_masters_in(struct stop_targets *t, const char *data_center, bool *has_any)
 {
-    const struct raft_view *v = raft_view(t->master->raft);
+    const struct raft_view *v = raft_view(t->checker->raft);
     int rc = 0;
 
     for (uint32_t i = 0; rc == 0 && i < v->member_count; i++) {
@@ -186,7 +187,7 @@ static int add_masters_in(struct stop_targets *t, const char *data_center, bool 
 
 int stop_targets_add_domain(struct stop_targets *t, const char *data_center, const char *rack, const struct reporter *why)
 {
-    const struct topology *topology = &t->master->topology;
+    const struct topology *topology = t->checker->topology;
     const struct data_node *first = NULL;
     int rc = 0;
 
@@ -218,7 +219,7 @@ int stop_targets_add_domain(struct stop_targets *t, const char *data_center, con
 
 static int add_planned_server(struct stop_targets *t, const struct planned_stop *stop)
 {
-    const struct data_node *n = topology_node_at(&t->master->topology, bytes_str(stop->server));
+    const struct data_node *n = topology_node_at(t->checker->topology, bytes_str(stop->server));
     int rc = n != NULL ? stop_targets_add_server(t, n) : 0;
 
     return rc == 0 && n != NULL && stop->includes_host ? address_list_add(&t->hosts, n->addr.host) : rc;
@@ -235,7 +236,7 @@ static int add_all(struct address_list *to, const struct address_list *from)
 
 int stop_targets_add_with_planned(struct stop_targets *t, const struct stop_targets *other)
 {
-    const struct raft_view *v = raft_view(t->master->raft);
+    const struct raft_view *v = raft_view(t->checker->raft);
     const struct id_table *servers = &other->servers;
     struct planned_stop stop;
     int rc = add_all(&t->addresses, &other->addresses);
@@ -244,11 +245,11 @@ int stop_targets_add_with_planned(struct stop_targets *t, const struct stop_targ
         rc = add_all(&t->hosts, &other->hosts);
     for (const struct stop_server *s = id_table_next(servers, 0); rc == 0 && s != NULL; s = id_table_next(servers, s->number))
         rc = stop_targets_add_server(t, s->node);
-    for (uint32_t cursor = 0; rc == 0 && planned_stops_next(t->master, &cursor, &stop);)
-        if (planned_stop_is_pending(t->master, &stop))
+    for (uint32_t cursor = 0; rc == 0 && planned_stops_next(t->checker->stops, &cursor, &stop);)
+        if (planned_stop_is_pending(t->checker->stops, &stop))
             rc = add_planned_server(t, &stop);
     for (uint32_t i = 0; rc == 0 && i < v->member_count; i++)
-        if (planned_stop_is_pending_for(t->master, &v->members[i]))
+        if (planned_stop_is_pending_for(t->checker->stops, &v->members[i]))
             rc = address_list_add(&t->addresses, master_name(v->members[i].address).text);
     return rc;
 }
@@ -260,7 +261,7 @@ void stop_targets_release(struct stop_targets *t)
     id_table_release(&t->servers);
     free(t->addresses.all);
     free(t->hosts.all);
-    *t = (struct stop_targets){.master = t->master};
+    *t = (struct stop_targets){.checker = t->checker};
 }
 
 bool stop_targets_have_server(const struct stop_targets *t, const struct data_node *n)

@@ -4,9 +4,11 @@
 #ifndef DFS_MASTER_ADMIN_STOP_TARGETS_H
 #define DFS_MASTER_ADMIN_STOP_TARGETS_H
 
-#include "master/master.h"
+#include "net/addr.h"
 #include "net/cluster/id_table.h"
 #include "net/text/reporter.h"
+
+struct data_node;
 
 /* Distinct texts.  Zeroed, it is empty.  The owner frees `all`. */
 struct address_list {
@@ -21,7 +23,7 @@ struct stop_server {
 
 /* To initialize it, set `master` and zero the rest. */
 struct stop_targets {
-    struct master_server *master;
+    struct stop_checker *checker;
     struct id_table servers; /* of struct stop_server */
     struct address_list addresses, hosts;
     bool has_rack, has_data_center; /* a whole one was added */

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/master.h"
+#include "master/base/job.h"
+#include "master/topology/topology.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -19,7 +20,7 @@ struct mark_call {
 
 struct marking {
     struct job job;
-    struct master_server *master;
+    struct jobs *jobs;
     uint32_t volume_id, pending;
     bool seal;
     int rc;
@@ -45,7 +46,7 @@ static void fail(struct marking *k, const struct data_node *n, int rc, struct by
  * replica may have other reasons to be read-only. */
 static void stop_assigns(const struct mark_call *c)
 {
-    struct topology *t = &c->marking->master->topology;
+    struct topology *t = c->marking->jobs->topology;
     struct topo_volume *v = topology_find(t, c->marking->volume_id);
     const struct replica *known = v != NULL ? topo_volume_replica(v, c->node) : NULL;
 
@@ -75,7 +76,7 @@ static int call_server(struct mark_call *c)
 {
     VolumeServerPb__VolumeMarkReadonlyRequest seal = VOLUME_SERVER_PB__VOLUME_MARK_READONLY_REQUEST__INIT;
     VolumeServerPb__VolumeMarkWritableRequest unseal = VOLUME_SERVER_PB__VOLUME_MARK_WRITABLE_REQUEST__INIT;
-    struct loop *loop = c->marking->master->loop;
+    struct loop *loop = c->marking->jobs->loop;
 
     seal.volume_id = unseal.volume_id = c->marking->volume_id;
     seal.persist = seal.can_delete = true;
@@ -86,17 +87,17 @@ static int call_server(struct mark_call *c)
                           &volume_server_pb__volume_mark_writable_response__descriptor, MARK_TIMEOUT_MS, on_marked, c);
 }
 
-int volume_mark_start(struct master_server *m, const struct topo_volume *v, bool seal, struct job_waiter *w)
+int volume_mark_start(struct jobs *jobs, const struct topo_volume *v, bool seal, struct job_waiter *w)
 {
     struct marking *k = calloc(1, sizeof *k + v->replica_count * sizeof *k->calls);
     int rc;
 
     if (k == NULL)
         return DFS_ENOMEM;
-    k->master = m;
+    k->jobs = jobs;
     k->volume_id = v->id;
     k->seal = seal;
-    (void)job_begin(&m->jobs, &k->job, &marking_kind, NULL);
+    (void)job_begin(jobs, &k->job, &marking_kind, NULL);
     for (uint32_t i = 0; i < v->replica_count; i++) {
         k->calls[i] = (struct mark_call){k, v->replicas[i].node};
         rc = call_server(&k->calls[i]);

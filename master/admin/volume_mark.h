@@ -5,11 +5,11 @@
 #include <stdbool.h>
 
 struct job_waiter;
-struct master_server;
+struct jobs;
 struct topo_volume;
 
 /* A sealed replica accepts deletes but no writes, also after a restart.  Unsealing clears any read-only mark.  If this returns 0,
  * w->fn is called later, with an error if some replica was not marked.  DFS_ENOMEM; DFS_ESTALE: this master does not lead. */
-int volume_mark_start(struct master_server *m, const struct topo_volume *v, bool seal, struct job_waiter *w);
+int volume_mark_start(struct jobs *jobs, const struct topo_volume *v, bool seal, struct job_waiter *w);
 
 #endif

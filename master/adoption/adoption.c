@@ -44,10 +44,10 @@ static int by_volume(const void *a, const void *b)
                       : strcmp(((const struct adoption_holder *)a)->node->url, ((const struct adoption_holder *)b)->node->url);
 }
 
-static int list_holders(struct master_server *m, struct holders *out)
+static int list_holders(struct topology *t, struct holders *out)
 {
     *out = (struct holders){0};
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, t) {
         const struct legacy_holdings *all = n->legacy_shards;
 
         if (all != NULL && !ARRAY_RESERVE(out->v, out->cap, out->count + all->count)) {
@@ -78,7 +78,7 @@ static bool next_volume(const struct holders *all, struct adoption_volume *v)
 /* ---- calls and proposals ---- */
 
 struct pending {
-    struct master_server *master;
+    struct adoption *adoption;
     uint64_t leader_epoch;
     uint32_t volume_id;
     DfsPb__AdoptionStep step;
@@ -90,7 +90,7 @@ static bool reads_volume(DfsPb__AdoptionStep step)
     return step == STEP(CHECK) || step == STEP(DECODE);
 }
 
-static struct pending *begin_pending(struct master_server *m, struct adoption_task *task, const char *url)
+static struct pending *begin_pending(struct adoption *adoption, struct adoption_task *task, const char *url)
 {
     struct pending *p = malloc(sizeof *p);
 
@@ -98,16 +98,16 @@ static struct pending *begin_pending(struct master_server *m, struct adoption_ta
         task->failed = true;
         return NULL;
     }
-    *p = (struct pending){m, m->leader_epoch, task->volume_id, task->step, ""};
+    *p = (struct pending){adoption, adoption->self->leader_epoch, task->volume_id, task->step, ""};
     (void)snprintf(p->url, sizeof p->url, "%s", url);
     task->pending++;
-    m->adoption.decoding += reads_volume(task->step);
+    adoption->decoding += reads_volume(task->step);
     return p;
 }
 
-static void end_step(struct master_server *m, struct adoption_task *task)
+static void end_step(struct adoption *adoption, struct adoption_task *task)
 {
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(adoption->loop);
 
     if (task->failed && task->failures++ == 0)
         log_warning("the adoption of volume %u is delayed: %s", task->volume_id, task->why);
@@ -119,13 +119,13 @@ static void end_step(struct master_server *m, struct adoption_task *task)
     task->failures = 0;
     task->checked |= task->step == STEP(CHECK);
     task->opened = task->step == STEP(OPEN) || task->step == STEP(OPENED);
-    task->not_before_ms = task->step == STEP(DECODE) ? now_ms + 1000ull * REPORT_PULSES * m->options.pulse_s : 0;
+    task->not_before_ms = task->step == STEP(DECODE) ? now_ms + 1000ull * REPORT_PULSES * adoption->self->options.pulse_s : 0;
 }
 
 /* Frees p.  `why` is that of a failure, or else has a NULL pointer. */
 static void end_pending(struct pending *p, struct bytes why, const DfsPb__EncodedVolume *encoded)
 {
-    struct adoption *a = &p->master->adoption;
+    struct adoption *a = p->adoption;
     struct adoption_task *task = p->leader_epoch == a->leader_epoch ? id_table_find(&a->tasks, p->volume_id) : NULL;
 
     a->decoding -= reads_volume(p->step);
@@ -139,7 +139,7 @@ static void end_pending(struct pending *p, struct bytes why, const DfsPb__Encode
         task->encoded.compact_revision = encoded->compact_revision;
     }
     if (task != NULL && --task->pending == 0)
-        end_step(p->master, task);
+        end_step(p->adoption, task);
     free(p);
 }
 
@@ -156,22 +156,22 @@ static void on_committed(void *arg, int rc, const char *why)
     end_pending(arg, rc != 0 ? bytes_str(why) : (struct bytes){0}, NULL);
 }
 
-static void propose(struct master_server *m, struct adoption_task *task, uint64_t encoded_ns)
+static void propose(struct adoption *adoption, struct adoption_task *task, uint64_t encoded_ns)
 {
-    struct pending *p = begin_pending(m, task, "the Raft log");
+    struct pending *p = begin_pending(adoption, task, "the Raft log");
     struct entry e = {.op = ENTRY_SUPERSEDE, .superseded = {task->volume_id, encoded_ns}};
-    int rc = p != NULL ? raft_cluster_propose(m->raft, &e, on_committed, p) : 0;
+    int rc = p != NULL ? raft_cluster_propose(adoption->raft, &e, on_committed, p) : 0;
 
     if (rc != 0)
         on_committed(p, rc, dfs_err_text(rc));
 }
 
-static void call_server(struct master_server *m, const struct adoption_volume *v, struct adoption_task *task,
+static void call_server(struct adoption *adoption, const struct adoption_volume *v, struct adoption_task *task,
                         const struct adoption_step *s, struct data_node *n)
 {
     DfsPb__AdoptionRequest q = DFS_PB__ADOPTION_REQUEST__INIT;
     char addresses[ADOPTION_SERVERS_MAX][ADDR_TEXT_MAX + 8], *holders[ADOPTION_SERVERS_MAX], replication[4];
-    struct pending *p = begin_pending(m, task, n->url);
+    struct pending *p = begin_pending(adoption, task, n->url);
 
     if (p == NULL)
         return;
@@ -179,7 +179,7 @@ static void call_server(struct master_server *m, const struct adoption_volume *v
     q.volume_id = v->id;
     q.step = s->call;
     q.replication = s->call == STEP(OPEN) ? replication : task->replication;
-    q.refuse_single = m->topology.nodes_up > 1;
+    q.refuse_single = adoption->topology->nodes_up > 1;
     q.encoded = task->checked ? &task->encoded : NULL;
     q.holders = holders;
     for (uint32_t i = 0; reads_volume(s->call) && i < v->count; i++) {
@@ -191,7 +191,7 @@ static void call_server(struct master_server *m, const struct adoption_volume *v
         holders[q.n_holders++] = addresses[i];
     }
     /* Without a deadline, jobs_sweep() ends the call if the server goes away. */
-    int rc = data_node_call(n, m->loop, "/dfs_pb.Adoption/Step", &q.base, &dfs_pb__adoption_response__descriptor,
+    int rc = data_node_call(n, adoption->loop, "/dfs_pb.Adoption/Step", &q.base, &dfs_pb__adoption_response__descriptor,
                             reads_volume(s->call) ? 0 : CALL_DEADLINE_MS, on_responded, p);
     if (rc != 0)
         end_pending(p, bytes_str(dfs_err_text(rc)), NULL);
@@ -200,38 +200,36 @@ static void call_server(struct master_server *m, const struct adoption_volume *v
 /* ---- rounds ---- */
 
 struct round {
-    struct master_server *master;
+    struct adoption *adoption;
     struct holders holders;
     char absent[ADOPTION_WHY_MAX];
     uint32_t unfinished;
 };
 
 /* Tasks do not outlive a term, because another leader may have acted since. */
-static void follow_leadership(struct master_server *m)
+static void follow_leadership(struct adoption *a)
 {
-    struct adoption *a = &m->adoption;
-
-    if (a->leader_epoch == m->leader_epoch)
+    if (a->leader_epoch == a->self->leader_epoch)
         return;
     id_table_release(&a->tasks);
-    a->leader_epoch = m->leader_epoch;
+    a->leader_epoch = a->self->leader_epoch;
     a->is_due = true;
 }
 
-static int begin_round(struct master_server *m, struct round *r)
+static int begin_round(struct adoption *adoption, struct round *r)
 {
-    follow_leadership(m);
-    *r = (struct round){.master = m};
-    int rc = list_holders(m, &r->holders);
+    follow_leadership(adoption);
+    *r = (struct round){.adoption = adoption};
+    int rc = list_holders(adoption->topology, &r->holders);
     if (rc != 0 || r->holders.count == 0)
         return rc;
-    adoption_check_servers(m, r->absent);
+    adoption_check_servers(adoption, r->absent);
     for (struct adoption_volume v = {0}; next_volume(&r->holders, &v);) {
         bool is_held = false;
 
         for (uint32_t i = 0; i < v.count; i++)
             is_held |= v.holders[i].has.held && v.holders[i].node->up;
-        r->unfinished += is_held && topology_find(&m->topology, v.id) != NULL;
+        r->unfinished += is_held && topology_find(adoption->topology, v.id) != NULL;
     }
     return 0;
 }
@@ -239,44 +237,44 @@ static int begin_round(struct master_server *m, struct round *r)
 static void decide(const struct round *r, const struct adoption_volume *v, struct adoption_step *out)
 {
     static const struct adoption_task none;
-    const struct adoption_task *task = id_table_find(&r->master->adoption.tasks, v->id);
+    const struct adoption_task *task = id_table_find(&r->adoption->tasks, v->id);
 
-    adoption_decide(r->master, v, task != NULL ? task : &none, r->absent, out);
+    adoption_decide(r->adoption, v, task != NULL ? task : &none, r->absent, out);
 }
 
 static bool must_wait(const struct round *r, const struct adoption_task *task, const struct adoption_step *s)
 {
     bool reads = s->kind == ADOPTION_CALLS && reads_volume(s->call);
 
-    if (task->pending > 0 || (reads && (r->master->adoption.decoding >= DECODING_MAX || r->unfinished >= UNFINISHED_MAX)))
+    if (task->pending > 0 || (reads && (r->adoption->decoding >= DECODING_MAX || r->unfinished >= UNFINISHED_MAX)))
         return true;
-    return loop_now_ms(r->master->loop) < task->not_before_ms && (reads || (task->failed && s->call == task->step));
+    return loop_now_ms(r->adoption->loop) < task->not_before_ms && (reads || (task->failed && s->call == task->step));
 }
 
 /* Returns whether the volume needs another round. */
 static bool advance(struct round *r, const struct adoption_volume *v)
 {
-    struct master_server *m = r->master;
+    struct adoption *adoption = r->adoption;
     struct adoption_step s;
 
     decide(r, v, &s);
     if (s.awaits_replicas)
-        repair_skip_delay(m->repair, v->id);
+        repair_skip_delay(adoption->repair, v->id);
     if (s.kind != ADOPTION_CALLS && s.kind != ADOPTION_COMMITS)
         return s.kind != ADOPTION_IS_IDLE;
-    struct adoption_task *task = id_table_get(&m->adoption.tasks, v->id, sizeof *task);
+    struct adoption_task *task = id_table_get(&adoption->tasks, v->id, sizeof *task);
     if (task == NULL || must_wait(r, task, &s))
         return true;
-    adoption_check_step(m, v, task, r->absent, &s);
+    adoption_check_step(adoption, v, task, r->absent, &s);
     task->step = s.call;
     task->failed = false;
     task->pending = 1; /* a call that fails at once must not end the step */
     if (s.kind == ADOPTION_COMMITS)
-        propose(m, task, s.encoded_ns);
+        propose(adoption, task, s.encoded_ns);
     for (uint32_t i = 0; i < s.server_count; i++)
-        call_server(m, v, task, &s, s.servers[i]);
+        call_server(adoption, v, task, &s, s.servers[i]);
     if (--task->pending == 0)
-        end_step(m, task);
+        end_step(adoption, task);
     return true;
 }
 
@@ -303,15 +301,14 @@ static void adoption_verify(const struct adoption *a)
     CHECK(decoding <= a->decoding && a->decoding <= DECODING_MAX);
 }
 
-void adoption_sweep(struct master_server *m)
+void adoption_sweep(struct adoption *a)
 {
-    struct adoption *a = &m->adoption;
     struct round r;
 
-    if (!controller_is_active(m->controller) || m->draining)
+    if (!controller_is_active(a->controller) || a->self->draining)
         return;
-    follow_leadership(m);
-    if (!a->is_due || begin_round(m, &r) != 0)
+    follow_leadership(a);
+    if (!a->is_due || begin_round(a, &r) != 0)
         return;
     a->is_due = a->decoding > 0;
     for (struct adoption_volume v = {0}; next_volume(&r.holders, &v);)
@@ -329,10 +326,10 @@ void adoption_release(struct adoption *a)
 
 /* ---- requests ---- */
 
-static int want(struct master_server *m, const struct adoption_request *q, uint32_t volume_id, uint64_t collection)
+static int want(struct adoption *adoption, const struct adoption_request *q, uint32_t volume_id, uint64_t collection)
 {
-    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, collection);
-    struct adoption_task *task = id_table_get(&m->adoption.tasks, volume_id, sizeof *task);
+    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(adoption->raft)->policies, collection);
+    struct adoption_task *task = id_table_get(&adoption->tasks, volume_id, sizeof *task);
     char replication[sizeof task->replication];
 
     if (task == NULL)
@@ -345,7 +342,7 @@ static int want(struct master_server *m, const struct adoption_request *q, uint3
         task->not_before_ms = 0;
     }
     memcpy(task->replication, replication, sizeof replication);
-    task->wanted = m->adoption.is_due = true;
+    task->wanted = adoption->is_due = true;
     return 0;
 }
 
@@ -361,10 +358,10 @@ static const char *doing(DfsPb__AdoptionStep step)
 /* Writes the volume's state as a clause, or "" if it only waits for its turn.  Returns whether it needs an operator. */
 static bool describe(const struct round *r, const struct adoption_volume *v, char why[ADOPTION_WHY_MAX])
 {
-    const struct adoption_task *task = id_table_find(&r->master->adoption.tasks, v->id);
+    const struct adoption_task *task = id_table_find(&r->adoption->tasks, v->id);
     struct adoption_step s = {.kind = ADOPTION_IS_IDLE};
 
-    if (controller_is_active(r->master->controller))
+    if (controller_is_active(r->adoption->controller))
         decide(r, v, &s);
     if (s.kind == ADOPTION_IS_IDLE) { /* a dry run */
         adoption_check_holders(v, why);
@@ -377,32 +374,32 @@ static bool describe(const struct round *r, const struct adoption_volume *v, cha
     return (fails && task->failures >= FAILURES_MAX) || s.kind == ADOPTION_IS_BLOCKED;
 }
 
-static bool is_finished(struct master_server *m, const struct adoption_volume *v)
+static bool is_finished(const struct raft_cluster *raft, const struct adoption_volume *v)
 {
     for (const struct adoption_holder *h = v->holders; h < v->holders + v->count; h++)
-        if (h->node->up || !fsm_supersedes(raft_cluster_fsm(m->raft), v->id, h->has.encoded_ns))
+        if (h->node->up || !fsm_supersedes(raft_cluster_fsm(raft), v->id, h->has.encoded_ns))
             return false;
     return true;
 }
 
-int adoption_request(struct master_server *m, const struct adoption_request *q, struct reporter *story,
+int adoption_request(struct adoption *adoption, const struct adoption_request *q, struct reporter *story,
                      struct adoption_progress *out)
 {
     uint64_t collection = fsm_collection_hash(q->collection);
     uint32_t told = 0;
     struct round r;
-    int rc = begin_round(m, &r);
+    int rc = begin_round(adoption, &r);
 
     if (rc != 0)
         return rc;
     *out = (struct adoption_progress){0};
-    m->adoption.is_due = true;
+    adoption->is_due = true;
     for (struct adoption_volume v = {0}; rc == 0 && next_volume(&r.holders, &v);) {
         char why[ADOPTION_WHY_MAX];
 
-        if (strcmp(v.holders->has.collection, q->collection) != 0 || is_finished(m, &v))
+        if (strcmp(v.holders->has.collection, q->collection) != 0 || is_finished(adoption->raft, &v))
             continue;
-        rc = q->apply ? want(m, q, v.id, collection) : 0;
+        rc = q->apply ? want(adoption, q, v.id, collection) : 0;
         bool is_blocked = describe(&r, &v, why);
         out->volumes++;
         out->blocked += is_blocked;
@@ -413,17 +410,17 @@ int adoption_request(struct master_server *m, const struct adoption_request *q, 
     return rc;
 }
 
-void adoption_drop_collection(struct master_server *m, const struct data_node *n, const char *collection)
+void adoption_drop_collection(struct adoption *adoption, const struct data_node *n, const char *collection)
 {
     const struct legacy_holdings *all = n->legacy_shards;
 
-    follow_leadership(m);
+    follow_leadership(adoption);
     for (uint32_t i = 0; all != NULL && i < all->count; i++) {
         struct adoption_task *task = strcmp(all->v[i].collection, collection) == 0
-                                         ? id_table_get(&m->adoption.tasks, all->v[i].volume_id, sizeof *task)
+                                         ? id_table_get(&adoption->tasks, all->v[i].volume_id, sizeof *task)
                                          : NULL;
 
         if (task != NULL)
-            task->dropped = m->adoption.is_due = true;
+            task->dropped = adoption->is_due = true;
     }
 }

@@ -8,6 +8,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "master/adoption/adoption.h"
+#include "master/base/locations.h"
 #include "master/lookup/lookup.h"
 #include "master/sets/controller.h"
 #include "needle/check.h"
@@ -39,24 +41,24 @@ static void call(struct adoption_step *s, DfsPb__AdoptionStep step, struct data_
         s->servers[s->server_count++] = n;
 }
 
-void adoption_check_servers(struct master_server *m, char why[ADOPTION_WHY_MAX])
+void adoption_check_servers(struct adoption *adoption, char why[ADOPTION_WHY_MAX])
 {
-    const struct fsm *a = raft_cluster_fsm(m->raft);
+    const struct fsm *a = raft_cluster_fsm(adoption->raft);
 
     why[0] = '\0';
     for (const struct fsm_location *l = a->locations; l < a->locations + a->location_count; l++) {
         if (l->use != LOCATION_IN_USE)
             continue;
-        if (locations_server(&m->grower.plans.locations, l->number) == NULL)
+        if (locations_server(adoption->locations, l->number) == NULL)
             say(why, "%s is offline and may have recorded deletes: start it, or give it up with `dfs volume drain`", l->server);
-        else if (locations_is_lost(&m->grower.plans.locations, l))
+        else if (locations_is_lost(adoption->locations, l))
             say(why, "%s lacks a data directory that may have recorded deletes: bring it back, or run `dfs cluster repair -now`",
                 l->server);
     }
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, adoption->topology)
         if (why[0] == '\0' && n->up && n->keeps_sets && !n->adopts_shards)
             say(why, "%s has not listed its shards: it is starting, or cannot read a disk", n->url);
-    if (why[0] == '\0' && lookup_may_miss(m))
+    if (why[0] == '\0' && lookup_may_miss(adoption->lookups))
         say(why, "not all servers have listed their volumes yet");
 }
 
@@ -161,11 +163,11 @@ static void decide_decoding(const struct adoption_volume *v, const struct adopti
 }
 
 /* The members of a set whose replicas were quarantined would keep the new replica out of it. */
-static bool ends_old_set(struct master_server *m, uint32_t volume_id, const struct adoption_task *task, struct adoption_step *s)
+static bool ends_old_set(struct controller *k, uint32_t volume_id, const struct adoption_task *task, struct adoption_step *s)
 {
     struct set_view view;
 
-    if (!set_view_get(m->controller, volume_id, &view))
+    if (!set_view_get(k, volume_id, &view))
         return false;
     FOREACH_REPLICA (c, &view) {
         if (c->role == ROLE_FULL && !c->missing && !c->draining && !c->dir_gone) {
@@ -176,7 +178,7 @@ static bool ends_old_set(struct master_server *m, uint32_t volume_id, const stru
     }
     wait_for(s, "its former replica set is being deleted");
     if (task->wanted)
-        (void)controller_write_off(m->controller, volume_id);
+        (void)controller_write_off(k, volume_id);
     return true;
 }
 
@@ -187,23 +189,23 @@ static void commit(const struct adoption_volume *v, struct adoption_step *s)
         s->encoded_ns = max_u64(s->encoded_ns, h->has.encoded_ns);
 }
 
-static void decide_before_commit(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+static void decide_before_commit(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
                                  const char *absent, struct adoption_step *s)
 {
-    struct topo_volume *replicas = topology_find(&m->topology, v->id);
+    struct topo_volume *replicas = topology_find(adoption->topology, v->id);
     struct set_view view;
 
     if (replicas != NULL && replicas->replica_count == 0)
         replicas = NULL;
     bool decoded = replicas != NULL && is_decoded(v, replicas);
-    if (task->dropped || (decoded && set_view_get(m->controller, v->id, &view) && topo_volume_named(replicas) > 0)) {
+    if (task->dropped || (decoded && set_view_get(adoption->controller, v->id, &view) && topo_volume_named(replicas) > 0)) {
         commit(v, s);
     } else if (decoded) {
         wait_for(s, "its first replica is joining a replica set");
     } else if (task->wanted && absent[0] != '\0') {
         s->kind = ADOPTION_IS_BLOCKED;
         say(s->why, "%s", absent);
-    } else if (task->wanted && (replicas != NULL || !ends_old_set(m, v->id, task, s))) {
+    } else if (task->wanted && (replicas != NULL || !ends_old_set(adoption->controller, v->id, task, s))) {
         decide_decoding(v, task, replicas, s);
     }
 }
@@ -216,10 +218,10 @@ static bool is_same(struct replica_placement a, struct replica_placement b)
 }
 
 /* The planner may have moved or converted the closed replica, so all replicas are opened, wherever they are. */
-static void decide_opening(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+static void decide_opening(const struct raft_cluster *raft, const struct adoption_volume *v, const struct adoption_task *task,
                            const struct set_view *view, struct adoption_step *s)
 {
-    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, view->collection);
+    const struct collection_policy *policy = fsm_policies_find(&raft_cluster_fsm(raft)->policies, view->collection);
     bool is_open = task->opened;
 
     if (view->changing || set_record_count(&view->set, ROLE_BACKFILLING) > 0) {
@@ -256,8 +258,8 @@ static bool has_closed_replica(const struct set_view *view)
 }
 
 /* The holder with the mark was drained and has left, so only a request can say which replication is meant. */
-static void decide_opening_without_mark(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
-                                        const struct set_view *view, struct adoption_step *s)
+static void decide_opening_without_mark(const struct raft_cluster *raft, const struct adoption_volume *v,
+                                        const struct adoption_task *task, const struct set_view *view, struct adoption_step *s)
 {
     if (task->replication[0] == '\0' || replica_placement_parse(bytes_str(task->replication), &s->replication) != 0) {
         s->kind = ADOPTION_IS_BLOCKED;
@@ -265,7 +267,7 @@ static void decide_opening_without_mark(struct master_server *m, const struct ad
         return;
     }
     wait_for(s, "its replica is being opened");
-    decide_opening(m, v, task, view, s);
+    decide_opening(raft, v, task, view, s);
 }
 
 static bool is_complete(const struct set_view *view)
@@ -283,11 +285,11 @@ static void wait_for_replicas(struct adoption_step *s)
     s->awaits_replicas = true;
 }
 
-static void decide_after_commit(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+static void decide_after_commit(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
                                 const char *absent, struct adoption_step *s)
 {
     struct set_view view;
-    bool exists = set_view_get(m->controller, v->id, &view), is_closed = false, any_up = false;
+    bool exists = set_view_get(adoption->controller, v->id, &view), is_closed = false, any_up = false;
 
     FOREACH_HOLDER (h, v) {
         if (!h->node->up)
@@ -308,9 +310,9 @@ static void decide_after_commit(struct master_server *m, const struct adoption_v
     if (s->why[0] != '\0')
         s->kind = ADOPTION_IS_BLOCKED;
     else if (is_closed)
-        decide_opening(m, v, task, &view, s);
+        decide_opening(adoption->raft, v, task, &view, s);
     else if (has_closed_replica(&view))
-        decide_opening_without_mark(m, v, task, &view, s);
+        decide_opening_without_mark(adoption->raft, v, task, &view, s);
     else if (!is_complete(&view))
         wait_for_replicas(s);
     else
@@ -319,30 +321,30 @@ static void decide_after_commit(struct master_server *m, const struct adoption_v
                 call(s, STEP(RETIRE), h->node);
 }
 
-static bool is_committed(struct master_server *m, const struct adoption_volume *v)
+static bool is_committed(const struct raft_cluster *raft, const struct adoption_volume *v)
 {
     FOREACH_HOLDER (h, v)
-        if (!fsm_supersedes(raft_cluster_fsm(m->raft), v->id, h->has.encoded_ns))
+        if (!fsm_supersedes(raft_cluster_fsm(raft), v->id, h->has.encoded_ns))
             return false;
     return true;
 }
 
-void adoption_decide(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task, const char *absent,
-                     struct adoption_step *out)
+void adoption_decide(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
+                     const char *absent, struct adoption_step *out)
 {
     *out = (struct adoption_step){.kind = ADOPTION_IS_IDLE};
-    if (is_committed(m, v))
-        decide_after_commit(m, v, task, absent, out);
+    if (is_committed(adoption->raft, v))
+        decide_after_commit(adoption, v, task, absent, out);
     else
-        decide_before_commit(m, v, task, absent, out);
+        decide_before_commit(adoption, v, task, absent, out);
 }
 
-void adoption_check_step(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+void adoption_check_step(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
                          const char *absent, const struct adoption_step *s)
 {
-    const struct topo_volume *replicas = topology_find(&m->topology, v->id);
+    const struct topo_volume *replicas = topology_find(adoption->topology, v->id);
     struct set_view view;
-    bool exists = set_view_get(m->controller, v->id, &view), all_take_part = absent[0] == '\0', all_hold = true;
+    bool exists = set_view_get(adoption->controller, v->id, &view), all_take_part = absent[0] == '\0', all_hold = true;
 
     FOREACH_HOLDER (h, v) {
         all_take_part &= !h->node->up || h->node->adopts_shards;
@@ -351,10 +353,10 @@ void adoption_check_step(struct master_server *m, const struct adoption_volume *
     if (s->kind == ADOPTION_COMMITS) {
         CHECK(task->dropped || (exists && replicas != NULL && is_decoded(v, replicas)));
     } else if (s->call == STEP(CHECK) || s->call == STEP(SET_ASIDE) || s->call == STEP(DECODE)) {
-        CHECK(task->wanted && all_take_part && !is_committed(m, v));
+        CHECK(task->wanted && all_take_part && !is_committed(adoption->raft, v));
         CHECK(s->call != STEP(SET_ASIDE) || (task->checked && !is_decoded(v, replicas)));
     } else {
-        CHECK(is_committed(m, v));
+        CHECK(is_committed(adoption->raft, v));
         if (exists && s->call != STEP(HOLD))
             CHECK(all_take_part && all_hold && (s->call != STEP(RETIRE) || is_complete(&view)));
     }

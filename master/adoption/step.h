@@ -3,9 +3,10 @@
 #ifndef DFS_MASTER_ADOPTION_STEP_H
 #define DFS_MASTER_ADOPTION_STEP_H
 
-#include "master/master.h"
 #include "master/topology/legacy_shards.h"
 #include "net/pb/adoption.pb-c.h"
+
+struct adoption;
 
 #define ADOPTION_WHY_MAX     640u
 #define ADOPTION_SERVERS_MAX 64u
@@ -59,12 +60,12 @@ struct adoption_step {
 
 /* Writes why the cluster may lack a journal of deletes, as a clause, or "" if every server is up or drained.  Linear in the number
  * of data directories. */
-void adoption_check_servers(struct master_server *m, char why[ADOPTION_WHY_MAX]);
+void adoption_check_servers(struct adoption *adoption, char why[ADOPTION_WHY_MAX]);
 /* `absent` is the result of that function.  Only while controller_is_active(). */
-void adoption_decide(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task, const char *absent,
-                     struct adoption_step *out);
+void adoption_decide(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
+                     const char *absent, struct adoption_step *out);
 /* Checks the invariants of step.c for a call or a commit that adoption_decide() has just chosen with the same arguments. */
-void adoption_check_step(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
+void adoption_check_step(struct adoption *adoption, const struct adoption_volume *v, const struct adoption_task *task,
                          const char *absent, const struct adoption_step *s);
 /* The part of adoption_decide() that a dry run can tell: writes why the volume cannot be decoded now, or "". */
 void adoption_check_holders(const struct adoption_volume *v, char why[ADOPTION_WHY_MAX]);

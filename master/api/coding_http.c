@@ -17,9 +17,9 @@ static bool is_ready(struct master_req *q)
 {
     if (master_req_planner(q) == NULL)
         return false;
-    if (coding_stats(q->master->coding) == NULL)
+    if (coding_stats(q->api->coding) == NULL)
         master_reply_rejected(q, 503, "starting", "the leader is still counting the shards");
-    return coding_stats(q->master->coding) != NULL;
+    return coding_stats(q->api->coding) != NULL;
 }
 
 /* Returns 0 after it has responded with an error. */
@@ -44,11 +44,11 @@ static void end_reply(struct master_req *q, struct jsonw *w)
 
 static void reply_volume(struct master_req *q, uint32_t volume_id)
 {
-    struct coding *c = q->master->coding;
+    struct coding *c = q->api->coding;
     struct coded_volume v;
     struct jsonw w;
 
-    if (!coded_volume_get(q->master, volume_id, &v)) {
+    if (!coded_volume_get(q->api->coding, volume_id, &v)) {
         http_reply_error(q->http, 404, "there is no volume %u", volume_id);
         return;
     }
@@ -80,7 +80,7 @@ static void describe_collection(const struct coding *c, const struct coding_coun
 /* `collection` is NULL for the whole cluster. */
 static void reply_counts(struct master_req *q, const char *collection)
 {
-    struct coding *c = q->master->coding;
+    struct coding *c = q->api->coding;
     struct coding_counts n = collection != NULL ? coding_counts_of(c, fsm_collection_hash(collection)) : coding_stats(c)->all;
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
@@ -94,7 +94,7 @@ static void reply_counts(struct master_req *q, const char *collection)
     if (collection != NULL)
         describe_collection(c, &n, &s);
     else
-        health_report(q->master, check_coding, &s);
+        health_report(q->api->monitor, check_coding, &s);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Done", n.unsettled == 0 && coding_is_up_to_date(c));
     coding_counts_json(&n, &w);
@@ -128,7 +128,7 @@ void master_coding_encode(struct master_req *q)
 
     if (volume_id == 0 || !is_ready(q))
         return;
-    int rc = coding_request_encode(q->master->coding, volume_id, why);
+    int rc = coding_request_encode(q->api->coding, volume_id, why);
 
     if (rc == 0)
         reply_volume(q, volume_id);
@@ -141,7 +141,7 @@ void master_coding_encode(struct master_req *q)
 /* ---- /ec/discard ---- */
 
 struct unknown_list {
-    struct master_server *master;
+    struct master_api *api;
     const struct data_node *server;
     struct unknown_shard *all;
     uint32_t count, cap;
@@ -152,8 +152,7 @@ static void collect_unknown(void *arg, const struct unknown_shard *u)
 {
     struct unknown_list *list = arg;
 
-    if (locations_server(&list->master->grower.plans.locations, u->location) == list->server &&
-        ARRAY_RESERVE(list->all, list->cap, list->count + 1))
+    if (locations_server(list->api->locations, u->location) == list->server && ARRAY_RESERVE(list->all, list->cap, list->count + 1))
         list->all[list->count++] = *u;
 }
 
@@ -164,7 +163,7 @@ static uint32_t discard_unknown(const struct unknown_list *list, bool applies, c
 
     for (uint32_t i = 0; i < list->count; i++) {
         const struct unknown_shard *u = &list->all[i];
-        int rc = applies ? shard_sets_discard(list->master->controller, u->id) : 0;
+        int rc = applies ? shard_sets_discard(list->api->controller, u->id) : 0;
         char name[SHARD_NAME_MAX];
 
         kept += rc != 0;
@@ -182,8 +181,8 @@ void master_coding_discard(struct master_req *q)
 {
     struct bytes server = http_params_get(&q->params, "server");
     char address[ADDR_TEXT_MAX];
-    struct bytes name = topology_resolve_name(&q->master->topology, server, address);
-    struct unknown_list list = {.master = q->master, .server = topology_find_node(&q->master->topology, name)};
+    struct bytes name = topology_resolve_name(q->api->topology, server, address);
+    struct unknown_list list = {.api = q->api, .server = topology_find_node(q->api->topology, name)};
     bool applies = http_params_bool(&q->params, "apply", false);
     struct jsonw w;
 
@@ -193,7 +192,7 @@ void master_coding_discard(struct master_req *q)
         http_reply_error(q->http, 404, "no volume server '%.*s' is up", BYTES_SHOWN(server, 100));
         return;
     }
-    shard_sets_each_unknown(q->master->controller, collect_unknown, &list);
+    shard_sets_each_unknown(q->api->controller, collect_unknown, &list);
 
     struct reporter s = master_req_begin_story(q, &w);
     uint32_t kept = discard_unknown(&list, applies, &s);

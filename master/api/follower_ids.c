@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
+#include "master/api/master_api.h"
 #include "master/api/relay_grpc.h"
-#include "master/master.h"
 #include "needle/check.h"
 #include "net/cluster/id_blocks.h"
 
@@ -13,7 +13,7 @@
 #define REQUEST_BYTES_MAX (ID_TERMS_BYTES_MAX + 128u)
 
 struct block_call {
-    struct master_server *master;
+    struct master_api *api;
     struct id_order order;
     struct id_grant grant;
     bool is_granted;
@@ -31,17 +31,17 @@ static int replica_at(const struct topo_volume *v, uint32_t server)
 
 static bool is_writable(void *arg, uint32_t volume_id, uint32_t server)
 {
-    struct master_server *m = arg;
-    const struct topo_volume *v = topology_find(&m->topology, volume_id);
+    struct master_api *api = arg;
+    const struct topo_volume *v = topology_find(api->topology, volume_id);
 
     return v != NULL && v->writable && replica_at(v, server) >= 0;
 }
 
-int follower_ids_init(struct master_server *m)
+int follower_ids_init(struct master_api *api)
 {
-    struct id_blocks_options o = {.life_ms = FOLLOWER_BLOCK_LIFE_MS, .run_ids = 1, .is_writable = is_writable, .arg = m};
+    struct id_blocks_options o = {.life_ms = FOLLOWER_BLOCK_LIFE_MS, .run_ids = 1, .is_writable = is_writable, .arg = api};
 
-    return id_blocks_new(&o, &m->id_blocks);
+    return id_blocks_new(&o, &api->id_blocks);
 }
 
 /* ---- ordering a block ---- */
@@ -54,8 +54,8 @@ static void on_response(struct grpc_call *call, struct bytes message)
     if (r == NULL)
         return;
     /* A server may have reported a higher key while the response was in flight. */
-    c->is_granted = id_grant_parse(r, &c->grant) && !sequencer_key_overtaken(c->master->sequencer, c->grant.first.key);
-    const struct data_node *n = c->is_granted ? topology_node_at(&c->master->topology, bytes_str(r->location->url)) : NULL;
+    c->is_granted = id_grant_parse(r, &c->grant) && !sequencer_key_overtaken(c->api->sequencer, c->grant.first.key);
+    const struct data_node *n = c->is_granted ? topology_node_at(c->api->topology, bytes_str(r->location->url)) : NULL;
     c->grant.server = n != NULL ? n->number : 0;
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
@@ -67,12 +67,11 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     (void)message;
     if (c == NULL)
         return;
-    id_order_settle(c->master->id_blocks, &c->order, status == GRPC_OK && c->is_granted ? &c->grant : NULL,
-                    loop_now_ms(c->master->loop));
+    id_order_settle(c->api->id_blocks, &c->order, status == GRPC_OK && c->is_granted ? &c->grant : NULL, loop_now_ms(c->api->loop));
     free(c);
 }
 
-static void place_order(struct master_server *m, const struct id_terms *terms, const struct id_order *order)
+static void place_order(struct master_api *api, const struct id_terms *terms, const struct id_order *order)
 {
     static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_closed};
     struct block_call *c = malloc(sizeof *c);
@@ -85,19 +84,18 @@ static void place_order(struct master_server *m, const struct id_terms *terms, c
     CHECK(protobuf_c_message_get_packed_size(&req.base) <= REQUEST_BYTES_MAX);
     call.marked = bytes_of(marked, RELAY_MARK_BYTES + protobuf_c_message_pack(&req.base, marked + RELAY_MARK_BYTES));
     if (c != NULL) {
-        *c = (struct block_call){.master = m, .order = *order};
-        if (relay_grpc_call(m->relay, &call, &started) == 0)
+        *c = (struct block_call){.api = api, .order = *order};
+        if (relay_grpc_call(api->relay, &call, &started) == 0)
             return;
     }
-    id_order_settle(m->id_blocks, order, NULL, loop_now_ms(m->loop));
+    id_order_settle(api->id_blocks, order, NULL, loop_now_ms(api->loop));
     free(c);
 }
 
 /* ---- handing out ---- */
 
-bool follower_ids_assign(struct assign *a, const char *client)
+bool follower_ids_assign(struct master_api *api, struct assign *a, const char *client)
 {
-    struct master_server *m = a->master;
     const struct bytes values[ID_TERMS] = {
         [ID_COLLECTION] = a->collection,
         [ID_REPLICATION] = a->replication,
@@ -115,25 +113,25 @@ bool follower_ids_assign(struct assign *a, const char *client)
     bool is_taken;
 
     /* An order carries no parameters for growth, and a client that asks for several ids has a block of its own. */
-    if (a->count > 1 || a->growth_count != 0 || a->preallocate_bytes != 0 || m->draining || m->relay->leader[0] == '\0' ||
+    if (a->count > 1 || a->growth_count != 0 || a->preallocate_bytes != 0 || api->self->draining || api->relay->leader[0] == '\0' ||
         !id_terms_init(&terms, values, a->expected_bytes))
         return false;
-    is_taken = id_blocks_take(m->id_blocks, &terms, loop_now_ms(m->loop), &id, &order);
+    is_taken = id_blocks_take(api->id_blocks, &terms, loop_now_ms(api->loop), &id, &order);
     if (order.count != 0)
-        place_order(m, &terms, &order);
+        place_order(api, &terms, &order);
     if (!is_taken)
         return false;
     a->fid = id.fid;
-    a->volume = topology_find(&m->topology, a->fid.volume_id);
+    a->volume = topology_find(api->topology, a->fid.volume_id);
     a->at = (uint32_t)replica_at(a->volume, id.server);
-    m->counts[COUNT_ASSIGN_FROM_BLOCK]++;
+    api->self->counts[COUNT_ASSIGN_FROM_BLOCK]++;
     return true;
 }
 
 /* ---- keys that servers report ---- */
 
 struct key_report {
-    struct master_server *master;
+    struct master_api *api;
     const struct data_node *node;
     uint64_t key;
 };
@@ -146,13 +144,13 @@ static bool may_collide(void *arg, uint32_t volume_id, uint64_t next_key)
 
     if (r->key < next_key)
         return false;
-    struct topo_volume *v = topology_find(&r->master->topology, volume_id);
+    struct topo_volume *v = topology_find(r->api->topology, volume_id);
     return v == NULL || topo_volume_replica(v, r->node) != NULL ||
-           r->key >= raft_cluster_fsm(r->master->raft)->ids.key_high_water;
+           r->key >= raft_cluster_fsm(r->api->raft)->ids.key_high_water;
 }
 
-void follower_ids_saw_key(struct master_server *m, const struct data_node *n, uint64_t key)
+void follower_ids_saw_key(struct master_api *api, const struct data_node *n, uint64_t key)
 {
     if (key < SEQUENCER_KEY_END)
-        id_blocks_discard(m->id_blocks, may_collide, &(struct key_report){m, n, key});
+        id_blocks_discard(api->id_blocks, may_collide, &(struct key_report){api, n, key});
 }

@@ -4,11 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/base/grpc_receivers.h"
 #include "needle/err.h"
 
-struct master_server *master_of_call(struct grpc_call *call)
+struct master_api *api_of_call(struct grpc_call *call)
 {
-    return grpc_call_server_arg(call);
+    return grpc_receivers_of(call)->api;
 }
 
 void grpc_ignore_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
@@ -45,14 +46,14 @@ void leader_method_forward(struct grpc_call *call, struct bytes message)
     const struct leader_method *method = method_of(call);
     struct relay_message m = {call, message, method->by, method->front.on_half_close != NULL, method->ops->on_message};
 
-    relay_grpc(master_of_call(call)->relay, &m);
+    relay_grpc(api_of_call(call)->relay, &m);
 }
 
 void leader_method_message(struct grpc_call *call, struct bytes message)
 {
     if (grpc_call_user(call) != NULL)
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "a call may have only one request in progress");
-    else if (master_leads(master_of_call(call)))
+    else if (master_leads(api_of_call(call)->self))
         method_of(call)->ops->on_message(call, message);
     else
         leader_method_forward(call, message);
@@ -74,7 +75,7 @@ struct pending_call *pending_new(struct grpc_call *call, struct bytes message)
         return NULL;
     }
     p->call = call;
-    p->master = master_of_call(call);
+    p->api = api_of_call(call);
     p->message_bytes = message.n;
     if (message.n != 0)
         memcpy(p->message, message.p, message.n);

@@ -3,13 +3,14 @@
 #ifndef DFS_MASTER_API_GRPC_SERVE_H
 #define DFS_MASTER_API_GRPC_SERVE_H
 
+#include "master/api/master_api.h"
 #include "master/api/relay_grpc.h"
-#include "master/master.h"
+#include "master/base/job.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 
-/* The master that a call came to. */
-struct master_server *master_of_call(struct grpc_call *call);
+/* The API of the master that a call came to. */
+struct master_api *api_of_call(struct grpc_call *call);
 /* on_closed of calls that keep nothing. */
 void grpc_ignore_closed(struct grpc_call *call, enum grpc_status status, struct bytes message);
 /* The unpacked request, or NULL after the call was finished. */
@@ -37,7 +38,7 @@ void leader_method_forward(struct grpc_call *call, struct bytes message);
 
 struct pending_call {
     struct grpc_call *call; /* NULL when the client went away: the work goes on */
-    struct master_server *master;
+    struct master_api *api;
     struct job_waiter wait;
     uint64_t token; /* of the lock that it waits for */
     size_t message_bytes;

@@ -4,6 +4,7 @@
 
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
+#include "master/journals/calls.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup/lookup.h"
@@ -42,7 +43,7 @@ static void on_done(struct journal_call *call)
 {
     struct master_req *q = call->arg;
 
-    if (call->response.rc == DFS_EUNAVAILABLE && !master_leads(q->master))
+    if (call->response.rc == DFS_EUNAVAILABLE && !master_leads(q->api->self))
         master_req_forward(q, q->route->by);
     else
         reply(q, &call->response);
@@ -58,7 +59,7 @@ static bool take_failure_report(struct master_req *q, const struct journal_call 
         return false;
     if (http_params_u64(&q->params, OPEN_FAILURE_PARAMETER, OPEN_FAILURE_NONE, &cause) != 0 || cause == OPEN_FAILURE_NONE)
         return false;
-    open_failures_note(q->master, &call->request, cause);
+    open_failures_note(q->api->journals, &call->request, cause);
     reply(q, &call->response);
     return true;
 }
@@ -115,7 +116,7 @@ void master_journal(struct master_req *q)
     call->done = on_done;
     call->arg = q;
     http_req_hold(q->http);
-    journal_call_run(q->master, call);
+    journal_call_run(q->api->journals, call);
 }
 
 void master_journal_flush(struct master_req *q)
@@ -123,8 +124,9 @@ void master_journal_flush(struct master_req *q)
     struct ssd_tails tails;
     struct jsonw w;
 
-    root_watch_flush_ssds(q->master, &tails);
-    if (lookup_starting(q->master) && !master_server_has_ssd_volumes(q->master)) { /* the counts would be 0 for lack of reports */
+    root_watch_flush_ssds(q->api->journals, &tails);
+    /* the counts would be 0 for lack of reports */
+    if (lookup_starting(q->api->lookups) && !root_watch_has_ssd_volumes(q->api->topology)) {
         http_reply_error(q->http, 503, "the volume servers have not registered yet");
         return;
     }

@@ -5,10 +5,15 @@
  *
  * A follower names the leader and ends the call.  While nobody leads it serves its clients itself, so that they can go on reading;
  * but it tells filers nothing of each other, since it knows only some of them. */
+#include "master/api/keep_connected.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master.h"
+#include "master/api/master_api.h"
+#include "master/base/grpc_receivers.h"
+#include "master/raft/raft_cluster.h"
+#include "master/topology/topology.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
@@ -32,7 +37,7 @@ struct location_news {
 };
 
 struct subscriber {
-    struct master_server *master;
+    struct master_api *api;
     struct grpc_call *call;
     char type[64], address[ADDR_TEXT_MAX], version[64], filer_group[64];
     int64_t since_ns;
@@ -46,7 +51,7 @@ struct subscriber {
 static void drop(struct subscriber *s, const char *why)
 {
     s->dropped = true;
-    s->master->counts[COUNT_BROADCAST_FULL]++;
+    s->api->self->counts[COUNT_BROADCAST_FULL]++;
     log_warning("client %s (%s) no longer receives volume locations: %s", grpc_call_peer(s->call), s->type, why);
     grpc_call_cancel(s->call);
 }
@@ -79,7 +84,7 @@ static void send_leader(struct subscriber *s)
     MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
     MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
 
-    l.leader = (char *)(uintptr_t)raft_view(s->master->raft)->leader;
+    l.leader = (char *)(uintptr_t)raft_view(s->api->raft)->leader;
     resp.volume_location = &l;
     send_to(s, &resp.base);
 }
@@ -123,32 +128,32 @@ static void send_news(void *arg)
 {
     MasterPb__KeepConnectedResponse resp = MASTER_PB__KEEP_CONNECTED_RESPONSE__INIT;
     MasterPb__VolumeLocation l = MASTER_PB__VOLUME_LOCATION__INIT;
-    struct master_server *m = arg;
-    struct location_news *news = m->news;
+    struct master_api *api = arg;
+    struct location_news *news = api->news;
 
     describe_node(&l, news->node);
     l.new_vids = l.deleted_vids = news->ids;
     *(news->added ? &l.n_new_vids : &l.n_deleted_vids) = news->count;
     resp.volume_location = &l;
-    for (struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link))
+    for (struct subscriber *s = LIST_FIRST(&api->subscribers); s != NULL; s = LIST_NEXT(s, link))
         if (s->greeted)
             send_to(s, &resp.base);
     news->count = 0;
 }
 
-static bool begin_news(struct master_server *m)
+static bool begin_news(struct master_api *api)
 {
-    m->news = calloc(1, sizeof *m->news);
-    if (m->news != NULL)
-        loop_timer_init(&m->news->send, m->loop, send_news, m);
-    return m->news != NULL;
+    api->news = calloc(1, sizeof *api->news);
+    if (api->news != NULL)
+        loop_timer_init(&api->news->send, api->loop, send_news, api);
+    return api->news != NULL;
 }
 
-static void end_news(struct master_server *m)
+static void end_news(struct master_api *api)
 {
-    loop_timer_release(&m->news->send);
-    free(m->news);
-    m->news = NULL;
+    loop_timer_release(&api->news->send);
+    free(api->news);
+    api->news = NULL;
 }
 
 static void send_cluster_node(struct subscriber *to, const struct subscriber *about, bool added)
@@ -172,17 +177,17 @@ static void announce_filer(struct subscriber *s, bool added)
     MasterPb__LockRingUpdate ring = MASTER_PB__LOCK_RING_UPDATE__INIT;
     char *servers[256];
 
-    if (strcmp(s->type, "filer") != 0 || !master_leads(s->master))
+    if (strcmp(s->type, "filer") != 0 || !master_leads(s->api->self))
         return;
     ring.filer_group = s->filer_group;
     ring.servers = servers;
     ring.version = (int64_t)clock_wall_ns();
-    for (struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL; o = LIST_NEXT(o, link))
+    for (struct subscriber *o = LIST_FIRST(&s->api->subscribers); o != NULL; o = LIST_NEXT(o, link))
         if (strcmp(o->type, "filer") == 0 && strcmp(o->filer_group, s->filer_group) == 0 && (added || o != s) &&
             ring.n_servers < 256)
             servers[ring.n_servers++] = o->address;
     resp.lock_ring_update = &ring;
-    for (struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL; o = LIST_NEXT(o, link)) {
+    for (struct subscriber *o = LIST_FIRST(&s->api->subscribers); o != NULL; o = LIST_NEXT(o, link)) {
         if (!o->greeted || strcmp(o->filer_group, s->filer_group) != 0)
             continue;
         if (o != s)
@@ -196,13 +201,13 @@ static void greet(struct subscriber *s)
 {
     s->greeted = true;
     send_leader(s);
-    if (!master_leads(s->master) && raft_view(s->master->raft)->leader[0] != '\0') {
+    if (!master_leads(s->api->self) && raft_view(s->api->raft)->leader[0] != '\0') {
         grpc_call_finish(s->call, GRPC_OK, NULL);
         return;
     }
-    s->untold = s->master->topology.nodes;
+    s->untold = s->api->topology->nodes;
     send_nodes(s);
-    for (const struct subscriber *o = LIST_FIRST(&s->master->subscribers); o != NULL && master_leads(s->master);
+    for (const struct subscriber *o = LIST_FIRST(&s->api->subscribers); o != NULL && master_leads(s->api->self);
          o = LIST_NEXT(o, link))
         if (strcmp(o->type, "filer") == 0 && o->address[0] != '\0')
             send_cluster_node(s, o, true);
@@ -211,25 +216,25 @@ static void greet(struct subscriber *s)
 
 static void on_open(struct grpc_call *call)
 {
-    struct master_server *m = grpc_call_server_arg(call);
+    struct master_api *api = grpc_receivers_of(call)->api;
     struct subscriber *s;
 
-    if (m->subscriber_count >= SUBSCRIBERS_MAX) {
+    if (api->subscriber_count >= SUBSCRIBERS_MAX) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many clients are connected");
         return;
     }
     s = calloc(1, sizeof *s);
-    if (s == NULL || (m->news == NULL && !begin_news(m))) {
+    if (s == NULL || (api->news == NULL && !begin_news(api))) {
         free(s);
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return;
     }
-    s->master = m;
+    s->api = api;
     s->call = call;
-    loop_timer_init(&s->greeting, m->loop, send_nodes, s);
+    loop_timer_init(&s->greeting, api->loop, send_nodes, s);
     s->since_ns = (int64_t)clock_wall_ns();
-    LIST_INSERT_HEAD(&m->subscribers, s, link);
-    m->subscriber_count++;
+    LIST_INSERT_HEAD(&api->subscribers, s, link);
+    api->subscriber_count++;
     grpc_call_set_user(call, s);
 }
 
@@ -279,11 +284,11 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     if (s == NULL)
         return;
     LIST_REMOVE(s, link);
-    s->master->subscriber_count--;
+    s->api->subscriber_count--;
     if (s->greeted)
         announce_filer(s, false);
-    if (LIST_EMPTY(&s->master->subscribers))
-        end_news(s->master);
+    if (LIST_EMPTY(&s->api->subscribers))
+        end_news(s->api);
     loop_timer_release(&s->greeting);
     free(s);
 }
@@ -295,39 +300,39 @@ const struct grpc_call_ops keep_connected_ops = {
     .on_closed = on_closed,
 };
 
-void keep_connected_location(struct master_server *m, const struct data_node *n, uint32_t volume_id, bool added)
+void keep_connected_location(struct master_api *api, const struct data_node *n, uint32_t volume_id, bool added)
 {
-    struct location_news *news = m->news;
+    struct location_news *news = api->news;
 
     if (news == NULL)
         return;
     if (news->count == 0)
         loop_timer_set(&news->send, 0);
     else if (news->node != n || news->added != added || news->count == NEWS_VOLUMES_MAX)
-        send_news(m);
+        send_news(api);
     news->node = n;
     news->added = added;
     news->ids[news->count++] = volume_id;
 }
 
-void keep_connected_leader_changed(struct master_server *m)
+void keep_connected_leader_changed(struct master_api *api)
 {
-    if (raft_view(m->raft)->leader[0] == '\0')
+    if (raft_view(api->raft)->leader[0] == '\0')
         return;
-    for (struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link))
+    for (struct subscriber *s = LIST_FIRST(&api->subscribers); s != NULL; s = LIST_NEXT(s, link))
         if (s->greeted)
             greet(s);
 }
 
-void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *call, const char *type)
+void keep_connected_cluster_nodes(struct master_api *api, struct grpc_call *call, const char *type)
 {
     MasterPb__ListClusterNodesResponse resp = MASTER_PB__LIST_CLUSTER_NODES_RESPONSE__INIT;
     MasterPb__ListClusterNodesResponse__ClusterNode *nodes, **list;
-    uint32_t cap = m->subscriber_count + 1;
+    uint32_t cap = api->subscriber_count + 1;
 
     nodes = calloc(cap, sizeof *nodes);
     list = calloc(cap, sizeof *list);
-    for (struct subscriber *s = LIST_FIRST(&m->subscribers); nodes != NULL && list != NULL && s != NULL; s = LIST_NEXT(s, link)) {
+    for (struct subscriber *s = LIST_FIRST(&api->subscribers); nodes != NULL && list != NULL && s != NULL; s = LIST_NEXT(s, link)) {
         MasterPb__ListClusterNodesResponse__ClusterNode *n = &nodes[resp.n_cluster_nodes];
 
         if (strcmp(s->type, type) != 0 || s->address[0] == '\0')
@@ -344,9 +349,9 @@ void keep_connected_cluster_nodes(struct master_server *m, struct grpc_call *cal
     free(list);
 }
 
-bool keep_connected_filer(const struct master_server *m, const struct addr *named, struct addr *out)
+bool keep_connected_filer(const struct master_api *api, const struct addr *named, struct addr *out)
 {
-    for (const struct subscriber *s = LIST_FIRST(&m->subscribers); s != NULL; s = LIST_NEXT(s, link)) {
+    for (const struct subscriber *s = LIST_FIRST(&api->subscribers); s != NULL; s = LIST_NEXT(s, link)) {
         struct addr own, peer;
 
         if (strcmp(s->type, "filer") != 0 || addr_parse(bytes_str(s->address), &own) != 0 || own.port != named->port ||

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "master/adoption/adoption.h"
 #include "master/api/grpc_serve.h"
 #include "master/lookup/lookup.h"
 #include "master/repair/planner.h"
@@ -31,7 +32,7 @@ MasterPb__Location legacy_shards_location(const struct data_node *n)
 }
 
 /* Held shards are listed too, because the holders that still serve the volume need them. */
-static void list_shards(struct master_server *m, struct shard_locations *at, MasterPb__LookupEcVolumeResponse *r)
+static void list_shards(struct master_api *api, struct shard_locations *at, MasterPb__LookupEcVolumeResponse *r)
 {
     uint32_t count = 0;
 
@@ -40,10 +41,10 @@ static void list_shards(struct master_server *m, struct shard_locations *at, Mas
         at->shards[shard].shard_id = shard;
         at->shards[shard].locations = at->of_shard[shard];
     }
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, api->topology) {
         const struct legacy_holding *h = n->up && count < LOOKUP_SERVERS_MAX ? legacy_shards_find(n, r->volume_id) : NULL;
 
-        if (h == NULL || fsm_supersedes(raft_cluster_fsm(m->raft), r->volume_id, h->encoded_ns))
+        if (h == NULL || fsm_supersedes(raft_cluster_fsm(api->raft), r->volume_id, h->encoded_ns))
             continue;
         at->holders[count] = legacy_shards_location(n);
         for (uint32_t shard = 0; shard < SHARDS_MAX; shard++)
@@ -61,14 +62,14 @@ static void list_shards(struct master_server *m, struct shard_locations *at, Mas
 static void respond_with_shards(struct grpc_call *call, uint32_t volume_id, struct shard_locations *at)
 {
     MasterPb__LookupEcVolumeResponse r = MASTER_PB__LOOKUP_EC_VOLUME_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
-    const struct fsm_superseded *superseded = id_table_find(&raft_cluster_fsm(m->raft)->superseded, volume_id);
+    struct master_api *api = api_of_call(call);
+    const struct fsm_superseded *superseded = id_table_find(&raft_cluster_fsm(api->raft)->superseded, volume_id);
 
     r.volume_id = volume_id;
     r.superseded = superseded != NULL;
     r.superseded_ns = superseded != NULL ? superseded->encoded_ns : 0;
-    list_shards(m, at, &r);
-    if (!r.superseded && (lookup_starting(m) || (r.n_shard_id_locations == 0 && lookup_may_miss(m))))
+    list_shards(api, at, &r);
+    if (!r.superseded && (lookup_starting(api->lookups) || (r.n_shard_id_locations == 0 && lookup_may_miss(api->lookups))))
         grpc_call_finish(call, GRPC_UNAVAILABLE, "ec volume %u: " LOOKUP_STARTING, volume_id);
     else if (!r.superseded && r.n_shard_id_locations == 0)
         grpc_call_finish(call, GRPC_NOT_FOUND, "ec volume %u not found", volume_id);
@@ -98,7 +99,7 @@ static void reply_progress(struct master_req *q, const struct adoption_request *
     struct adoption_progress p = {0};
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
-    int rc = adoption_request(q->master, request, &s, &p);
+    int rc = adoption_request(q->api->adoption, request, &s, &p);
 
     if (rc != 0)
         reportf(&s, "The leader is out of memory.");
@@ -134,8 +135,8 @@ void master_adopt(struct master_req *q)
     }
     if (replication.n > 0)
         replica_placement_format(placement, canonical);
-    if (lookup_may_miss(q->master))
+    if (lookup_may_miss(q->api->lookups))
         master_reply_rejected(q, 503, "starting", "not all servers have listed their volumes yet: try again");
-    else if (!request.apply || !legacy_shards_anywhere(&q->master->topology, collection) || master_req_planner(q) != NULL)
+    else if (!request.apply || !legacy_shards_anywhere(q->api->topology, collection) || master_req_planner(q) != NULL)
         reply_progress(q, &request);
 }

@@ -3,6 +3,7 @@
 #define DFS_MASTER_API_LEGACY_SHARDS_API_H
 
 #include "master/api/master_req.h"
+#include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 
 /* LookupEcVolume. */

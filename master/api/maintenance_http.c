@@ -8,8 +8,10 @@
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
 #include "master/policy/derived.h"
+#include "master/policy/policy.h"
 #include "master/sets/controller.h"
 #include "master/topology/collection_totals.h"
+#include "master/vacuum/vacuum.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
@@ -34,13 +36,13 @@ static struct topo_volume *find_volume(struct master_req *q)
         http_reply_error(q->http, 400, "volumeId '%.*s' is not a volume id", BYTES_SHOWN(text, 100));
         return NULL;
     }
-    v = topology_find(&q->master->topology, id);
+    v = topology_find(q->api->topology, id);
     if (v != NULL)
         return v;
-    if (lookup_may_miss(q->master))
+    if (lookup_may_miss(q->api->lookups))
         master_reply_rejected(q, 503, "starting", "volume %u: " LOOKUP_STARTING, id);
-    else if (fsm_sets_find(&raft_cluster_fsm(q->master->raft)->sets, id, &set) ? (set.flags & SET_IS_DELETED) == 0
-                                                                               : lookup_may_exist_without_set(q->master, id))
+    else if (fsm_sets_find(&raft_cluster_fsm(q->api->raft)->sets, id, &set) ? (set.flags & SET_IS_DELETED) == 0
+                                                                            : lookup_may_exist_without_set(q->api->lookups, id))
         http_reply_error(q->http, 409, "volume %u is unavailable: all its replicas are offline", id);
     else
         http_reply_error(q->http, 404, "there is no volume %u; `dfs volume ls` lists the volumes", id);
@@ -59,9 +61,9 @@ static void reject_collection(struct master_req *q, struct bytes name, int rc)
                          BYTES_SHOWN(name, 100));
 }
 
-static struct topo_usage usage_of(const struct master_server *m, const char *collection)
+static struct topo_usage usage_of(const struct topology *t, const char *collection)
 {
-    const struct collection_totals *totals = collection_totals_find(&m->topology, collection);
+    const struct collection_totals *totals = collection_totals_find(t, collection);
 
     return totals != NULL ? totals->usage : (struct topo_usage){0};
 }
@@ -85,34 +87,34 @@ bool master_req_garbage_threshold(struct master_req *q, double *threshold)
 /* Returns the tally of the new run, or responds with an error and returns NULL. */
 static struct vacuum_tally *start_vacuum(struct master_req *q, uint64_t run)
 {
-    struct master_server *m = q->master;
+    struct master_api *api = q->api;
     struct bytes name = http_params_get(&q->params, "collection");
     bool names_volume = http_params_get(&q->params, "volumeId").p != NULL;
     const struct topo_volume *v = names_volume ? find_volume(q) : NULL;
-    double threshold = names_volume ? 0 : m->options.garbage_threshold;
+    double threshold = names_volume ? 0 : api->self->options.garbage_threshold;
     char collection[COLLECTION_NAME_MAX + 1];
     struct vacuum_tally *tally;
     int rc;
 
     if ((names_volume && v == NULL) || !master_req_garbage_threshold(q, &threshold))
         return NULL;
-    if (name.p != NULL && (rc = collection_find(m, name, collection)) != 0) {
+    if (name.p != NULL && (rc = collection_find(api->lookups, name, collection)) != 0) {
         reject_collection(q, name, rc);
         return NULL;
     }
-    if (v == NULL && lookup_starting(m)) {
+    if (v == NULL && lookup_starting(api->lookups)) {
         master_reply_rejected(q, 503, "starting", LOOKUP_STARTING);
         return NULL;
     }
-    tally = vacuum_tally_new(&m->vacuums.tallies, run);
+    tally = vacuum_tally_new(&api->vacuums->history.tallies, run);
     if (tally == NULL) {
         http_reply_error(q->http, 429, "%u vacuums are already running or waiting: try again later", VACUUM_TALLIES_KEPT);
         return NULL;
     }
     tally->threshold = threshold;
     tally->is_dry_run = !applies(q);
-    tally->volumes = v != NULL ? 1 : name.p != NULL ? usage_of(m, collection).volumes : m->topology.volume_count;
-    rc = vacuum_start_tallied(m, v != NULL ? v->id : 0, name.p != NULL ? collection : NULL, tally);
+    tally->volumes = v != NULL ? 1 : name.p != NULL ? usage_of(api->topology, collection).volumes : api->topology->volume_count;
+    rc = vacuum_start_tallied(api->vacuums, v != NULL ? v->id : 0, name.p != NULL ? collection : NULL, tally);
     if (rc == 0)
         return tally;
     tally->id = 0;
@@ -130,7 +132,7 @@ void master_vacuum_run(struct master_req *q)
         http_reply_error(q->http, 400, "run is required: a random number that identifies this vacuum");
         return;
     }
-    tally = vacuum_tally_find(&q->master->vacuums.tallies, run);
+    tally = vacuum_tally_find(&q->api->vacuums->history.tallies, run);
     if (tally == NULL && (tally = start_vacuum(q, run)) == NULL)
         return;
     jsonw_init(&w, master_req_pretty(q));
@@ -148,11 +150,11 @@ static bool seals(const struct master_req *q)
 }
 
 /* Returns the server of a member that is offline, or NULL. */
-static const char *offline_member(struct master_server *m, uint32_t volume_id)
+static const char *offline_member(struct controller *k, uint32_t volume_id)
 {
     struct set_view set;
 
-    if (!controller_is_active(m->controller) || !set_view_get(m->controller, volume_id, &set))
+    if (!controller_is_active(k) || !set_view_get(k, volume_id, &set))
         return NULL;
     FOREACH_REPLICA(c, &set)
         if (c->role != ROLE_OUTSIDE && c->node == NULL)
@@ -168,7 +170,7 @@ static void reply_marked(struct master_req *q)
     struct reporter s = master_req_begin_story(q, &w);
 
     (void)volume_id_parse(http_params_get(&q->params, "volumeId"), &id);
-    offline = offline_member(q->master, id);
+    offline = offline_member(q->api->controller, id);
     reportf(&s, "Volume %u %s %s%s.", id, applies(q) ? "is" : "would be", state,
             seals(q) ? ": it serves reads and deletes, and takes no writes" : "");
     if (offline != NULL)
@@ -200,7 +202,7 @@ void master_seal(struct master_req *q)
 
     if (v == NULL)
         return;
-    if (lookup_starting(q->master)) { /* a replica may not have been reported yet */
+    if (lookup_starting(q->api->lookups)) { /* a replica may not have been reported yet */
         master_reply_rejected(q, 503, "starting", "volume %u: " LOOKUP_STARTING, v->id);
         return;
     }
@@ -209,7 +211,7 @@ void master_seal(struct master_req *q)
         return;
     }
     q->job_wait.fn = on_marked;
-    rc = volume_mark_start(q->master, v, seals(q), &q->job_wait);
+    rc = volume_mark_start(q->api->jobs, v, seals(q), &q->job_wait);
     if (rc == 0)
         http_req_hold(q->http);
     else
@@ -220,8 +222,8 @@ void master_seal(struct master_req *q)
 
 static void reply_contents(struct master_req *q, const char *name)
 {
-    uint64_t all = fsm_sets_count(&raft_cluster_fsm(q->master->raft)->sets, fsm_collection_hash(name));
-    struct topo_usage usage = usage_of(q->master, name);
+    uint64_t all = fsm_sets_count(&raft_cluster_fsm(q->api->raft)->sets, fsm_collection_hash(name));
+    struct topo_usage usage = usage_of(q->api->topology, name);
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
@@ -242,10 +244,10 @@ static void reply_removed(struct master_req *q, const char *name)
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    if (policy_find(q->master, name) != NULL)
+    if (policy_find(q->api->policies, name) != NULL)
         reportf(&s, "The policy of '%s' is kept.", name);
     reportf(&s, "Collection '%s' is removed. While the trash keeps it (-undoDays), this restores it: %s", name,
-            advice_command("dfs undo -collection %s -master %s", name, q->master->self).text);
+            advice_command("dfs undo -collection %s -master %s", name, q->api->self->address).text);
     jsonw_array_end(&w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
@@ -271,12 +273,12 @@ static void reject_derived(struct master_req *q, struct bytes name)
     static const char why[] = "cannot be removed, because buckets, file systems or disks may name it or have data "
                               "in it. Its space is freed when they are deleted.";
     char text[COLLECTION_NAME_MAX + 1];
-    int rc = collection_find(q->master, name, text);
+    int rc = collection_find(q->api->lookups, name, text);
     struct advice_command advice = advice_command("dfs collection set -master %s -replication none -disk none "
                                                   "-coldDisk none -code none %s",
-                                                  q->master->self, text);
+                                                  q->api->self->address, text);
 
-    if (policy_find(q->master, text) != NULL)
+    if (policy_find(q->api->policies, text) != NULL)
         http_reply_error(q->http, 409, "collection '%s' %s To remove only its policy: %s", text, why, advice.text);
     else if (rc == DFS_ENOTFOUND)
         reject_collection(q, name, rc);
@@ -288,11 +290,11 @@ void master_collection_remove(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
     char text[COLLECTION_NAME_MAX + 1];
-    int rc = collection_may_delete(q->master, name, text);
+    int rc = collection_may_delete(q->api->deleter, name, text);
 
     q->job_wait.fn = on_removed;
     if (rc == 0 && applies(q))
-        rc = collection_delete(q->master, name, &q->job_wait);
+        rc = collection_delete(q->api->deleter, name, &q->job_wait);
     if (rc == 0 && applies(q))
         http_req_hold(q->http);
     else if (rc == 0)
@@ -302,9 +304,9 @@ void master_collection_remove(struct master_req *q)
     else if (name.n == 0)
         http_reply_error(q->http, 400, "the default collection cannot be removed; `dfs ls` and `dfs rm` delete its files");
     else if ((rc == DFS_EDENIED || rc == DFS_ENOTFOUND) && collection_is_derived(text) &&
-             derived_expected_role(q->master, text) != COLLECTION_USER)
+             derived_expected_role(q->api->policies, text) != COLLECTION_USER)
         reject_derived(q, name);
-    else if (rc == DFS_EDENIED && topology_collection_role(&q->master->topology, text) != COLLECTION_USER)
+    else if (rc == DFS_EDENIED && topology_collection_role(q->api->topology, text) != COLLECTION_USER)
         http_reply_error(q->http, 409, COLLECTION_NOT_DELETABLE, text);
     else if (rc == DFS_EINVAL || rc == DFS_ENOTFOUND || rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE)
         reject_collection(q, name, rc);

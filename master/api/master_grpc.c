@@ -6,13 +6,16 @@
 #include <string.h>
 
 #include "master/api/follower_ids.h"
+#include "master/api/keep_connected.h"
 #include "master/api/legacy_shards_api.h"
 #include "master/assign/assign_error.h"
+#include "master/heartbeat/heartbeat.h"
 #include "master/lookup/lookup.h"
 #include "master/sets/port_check.h"
 #include "master/sets/session.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/auth/tokens.h"
 #include "net/wire_phrases.h"
 
@@ -75,10 +78,10 @@ static void answer_assign(struct grpc_assign *g, int rc)
     fid_format(&g->assign.fid, fid);
     resp.fid = fid;
     struct token_grant grant = {.use = TOKEN_WRITE, .file = bytes_str(fid), .count = g->assign.count, .no_chunks = true};
-    if (lookup_issue_token(g->assign.master, &grant, token) != 0)
+    if (lookup_issue_token(api_of_call(g->call)->topology, &grant, token) != 0)
         resp.auth = token;
     resp.count = g->assign.count;
-    resp.for_any_client = g->request->http_client[0] != '\0' && gate_allowlist(&g->assign.master->gate)->n == 0;
+    resp.for_any_client = g->request->http_client[0] != '\0' && gate_allowlist(api_of_call(g->call)->gate)->n == 0;
     resp.n_replicas = describe_all(storage, list, g->assign.volume);
     if (g->assign.at < resp.n_replicas) {
         MasterPb__Location *first = list[0];
@@ -116,7 +119,7 @@ static void on_assigned(struct assign *a, int rc)
         if (g->last)
             grpc_call_finish(g->call, GRPC_OK, NULL);
     } else if (g->last) {
-        relay_grpc(a->master->relay, &(struct relay_message){g->call, message, BY_LEADER, false, on_last_assign});
+        relay_grpc(api_of_call(g->call)->relay, &(struct relay_message){g->call, message, BY_LEADER, false, on_last_assign});
     } else {
         leader_method_forward(g->call, message);
     }
@@ -126,7 +129,7 @@ static void on_assigned(struct assign *a, int rc)
 static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignRequest *req)
 {
     return (struct assign){
-        .master = master_of_call(call),
+        .assigner = api_of_call(call)->assigner,
         .count = req->count != 0 ? req->count : 1,
         .collection = bytes_str(req->collection),
         .replication = bytes_str(req->replication),
@@ -148,11 +151,11 @@ static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignReq
 /* Checks the client on whose behalf another server asks.  Returns false after the call was finished. */
 static bool admits_client(struct grpc_call *call, const MasterPb__AssignRequest *req)
 {
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
 
     if (req->upload_server[0] != '\0')
-        return gate_admits_uploader(&m->gate, call, req->http_client, !m->options.disable_http);
-    return gate_admits_forwarded(&m->gate, call, req->http_client);
+        return gate_admits_uploader(api->gate, call, req->http_client, !api->self->options.disable_http);
+    return gate_admits_forwarded(api->gate, call, req->http_client);
 }
 
 static void start_assign(struct grpc_call *call, struct bytes message, bool streamed)
@@ -222,13 +225,14 @@ static void on_assign_closed(struct grpc_call *call, enum grpc_status status, st
 /* Returns whether a follower has responded with an id from one of its blocks. */
 static bool assign_from_block(struct grpc_call *call, struct bytes message, bool streamed)
 {
-    if (master_leads(master_of_call(call)) || grpc_call_user(call) != NULL || relay_is_marked(message))
+    if (master_leads(api_of_call(call)->self) || grpc_call_user(call) != NULL || relay_is_marked(message))
         return false;
     MasterPb__AssignRequest *req = (void *)grpc_unpack(&master_pb__assign_request__descriptor, message);
     if (req == NULL)
         return false;
     struct grpc_assign g = {.assign = assign_of(call, req), .call = call, .request = req, .streamed = streamed};
-    bool is_assigned = req->http_client[0] == '\0' && req->upload_server[0] == '\0' && follower_ids_assign(&g.assign, "");
+    bool is_assigned =
+        req->http_client[0] == '\0' && req->upload_server[0] == '\0' && follower_ids_assign(api_of_call(call), &g.assign, "");
     if (is_assigned)
         answer_assign(&g, 0);
     grpc_request_free(req);
@@ -266,26 +270,26 @@ static size_t describe_holders(struct lookup_storage *s, const struct lookup_ser
     return count;
 }
 
-static int look_up(struct master_server *m, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
+static int look_up(struct master_api *api, const MasterPb__LookupVolumeRequest *req, size_t i, struct lookup_storage *s)
 {
     struct lookup_servers at;
     char *text = req->volume_or_file_ids[i], why[RELAY_WHY_MAX];
     uint32_t id = 0;
-    int rc = lookup_volume(m, bytes_str(text), bytes_str(req->collection), &id, &at);
+    int rc = lookup_volume(api->lookups, bytes_str(text), bytes_str(req->collection), &id, &at);
 
     master_pb__lookup_volume_response__volume_id_location__init(&s->entry);
     s->entry.volume_or_file_id = text;
     if (rc == 0) {
         s->entry.n_locations = at.volume != NULL ? describe_all(s->locations, s->list, at.volume) : describe_holders(s, &at);
         s->entry.locations = s->list;
-        if (lookup_issue_token(m, &(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(text)}, s->token) != 0)
+        if (lookup_issue_token(api->topology, &(struct token_grant){.use = TOKEN_WRITE, .file = bytes_str(text)}, s->token) != 0)
             s->entry.auth = s->token;
         return 0;
     }
     if (rc == DFS_EINVAL)
         snprintf(s->error, sizeof s->error, "not a volume id or a file id");
     else if (rc == DFS_EAGAIN)
-        snprintf(s->error, sizeof s->error, "volume id %u: %s", id, lookup_why_unsure(m, why));
+        snprintf(s->error, sizeof s->error, "volume id %u: %s", id, lookup_why_unsure(api->lookups, why));
     else if (rc == DFS_EUNAVAILABLE)
         snprintf(s->error, sizeof s->error, "volume id %u: " LOOKUP_AWAY, id);
     else
@@ -314,7 +318,7 @@ static void answer_lookup(struct grpc_call *call, const MasterPb__LookupVolumeRe
         goto out;
     }
     for (size_t i = 0; i < req->n_volume_or_file_ids; i++) {
-        unsure += look_up(master_of_call(call), req, i, &storage[i]) == DFS_EAGAIN;
+        unsure += look_up(api_of_call(call), req, i, &storage[i]) == DFS_EAGAIN;
         list[i] = &storage[i].entry;
     }
     /* The status makes clients come again.  Where only a part is not known yet, the text of that part does. */
@@ -342,20 +346,20 @@ static void look_up_here(struct grpc_call *call, struct bytes message)
 static void on_lookup(struct grpc_call *call, struct bytes message)
 {
     MasterPb__LookupVolumeRequest *req = grpc_request(call, &master_pb__lookup_volume_request__descriptor, message);
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     enum handled_by all = BY_ANY;
 
     if (req == NULL)
         return;
     for (size_t i = 0; i < req->n_volume_or_file_ids && i < LOOKUP_IDS_MAX; i++) {
-        enum handled_by by = lookup_handled_by(m, bytes_str(req->volume_or_file_ids[i]));
+        enum handled_by by = lookup_handled_by(api->lookups, bytes_str(req->volume_or_file_ids[i]));
 
         all = by > all ? by : all;
     }
     if (all == BY_ANY)
         answer_lookup(call, req);
     else
-        relay_grpc(m->relay, &(struct relay_message){call, message, all, false, look_up_here});
+        relay_grpc(api->relay, &(struct relay_message){call, message, all, false, look_up_here});
     grpc_request_free(req);
 }
 
@@ -364,15 +368,15 @@ static void on_lookup(struct grpc_call *call, struct bytes message)
 static void on_configuration(struct grpc_call *call, struct bytes message)
 {
     MasterPb__GetMasterConfigurationResponse resp = MASTER_PB__GET_MASTER_CONFIGURATION_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     char rp[4];
 
     (void)message;
-    replica_placement_format(m->default_placement, rp);
+    replica_placement_format(api->self->default_placement, rp);
     resp.default_replication = rp;
-    resp.leader = (char *)(uintptr_t)raft_view(m->raft)->leader;
-    resp.volume_size_limit_m_b = (uint32_t)(m->options.volume_size_limit_bytes >> 20);
-    resp.volume_preallocate = m->options.volume_preallocate;
+    resp.leader = (char *)(uintptr_t)raft_view(api->raft)->leader;
+    resp.volume_size_limit_m_b = (uint32_t)(api->self->options.volume_size_limit_bytes >> 20);
+    resp.volume_preallocate = api->self->options.volume_preallocate;
     grpc_call_reply(call, &resp.base);
 }
 

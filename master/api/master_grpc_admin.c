@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "master/admin/collection_delete.h"
+#include "master/api/keep_connected.h"
 #include "master/api/master_grpc.h"
 #include "master/assign/assign_error.h"
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
 #include "master/topology/legacy_shards.h"
+#include "master/vacuum/vacuum.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -23,13 +25,13 @@ static void on_list_cluster_nodes(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    keep_connected_cluster_nodes(master_of_call(call), call, req->client_type);
+    keep_connected_cluster_nodes(api_of_call(call), call, req->client_type);
     grpc_request_free(req);
 }
 
-static unsigned replicas_of(const struct master_server *m, const char *replication)
+static unsigned replicas_of(const struct master_node *self, const char *replication)
 {
-    struct replica_placement rp = m->default_placement;
+    struct replica_placement rp = self->default_placement;
 
     if (replication[0] != '\0')
         (void)replica_placement_parse(bytes_str(replication), &rp);
@@ -42,7 +44,7 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
 {
     MasterPb__StatisticsRequest *req = grpc_request(call, &master_pb__statistics_request__descriptor, message);
     MasterPb__StatisticsResponse resp = MASTER_PB__STATISTICS_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     struct topo_usage usage, cluster;
     struct topology_sums sums;
     uint8_t disk_type = DISK_TYPE_ANY;
@@ -51,16 +53,16 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
     if (req == NULL)
         return;
     if (req->disk_type[0] != '\0')
-        (void)disk_types_find(&m->topology.disk_types, bytes_str(req->disk_type), &disk_type);
-    cluster = topology_usage_on(&m->topology, NULL, disk_type);
-    usage = req->collection[0] != '\0' ? topology_usage_on(&m->topology, req->collection, disk_type) : cluster;
-    topology_sums_on(&m->topology, disk_type, &sums);
-    resp.total_size = sums.max_volumes * m->topology.size_limit_bytes;
+        (void)disk_types_find(&api->topology->disk_types, bytes_str(req->disk_type), &disk_type);
+    cluster = topology_usage_on(api->topology, NULL, disk_type);
+    usage = req->collection[0] != '\0' ? topology_usage_on(api->topology, req->collection, disk_type) : cluster;
+    topology_sums_on(api->topology, disk_type, &sums);
+    resp.total_size = sums.max_volumes * api->topology->size_limit_bytes;
     resp.used_size = usage.all_bytes;
     resp.file_count = usage.files;
     free_bytes = resp.total_size > cluster.all_bytes ? resp.total_size - cluster.all_bytes : 0;
     resp.logical_used_size = usage.bytes;
-    resp.logical_total_size = usage.bytes + free_bytes / replicas_of(m, req->replication);
+    resp.logical_total_size = usage.bytes + free_bytes / replicas_of(api->self, req->replication);
     grpc_call_reply(call, &resp.base);
     grpc_request_free(req);
 }
@@ -68,7 +70,7 @@ static void on_statistics(struct grpc_call *call, struct bytes message)
 /* ---- collections ---- */
 
 struct collection_names {
-    const struct master_server *master;
+    const struct master_api *api;
     MasterPb__Collection *storage, **list;
     size_t n, cap;
 };
@@ -77,7 +79,7 @@ static int add_name(struct volume_layout *l, void *arg)
 {
     struct collection_names *c = arg;
 
-    if (!collection_layout_exists(c->master, l))
+    if (!collection_layout_exists(c->api->lookups, l))
         return 0;
     for (size_t i = 0; i < c->n; i++)
         if (strcmp(c->storage[i].name, l->collection) == 0)
@@ -91,22 +93,22 @@ static int add_name(struct volume_layout *l, void *arg)
     return 0;
 }
 
-static bool collect_names(struct master_server *m, struct collection_names *c)
+static bool collect_names(struct master_api *api, struct collection_names *c)
 {
-    c->master = m;
-    c->cap = m->topology.layout_count;
+    c->api = api;
+    c->cap = api->topology->layout_count;
     c->storage = calloc(c->cap + 1, sizeof *c->storage);
     c->list = calloc(c->cap + 1, sizeof *c->list);
     if (c->storage == NULL || c->list == NULL)
         return false;
-    volume_layout_each(&m->topology, add_name, c);
+    volume_layout_each(api->topology, add_name, c);
     return true;
 }
 
 /* Ends the call when a list of collections would miss some. */
 static bool refused_while_starting(struct grpc_call *call)
 {
-    if (!lookup_starting(master_of_call(call)))
+    if (!lookup_starting(api_of_call(call)->lookups))
         return false;
     grpc_call_finish(call, GRPC_UNAVAILABLE, "collections: " LOOKUP_STARTING);
     return true;
@@ -120,7 +122,7 @@ static void on_collection_list(struct grpc_call *call, struct bytes message)
     (void)message;
     if (refused_while_starting(call))
         return;
-    if (collect_names(master_of_call(call), &c)) {
+    if (collect_names(api_of_call(call), &c)) {
         resp.collections = c.list;
         resp.n_collections = c.n;
         grpc_call_reply(call, &resp.base);
@@ -148,12 +150,12 @@ static void on_collection_delete(struct grpc_call *call, struct bytes message)
     p = pending_new(call, message);
     if (p != NULL) {
         p->wait.fn = on_job_ended;
-        rc = collection_delete(p->master, bytes_str(req->name), &p->wait);
+        rc = collection_delete(p->api->deleter, bytes_str(req->name), &p->wait);
         if (rc == DFS_ENOTFOUND) /* deleting what is not there is what was wanted */
             grpc_call_reply(call, &resp.base);
         else if (rc == DFS_EAGAIN)
             grpc_call_finish(call, GRPC_UNAVAILABLE, "collection '%.100s': " LOOKUP_STARTING, req->name);
-        else if (rc == DFS_EDENIED && topology_collection_role(&p->master->topology, req->name) != COLLECTION_USER)
+        else if (rc == DFS_EDENIED && topology_collection_role(p->api->topology, req->name) != COLLECTION_USER)
             grpc_call_finish(call, GRPC_FAILED_PRECONDITION, COLLECTION_NOT_DELETABLE, req->name);
         else if (rc != 0)
             grpc_call_finish(call, grpc_status_from_err(rc), "collection '%.100s': %s", req->name, dfs_err_text(rc));
@@ -166,14 +168,14 @@ static void on_collection_delete(struct grpc_call *call, struct bytes message)
 static void on_collection_statistics(struct grpc_call *call, struct bytes message)
 {
     MasterPb__CollectionStatisticsResponse resp = MASTER_PB__COLLECTION_STATISTICS_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     struct collection_names c = {0};
     MasterPb__CollectionStatistics *storage = NULL, **list = NULL;
 
     (void)message;
     if (refused_while_starting(call))
         return;
-    if (collect_names(m, &c)) {
+    if (collect_names(api, &c)) {
         storage = calloc(c.n + 1, sizeof *storage);
         list = calloc(c.n + 1, sizeof *list);
     }
@@ -182,7 +184,7 @@ static void on_collection_statistics(struct grpc_call *call, struct bytes messag
         goto out;
     }
     for (size_t i = 0; i < c.n; i++) {
-        struct topo_usage usage = topology_usage(&m->topology, c.storage[i].name);
+        struct topo_usage usage = topology_usage(api->topology, c.storage[i].name);
 
         master_pb__collection_statistics__init(&storage[i]);
         storage[i].collection = c.storage[i].name;
@@ -403,22 +405,22 @@ static void on_volume_list(struct grpc_call *call, struct bytes message)
 {
     MasterPb__VolumeListResponse resp = MASTER_PB__VOLUME_LIST_RESPONSE__INIT;
     MasterPb__TopologyInfo t = MASTER_PB__TOPOLOGY_INFO__INIT;
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     struct place_disks sums = {0};
     struct arena a = {0};
 
     (void)message;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE(n, api->topology)
         if (n->up)
             add_node(&sums, n);
-    t.id = (char *)(uintptr_t)sequencer_cluster_id(m->sequencer);
-    t.data_center_infos = arena_new(&a, m->topology.node_count * sizeof *t.data_center_infos);
-    for (struct data_node *n = m->topology.nodes; !a.failed && n != NULL; n = n->next)
+    t.id = (char *)(uintptr_t)sequencer_cluster_id(api->sequencer);
+    t.data_center_infos = arena_new(&a, api->topology->node_count * sizeof *t.data_center_infos);
+    for (struct data_node *n = api->topology->nodes; !a.failed && n != NULL; n = n->next)
         if (n->up && topology_first_of_data_center(n))
-            t.data_center_infos[t.n_data_center_infos++] = describe_data_center(&a, &m->topology, n);
-    t.disk_infos = describe_disks(&a, &m->topology, &sums, NULL, &t.n_disk_infos);
+            t.data_center_infos[t.n_data_center_infos++] = describe_data_center(&a, api->topology, n);
+    t.disk_infos = describe_disks(&a, api->topology, &sums, NULL, &t.n_disk_infos);
     resp.topology_info = &t;
-    resp.volume_size_limit_mb = m->topology.size_limit_bytes >> 20;
+    resp.volume_size_limit_mb = api->topology->size_limit_bytes >> 20;
     if (a.failed)
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "out of memory");
     else
@@ -446,7 +448,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
         free(a);
         return;
     }
-    a->master = p->master;
+    a->assigner = p->api->assigner;
     a->collection = bytes_str(req->collection);
     a->replication = bytes_str(req->replication);
     a->ttl = bytes_str(req->ttl);
@@ -461,7 +463,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     }
     if (rc == 0) {
         p->wait.fn = on_grown;
-        rc = volume_growth_start(&p->master->grower, &g, &p->wait, a->reason, sizeof a->reason);
+        rc = volume_growth_start(p->api->grower, &g, &p->wait, a->reason, sizeof a->reason);
     }
     if (rc != 0) {
         grpc_call_finish(call, grpc_status_from_err(rc), "%s", a->reason[0] != '\0' ? a->reason : dfs_err_text(rc));
@@ -488,8 +490,8 @@ static void on_vacuum_volume(struct grpc_call *call, struct bytes message)
 
     if (p != NULL) {
         p->wait.fn = on_job_ended;
-        rc = vacuum_start(p->master, req->garbage_threshold, req->volume_id, req->collection[0] != '\0' ? req->collection : NULL,
-                          &p->wait);
+        rc = vacuum_start(p->api->vacuums, req->garbage_threshold, req->volume_id,
+                          req->collection[0] != '\0' ? req->collection : NULL, &p->wait);
         if (rc != 0) {
             grpc_call_finish(call, grpc_status_from_err(rc), "%s", dfs_err_text(rc));
             pending_free(p);
@@ -503,7 +505,7 @@ static void on_disable_vacuum(struct grpc_call *call, struct bytes message)
     MasterPb__DisableVacuumResponse resp = MASTER_PB__DISABLE_VACUUM_RESPONSE__INIT;
 
     (void)message;
-    vacuum_policy_enable(master_of_call(call), false);
+    vacuum_policy_enable(api_of_call(call)->vacuums, false);
     grpc_call_reply(call, &resp.base);
 }
 
@@ -512,7 +514,7 @@ static void on_enable_vacuum(struct grpc_call *call, struct bytes message)
     MasterPb__EnableVacuumResponse resp = MASTER_PB__ENABLE_VACUUM_RESPONSE__INIT;
 
     (void)message;
-    vacuum_policy_enable(master_of_call(call), true);
+    vacuum_policy_enable(api_of_call(call)->vacuums, true);
     grpc_call_reply(call, &resp.base);
 }
 
@@ -523,7 +525,7 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
 {
     MasterPb__VolumeMarkReadonlyRequest *req = grpc_request(call, &master_pb__volume_mark_readonly_request__descriptor, message);
     MasterPb__VolumeMarkReadonlyResponse resp = MASTER_PB__VOLUME_MARK_READONLY_RESPONSE__INIT;
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     char url[ADDR_TEXT_MAX];
     struct data_node *n;
     struct topo_volume *v;
@@ -532,15 +534,15 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
     if (req == NULL)
         return;
     addr_join(bytes_str(req->ip), req->port, url);
-    n = topology_find_node(&m->topology, bytes_str(url));
-    v = topology_find(&m->topology, req->volume_id);
+    n = topology_find_node(api->topology, bytes_str(url));
+    v = topology_find(api->topology, req->volume_id);
     r = n != NULL && v != NULL ? topo_volume_replica(v, n) : NULL;
     if (r != NULL) {
         struct replica now = *r;
 
         now.read_only = req->is_readonly;
         now.can_delete = false;
-        topology_amend(&m->topology, v, &now);
+        topology_amend(api->topology, v, &now);
     }
     grpc_call_reply(call, &resp.base);
     grpc_request_free(req);

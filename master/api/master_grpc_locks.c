@@ -18,7 +18,7 @@ static void grant(struct grpc_call *call, struct admin_lock *l)
 {
     MasterPb__LeaseAdminTokenResponse resp = MASTER_PB__LEASE_ADMIN_TOKEN_RESPONSE__INIT;
 
-    admin_lock_renew(master_of_call(call), l);
+    admin_lock_renew(api_of_call(call)->locks, l);
     resp.token = (int64_t)l->state.token;
     resp.lock_ts_ns = (int64_t)l->state.time_ns;
     grpc_call_reply(call, &resp.base);
@@ -28,15 +28,15 @@ static void grant(struct grpc_call *call, struct admin_lock *l)
 static void on_committed(void *arg, int rc, const char *why)
 {
     struct pending_call *p = arg;
-    struct master_server *m = p->master;
+    struct master_api *api = p->api;
 
     if (rc == DFS_ECANCELLED || rc == DFS_ESTALE) {
         pending_done(p, rc, why);
         return;
     }
-    for (size_t i = 0; i < ARRAY_LEN(m->locks); i++) {
-        if (p->call != NULL && m->locks[i].until_ms != 0 && m->locks[i].state.token == p->token) {
-            grant(p->call, &m->locks[i]);
+    for (size_t i = 0; i < ARRAY_LEN(api->locks->all); i++) {
+        if (p->call != NULL && api->locks->all[i].until_ms != 0 && api->locks->all[i].state.token == p->token) {
+            grant(p->call, &api->locks->all[i]);
             pending_free(p);
             return;
         }
@@ -46,13 +46,13 @@ static void on_committed(void *arg, int rc, const char *why)
 
 static void take(struct grpc_call *call, struct bytes message, struct admin_lock *l)
 {
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     struct pending_call *p;
     int rc;
 
     l->state.token = (rand_u64() >> 1) | 1; /* a client without a lock sends 0 */
     l->state.time_ns = clock_wall_ns();
-    if (!admin_locks_logged(m)) {
+    if (!admin_locks_logged(api->locks)) {
         grant(call, l);
         return;
     }
@@ -60,9 +60,9 @@ static void take(struct grpc_call *call, struct bytes message, struct admin_lock
     if (p == NULL)
         return;
     p->token = l->state.token;
-    rc = raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_LOCK, .lock = l->state}, on_committed, p);
+    rc = raft_cluster_propose(api->raft, &(struct entry){.op = ENTRY_LOCK, .lock = l->state}, on_committed, p);
     if (rc == 0)
-        admin_lock_renew(m, l);
+        admin_lock_renew(api->locks, l);
     else
         pending_done(p, rc, dfs_err_text(rc));
 }
@@ -74,7 +74,7 @@ static void on_lease_token(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    l = strlen(req->lock_name) < sizeof l->state.name ? admin_lock_find(master_of_call(call), req->lock_name, true) : NULL;
+    l = strlen(req->lock_name) < sizeof l->state.name ? admin_lock_find(api_of_call(call)->locks, req->lock_name, true) : NULL;
     if (l == NULL) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many locks are held");
     } else if (l->until_ms != 0 && !is_holder(l, req->previous_token, req->previous_lock_time)) {
@@ -99,9 +99,9 @@ static void on_release_token(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    l = admin_lock_find(master_of_call(call), req->lock_name, false);
+    l = admin_lock_find(api_of_call(call)->locks, req->lock_name, false);
     if (l != NULL && is_holder(l, req->previous_token, req->previous_lock_time))
-        admin_lock_give_back(master_of_call(call), l);
+        admin_lock_give_back(api_of_call(call)->locks, l);
     grpc_call_reply(call, &resp.base);
     grpc_request_free(req);
 }
@@ -114,7 +114,7 @@ static void on_lock_status(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    l = admin_lock_find(master_of_call(call), req->lock_name, false);
+    l = admin_lock_find(api_of_call(call)->locks, req->lock_name, false);
     if (l != NULL) {
         resp.is_locked = true;
         resp.client_name = l->state.client;

@@ -9,7 +9,7 @@ static void on_list(struct grpc_call *call, struct bytes message)
 {
     MasterPb__RaftListClusterServersResponse resp = MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__INIT;
     MasterPb__RaftListClusterServersResponse__ClusterServers servers[RAFT_MEMBERS_MAX], *list[RAFT_MEMBERS_MAX];
-    const struct raft_view *v = raft_view(master_of_call(call)->raft);
+    const struct raft_view *v = raft_view(api_of_call(call)->raft);
     struct master_name names[RAFT_MEMBERS_MAX];
 
     (void)message;
@@ -35,7 +35,7 @@ static void start_change(struct grpc_call *call, struct bytes message, raft_view
                          raft_done_fn *done)
 {
     struct pending_call *p = pending_new(call, message);
-    int rc = p != NULL ? change(p->master->raft, address, done, p) : 0;
+    int rc = p != NULL ? change(p->api->raft, address, done, p) : 0;
 
     if (rc != 0)
         pending_done(p, rc, dfs_err_text(rc));
@@ -58,7 +58,7 @@ static void on_remove(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    member = member_named(raft_view(master_of_call(call)->raft), req->id);
+    member = member_named(raft_view(api_of_call(call)->raft), req->id);
     if (member != NULL && member->up && !req->force)
         grpc_call_finish(call, GRPC_FAILED_PRECONDITION, "master %s is running: stop it first, or use force", req->id);
     else
@@ -76,8 +76,8 @@ static void on_transferred(void *arg, int rc, const char *why)
         pending_done(p, rc, why);
         return;
     }
-    leader = master_name(raft_view(p->master->raft)->leader);
-    resp.previous_leader = p->master->self;
+    leader = master_name(raft_view(p->api->raft)->leader);
+    resp.previous_leader = p->api->self->address;
     resp.new_leader = leader.text;
     grpc_call_reply(p->call, &resp.base);
     pending_free(p);

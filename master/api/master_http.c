@@ -13,23 +13,27 @@
 #include "master/base/emptied_volumes.h"
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
+#include "master/health/master_metrics.h"
+#include "master/health/master_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/page.h"
 #include "master/health/top.h"
 #include "master/inventory/inventory.h"
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/sets/listing.h"
 #include "master/sets/port_check.h"
 #include "master/sets/verdict.h"
+#include "master/vacuum/vacuum.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/health/findings_format.h"
 #include "net/health/process_metrics.h"
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
 #include "net/sys/process.h"
+#include "net/version.h"
 #include "net/wire_phrases.h"
 
 /* SeaweedFS looks at the method on few routes only, and its clients use any: DELETE for a vacuum, POST to assign. */
@@ -48,7 +52,7 @@ static void run_dir_status(struct master_req *q)
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
-    status_dir(q->master, &w);
+    status_dir(q->api->monitor, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -62,7 +66,7 @@ static void run_vol_status(struct master_req *q)
     uint64_t copies = 0;
     struct jsonw w;
 
-    for (const struct data_node *n = q->master->topology.nodes; n != NULL; n = n->next)
+    for (const struct data_node *n = q->api->topology->nodes; n != NULL; n = n->next)
         copies += placement_filter_match(&f, n) ? n->volume_count : 0;
     if (copies > VOL_STATUS_COPIES_MAX) {
         http_reply_error(q->http, 406,
@@ -71,7 +75,7 @@ static void run_vol_status(struct master_req *q)
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
-    status_volumes(q->master, &f, &w);
+    status_volumes(q->api->monitor, &f, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -86,28 +90,28 @@ static void run_vol_sets(struct master_req *q)
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
-    listing_json(q->master->controller, first, one.n != 0 ? first : UINT32_MAX, &w);
+    listing_json(q->api->controller, first, one.n != 0 ? first : UINT32_MAX, &w);
     master_reply_json(q, 200, &w);
 }
 
 static void run_node_ls(struct master_req *q)
 {
-    inventory_serve(q->master->inventory, &inventory_nodes, q->http, &q->params);
+    inventory_serve(q->api->inventory, &inventory_nodes, q->http, &q->params);
 }
 
 static void run_disk_ls(struct master_req *q)
 {
-    inventory_serve(q->master->inventory, &inventory_disks, q->http, &q->params);
+    inventory_serve(q->api->inventory, &inventory_disks, q->http, &q->params);
 }
 
 static void run_volume_ls(struct master_req *q)
 {
-    inventory_serve(q->master->inventory, &inventory_volumes, q->http, &q->params);
+    inventory_serve(q->api->inventory, &inventory_volumes, q->http, &q->params);
 }
 
 static void run_collection_ls(struct master_req *q)
 {
-    inventory_serve(q->master->inventory, &inventory_collections, q->http, &q->params);
+    inventory_serve(q->api->inventory, &inventory_collections, q->http, &q->params);
 }
 
 static void run_cluster_status(struct master_req *q)
@@ -115,7 +119,7 @@ static void run_cluster_status(struct master_req *q)
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
-    cluster_status_json(q->master, &w);
+    cluster_status_json(q->api->monitor, &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -135,7 +139,7 @@ static void run_collection_info(struct master_req *q)
         http_reply_error(q->http, 400, "collection is required");
         return;
     }
-    rc = collection_find(q->master, name, text);
+    rc = collection_find(q->api->lookups, name, text);
     if (rc == DFS_EAGAIN) {
         master_reply_rejected(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, text);
         return;
@@ -149,7 +153,7 @@ static void run_collection_info(struct master_req *q)
         return;
     }
     jsonw_init(&w, master_req_pretty(q));
-    status_collection(q->master, text, http_params_bool(&q->params, "detail", false), &w);
+    status_collection(q->api->topology, text, http_params_bool(&q->params, "detail", false), &w);
     master_reply_json(q, 200, &w);
 }
 
@@ -158,7 +162,7 @@ static void run_healthz(struct master_req *q)
 {
     struct bytes padding = http_header_get(&q->http->head, PORT_CHECK_HEADER);
 
-    http_reply_begin(q->http, q->master->draining ? 503 : 200);
+    http_reply_begin(q->http, q->api->self->draining ? 503 : 200);
     if (padding.n == PORT_CHECK_BYTES)
         http_reply_header(q->http, PORT_CHECK_HEADER, padding);
     http_reply_bytes(q->http, BYTES_NONE);
@@ -168,8 +172,8 @@ static void run_cluster_healthz(struct master_req *q)
 {
     char why[RELAY_WHY_MAX];
 
-    if (raft_view(q->master->raft)->leader[0] == '\0')
-        master_reply_rejected(q, 503, "leader", "%s", relay_why_not(q->master->relay, why));
+    if (raft_view(q->api->raft)->leader[0] == '\0')
+        master_reply_rejected(q, 503, "leader", "%s", relay_why_not(q->api->relay, why));
     else
         run_healthz(q);
 }
@@ -177,15 +181,15 @@ static void run_cluster_healthz(struct master_req *q)
 /* For load balancers and rolling restarts. */
 static void run_readyz(struct master_req *q)
 {
-    const struct raft_view *v = raft_view(q->master->raft);
+    const struct raft_view *v = raft_view(q->api->raft);
     char text[FINDINGS_BRIEF_MAX];
 
     if (v->role != MASTER_LEADER && v->role != MASTER_FOLLOWER)
         master_reply_rejected(q, 503, "member", "this master is not part of a Raft cluster: %s", v->trouble);
-    else if (v->leader[0] == '\0' || q->master->draining)
+    else if (v->leader[0] == '\0' || q->api->self->draining)
         run_cluster_healthz(q);
     else
-        http_reply_text(q->http, 200, "%s", findings_brief(health_findings(q->master), text));
+        http_reply_text(q->http, 200, "%s", findings_brief(health_findings(q->api->monitor), text));
 }
 
 static void run_cluster_health(struct master_req *q)
@@ -194,9 +198,9 @@ static void run_cluster_health(struct master_req *q)
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    findings_json(health_findings(q->master), loop_wall_s(q->master->loop), &w);
+    findings_json(health_findings(q->api->monitor), loop_wall_s(q->api->loop), &w);
     if (http_params_bool(&q->params, "traffic", false))
-        master_page_put_traffic(q->master->page, &w);
+        master_page_put_traffic(q->api->monitor->page, &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -207,7 +211,7 @@ static void run_vol_emptied(struct master_req *q)
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    emptied_volumes_json(q->master, &w);
+    emptied_volumes_json(q->api->emptied, &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -215,18 +219,18 @@ static void run_vol_emptied(struct master_req *q)
 /* Only the leader knows the buckets, the file systems and the volumes that are offline, so a follower shows the leader's page. */
 static void run_page(struct master_req *q)
 {
-    if (!q->forwarded && !http_params_bool(&q->params, "local", false) && health_agrees_with_leader(q->master))
+    if (!q->forwarded && !http_params_bool(&q->params, "local", false) && health_agrees_with_leader(q->api->monitor))
         master_req_forward(q, BY_LEADER_IF_ANY);
     else
-        master_page_serve(q->master->page, q->http);
+        master_page_serve(q->api->monitor->page, q->http);
 }
 
 static void run_metrics(struct master_req *q)
 {
     struct text_buffer t = {0};
 
-    master_metrics(q->master, &t);
-    if (q->master->options.more_metrics != NULL) /* -metricsPort has them from the volume server, but this page does not */
+    master_metrics(q->api->monitor, &t);
+    if (q->api->self->options.more_metrics != NULL) /* -metricsPort has them from the volume server, but this page does not */
         process_metrics(&t);
     http_reply_begin(q->http, t.failed ? 500 : 200);
     http_reply_header(q->http, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));
@@ -236,14 +240,14 @@ static void run_metrics(struct master_req *q)
 
 static void run_stats_counter(struct master_req *q)
 {
-    const uint64_t *c = q->master->counts;
+    const uint64_t *c = q->api->self->counts;
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_object(&w, "Counters");
     jsonw_put_u64(&w, "Requests", c[COUNT_HTTP]);
-    jsonw_put_u64(&w, "Connections", http_server_connections(q->master->http));
+    jsonw_put_u64(&w, "Connections", http_server_connections(q->api->http));
     jsonw_put_u64(&w, "AssignRequests", c[COUNT_ASSIGN]);
     jsonw_put_u64(&w, "LookupRequests", c[COUNT_LOOKUP]);
     jsonw_object_end(&w);
@@ -332,11 +336,11 @@ static void run_grow(struct master_req *q)
         http_reply_error(q->http, 406, "at most %u volumes at a time", GROWTH_VOLUMES_MAX);
         return;
     }
-    topology_sums_on(&q->master->topology, q->grow_layout->disk_type, &sums);
+    topology_sums_on(q->api->topology, q->grow_layout->disk_type, &sums);
     uint64_t wanted = count * replica_placement_copies(q->grow_layout->placement);
     if (wanted > sums.free_slots) {
-        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter,
-                              reason, sizeof reason);
+        volume_growth_explain(q->api->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter, reason,
+                              sizeof reason);
         http_reply_error(q->http, 406, "only %llu volumes left, not enough for %llu: %s", (unsigned long long)sums.free_slots,
                          (unsigned long long)wanted, reason);
         return;
@@ -346,7 +350,7 @@ static void run_grow(struct master_req *q)
     r.count = (uint32_t)count;
     r.preallocate_bytes = q->assign.preallocate_bytes;
     q->job_wait.fn = on_grown;
-    rc = volume_growth_start(&q->master->grower, &r, &q->job_wait, reason, sizeof reason);
+    rc = volume_growth_start(q->api->grower, &r, &q->job_wait, reason, sizeof reason);
     if (rc != 0) {
         http_reply_error(q->http, rc == DFS_ENOSPC ? 406 : rc == DFS_EBUSY ? 503 : 500, "%s", reason);
         return;
@@ -369,7 +373,7 @@ static void on_vacuumed(struct job_waiter *w, int rc, const char *why)
 
 static void run_vacuum(struct master_req *q)
 {
-    double threshold = q->master->options.garbage_threshold;
+    double threshold = q->api->self->options.garbage_threshold;
     uint64_t only = 0;
     int rc;
 
@@ -380,7 +384,7 @@ static void run_vacuum(struct master_req *q)
         return;
     }
     q->job_wait.fn = on_vacuumed;
-    rc = vacuum_start(q->master, threshold, (uint32_t)only, NULL, &q->job_wait);
+    rc = vacuum_start(q->api->vacuums, threshold, (uint32_t)only, NULL, &q->job_wait);
     if (rc != 0) {
         http_reply_error(q->http, http_status_from_err(rc), "%s", dfs_err_text(rc));
         return;
@@ -410,7 +414,7 @@ static void run_collection_delete(struct master_req *q)
     }
     http_req_hold(q->http);
     q->job_wait.fn = on_collection_deleted;
-    rc = collection_delete(q->master, name, &q->job_wait);
+    rc = collection_delete(q->api->deleter, name, &q->job_wait);
     if (rc == 0)
         return;
     if (rc == DFS_ENOTFOUND || rc == DFS_EINVAL)
@@ -419,7 +423,7 @@ static void run_collection_delete(struct master_req *q)
         master_reply_rejected(q, 503, "starting", "collection %.100s: " LOOKUP_STARTING, name.p);
     else if (rc == DFS_EUNAVAILABLE)
         refuse_as_offline(q, name.p);
-    else if (rc == DFS_EDENIED && topology_collection_role(&q->master->topology, name.p) != COLLECTION_USER)
+    else if (rc == DFS_EDENIED && topology_collection_role(q->api->topology, name.p) != COLLECTION_USER)
         http_reply_error(q->http, 409, COLLECTION_NOT_DELETABLE, name.p);
     else
         http_reply_error(q->http, 500, "%s", dfs_err_text(rc));
@@ -428,7 +432,7 @@ static void run_collection_delete(struct master_req *q)
 
 static void run_mirror_report(struct master_req *q)
 {
-    int rc = mirror_reports_take(health_mirrors(q->master), &q->params, loop_now_ms(q->master->loop));
+    int rc = mirror_reports_take(health_mirrors(q->api->monitor), &q->params, loop_now_ms(q->api->loop));
 
     if (rc == 0)
         http_reply_empty(q->http, 204);
@@ -440,12 +444,12 @@ static void run_mirror_report(struct master_req *q)
 
 static void run_gateway_report(struct master_req *q)
 {
-    int rc = health_take_gateway_report(q->master, &q->params);
+    int rc = health_take_gateway_report(q->api->monitor, &q->params);
 
     if (rc == 0)
-        rc = master_page_take_traffic(q->master->page, &q->params);
+        rc = master_page_take_traffic(q->api->monitor->page, &q->params);
     if (rc == 0)
-        rc = verdict_take_gateway_report(q->master, &q->params);
+        rc = verdict_take_gateway_report(q->api->controller, &q->params);
     if (rc == 0)
         http_reply_empty(q->http, 204);
     else
@@ -465,7 +469,7 @@ static void run_top(struct master_req *q)
         return;
     }
     jsonw_init(&w, false);
-    if (top_json(q->master, health_load(q->master), view, &w) == 0 && jsonw_done(&w, &text) == 0)
+    if (top_json(q->api->monitor, health_load(q->api->monitor), view, &w) == 0 && jsonw_done(&w, &text) == 0)
         http_reply_json_text(q->http, 200, text);
     else
         http_reply_error(q->http, 503, "out of memory");
@@ -584,16 +588,16 @@ static void reply_options(struct http_req *r)
 
 static bool admitted(struct http_req *r, const struct master_route *route)
 {
-    struct master_server *m = r->server_arg;
+    struct master_api *api = r->server_arg;
     struct gate_request q = {
         .permission = route->permission,
-        .port = r->server == m->http_admin ? PORT_ADMIN : PORT_MAIN,
+        .port = r->server == api->http_admin ? PORT_ADMIN : PORT_MAIN,
         .is_for_journal = route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report,
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 
-    q.has_issued_key = q.client.p != NULL && cluster_key_is_in(raft_cluster_fsm(m->raft)->ids.cluster_key, &r->head);
-    return gate_admits(&m->gate, r, &q);
+    q.has_issued_key = q.client.p != NULL && cluster_key_is_in(raft_cluster_fsm(api->raft)->ids.cluster_key, &r->head);
+    return gate_admits(api->gate, r, &q);
 }
 
 static bool refused_at_once(struct http_req *r, const struct master_route *route)
@@ -618,9 +622,9 @@ static bool refused_at_once(struct http_req *r, const struct master_route *route
  * opened on purpose by an option of its own. */
 static bool is_disabled(const struct http_req *r, const struct master_route *route)
 {
-    const struct master_server *m = r->server_arg;
+    const struct master_api *api = r->server_arg;
 
-    if (!m->options.disable_http || r->server == m->http_admin)
+    if (!api->self->options.disable_http || r->server == api->http_admin)
         return false;
     return route == NULL || route->run == run_metrics ||
            (route->permission != PERM_PUBLIC && route->permission != PERM_PROBE && route->permission != PERM_STATUS);
@@ -628,12 +632,12 @@ static bool is_disabled(const struct http_req *r, const struct master_route *rou
 
 static void on_request(struct http_req *r)
 {
-    struct master_server *m = r->server_arg;
+    struct master_api *api = r->server_arg;
     const struct master_route *route = find_route(r->head.path);
     struct master_req *q;
     int rc;
 
-    m->counts[COUNT_HTTP]++;
+    api->self->counts[COUNT_HTTP]++;
     if (is_disabled(r, route)) {
         http_reply_error(r, 404, "this master " WIRE_HTTP_DISABLED ": use gRPC");
         return;
@@ -649,7 +653,7 @@ static void on_request(struct http_req *r)
     }
     r->user = q;
     q->http = r;
-    q->master = m;
+    q->api = api;
     q->route = route;
     http_params_init(&q->params);
     rc = http_params_parse(&q->params, r->head.query);
@@ -691,7 +695,7 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
 
 static bool is_ours_to_answer(const struct master_req *q)
 {
-    return q->route->by == BY_ANY || master_leads(q->master) ||
+    return q->route->by == BY_ANY || master_leads(q->api->self) ||
            ((q->route->flags & ROUTE_LOCAL) != 0 && http_params_bool(&q->params, "local", false));
 }
 
@@ -701,7 +705,7 @@ static bool is_ours_to_answer(const struct master_req *q)
 static bool sends_client_elsewhere(struct master_req *q)
 {
     if ((q->route->run != master_assign && q->route->run != master_lookup) ||
-        http_req_connected_ms(q->http) >= q->master->unsteady_ms)
+        http_req_connected_ms(q->http) >= q->api->self->unsteady_ms)
         return false;
     http_req_close_after(q->http);
     master_reply_rejected(q, 503, "unsteady",
@@ -724,7 +728,7 @@ static void on_end(struct http_req *r)
 
     if (q == NULL || r->replied || q->forwarded)
         return;
-    if (q->submit == NULL && !gate_admits_form(&q->master->gate, r, q->form_read))
+    if (q->submit == NULL && !gate_admits_form(q->api->gate, r, q->form_read))
         return;
     if (q->form_read.n != 0) {
         q->body = &q->form_read;
@@ -743,7 +747,7 @@ static void on_end(struct http_req *r)
     if (q->route == NULL)
         reply_unknown(r);
     else if ((q->route->flags & ROUTE_HEALTH) != 0)
-        health_serve(q->master, r, run_route);
+        health_serve(q->api->monitor, r, run_route);
     else if (is_ours_to_answer(q))
         q->route->run(q);
     else if (q->route->run == master_assign)
@@ -760,7 +764,7 @@ static void on_close(struct http_req *r)
     if (q == NULL)
         return;
     if (q->route != NULL && (q->route->run == master_assign || q->route->run == master_lookup))
-        master_page_time(q->master->page, r);
+        master_page_time(q->api->monitor->page, r);
     if (q->submit != NULL)
         submit_close(q);
     http_params_release(&q->params);

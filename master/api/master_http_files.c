@@ -6,10 +6,10 @@
 #include "master/assign/assign_error.h"
 #include "master/assign/spread.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/auth/gate.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_util.h"
 #include "net/site.h"
@@ -43,7 +43,7 @@ static size_t issue(const struct master_req *q, struct token_grant grant, char t
     if (grant.no_manifest && grant.count == 0)
         grant.count = 1;
     grant.no_chunks |= grant.no_manifest && grant.use == TOKEN_WRITE;
-    return lookup_issue_token(q->master, &grant, token);
+    return lookup_issue_token(q->api->topology, &grant, token);
 }
 
 /* Clients of SeaweedFS look for the token in the header.  token: "" for none. */
@@ -183,7 +183,7 @@ int master_req_assign(struct master_req *q)
     struct assign *a = &q->assign;
     uint64_t growth = 0;
 
-    a->master = q->master;
+    a->assigner = q->api->assigner;
     /* SeaweedFS takes any count: what is no number counts as one. */
     if (http_params_u64(p, "count", 1, &a->count) != 0 || a->count == 0)
         a->count = 1;
@@ -244,12 +244,12 @@ static void put_known_sites(const struct master_req *q, struct jsonw *w)
     struct bytes site = http_params_get(&q->params, SITE_PARAMETER);
     char known[SITE_LIST_MAX] = "";
 
-    if (site.n == 0 || lookup_starting(q->master))
+    if (site.n == 0 || lookup_starting(q->api->lookups))
         return;
-    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, q->api->topology)
         if (bytes_eq(site, bytes_str(n->data_center)))
             return;
-    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, q->api->topology)
         site_list_add(known, n->data_center);
     if (known[0] != '\0')
         jsonw_put_str(w, SITES_MEMBER, known);
@@ -260,7 +260,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 {
     struct lookup_servers at;
     uint32_t id = 0;
-    int rc = lookup_volume(q->master, text, http_params_get(&q->params, "collection"), &id, &at);
+    int rc = lookup_volume(q->api->lookups, text, http_params_get(&q->params, "collection"), &id, &at);
     struct bytes shown = lookup_volume_part(text);
     char why[RELAY_WHY_MAX];
 
@@ -273,7 +273,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     else if (rc == DFS_EINVAL)
         jsonw_put_printf(w, "error", "unknown volume id %.*s", BYTES_SHOWN(text, 100));
     else if (rc == DFS_EAGAIN)
-        jsonw_put_printf(w, "error", "volume id %u: %s", id, lookup_why_unsure(q->master, why));
+        jsonw_put_printf(w, "error", "volume id %u: %s", id, lookup_why_unsure(q->api->lookups, why));
     else if (rc == DFS_EUNAVAILABLE)
         jsonw_put_printf(w, "error", "volume id %u: " LOOKUP_AWAY, id);
     else
@@ -292,7 +292,7 @@ void master_lookup(struct master_req *q)
 
     if (text.n == 0)
         text = file;
-    if (forwards(q, lookup_handled_by(q->master, text)))
+    if (forwards(q, lookup_handled_by(q->api->lookups, text)))
         return;
     jsonw_init(&w, master_req_pretty(q));
     status = lookup_one(q, text, &w);
@@ -322,7 +322,7 @@ static void each_volume_id(struct master_req *q, void (*fn)(struct master_req *q
 
 static void note_responder(struct master_req *q, struct bytes text, void *arg)
 {
-    enum handled_by *all = arg, by = lookup_handled_by(q->master, text);
+    enum handled_by *all = arg, by = lookup_handled_by(q->api->lookups, text);
 
     if (by > *all)
         *all = by;
@@ -372,13 +372,13 @@ static void redirect(struct master_req *q, struct bytes path)
     char why[RELAY_WHY_MAX];
     const char *to;
     uint32_t id = 0;
-    int rc = lookup_volume(q->master, path, http_params_get(&q->params, "collection"), &id, &at);
+    int rc = lookup_volume(q->api->lookups, path, http_params_get(&q->params, "collection"), &id, &at);
 
     if (rc == DFS_EINVAL) {
         http_reply_text(q->http, 404, "404 page not found\n");
     } else if (rc == DFS_EAGAIN) {
-        master_reply_rejected(q, 503, master_leads(q->master) ? "starting" : "leader", "volume id %u: %s", id,
-                              lookup_why_unsure(q->master, why));
+        master_reply_rejected(q, 503, master_leads(q->api->self) ? "starting" : "leader", "volume id %u: %s", id,
+                              lookup_why_unsure(q->api->lookups, why));
     } else if (rc == DFS_EUNAVAILABLE) {
         master_reply_rejected(q, 503, "away", "volume id %u: " LOOKUP_AWAY, id);
     } else if (rc != 0) {
@@ -412,6 +412,6 @@ void master_redirect(struct master_req *q)
 {
     struct bytes path = master_req_file(q);
 
-    if (!forwards(q, lookup_handled_by(q->master, path)))
+    if (!forwards(q, lookup_handled_by(q->api->lookups, path)))
         redirect(q, path);
 }

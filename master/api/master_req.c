@@ -6,6 +6,7 @@
 
 #include "master/api/relay_http.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 
 bool master_req_pretty(const struct master_req *q)
 {
@@ -47,11 +48,10 @@ static void handle_locally(struct http_req *r)
 
 void master_req_forward(struct master_req *q, enum handled_by by)
 {
-    const char *key = raft_cluster_fsm(q->master->raft)->ids.cluster_key;
-    const char *client = gate_client_name(&q->master->gate, q->http);
+    const char *key = raft_cluster_fsm(q->api->raft)->ids.cluster_key;
+    const char *client = gate_client_name(q->api->gate, q->http);
     bool is_form = q->body == &q->form_read;
 
     q->forwarded = true;
-    relay_http(q->master->relay,
-               &(struct relay_request){q->http, by, client, key, q->body, q->body_count, handle_locally, is_form});
+    relay_http(q->api->relay, &(struct relay_request){q->http, by, client, key, q->body, q->body_count, handle_locally, is_form});
 }

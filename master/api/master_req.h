@@ -2,7 +2,11 @@
 #ifndef DFS_MASTER_API_MASTER_REQ_H
 #define DFS_MASTER_API_MASTER_REQ_H
 
-#include "master/master.h"
+#include "master/api/master_api.h"
+#include "master/assign/assign.h"
+#include "master/base/relay.h"
+#include "net/http/http_util.h"
+#include "net/text/reporter.h"
 
 struct master_req;
 
@@ -16,7 +20,7 @@ struct master_route {
 
 struct master_req {
     struct http_req *http;
-    struct master_server *master;
+    struct master_api *api;
     const struct master_route *route;
     struct http_params params;
     char *form; /* body of a form post */

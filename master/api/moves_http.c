@@ -25,8 +25,8 @@ static const char *text_of(const struct master_req *q, const char *key)
 static bool find_end(struct master_req *q, const char *server_key, const char *dir_key, bool needs_dir, struct move_end *out)
 {
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->master->repair, &said);
-    struct data_node *n = disk_name_server(&q->master->topology, text_of(q, server_key), &s);
+    struct reporter s = planner_speaker(q->api->repair, &said);
+    struct data_node *n = disk_name_server(q->api->topology, text_of(q, server_key), &s);
     bool has_dir = n != NULL && (needs_dir || text_of(q, dir_key)[0] != '\0');
     const struct disk_report *disk = has_dir && n->up ? disk_name_dir(n, text_of(q, dir_key), &s) : NULL;
 
@@ -34,7 +34,7 @@ static bool find_end(struct master_req *q, const char *server_key, const char *d
         reportf(&s, "%s is offline: start it, or give it up with `dfs volume drain`.", n->url);
     else if (disk != NULL && (disk->number >= n->uuid_count || disk->uuid[0] == '\0'))
         reportf(&s, "'%.200s' on %s is not in use.", disk->path, n->url);
-    else if (n != NULL && repair_nodes_of(&q->master->repair->repair_nodes, n) == NULL)
+    else if (n != NULL && repair_nodes_of(&q->api->repair->repair_nodes, n) == NULL)
         reportf(&s, "The leader is out of memory.");
     if (n != NULL && said.count == 0) {
         *out = (struct move_end){n, disk != NULL ? disk->number : DIR_NONE};
@@ -52,7 +52,7 @@ static bool find_end(struct master_req *q, const char *server_key, const char *d
 /* `more` is a further sentence, or NULL. */
 static void reply_disk_drain(struct master_req *q, const struct move_end *disk, const char *more)
 {
-    struct repair *r = q->master->repair;
+    struct repair *r = q->api->repair;
     const struct repair_node *d = disk->node->repair_node;
     const struct fsm_location *location = disk_drain_location(r, disk->node, disk->dir);
     bool on = location != NULL && fsm_location_disk_drains(location);
@@ -62,7 +62,7 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     const struct disk_report *report = data_node_disk_by_uuid(disk->node, disk->node->uuids[disk->dir].text);
 
     if (report != NULL && (on || more != NULL) && !asks(q, "cancel"))
-        stop_check_drain(q->master, disk->node, report, &s);
+        stop_check_drain(q->api->policies, disk->node, report, &s);
     bool done = on && disk_drain_say(r, d, disk->dir, &s);
 
     if (!on && location != NULL && fsm_location_server_drains(location))
@@ -71,7 +71,7 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     else if (!on && more == NULL)
         reportf(&s, "Disk %u of %s is not being drained.", disk->dir, d->url);
     if (more != NULL)
-        shard_drain_say_dry_run(q->master->coding, disk->node, disk->dir, &s);
+        shard_drain_say_dry_run(q->api->coding, disk->node, disk->dir, &s);
     if (more != NULL)
         reportf(&s, "%s This was a dry run.", more);
     jsonw_array_end(&w);
@@ -91,7 +91,7 @@ static void on_disk_drain_set(void *arg, int rc, const char *why)
     struct master_req *q = arg;
     struct move_end disk;
 
-    planner_wake(q->master->repair);
+    planner_wake(q->api->repair);
     if (rc != 0)
         master_reply_rejected(q, 503, "leader", "%s", why);
     else if (find_end(q, "server", "dir", true, &disk))
@@ -101,7 +101,7 @@ static void on_disk_drain_set(void *arg, int rc, const char *why)
 
 static void propose_disk_drain(struct master_req *q, const struct fsm_location *location, bool on)
 {
-    if (location == NULL || disk_drain_set(q->master->repair, location, on, on_disk_drain_set, q) != 0)
+    if (location == NULL || disk_drain_set(q->api->repair, location, on, on_disk_drain_set, q) != 0)
         master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
     else
         http_req_hold(q->http);
@@ -110,10 +110,10 @@ static void propose_disk_drain(struct master_req *q, const struct fsm_location *
 static void begin_disk_drain(struct master_req *q, const struct move_end *disk, const struct fsm_location *location)
 {
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->master->repair, &said);
+    struct reporter s = planner_speaker(q->api->repair, &said);
 
-    if (!shard_drain_is_possible(q->master->coding, disk->node, disk->dir, &s) ||
-        !disk_drain_is_possible(q->master->repair, disk->node->repair_node, disk->dir, &s))
+    if (!shard_drain_is_possible(q->api->coding, disk->node, disk->dir, &s) ||
+        !disk_drain_is_possible(q->api->repair, disk->node->repair_node, disk->dir, &s))
         http_reply_error(q->http, 409, "Disk %u of %s cannot be drained. %s", disk->dir, disk->node->url, said.first[0]);
     else if (asks(q, "apply"))
         propose_disk_drain(q, location, true);

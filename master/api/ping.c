@@ -8,12 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/api/keep_connected.h"
 #include "master/api/master_grpc.h"
-#include "master/master.h"
 #include "master/raft/members.h"
+#include "master/topology/topology.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/work.h"
 
 #define PING_TIMEOUT_MS 5000u
 #define PING_LOOK_UPS_MAX 64u
@@ -92,20 +94,20 @@ static void on_looked_up(struct work *w)
         on_response(p, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)), NULL);
 }
 
-static int start_to_master(struct ping *p, struct master_server *m)
+static int start_to_master(struct ping *p, struct master_api *api)
 {
-    const struct raft_member *member = member_named(raft_view(m->raft), p->target);
+    const struct raft_member *member = member_named(raft_view(api->raft), p->target);
 
     if (member == NULL || addr_parse(bytes_str(member->address), &p->master_at) != 0)
         return DFS_ENOTFOUND;
-    if (work_pending(m->names) >= PING_LOOK_UPS_MAX)
+    if (work_pending(api->names) >= PING_LOOK_UPS_MAX)
         return DFS_EBUSY;
-    p->look_up = (struct work){.loop = m->loop, .run = look_up, .done = on_looked_up};
-    work_submit(m->names, &p->look_up);
+    p->look_up = (struct work){.loop = api->loop, .run = look_up, .done = on_looked_up};
+    work_submit(api->names, &p->look_up);
     return 0;
 }
 
-static int start(struct ping *p, struct master_server *m, const char *type)
+static int start(struct ping *p, struct master_api *api, const char *type)
 {
     struct grpc_channel *ch;
     struct data_node *n;
@@ -116,34 +118,34 @@ static int start(struct ping *p, struct master_server *m, const char *type)
     if (rc != 0)
         return DFS_ENOTFOUND;
     if (strcmp(type, "master") == 0)
-        return start_to_master(p, m);
+        return start_to_master(p, api);
     if (strcmp(type, "filer") == 0) {
-        if (!keep_connected_filer(m, &at, &at))
+        if (!keep_connected_filer(api, &at, &at))
             return DFS_ENOTFOUND;
-        rc = grpc_channel_new(m->loop, &at, NULL, NULL, &p->channel);
+        rc = grpc_channel_new(api->loop, &at, NULL, NULL, &p->channel);
         return rc != 0 ? rc : ask(p, p->channel, "/filer_pb.SeaweedFiler/Ping");
     }
     addr_format(&at, url);
-    n = strcmp(type, "volumeServer") == 0 ? topology_find_node(&m->topology, bytes_str(url)) : NULL;
+    n = strcmp(type, "volumeServer") == 0 ? topology_find_node(api->topology, bytes_str(url)) : NULL;
     if (n == NULL)
         return DFS_ENOTFOUND;
-    rc = n->up ? data_node_channel(n, m->loop, &ch) : DFS_EUNAVAILABLE;
+    rc = n->up ? data_node_channel(n, api->loop, &ch) : DFS_EUNAVAILABLE;
     return rc != 0 ? rc : ask(p, ch, "/volume_server_pb.VolumeServer/Ping");
 }
 
-static bool is_self(const struct master_server *m, const MasterPb__PingRequest *req)
+static bool is_self(const struct master_node *self, const MasterPb__PingRequest *req)
 {
     if (req->target[0] == '\0')
         return true;
     return strcmp(req->target_type, "master") == 0 &&
-           (strcmp(req->target, m->self) == 0 || strcmp(req->target, m->self_grpc) == 0);
+           (strcmp(req->target, self->address) == 0 || strcmp(req->target, self->grpc_address) == 0);
 }
 
 static void on_ping(struct grpc_call *call, struct bytes message);
 
 static void ping_other(struct grpc_call *call, struct bytes message, const MasterPb__PingRequest *req)
 {
-    struct master_server *m = master_of_call(call);
+    struct master_api *api = api_of_call(call);
     struct ping *p = calloc(1, sizeof *p);
     int rc;
 
@@ -154,14 +156,14 @@ static void ping_other(struct grpc_call *call, struct bytes message, const Maste
     p->call = call;
     p->start_ns = (int64_t)clock_wall_ns();
     snprintf(p->target, sizeof p->target, "%s", req->target);
-    rc = start(p, m, req->target_type);
+    rc = start(p, api, req->target_type);
     if (rc == 0) {
         grpc_call_set_user(call, p);
         grpc_call_pause(call); /* a second message would take this one's place */
         return;
     }
-    if (!master_leads(m) && strcmp(req->target_type, "master") != 0)
-        relay_grpc(m->relay, &(struct relay_message){call, message, BY_LEADER, false, on_ping});
+    if (!master_leads(api->self) && strcmp(req->target_type, "master") != 0)
+        relay_grpc(api->relay, &(struct relay_message){call, message, BY_LEADER, false, on_ping});
     else if (rc == DFS_ENOTFOUND)
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "unknown ping target %.200s of type %.40s", req->target, req->target_type);
     else
@@ -177,7 +179,7 @@ static void on_ping(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    if (is_self(master_of_call(call), req))
+    if (is_self(api_of_call(call)->self, req))
         respond(call, now_ns, now_ns);
     else
         ping_other(call, message, req);

@@ -8,6 +8,7 @@
 #include "master/lookup/lookup.h"
 #include "master/policy/derived.h"
 #include "master/policy/effect.h"
+#include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/policy/settings.h"
 #include "master/policy/weakening.h"
@@ -89,10 +90,10 @@ static bool parse_code(struct master_req *q, struct policy_change *change)
 }
 
 /* The code "none" is stored only while there is something to decode. */
-static void drop_needless_none(const struct master_server *m, struct policy_change *change)
+static void drop_needless_none(const struct raft_cluster *raft, struct policy_change *change)
 {
     if (policy_sets(&change->to, POLICY_CODE) && change->to.code.k == 0 &&
-        !code_effect_has_shards(m, fsm_collection_hash(change->to.collection)))
+        !code_effect_has_shards(raft, fsm_collection_hash(change->to.collection)))
         change->to.fields &= ~(uint32_t)POLICY_CODE;
 }
 
@@ -100,9 +101,9 @@ static void drop_needless_none(const struct master_server *m, struct policy_chan
  * name with an '@'.  Responds like parse_settings(). */
 static bool parse_name(struct master_req *q, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
-    int rc = collection_find(q->master, name, text);
+    int rc = collection_find(q->api->lookups, name, text);
 
-    if (rc != DFS_EINVAL && (rc != DFS_ENOTFOUND || name_is_safe(name) || policy_find(q->master, text) != NULL))
+    if (rc != DFS_EINVAL && (rc != DFS_ENOTFOUND || name_is_safe(name) || policy_find(q->api->policies, text) != NULL))
         return true;
     if (rc != DFS_EINVAL && strchr(text, '@') != NULL)
         return true;
@@ -113,16 +114,16 @@ static bool parse_name(struct master_req *q, struct bytes name, char text[COLLEC
 
 /* ---- responses ---- */
 
-static void put_policy(struct master_server *m, const char *collection, struct jsonw *w)
+static void put_policy(struct policies *policies, const char *collection, struct jsonw *w)
 {
     jsonw_put_str(w, "Collection", collection);
-    policy_json(m, policy_find(m, collection), w);
+    policy_json(policies, policy_find(policies, collection), w);
 }
 
 static void reply_all(struct master_req *q)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(q->master->raft)->policies;
-    uint32_t key_count = raft_cluster_fsm(q->master->raft)->disk_keys.count;
+    const struct fsm_policies *all = &raft_cluster_fsm(q->api->raft)->policies;
+    uint32_t key_count = raft_cluster_fsm(q->api->raft)->disk_keys.count;
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
@@ -132,7 +133,7 @@ static void reply_all(struct master_req *q)
     jsonw_put_array(&w, "Policies");
     for (uint32_t i = 0; i < all->count; i++) {
         jsonw_object(&w);
-        put_policy(q->master, all->all[i].collection, &w);
+        put_policy(q->api->policies, all->all[i].collection, &w);
         jsonw_object_end(&w);
     }
     jsonw_array_end(&w);
@@ -145,7 +146,7 @@ static void reply_comparison(struct master_req *q, const char *collection, struc
 {
     char other[COLLECTION_NAME_MAX + 1], warning[SENTENCE_MAX];
     struct bytes asked_text = http_params_get(&q->params, "askedReplication");
-    struct replica_placement asked = q->master->default_placement;
+    struct replica_placement asked = q->api->self->default_placement;
     struct jsonw w;
 
     if (!parse_name(q, instead_of, other))
@@ -155,10 +156,10 @@ static void reply_comparison(struct master_req *q, const char *collection, struc
                               BYTES_SHOWN(asked_text, 40));
         return;
     }
-    weakening_by_move(q->master, other, collection, asked, warning, sizeof warning);
+    weakening_by_move(q->api->policies, other, collection, asked, warning, sizeof warning);
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    put_policy(q->master, collection, &w);
+    put_policy(q->api->policies, collection, &w);
     if (warning[0] != '\0')
         jsonw_put_str(&w, "Warning", warning);
     jsonw_object_end(&w);
@@ -195,25 +196,25 @@ static void describe_progress(const struct conversion_progress *p, const char *c
 
 static void reply(const struct policy_request *r, bool is_applied)
 {
-    struct master_server *m = r->req->master;
+    struct master_api *api = r->req->api;
     const char *collection = r->effect.after.collection;
     bool is_change = r->commit.change.replaces != 0 || r->names_code;
-    bool converts = policy_sets(policy_find(m, collection), POLICY_REPLICATION | POLICY_DISK) && r->effect.exists;
-    struct conversion_progress progress = conversion_progress(m->repair, r->effect.after.hash);
-    struct coding_counts coded = coding_counts_of(m->coding, r->effect.after.hash);
+    bool converts = policy_sets(policy_find(api->policies, collection), POLICY_REPLICATION | POLICY_DISK) && r->effect.exists;
+    struct conversion_progress progress = conversion_progress(api->repair, r->effect.after.hash);
+    struct coding_counts coded = coding_counts_of(api->coding, r->effect.after.hash);
     struct jsonw w;
-    struct reporter s = {loop_wall_s(m->loop), report_to_json, &w};
+    struct reporter s = {loop_wall_s(api->loop), report_to_json, &w};
 
     jsonw_init(&w, master_req_pretty(r->req));
     jsonw_object(&w);
     jsonw_put_array(&w, "Story");
     if (is_change || !http_params_bool(&r->req->params, "progress", false))
-        policy_effect_describe(m, &r->effect, is_applied, &s);
+        policy_effect_describe(api->topology, &r->effect, is_applied, &s);
     if (r->names_code)
         code_effect_describe(&r->code_effect, is_applied, &s);
     if (r->inherits)
         reportf(&s, "That replication is the one of its base. It does not follow later changes there.");
-    weakening_describe(m, &r->effect, &s);
+    weakening_describe(api->policies, &r->effect, &s);
     if (!is_change)
         coding_counts_say_summary(&coded, &s);
     if (!is_change && converts)
@@ -223,7 +224,7 @@ static void reply(const struct policy_request *r, bool is_applied)
     if (is_change && !is_applied)
         reportf(&s, "This was a dry run: nothing has changed.");
     jsonw_array_end(&w);
-    put_policy(m, collection, &w);
+    put_policy(api->policies, collection, &w);
     jsonw_put_bool(&w, "Exists", r->effect.exists);
     if (is_change)
         put_effect(r, &w);
@@ -247,12 +248,12 @@ static void on_committed(void *arg, int rc, const char *why)
 
     if (rc != 0) {
         master_reply_rejected(q, 503, "leader", "%s", why);
-    } else if (r->commit.change.to.fields != 0 && policy_find(q->master, r->effect.after.collection) == NULL) {
+    } else if (r->commit.change.to.fields != 0 && policy_find(q->api->policies, r->effect.after.collection) == NULL) {
         http_reply_error(q->http, 409, "the policy was removed at the same time, or the cluster has %u policies", FSM_POLICIES_MAX);
     } else {
-        policy_effect_describe(q->master, &r->effect, true, &(struct reporter){.say = log_sentence});
+        policy_effect_describe(q->api->topology, &r->effect, true, &(struct reporter){.say = log_sentence});
         if (r->names_code)
-            coding_wake(q->master->coding);
+            coding_wake(q->api->coding);
         reply(r, true);
     }
     http_req_drop(q->http);
@@ -263,15 +264,15 @@ static void on_committed(void *arg, int rc, const char *why)
 /* A user's collection that was taken over from SeaweedFS may have an '@' in its name. */
 static int check_derived_name(const struct policy_request *r, char why[POLICY_REJECTION_MAX])
 {
-    struct master_server *m = r->req->master;
+    struct master_api *api = r->req->api;
     const struct policy_effect *e = &r->effect;
     const char *name = e->after.collection;
 
     if (strchr(name, '@') == NULL || e->before.fields != 0)
         return 0;
-    if (derived_expected_role(m, name) == COLLECTION_USER ? e->exists : e->after.fields == 0)
+    if (derived_expected_role(api->policies, name) == COLLECTION_USER ? e->exists : e->after.fields == 0)
         return 0;
-    return derived_check_new(m, name, why, POLICY_REJECTION_MAX);
+    return derived_check_new(api->policies, name, why, POLICY_REJECTION_MAX);
 }
 
 /* Whether the policy has a code that must fit the cluster anew. */
@@ -292,9 +293,9 @@ static bool check_change(struct policy_request *r)
         return false;
     }
     if (rc == 0)
-        rc = policy_effect_check(q->master, &r->effect, why);
+        rc = policy_effect_check(q->api->policies, &r->effect, why);
     if (rc == 0 && moves_shards(r))
-        rc = code_effect_check(q->master, &r->code_effect, why);
+        rc = code_effect_check(q->api->coding, &r->code_effect, why);
     if (rc == DFS_EAGAIN)
         master_reply_rejected(q, 503, "starting", "%s", why);
     else if (rc != 0)
@@ -312,56 +313,56 @@ static void apply(struct policy_request *r)
     r->commit.arg = r;
     if (r->needs_force[0] != '\0' && !http_params_bool(&q->params, "force", false))
         http_reply_error(q->http, 409, "%s: add -force to set the policy anyway", r->needs_force);
-    else if (policy_commit(q->master, &r->commit, why) != 0)
+    else if (policy_commit(q->api->policies, &r->commit, why) != 0)
         master_reply_rejected(q, 503, "leader", "%s", why);
     else
         http_req_hold(q->http);
 }
 
 /* The quota of an existing policy can be changed while a server is still opening its volumes, which may take minutes. */
-static bool needs_all_volumes(const struct master_server *m, const struct policy_change *change)
+static bool needs_all_volumes(const struct policies *policies, const struct policy_change *change)
 {
-    return change->replaces != 0 && (change->replaces != POLICY_QUOTA || policy_find(m, change->to.collection) == NULL);
+    return change->replaces != 0 && (change->replaces != POLICY_QUOTA || policy_find(policies, change->to.collection) == NULL);
 }
 
 /* A new derived collection that names no replication takes that of its base, if that is stronger than the default and fits. */
 static void inherit_replication(struct policy_request *r)
 {
-    struct master_server *m = r->req->master;
+    struct master_api *api = r->req->api;
     struct policy_change change = r->commit.change;
     struct policy_effect effect;
     char why[POLICY_REJECTION_MAX];
 
     if (!collection_is_derived(change.to.collection) || change.to.fields == 0 || (change.replaces & POLICY_REPLICATION) != 0)
         return;
-    change.to.replication = redundancy_of_base(m, change.to.collection);
-    if (replication_covers(m->default_placement, change.to.replication) ||
-        !replication_covers(change.to.replication, m->default_placement))
+    change.to.replication = redundancy_of_base(api->policies, change.to.collection);
+    if (replication_covers(api->self->default_placement, change.to.replication) ||
+        !replication_covers(change.to.replication, api->self->default_placement))
         return;
     change.replaces |= POLICY_REPLICATION;
     change.to.fields |= POLICY_REPLICATION;
-    policy_effect_of(m, &change, &effect);
-    r->inherits = effect.before.fields == 0 && !effect.exists && policy_effect_check(m, &effect, why) == 0;
+    policy_effect_of(api->policies, &change, &effect);
+    r->inherits = effect.before.fields == 0 && !effect.exists && policy_effect_check(api->policies, &effect, why) == 0;
     if (r->inherits)
         r->commit.change = change;
 }
 
 static void evaluate(struct policy_request *r)
 {
-    struct master_server *m = r->req->master;
+    struct master_api *api = r->req->api;
     struct policy_change *change = &r->commit.change;
     bool applies = http_params_bool(&r->req->params, "apply", false);
 
     r->names_code = (change->replaces & POLICY_CODE) != 0;
-    drop_needless_none(m, change);
+    drop_needless_none(api->raft, change);
     inherit_replication(r);
-    policy_effect_of(m, change, &r->effect);
+    policy_effect_of(api->policies, change, &r->effect);
     if (r->names_code && change->to.code.k != 0 && http_params_get(&r->req->params, "domain").p == NULL) {
-        change->to.code.domain = (uint8_t)code_effect_default_domain(m, &r->effect.after);
-        policy_effect_of(m, change, &r->effect);
+        change->to.code.domain = (uint8_t)code_effect_default_domain(api->coding, &r->effect.after);
+        policy_effect_of(api->policies, change, &r->effect);
     }
     if (r->names_code || moves_shards(r))
-        code_effect_of(m, &r->effect.after, &r->code_effect);
+        code_effect_of(api->coding, &r->effect.after, &r->code_effect);
     if (!check_change(r))
         return;
     if (!policy_effect_needs_force(&r->effect, r->needs_force) && r->names_code)
@@ -399,7 +400,7 @@ void master_policy(struct master_req *q)
         master_reply_rejected(q, 400, "parameter", "collection is required; the default collection has the empty name");
     } else if (instead_of.p != NULL && change->replaces == 0) {
         reply_comparison(q, change->to.collection, instead_of);
-    } else if (needs_all_volumes(q->master, change) && lookup_may_miss(q->master)) {
+    } else if (needs_all_volumes(q->api->policies, change) && lookup_may_miss(q->api->lookups)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
     } else {
         evaluate(r);

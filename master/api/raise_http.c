@@ -10,9 +10,9 @@
 #define STEPS_LISTED_MAX    1000u
 #define STEPS_DESCRIBED_MAX 50u
 
-static void describe_step(const struct master_server *m, const struct raise_step *step, const struct reporter *s)
+static void describe_step(const struct repair *r, const struct raise_step *step, const struct reporter *s)
 {
-    struct conversion_progress progress = conversion_progress(m->repair, fsm_collection_hash(step->collection));
+    struct conversion_progress progress = conversion_progress(r, fsm_collection_hash(step->collection));
     char replication[4];
 
     replica_placement_format(step->replication, replication);
@@ -23,17 +23,17 @@ static void describe_step(const struct master_server *m, const struct raise_step
             progress.why[0] != '\0' ? " " : "", progress.why);
 }
 
-static void describe(const struct master_server *m, struct replica_placement least, const struct raise_step *steps, uint32_t count,
+static void describe(const struct master_api *api, struct replica_placement least, const struct raise_step *steps, uint32_t count,
                      const struct reporter *s)
 {
     struct raise_step sum = {0};
     char replication[4], usual[4];
 
     replica_placement_format(least, replication);
-    replica_placement_format(m->default_placement, usual);
+    replica_placement_format(api->self->default_placement, usual);
     for (uint32_t i = 0; i < count; i++) {
         if (i < STEPS_DESCRIBED_MAX)
-            describe_step(m, &steps[i], s);
+            describe_step(api->repair, &steps[i], s);
         sum.volumes += steps[i].volumes;
         sum.needed_bytes += steps[i].needed_bytes;
     }
@@ -42,19 +42,19 @@ static void describe(const struct master_server *m, struct replica_placement lea
     else
         reportf(s, "In all, %s in %s left, and their new replicas need %s.", phrase_count(sum.volumes, "volume", "volumes").text,
                 phrase_count(count, "collection is", "collections are").text, phrase_bytes(sum.needed_bytes).text);
-    if (!replication_covers(m->default_placement, least))
+    if (!replication_covers(api->self->default_placement, least))
         reportf(s, "Note: -defaultReplication is %s, which new collections will get. Raise it on all masters.", usual);
 }
 
-static void describe_kept(const struct master_server *m, struct replica_placement least, const struct reporter *s)
+static void describe_kept(const struct master_api *api, struct replica_placement least, const struct reporter *s)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(api->raft)->policies;
     uint32_t count = 0;
     char replication[4];
 
     for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++) {
         if (!policy_sets(p, POLICY_REPLICATION) || replication_covers(p->replication, least) ||
-            redundancy_is_shared_journal(m, p->collection))
+            redundancy_is_shared_journal(api->topology, p->collection))
             continue;
         replica_placement_format(p->replication, replication);
         if (count++ < STEPS_DESCRIBED_MAX)
@@ -65,12 +65,12 @@ static void describe_kept(const struct master_server *m, struct replica_placemen
 }
 
 /* A volume counts as converted only when the planner says so: its layout changes before all its replicas have. */
-static bool conversions_have_ended(struct master_server *m, struct replica_placement least)
+static bool conversions_have_ended(struct master_api *api, struct replica_placement least)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(api->raft)->policies;
 
     for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++) {
-        struct conversion_progress progress = conversion_progress(m->repair, p->hash);
+        struct conversion_progress progress = conversion_progress(api->repair, p->hash);
 
         if (policy_sets(p, POLICY_REPLICATION) && replication_covers(p->replication, least) &&
             replica_placement_copies(p->replication) > 1 && (!progress.known || progress.volumes > 0))
@@ -101,21 +101,21 @@ static void put_steps(const struct raise_step *steps, uint32_t count, struct jso
 
 static void reply(struct master_req *q, struct replica_placement least, const struct raise_step *steps, uint32_t count)
 {
-    struct master_server *m = q->master;
-    uint64_t offline = raise_offline_volumes(m);
-    bool is_done = count == 0 && conversions_have_ended(m, least);
+    struct master_api *api = q->api;
+    uint64_t offline = raise_offline_volumes(api->policies);
+    bool is_done = count == 0 && conversions_have_ended(api, least);
     struct jsonw w;
-    struct reporter s = {loop_wall_s(m->loop), report_to_json, &w};
+    struct reporter s = {loop_wall_s(api->loop), report_to_json, &w};
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_array(&w, "Story");
     if (http_params_bool(&q->params, "keepPolicies", false))
-        describe_kept(m, least, &s);
+        describe_kept(api, least, &s);
     if (count == 0 && !is_done)
         reportf(&s, "The leader is completing the conversions that `dfs collection ls` shows.");
     else
-        describe(m, least, steps, count, &s);
+        describe(api, least, steps, count, &s);
     if (offline > 0)
         reportf(&s, "This leaves out %s.", phrase_count(offline, "offline volume", "offline volumes").text);
     jsonw_array_end(&w);
@@ -128,16 +128,16 @@ static void reply(struct master_req *q, struct replica_placement least, const st
 
 void master_policy_raise(struct master_req *q, struct bytes at_least)
 {
-    struct replica_placement least = q->master->default_placement;
+    struct replica_placement least = q->api->self->default_placement;
     struct raise_step *steps;
     uint32_t count;
 
     if (!bytes_eq(at_least, BYTES_LIT("default")) && (at_least.n == 0 || replica_placement_parse(at_least, &least) != 0)) {
         master_reply_rejected(q, 400, "parameter", "invalid atLeast '%.*s': use three digits such as 002, or default",
                               BYTES_SHOWN(at_least, 40));
-    } else if (lookup_may_miss(q->master)) {
+    } else if (lookup_may_miss(q->api->lookups)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
-    } else if (raise_plan(q->master, least, http_params_bool(&q->params, "keepPolicies", false), &steps, &count) != 0) {
+    } else if (raise_plan(q->api->policies, least, http_params_bool(&q->params, "keepPolicies", false), &steps, &count) != 0) {
         http_reply_error(q->http, 503, "out of memory");
     } else {
         reply(q, least, steps, count);

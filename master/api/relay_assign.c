@@ -31,7 +31,7 @@ static void on_response(struct grpc_call *call, struct bytes message)
     if (r->location != NULL) {
         grpc_call_set_user(call, NULL);
         relay_task_end(&s->relay_task);
-        id_blocks_share(s->req->master->id_blocks, r->for_any_client);
+        id_blocks_share(s->req->api->id_blocks, r->for_any_client);
         master_reply_assigned(s->req, bytes_str(r->fid), r->location->url, r->location->public_url, r->count);
         http_req_drop(s->req->http);
     }
@@ -118,11 +118,11 @@ void master_assign_forward(struct master_req *q)
         if (master_req_assign(q) != 0)
             return;
         /* With a key file, the leader does not check the client again. */
-        if (follower_ids_assign(&q->assign, keyring_enforced() ? "" : http_req_peer(q->http))) {
+        if (follower_ids_assign(q->api, &q->assign, keyring_enforced() ? "" : http_req_peer(q->http))) {
             master_reply_assign(q);
             return;
         }
-        if (q->master->relay->count > 0) /* a lone request has nothing to share a connection with */
+        if (q->api->relay->count > 0) /* a lone request has nothing to share a connection with */
             s = http_req_alloc(q->http, sizeof *s);
     }
     if (s == NULL) {
@@ -130,6 +130,6 @@ void master_assign_forward(struct master_req *q)
     } else {
         s->req = q;
         http_req_hold(q->http);
-        relay_task_begin(q->master->relay, &s->relay_task, &ops, BY_LEADER_IF_ANY, 0);
+        relay_task_begin(q->api->relay, &s->relay_task, &ops, BY_LEADER_IF_ANY, 0);
     }
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "master/api/grpc_serve.h"
+#include "master/api/master_api.h"
 #include "master/raft/raft_cluster.h"
 #include "needle/check.h"
 
@@ -124,7 +125,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
         rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
     if (g->own_channel != NULL) /* all calls that have PERM_ADMIN_ALLOWLISTED are among these */
-        grpc_channel_set_issued_key(g->own_channel, raft_cluster_fsm(master_of_call(g->request.call)->raft)->ids.cluster_key);
+        grpc_channel_set_issued_key(g->own_channel, raft_cluster_fsm(api_of_call(g->request.call)->raft)->ids.cluster_key);
     call.channel = g->own_channel;
     call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
     if (rc == 0)

@@ -8,6 +8,7 @@
 #include "master/coding/shard_drain.h"
 #include "master/health/replica_status.h"
 #include "master/health/unused_servers.h"
+#include "master/lookup/unseen_volumes.h"
 #include "master/repair/accept.h"
 #include "master/repair/balancer.h"
 #include "master/repair/drain.h"
@@ -15,8 +16,8 @@
 
 struct repair *master_req_planner(struct master_req *q)
 {
-    if (planner_ready(q->master->repair))
-        return q->master->repair;
+    if (planner_ready(q->api->repair))
+        return q->api->repair;
     master_reply_rejected(q, 503, "starting", REPLICA_STATUS_NOT_READY);
     return NULL;
 }
@@ -38,7 +39,7 @@ struct reporter master_req_begin_story(const struct master_req *q, struct jsonw 
     jsonw_init(w, master_req_pretty(q));
     jsonw_object(w);
     jsonw_put_array(w, "Story");
-    return (struct reporter){loop_wall_s(q->master->loop), report_to_json, w};
+    return (struct reporter){loop_wall_s(q->api->loop), report_to_json, w};
 }
 
 static void end_array_and_reply(struct master_req *q, struct jsonw *w)
@@ -55,14 +56,14 @@ void master_repair(struct master_req *q)
 
     if (r == NULL)
         return;
-    uint32_t lost = unseen_volumes_give_up(q->master);
+    uint32_t lost = unseen_volumes_give_up(q->api->lookups);
     struct reporter s = master_req_begin_story(q, &w);
 
     if (lost > 0)
         reportf(&s, "%s now declared lost.", phrase_count(lost, "missing directory is", "missing directories are").text);
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
-    coding_wake(q->master->coding);
+    coding_wake(q->api->coding);
     reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
     end_array_and_reply(q, &w);
 }
@@ -83,7 +84,7 @@ static void put_moves(struct jsonw *w, const struct balance_plan *plan)
 
 static void end_balance_document(const struct master_req *q, struct jsonw *w, const struct balance_plan *plan)
 {
-    const struct repair *r = q->master->repair;
+    const struct repair *r = q->api->repair;
     bool has_ended = !balancer_is_running(r) && asks(q, "apply");
     bool has_failed = r->balancer.run == BALANCE_RUN_CANCELLED || r->balancer.failures > 0;
 
@@ -91,7 +92,7 @@ static void end_balance_document(const struct master_req *q, struct jsonw *w, co
     jsonw_put_bool(w, "Done", has_ended && !has_failed);
     jsonw_put_bool(w, "Failed", has_ended && has_failed);
     jsonw_put_bool(w, "Automatic", balancer_is_automatic(r));
-    jsonw_put_u64(w, "PinnedVolumes", raft_cluster_fsm(q->master->raft)->balance.pins.count);
+    jsonw_put_u64(w, "PinnedVolumes", raft_cluster_fsm(q->api->raft)->balance.pins.count);
     jsonw_put_array(w, "Moves");
     if (plan != NULL)
         put_moves(w, plan);
@@ -117,10 +118,10 @@ static void on_balance_configured(void *arg, int rc, const char *why)
     if (rc == 0) {
         struct reporter s = master_req_begin_story(q, &w);
 
-        balancer_note_mode(q->master->repair);
+        balancer_note_mode(q->api->repair);
         if (asks(q, "unpin"))
             reportf(&s, "A balance may now move every volume.");
-        balancer_say_mode(q->master->repair, &s);
+        balancer_say_mode(q->api->repair, &s);
         end_balance_document(q, &w, NULL);
         master_reply_json(q, 200, &w);
     } else {
@@ -139,7 +140,7 @@ static void configure_balance(struct master_req *q, struct bytes mode)
         http_reply_error(q->http, 406, "give only one of auto, unpin, apply and cancel");
     else if (!unpins && !is_on && !bytes_eq(mode, bytes_str("off")))
         http_reply_error(q->http, 406, "auto must be on or off");
-    else if (raft_cluster_propose(q->master->raft, &e, on_balance_configured, q) != 0)
+    else if (raft_cluster_propose(q->api->raft, &e, on_balance_configured, q) != 0)
         master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
     else
         http_req_hold(q->http);
@@ -147,14 +148,14 @@ static void configure_balance(struct master_req *q, struct bytes mode)
 
 static void begin_balance(struct master_req *q, const struct balance_plan *plan, const struct reporter *s)
 {
-    struct repair *r = q->master->repair;
-    uint32_t shard_moves = shard_balance_describe(q->master->coding, s);
+    struct repair *r = q->api->repair;
+    uint32_t shard_moves = shard_balance_describe(q->api->coding, s);
 
     if (!asks(q, "apply"))
         balancer_say_mode(r, s);
     if (plan->count > 0 || shard_moves == 0)
         balance_describe(plan, s);
-    unused_servers_report(q->master, s);
+    unused_servers_report(q->api->monitor, s);
     if (!repair_stats_settled(&r->repair_stats))
         reportf(s, "Volumes that are being repaired, moved or compared were skipped.");
     if (asks(q, "apply") && planner_ready(r))
@@ -225,7 +226,7 @@ static void reply_balance(struct master_req *q, struct repair *r, const struct b
     }
     end_balance_document(q, &reply->document, plan);
 
-    bool is_saved = !planner_ready(r) || r->balancer.run == raft_cluster_fsm(q->master->raft)->balance.run;
+    bool is_saved = !planner_ready(r) || r->balancer.run == raft_cluster_fsm(q->api->raft)->balance.run;
 
     if (is_saved || !(asks(q, "apply") || asks(q, "cancel")))
         send_balance_reply(reply, 0, NULL);
@@ -253,7 +254,7 @@ void master_balance(struct master_req *q)
         follow_balance(q, r);
     } else if (cancel || balancer_is_running(r)) {
         reply_balance(q, r, NULL);
-    } else if (!shard_balance_can_plan(q->master->coding)) {
+    } else if (!shard_balance_can_plan(q->api->coding)) {
         master_reply_rejected(q, 503, "starting", "the leader is counting the shards: try again");
     } else {
         balance_plan(r, false, &plan);
@@ -263,24 +264,24 @@ void master_balance(struct master_req *q)
 
 static void reply_drain(struct master_req *q, bool on)
 {
-    uint32_t disks = drain_count_disks(q->master->repair, server_of(q));
+    uint32_t disks = drain_count_disks(q->api->repair, server_of(q));
     bool checked = asks(q, "check") && !asks(q, "apply") && !asks(q, "cancel");
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
-    struct data_node *n = topology_find_node(&q->master->topology, bytes_str(server_of(q)));
+    struct data_node *n = topology_find_node(q->api->topology, bytes_str(server_of(q)));
     struct stop_verdict verdict = {0};
 
     if (n != NULL && (on || checked))
-        stop_check_drain(q->master, n, NULL, &s);
-    bool done = on && drain_say(q->master->repair, server_of(q), &s);
+        stop_check_drain(q->api->policies, n, NULL, &s);
+    bool done = on && drain_say(q->api->repair, server_of(q), &s);
 
     if (done && n != NULL && n->up)
-        stop_check_retirement(q->master, n, &verdict);
+        stop_check_retirement(q->api->stop_checker, n, &verdict);
     stop_verdict_report(&verdict, &s);
     if (!on && checked)
-        shard_drain_say_dry_run(q->master->coding, n, DIR_NONE, &s);
+        shard_drain_say_dry_run(q->api->coding, n, DIR_NONE, &s);
     if (!on && checked)
-        drain_say_dry_run(q->master->repair, server_of(q), &s);
+        drain_say_dry_run(q->api->repair, server_of(q), &s);
     else if (!on)
         reportf(&s, "%s is not being drained.", server_of(q));
     if (!on && disks > 0)
@@ -300,9 +301,9 @@ static void on_drain_set(void *arg, int rc, const char *why)
 {
     struct master_req *q = arg;
 
-    planner_wake(q->master->repair);
+    planner_wake(q->api->repair);
     if (rc == 0 && asks(q, "cancel"))
-        drain_note_cancelled(q->master->repair, server_of(q));
+        drain_note_cancelled(q->api->repair, server_of(q));
     if (rc == 0)
         reply_drain(q, !asks(q, "cancel"));
     else
@@ -323,7 +324,7 @@ void master_drain(struct master_req *q)
 
     if (drain_is_on(r, url, &on) != 0)
         http_reply_error(q->http, 404, "unknown volume server '%.100s': `dfs node ls` lists the servers", url);
-    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !server_drain_is_possible(q->master, url, &s))
+    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !server_drain_is_possible(q->api->coding, url, &s))
         http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);

@@ -56,7 +56,7 @@ static bool find_targets(struct master_req *q, struct stop_targets *t)
 {
     const char *data_center = text_of(q, "dataCenter"), *rack = text_of(q, "rack");
     struct stats_examples said = {0};
-    struct reporter why = planner_speaker(q->master->repair, &said);
+    struct reporter why = planner_speaker(q->api->repair, &said);
     int rc = addr_list_each(bytes_str(text_of(q, "nodes")), add_name, &(struct naming){t, &why});
 
     if (rc == 0 && (data_center[0] != '\0' || rack[0] != '\0'))
@@ -78,7 +78,7 @@ static void report_plans(const struct stop_targets *t, const struct reporter *s)
 {
     struct planned_stop stop;
 
-    for (uint32_t cursor = 0; planned_stops_next(t->master, &cursor, &stop);)
+    for (uint32_t cursor = 0; planned_stops_next(t->checker->stops, &cursor, &stop);)
         if (stop_targets_have_address(t, stop.server))
             reportf(s, "The repair of %s is suspended until %s.", stop.server, phrase_time(s->now_s + stop.left_s).text);
 }
@@ -120,9 +120,9 @@ static void on_planned(void *arg, int rc, const char *why)
 {
     struct master_req *q = arg;
 
-    q->master->is_planning_stop = false;
-    planner_wake(q->master->repair);
-    coding_wake(q->master->coding);
+    q->api->is_planning_stop = false;
+    planner_wake(q->api->repair);
+    coding_wake(q->api->coding);
     if (rc == 0)
         respond(q, 0, false);
     else
@@ -141,11 +141,11 @@ static bool plan_has(const struct fsm *state, const struct stop_plan *plan, cons
 /* Lists the planned stops of the targets, and then with `adds` their other servers.  False: there would be too many. */
 static bool make_plan(const struct stop_targets *t, bool adds, struct stop_plan *plan)
 {
-    const struct fsm *state = raft_cluster_fsm(t->master->raft);
+    const struct fsm *state = raft_cluster_fsm(t->checker->raft);
     struct planned_stop stop;
     uint32_t others = 0;
 
-    for (uint32_t cursor = 0; plan->count < PLANNED_STOPS_MAX && planned_stops_next(t->master, &cursor, &stop);) {
+    for (uint32_t cursor = 0; plan->count < PLANNED_STOPS_MAX && planned_stops_next(t->checker->stops, &cursor, &stop);) {
         if (stop_targets_have_address(t, stop.server))
             plan->locations[plan->count++] = stop.location;
         else
@@ -163,21 +163,21 @@ static bool make_plan(const struct stop_targets *t, bool adds, struct stop_plan 
 
 static void plan_masters(const struct stop_targets *t, bool adds, struct stop_plan *plan)
 {
-    const struct raft_view *v = raft_view(t->master->raft);
+    const struct raft_view *v = raft_view(t->checker->raft);
 
     for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
         struct master_name name = master_name(member->address);
 
         if (!stop_targets_have_address(t, name.text))
             continue;
-        if (planned_stop_is_pending_for(t->master, member) || (adds && !stop_targets_have_server_beside(t, name.text)))
+        if (planned_stop_is_pending_for(t->checker->stops, member) || (adds && !stop_targets_have_server_beside(t, name.text)))
             plan->masters[plan->master_count++] = member;
     }
 }
 
 static int propose_plan(struct master_req *q, const struct stop_targets *t, const struct stop_plan *plan, uint32_t seconds)
 {
-    const struct fsm *state = raft_cluster_fsm(q->master->raft);
+    const struct fsm *state = raft_cluster_fsm(q->api->raft);
     uint32_t left = plan->count + plan->master_count;
     int rc = 0;
 
@@ -185,11 +185,11 @@ static int propose_plan(struct master_req *q, const struct stop_targets *t, cons
         bool includes_host = stop_targets_have_host(t, state->locations[plan->locations[i] - 1].server);
 
         left--;
-        rc = planned_stop_propose(q->master, plan->locations[i], seconds, includes_host, left == 0 ? on_planned : NULL, q);
+        rc = planned_stop_propose(q->api->stops, plan->locations[i], seconds, includes_host, left == 0 ? on_planned : NULL, q);
     }
     for (uint32_t i = 0; rc == 0 && i < plan->master_count; i++) {
         left--;
-        rc = planned_stop_propose_for(q->master, plan->masters[i], seconds, left == 0 ? on_planned : NULL, q);
+        rc = planned_stop_propose_for(q->api->stops, plan->masters[i], seconds, left == 0 ? on_planned : NULL, q);
     }
     return rc;
 }
@@ -210,7 +210,7 @@ static bool change_plan(struct master_req *q, const struct stop_targets *t, uint
         master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
         return true;
     }
-    q->master->is_planning_stop = true;
+    q->api->is_planning_stop = true;
     http_req_hold(q->http);
     return true;
 }
@@ -233,7 +233,7 @@ static void respond_for(struct master_req *q, const struct stop_targets *t, uint
 
 static void respond(struct master_req *q, uint32_t seconds, bool changes_plan)
 {
-    struct stop_targets t = {.master = q->master};
+    struct stop_targets t = {.checker = q->api->stop_checker};
 
     if (find_targets(q, &t))
         respond_for(q, &t, seconds, changes_plan);
@@ -242,20 +242,20 @@ static void respond(struct master_req *q, uint32_t seconds, bool changes_plan)
 
 void master_ok_to_stop(struct master_req *q)
 {
-    struct master_server *m = q->master;
+    struct master_api *api = q->api;
     uint64_t seconds;
 
     if (http_params_u64(&q->params, "seconds", 0, &seconds) != 0 || seconds > PLANNED_STOP_MAX_S) {
         http_reply_error(q->http, 400, "seconds must be a number up to %u", PLANNED_STOP_MAX_S);
         return;
     }
-    if (!planner_ready(m->repair)) {
+    if (!planner_ready(api->repair)) {
         master_reply_rejected(q, 503, "starting", "the leader is still counting the replicas: try again");
         return;
     }
     bool changes_plan = seconds > 0 || cancels(q);
 
-    if (changes_plan && m->is_planning_stop) /* neither of two plans would be judged with the other */
+    if (changes_plan && api->is_planning_stop) /* neither of two plans would be judged with the other */
         master_reply_rejected(q, 503, "changing", "another stop is being planned: try again");
     else
         respond(q, (uint32_t)seconds, changes_plan);

@@ -15,6 +15,8 @@
 #include "master/lookup/lookup.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
+#include "net/chunkq.h"
 #include "net/client/delete_batch.h"
 #include "net/http/http_retry.h"
 #include "net/site.h"
@@ -42,25 +44,25 @@ struct submit {
 
 static int admit(struct submit *s, uint64_t bytes)
 {
-    struct master_server *m = s->req->master;
-    uint64_t limit = m->options.file_size_limit_bytes, more = bytes > s->admitted_bytes ? bytes - s->admitted_bytes : 0;
+    struct master_api *api = s->req->api;
+    uint64_t limit = api->self->options.file_size_limit_bytes, more = bytes > s->admitted_bytes ? bytes - s->admitted_bytes : 0;
 
     if (bytes > limit) {
         http_reply_error(s->req->http, 413, "file over the limited %" PRIu64 " bytes", limit);
         return DFS_ETOOBIG;
     }
-    if (m->submit_bytes + more > limit) {
-        http_reply_error(s->req->http, 503, "other uploads of %" PRIu64 " bytes are in progress", m->submit_bytes);
+    if (api->submit_bytes + more > limit) {
+        http_reply_error(s->req->http, 503, "other uploads of %" PRIu64 " bytes are in progress", api->submit_bytes);
         return DFS_EBUSY;
     }
     s->admitted_bytes += more;
-    m->submit_bytes += more;
+    api->submit_bytes += more;
     return 0;
 }
 
 void submit_request(struct master_req *q)
 {
-    struct master_server *m = q->master;
+    struct master_api *api = q->api;
     const struct http_head *h = &q->http->head;
     struct submit *s;
     const char *why;
@@ -78,7 +80,7 @@ void submit_request(struct master_req *q)
         return;
     }
     s->req = q;
-    body_init(&s->body, m->chunks, false);
+    body_init(&s->body, api->chunks, false);
     q->submit = s;
     if (h->has_length)
         admit(s, h->content_length);
@@ -119,8 +121,8 @@ void submit_close(struct master_req *q)
 {
     struct submit *s = q->submit;
 
-    CHECK(q->master->submit_bytes >= s->admitted_bytes);
-    q->master->submit_bytes -= s->admitted_bytes;
+    CHECK(q->api->submit_bytes >= s->admitted_bytes);
+    q->api->submit_bytes -= s->admitted_bytes;
     body_release(&s->body);
     free(s->pieces);
     free(s);
@@ -130,9 +132,9 @@ void submit_close(struct master_req *q)
 /* ---- handing it on ---- */
 
 /* The master assigns and looks up by itself, so its client has no masters. */
-static struct object_client client_of(const struct master_server *m)
+static struct object_client client_of(const struct master_api *api)
 {
-    return (struct object_client){.loop = m->loop, .timeout_ms = UPLOAD_TIMEOUT_MS, .reassigns = true, .http = m->client};
+    return (struct object_client){.loop = api->loop, .timeout_ms = UPLOAD_TIMEOUT_MS, .reassigns = true, .http = api->client};
 }
 
 static void reply_stored(struct submit *s, const json_t *answer)
@@ -203,12 +205,12 @@ static struct bytes upload_query(struct submit *s)
 }
 
 /* So that a volume server with a white list knows us. */
-static size_t key_line(const struct master_server *m, char out[CLUSTER_KEY_LINE_MAX])
+static size_t key_line(const struct sequencer *sequencer, char out[CLUSTER_KEY_LINE_MAX])
 {
-    return (size_t)snprintf(out, CLUSTER_KEY_LINE_MAX, CLUSTER_KEY_HEADER ": %s\r\n", sequencer_cluster_key(m->sequencer));
+    return (size_t)snprintf(out, CLUSTER_KEY_LINE_MAX, CLUSTER_KEY_HEADER ": %s\r\n", sequencer_cluster_key(sequencer));
 }
 
-static int upload_headers(const struct master_server *m, struct http_req *r, struct bytes *out)
+static int upload_headers(const struct sequencer *sequencer, struct http_req *r, struct bytes *out)
 {
     const struct http_head *h = &r->head;
     size_t cap = CLUSTER_KEY_LINE_MAX + 1, n;
@@ -220,7 +222,7 @@ static int upload_headers(const struct master_server *m, struct http_req *r, str
     text = http_req_alloc(r, cap);
     if (text == NULL)
         return DFS_ENOMEM;
-    n = key_line(m, text);
+    n = key_line(sequencer, text);
     for (uint32_t i = 0; i < h->header_count; i++)
         if (header_is_of_body(h->headers[i].name))
             n += (size_t)snprintf(text + n, cap - n, "%.*s: %.*s\r\n", (int)h->headers[i].name.n, h->headers[i].name.p,
@@ -281,12 +283,12 @@ void submit_run(struct master_req *q)
     q->assign.count = 1;
     q->assign.expected_bytes = q->submit->body.body_bytes;
     q->assign.done = on_assigned;
-    s->client = client_of(q->master);
+    s->client = client_of(q->api);
     s->response = bytes_of(s->response_text, 0);
     s->op.req = (struct object_request){.kind = OBJECT_WRITE, .query = upload_query(s), .form = true, .body = q->body,
                                         .body_count = q->body_count, .response = &s->response,
                                         .response_cap = sizeof s->response_text, .locate = locate, .done = on_stored};
-    if (upload_headers(q->master, q->http, &s->op.req.headers) != 0) {
+    if (upload_headers(q->api->sequencer, q->http, &s->op.req.headers) != 0) {
         http_reply_error(q->http, 503, "out of memory");
         return;
     }
@@ -367,7 +369,7 @@ static bool prepare_delete(struct delete_batch *deletes, uint32_t index, uint32_
     if (fid_parse_spelled(it->fid, &req->fid) != 0) {
         it->status = 400;
         it->error = "Wrong fid format.";
-    } else if ((rc = lookup_volume(b->req->master, it->fid, BYTES_NONE, &id, &at)) != 0) {
+    } else if ((rc = lookup_volume(b->req->api->lookups, it->fid, BYTES_NONE, &id, &at)) != 0) {
         it->status = rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
         it->error = rc == DFS_EAGAIN ? LOOKUP_STARTING : rc == DFS_EUNAVAILABLE ? LOOKUP_AWAY : "volume not found";
     } else if (!at.v[0]->reachable) {
@@ -392,10 +394,10 @@ void batch_delete(struct master_req *q)
         return;
     }
     b->req = q;
-    b->client = client_of(q->master);
+    b->client = client_of(q->api);
     b->deletes = (struct delete_batch){.window = DELETE_PARALLEL, .prepare = prepare_delete, .result = on_deleted,
                                        .done = end_batch};
-    key_line(q->master, b->key);
+    key_line(q->api->sequencer, b->key);
     for (uint32_t i = 0; i < p->count; i++)
         if (bytes_eq(p->v[i].name, BYTES_LIT("fid")))
             b->items[b->deletes.count++].fid = p->v[i].value;

@@ -12,8 +12,8 @@
 #include "master/assign/spread.h"
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/policy/derived.h"
+#include "master/policy/policy.h"
 #include "master/raft/fsm_origin.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -21,6 +21,7 @@
 #include "net/ack_watch.h"
 #include "net/cookie.h"
 #include "net/health/quota_error.h"
+#include "net/http/http_util.h"
 #include "net/keyring.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -43,7 +44,7 @@ static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ..
 
 static int refuse_to_serve(struct assign *a)
 {
-    if (a->master->draining)
+    if (a->assigner->self->draining)
         return refuse(a, DFS_ECANCELLED, 503, "the master is stopping");
     return refuse(a, DFS_ESTALE, 503, "this master is no longer the leader");
 }
@@ -51,7 +52,7 @@ static int refuse_to_serve(struct assign *a)
 /* A cluster that never had a volume is exempt, so that the first upload to a new cluster succeeds. */
 static bool needs_writable(const struct assign *a)
 {
-    return a->needs_writable && sequencer_max_volume_id(a->master->sequencer) != 0;
+    return a->needs_writable && sequencer_max_volume_id(a->assigner->sequencer) != 0;
 }
 
 static int refuse_without_writable(struct assign *a)
@@ -65,8 +66,8 @@ static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1
 {
     int rc = collection_name_text(a->collection, text);
 
-    if (!name_is_safe(a->collection) && (rc != 0 || !derived_takes_assigns(a->master, text)))
-        rc = collection_find(a->master, a->collection, text);
+    if (!name_is_safe(a->collection) && (rc != 0 || !derived_takes_assigns(a->assigner->topology, text)))
+        rc = collection_find(a->assigner->lookups, a->collection, text);
     if (rc == 0 || rc == DFS_EUNAVAILABLE)
         return 0;
     if (rc == DFS_EAGAIN)
@@ -84,7 +85,7 @@ static int refuse_disk_type(struct assign *a, struct bytes disk)
     disk_type_name(disk, name);
     if (disk_type_is_journal(name))
         return refuse(a, DFS_EINVAL, 406, "disk type '%s' is reserved for the records of journals", name);
-    if (lookup_starting(a->master))
+    if (lookup_starting(a->assigner->lookups))
         return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
     return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
 }
@@ -92,8 +93,8 @@ static int refuse_disk_type(struct assign *a, struct bytes disk)
 int assign_layout(struct assign *a, struct volume_layout **out)
 {
     char collection[COLLECTION_NAME_MAX + 1];
-    struct master_server *m = a->master;
-    struct replica_placement rp = m->default_placement;
+    struct assigner *assigner = a->assigner;
+    struct replica_placement rp = assigner->self->default_placement;
     struct ttl ttl;
     uint8_t disk_type;
     int rc;
@@ -108,38 +109,38 @@ int assign_layout(struct assign *a, struct volume_layout **out)
                       GROWTH_REPLICAS_MAX);
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "invalid ttl '%.*s': use 1..255 with a unit m, h, d, w, M or y", BYTES_SHOWN(a->ttl, 40));
-    enum collection_role role = topology_collection_role(&m->topology, collection);
+    enum collection_role role = topology_collection_role(assigner->topology, collection);
     if (collection_holds_journals(role) && a->is_upload && keyring_enforced())
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and takes no uploads", collection);
     a->filter.role = role;
     if (role != COLLECTION_USER && !ttl_is_none(ttl))
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have a TTL", collection);
-    const struct collection_policy *policy = policy_find(m, collection);
+    const struct collection_policy *policy = policy_find(assigner->policies, collection);
     struct bytes disk = policy_sets(policy, POLICY_DISK) ? bytes_str(disk_type_shown(policy->disk)) : a->disk;
     if (policy_sets(policy, POLICY_REPLICATION))
         rp = policy->replication;
-    if (policy_shortens(m, policy, ttl))
+    if (policy_shortens(assigner->topology, policy, ttl))
         ttl = policy->ttl;
-    if (policy_sets(policy, POLICY_DISK) && cluster_is_restored(raft_cluster_fsm(m->raft)) &&
-        !disk_types_find(&m->topology.disk_types, disk, &disk_type))
+    if (policy_sets(policy, POLICY_DISK) && cluster_is_restored(raft_cluster_fsm(assigner->raft)) &&
+        !disk_types_find(&assigner->topology->disk_types, disk, &disk_type))
         disk = BYTES_NONE; /* only the original cluster had that type */
     if (disk.n == 0)
         disk_type = default_disk_type(a, collection, rp, ttl);
     else if (role == COLLECTION_JOURNAL_LOG && bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
         disk_type = DISK_TYPE_JOURNAL;
-    else if (!disk_types_find(&m->topology.disk_types, disk, &disk_type))
+    else if (!disk_types_find(&assigner->topology->disk_types, disk, &disk_type))
         return refuse_disk_type(a, disk);
-    if (needs_writable(a) && volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
+    if (needs_writable(a) && volume_layout_find(assigner->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
         return refuse_without_writable(a);
-    rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+    rc = volume_layout_get(assigner->topology, bytes_str(collection), rp, ttl, disk_type, out);
     if (rc == 0 && disk.n != 0 && !a->grows && policy_sets(policy, POLICY_COLD_DISK)) {
-        disk_type = cold_assign_type(m, policy, *out, &a->filter);
-        rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+        disk_type = cold_assign_type(assigner, policy, *out, &a->filter);
+        rc = volume_layout_get(assigner->topology, bytes_str(collection), rp, ttl, disk_type, out);
     }
     if (rc == 0 && disk.n != 0 && disk_type != DISK_TYPE_JOURNAL) /* its volumes may be repaired onto other types */
         (*out)->type_requested = true;
     if (rc == 0 && !policy_sets(policy, POLICY_REPLICATION) &&
-        replica_placement_to_byte(rp) != replica_placement_to_byte(m->default_placement))
+        replica_placement_to_byte(rp) != replica_placement_to_byte(assigner->self->default_placement))
         (*out)->replication_requested = true;
     if (rc == DFS_ENOSPC)
         return refuse(a, rc, 503, "more than %u collections have been requested", TOPOLOGY_LAYOUTS_MAX);
@@ -147,12 +148,12 @@ int assign_layout(struct assign *a, struct volume_layout **out)
 }
 
 /* Names that exist, for the answer to one that does not. */
-static bool location_known(const struct master_server *m, struct bytes name, size_t field, char *known, size_t cap)
+static bool location_known(const struct topology *t, struct bytes name, size_t field, char *known, size_t cap)
 {
     size_t n = 0;
 
     known[0] = '\0';
-    for (const struct data_node *d = m->topology.nodes; d != NULL; d = d->next) {
+    for (const struct data_node *d = t->nodes; d != NULL; d = d->next) {
         const char *have = (const char *)d + field;
 
         if (!d->up)
@@ -180,7 +181,7 @@ static int check_locations(struct assign *a)
     for (size_t i = 0; i < ARRAY_LEN(places); i++) {
         const struct bytes *name = (const struct bytes *)((const char *)&a->filter + places[i].in_filter);
 
-        if (name->n != 0 && !location_known(a->master, *name, places[i].in_node, known, sizeof known))
+        if (name->n != 0 && !location_known(a->assigner->topology, *name, places[i].in_node, known, sizeof known))
             return refuse(a, DFS_ENOTFOUND, 400, "%s '%.*s' is not known; known: %s", places[i].what,
                           BYTES_SHOWN(*name, 60), known[0] != '\0' ? known : "none (no server is up)");
     }
@@ -191,20 +192,20 @@ static int check_locations(struct assign *a)
 
 static void link_waiting(struct assign *a)
 {
-    struct master_server *m = a->master;
+    struct assigner *assigner = a->assigner;
 
-    LIST_INSERT_HEAD(&m->waiting, a, link);
-    m->waiting_count++;
+    LIST_INSERT_HEAD(&assigner->waiting, a, link);
+    assigner->waiting_count++;
     a->layout->users++;
 }
 
 static void unlink_waiting(struct assign *a)
 {
-    struct master_server *m = a->master;
+    struct assigner *assigner = a->assigner;
 
     LIST_REMOVE(a, link);
-    CHECK(m->waiting_count > 0 && a->layout->users > 0);
-    m->waiting_count--;
+    CHECK(assigner->waiting_count > 0 && a->layout->users > 0);
+    assigner->waiting_count--;
     a->layout->users--;
 }
 
@@ -228,7 +229,7 @@ static void try_again(struct assign *a)
     int rc;
 
     update_layout(a);
-    if (a->keyed && sequencer_key_overtaken(a->master->sequencer, a->fid.key))
+    if (a->keyed && sequencer_key_overtaken(a->assigner->sequencer, a->fid.key))
         a->keyed = false;
     rc = attempt(a);
     if (rc == DFS_EAGAIN)
@@ -256,7 +257,7 @@ static void on_keys(struct sequencer_waiter *w, int rc)
     }
     unlink_waiting(a);
     refuse(a, rc, 503, "no file ids: %s", rc == DFS_ECANCELLED ? "the master is stopping"
-                                                                : sequencer_trouble(a->master->sequencer));
+                                                                : sequencer_trouble(a->assigner->sequencer));
     a->done(a, rc);
 }
 
@@ -264,22 +265,22 @@ static void on_keys(struct sequencer_waiter *w, int rc)
 
 /* Whether there may be volumes of the layout that no server has named yet: one made now would stay beside them.  Only a server that
  * can have such is waited for, and only for a while: others make one then. */
-static bool volumes_may_come(const struct master_server *m, const struct volume_layout *l)
+static bool volumes_may_come(const struct assigner *assigner, const struct volume_layout *l)
 {
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(assigner->loop);
 
-    for (const struct data_node *n = m->topology.nodes; n != NULL && m->topology.nodes_loading > 0; n = n->next)
+    for (const struct data_node *n = assigner->topology->nodes; n != NULL && assigner->topology->nodes_loading > 0; n = n->next)
         if (n->up && now_ms < n->up_ms + MASTER_LOADING_MS && data_node_may_name(n, l->collection))
             return true;
-    return lookup_starting(m);
+    return lookup_starting(assigner->lookups);
 }
 
 /* Whether a server has just come whose name is being looked up: it may have the room that others lack. */
-static bool room_may_come(const struct master_server *m)
+static bool room_may_come(const struct assigner *assigner)
 {
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(assigner->loop);
 
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
+    for (const struct data_node *n = assigner->topology->nodes; n != NULL; n = n->next)
         if (n->up && !n->reachable && n->looking_up && now_ms < n->up_ms + MASTER_WARM_UP_MS)
             return true;
     return false;
@@ -301,8 +302,8 @@ static int wait_for_growth(struct assign *a)
     const char *trouble = volume_growth_trouble(a->layout);
     int rc;
 
-    a->master->counts[COUNT_PICK_FAILED]++;
-    if (volumes_may_come(a->master, a->layout))
+    a->assigner->self->counts[COUNT_PICK_FAILED]++;
+    if (volumes_may_come(a->assigner, a->layout))
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
     if (a->rounds > 0 && volume_growth_made(a->layout) == 0 && trouble[0] != '\0')
         return refuse(a, DFS_ENOSPC, 503, "no writable volumes: %s", trouble);
@@ -313,12 +314,12 @@ static int wait_for_growth(struct assign *a)
             a, DFS_ENOSPC, 503,
             "no writable volumes, although some were just created: they became full or read-only at once; see /vol/status");
     a->growth_wait.fn = on_grown;
-    rc = volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason);
-    if (rc == DFS_EBUSY || (rc == DFS_ENOSPC && room_may_come(a->master))) {
+    rc = volume_growth_start(a->assigner->grower, &r, &a->growth_wait, reason, sizeof reason);
+    if (rc == DFS_EBUSY || (rc == DFS_ENOSPC && room_may_come(a->assigner))) {
         a->rounds--;
         return wait_for(a, rc == DFS_EBUSY ? ASSIGN_NEEDS_DELETION : ASSIGN_NEEDS_SERVERS);
     }
-    if (rc == DFS_ENOSPC && empty_volumes_request_slot(a->master->empty_volumes)) {
+    if (rc == DFS_ENOSPC && empty_volumes_request_slot(a->assigner->empty_volumes)) {
         a->rounds--;
         return wait_for(a, ASSIGN_NEEDS_SLOT);
     }
@@ -330,7 +331,7 @@ static int wait_for_growth(struct assign *a)
 static int wait_for_keys(struct assign *a)
 {
     a->key_wait.fn = on_keys;
-    sequencer_wait(a->master->sequencer, &a->key_wait);
+    sequencer_wait(a->assigner->sequencer, &a->key_wait);
     return wait_for(a, ASSIGN_NEEDS_KEYS);
 }
 
@@ -340,8 +341,8 @@ static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
 
     spread_survey(l, now_ms);
     if (is_in_demand)
-        l->spread = volume_growth_spread(&a->master->grower, l);
-    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->master->topology.node_count; /* that has walked them all */
+        l->spread = volume_growth_spread(a->assigner->grower, l);
+    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->assigner->topology->node_count; /* that has walked them all */
 }
 
 /* Gateways take hundreds of ids at once however little they write, so their layouts always seem busy. */
@@ -359,7 +360,7 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
 {
     struct volume_layout *l = a->layout;
     bool is_busy = a->wants_plan || volume_layout_busy(l, now_ms);
-    bool has_slow_server = a->master->topology.nodes_slow > 0;
+    bool has_slow_server = a->assigner->topology->nodes_slow > 0;
     bool has_choice = l->open.count > replica_placement_copies(l->placement) || spread_may_strand_room(l);
     bool is_due = now_ms >= l->spread_until_ms && (is_busy || has_slow_server || has_choice);
 
@@ -373,24 +374,24 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
 
     if (l->spread != 0 && !has_too_few && (is_busy || has_only_slow_volumes))
         load = is_heavy(a, now_ms) ? SPREAD_HEAVY : SPREAD_LIGHT;
-    return (is_due && spread_wants_volume(&a->master->grower, l, load, where)) || has_too_few;
+    return (is_due && spread_wants_volume(a->assigner->grower, l, load, where)) || has_too_few;
 }
 
 /* Whether a request for a plan now waits for a volume that widens the stripe. */
 static bool awaits_more_disks(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter, .can_wait = true};
-    uint64_t now_ms = loop_now_ms(a->master->loop);
+    uint64_t now_ms = loop_now_ms(a->assigner->loop);
     char reason[ASSIGN_REASON_MAX];
 
-    if (a->master->topology.node_count <= FRESH_SURVEY_NODES_MAX)
+    if (a->assigner->topology->node_count <= FRESH_SURVEY_NODES_MAX)
         a->layout->spread_until_ms = 0;
     if (!wants_more_disks(a, now_ms, &r.filter) || now_ms >= a->begin_ms + ASSIGN_PLAN_MS)
         return false;
-    if (!volume_growth_hopeful(a->layout, &r.filter, now_ms) || volumes_may_come(a->master, a->layout))
+    if (!volume_growth_hopeful(a->layout, &r.filter, now_ms) || volumes_may_come(a->assigner, a->layout))
         return false;
     a->growth_wait.fn = on_grown;
-    return volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason) == 0;
+    return volume_growth_start(a->assigner->grower, &r, &a->growth_wait, reason, sizeof reason) == 0;
 }
 
 /* Growing begins before the last volume is full, or for more disks; its outcome shows in the next assigns. */
@@ -398,7 +399,7 @@ static void grow_ahead(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter};
     enum layout_need need = LAYOUT_NEEDS_PERHAPS;
-    uint64_t now_ms = loop_now_ms(a->master->loop);
+    uint64_t now_ms = loop_now_ms(a->assigner->loop);
     char reason[ASSIGN_REASON_MAX];
 
     if (volume_growth_active(a->layout) || !volume_growth_hopeful(a->layout, &a->filter, now_ms) ||
@@ -410,8 +411,8 @@ static void grow_ahead(struct assign *a)
         return;
     a->layout->growth_tried_ms = now_ms;
     r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
-    if (need != LAYOUT_NEEDS_NONE && !volumes_may_come(a->master, a->layout))
-        volume_growth_start(&a->master->grower, &r, NULL, reason, sizeof reason);
+    if (need != LAYOUT_NEEDS_NONE && !volumes_may_come(a->assigner, a->layout))
+        volume_growth_start(a->assigner->grower, &r, NULL, reason, sizeof reason);
 }
 
 /* No volume that matches f has room: whether the assign now waits for others. */
@@ -421,13 +422,13 @@ static bool hold_back(struct assign *a, const struct placement_filter *f, enum l
                                .preallocate_bytes = a->preallocate_bytes};
     char reason[ASSIGN_REASON_MAX];
 
-    if (a->held_rounds >= ASSIGN_HELD_ROUNDS || !volume_growth_hopeful(a->layout, f, loop_now_ms(a->master->loop)))
+    if (a->held_rounds >= ASSIGN_HELD_ROUNDS || !volume_growth_hopeful(a->layout, f, loop_now_ms(a->assigner->loop)))
         return false;
-    if (need == LAYOUT_NEEDS_NONE || volumes_may_come(a->master, a->layout))
+    if (need == LAYOUT_NEEDS_NONE || volumes_may_come(a->assigner, a->layout))
         return false;
     r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
     a->growth_wait.fn = on_grown;
-    if (volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason) != 0)
+    if (volume_growth_start(a->assigner->grower, &r, &a->growth_wait, reason, sizeof reason) != 0)
         return false;
     a->held_rounds++;
     return true;
@@ -435,7 +436,7 @@ static bool hold_back(struct assign *a, const struct placement_filter *f, enum l
 
 static struct topo_volume *pick_roomy(struct assign *a, const struct placement_filter *f, uint64_t count)
 {
-    uint64_t now_ms = loop_now_ms(a->master->loop);
+    uint64_t now_ms = loop_now_ms(a->assigner->loop);
 
     if (a->stripe.count > 0)
         return volume_layout_pick_for_stripe(a->layout, f, &a->stripe, count, a->expected_bytes, now_ms);
@@ -466,7 +467,7 @@ static struct data_node *find_node(struct topology *t, struct bytes name)
 /* A preference, unlike a filter, does not influence growth: where volumes are created stays the master's decision. */
 static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 {
-    const struct data_node *n = find_node(&a->master->topology, a->preferred_node);
+    const struct data_node *n = find_node(a->assigner->topology, a->preferred_node);
     struct placement_filter f = a->filter;
 
     if (n == NULL || f.data_node.n != 0)
@@ -484,9 +485,9 @@ static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 static void plan_stripe(struct assign *a)
 {
     bool stays = a->preferred_node.n != 0;
-    struct data_node *own = find_node(&a->master->topology, stays ? a->preferred_node : a->stream_node);
+    struct data_node *own = find_node(a->assigner->topology, stays ? a->preferred_node : a->stream_node);
 
-    a->plan = spread_plan_stripe(a->layout, own, stays, loop_now_ms(a->master->loop));
+    a->plan = spread_plan_stripe(a->layout, own, stays, loop_now_ms(a->assigner->loop));
 }
 
 /* Whether the assign should prefer its client's data center: it has servers, and is not the only one. */
@@ -496,7 +497,7 @@ static bool has_near_servers(const struct assign *a)
 
     if (a->near_data_center.n == 0 || !placement_filter_empty(&a->filter))
         return false;
-    for (const struct data_node *n = a->master->topology.nodes; n != NULL && !(has_near && has_far); n = n->next) {
+    for (const struct data_node *n = a->assigner->topology->nodes; n != NULL && !(has_near && has_far); n = n->next) {
         bool is_near = bytes_eq(a->near_data_center, bytes_str(n->data_center));
 
         has_near |= n->up && is_near;
@@ -511,7 +512,7 @@ static bool awaits_near_volume(struct assign *a, const struct placement_filter *
     struct volume_layout *l = a->layout;
 
     if (a->held_rounds > 0 || a->rounds > 0 || a->needs_writable ||
-        !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, near))
+        !volume_growth_can_place(a->assigner->grower, l->placement, l->disk_type, near))
         return false;
     return hold_back(a, near, volume_layout_reaches(l, near) ? volume_layout_need(l, near) : LAYOUT_NEEDS_SOON);
 }
@@ -522,7 +523,7 @@ static bool needs_reserve(struct assign *a)
     struct volume_layout *l = a->layout;
 
     return a->uses_reserve && (volume_layout_holds_journals(l) || volume_layout_role(l) == COLLECTION_FS) &&
-           (a->rounds > 0 || !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, &a->filter));
+           (a->rounds > 0 || !volume_growth_can_place(a->assigner->grower, l->placement, l->disk_type, &a->filter));
 }
 
 /* Keeps the targets that match the filter, or all if none does.  Returns their number. */
@@ -585,7 +586,7 @@ static bool names_one_primary(const struct assign *a)
 {
     uint64_t lost_ms = ack_watch_wide_loss_ms();
 
-    return lost_ms != 0 && loop_now_ms(a->master->loop) < lost_ms + ONE_PRIMARY_MS;
+    return lost_ms != 0 && loop_now_ms(a->assigner->loop) < lost_ms + ONE_PRIMARY_MS;
 }
 
 static uint32_t first_by_url(const struct assign *a, const uint32_t *targets, uint32_t count)
@@ -619,37 +620,37 @@ static uint32_t pick_replica(const struct assign *a)
 
 static int check_quota(struct assign *a)
 {
-    const struct collection_policy *policy = policy_find(a->master, a->layout->collection);
+    const struct collection_policy *policy = policy_find(a->assigner->policies, a->layout->collection);
 
     _Static_assert(sizeof a->reason >= QUOTA_ERROR_MAX, "the reason holds the error's text");
-    if (!quota_is_reached(a->master, policy))
+    if (!quota_is_reached(a->assigner->policies, policy))
         return 0;
-    quota_error_text(policy->collection, quota_usage(a->master, policy), policy->quota_bytes, a->reason);
+    quota_error_text(policy->collection, quota_usage(a->assigner->policies, policy), policy->quota_bytes, a->reason);
     a->http_status = QUOTA_ERROR_STATUS;
     return DFS_EDENIED;
 }
 
 static int attempt(struct assign *a)
 {
-    struct master_server *m = a->master;
+    struct assigner *assigner = a->assigner;
     uint64_t count = a->count != 0 ? a->count : 1;
     const struct placement_filter near = {.data_center = a->near_data_center};
     bool prefers_near = has_near_servers(a);
     int rc;
 
-    if (m->draining || !master_leads(m))
+    if (assigner->self->draining || !master_leads(assigner->self))
         return refuse_to_serve(a);
-    if (loop_now_ms(m->loop) < a->begin_ms)
+    if (loop_now_ms(assigner->loop) < a->begin_ms)
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
     rc = check_quota(a);
     if (rc != 0)
         return rc;
     /* Taken once, however often a parked assign tries again. */
-    rc = a->keyed ? 0 : sequencer_keys(m->sequencer, count, &a->fid.key);
+    rc = a->keyed ? 0 : sequencer_keys(assigner->sequencer, count, &a->fid.key);
     if (rc == DFS_EAGAIN)
         return wait_for_keys(a);
     if (rc == DFS_EUNAVAILABLE)
-        return refuse(a, rc, 503, "no file ids: %s", sequencer_trouble(m->sequencer));
+        return refuse(a, rc, 503, "no file ids: %s", sequencer_trouble(assigner->sequencer));
     if (rc != 0)
         return refuse(a, rc, 406, "count %llu: %s", (unsigned long long)count, dfs_err_text(rc));
     a->keyed = true;
@@ -666,12 +667,12 @@ static int attempt(struct assign *a)
         if (a->volume == NULL && hold_back(a, &a->filter, volume_layout_need(a->layout, &a->filter)))
             return wait_for(a, ASSIGN_NEEDS_ROOM);
         if (a->volume == NULL)
-            a->volume = volume_layout_pick(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
+            a->volume = volume_layout_pick(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(assigner->loop));
         if (a->volume == NULL && needs_reserve(a))
             a->volume = volume_layout_pick_reserve(a->layout, &a->filter);
         if (a->volume == NULL)
             return wait_for_growth(a);
-        rc = plans_admit_id(&m->grower.plans, a->volume);
+        rc = plans_admit_id(&assigner->grower->plans, a->volume);
     } while (rc == DFS_EBUSY);
     if (rc != 0)
         return refuse(a, rc, 503, "%s", dfs_err_text(rc));
@@ -686,29 +687,29 @@ static int attempt(struct assign *a)
 
 int assign_start(struct assign *a)
 {
-    struct master_server *m = a->master;
+    struct assigner *assigner = a->assigner;
     int rc;
 
-    CHECK(loop_is_current(m->loop) || m->draining); /* the loop has ended when the last are refused */
+    CHECK(loop_is_current(assigner->loop) || assigner->self->draining); /* the loop has ended when the last are refused */
     rc = assign_layout(a, &a->layout);
-    m->counts[COUNT_ASSIGN]++;
+    assigner->self->counts[COUNT_ASSIGN]++;
     if (rc == 0)
-        a->layout->used_s = loop_wall_s(m->loop);
+        a->layout->used_s = loop_wall_s(assigner->loop);
     a->keyed = false;
     a->rounds = a->held_rounds = 0;
-    a->begin_ms = loop_now_ms(m->loop) + a->rest_ms;
+    a->begin_ms = loop_now_ms(assigner->loop) + a->rest_ms;
     /* The error lists racks and servers, which only the masters' own clients may learn. */
     if (rc == 0 && !needs_writable(a) && !placement_filter_empty(&a->filter) && !volume_layout_reaches(a->layout, &a->filter))
         rc = check_locations(a);
-    if (rc == 0 && m->waiting_count >= ASSIGN_WAITING_MAX)
-        rc = refuse(a, DFS_EBUSY, 503, "%u assigns are already waiting", m->waiting_count);
+    if (rc == 0 && assigner->waiting_count >= ASSIGN_WAITING_MAX)
+        rc = refuse(a, DFS_EBUSY, 503, "%u assigns are already waiting", assigner->waiting_count);
     if (rc == 0)
         rc = attempt(a);
     if (rc == DFS_EAGAIN) {
         a->until_ms = a->begin_ms + ASSIGN_WAIT_MS;
         link_waiting(a);
     } else if (rc != 0 && !bytes_eq(a->disk, bytes_str(DISK_TYPE_JOURNAL_NAME))) { /* a journal then uses the data directories */
-        m->counts[COUNT_ASSIGN_REFUSED]++;
+        assigner->self->counts[COUNT_ASSIGN_REFUSED]++;
     }
     return rc;
 }
@@ -719,7 +720,7 @@ static void stop_waiting(struct assign *a)
     unlink_waiting(a);
     job_unwait(&a->growth_wait);
     if (a->needs == ASSIGN_NEEDS_KEYS)
-        sequencer_unwait(a->master->sequencer, &a->key_wait);
+        sequencer_unwait(a->assigner->sequencer, &a->key_wait);
 }
 
 void assign_cancel(struct assign *a)
@@ -727,26 +728,26 @@ void assign_cancel(struct assign *a)
     stop_waiting(a);
 }
 
-void assign_retry(struct master_server *m)
+void assign_retry(struct assigner *assigner)
 {
-    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
+    for (struct assign *a = LIST_FIRST(&assigner->waiting), *next; a != NULL; a = next) {
         next = LIST_NEXT(a, link);
         if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION ||
-            (a->needs == ASSIGN_NEEDS_SLOT && !empty_volumes_is_in_pass(m->empty_volumes)))
+            (a->needs == ASSIGN_NEEDS_SLOT && !empty_volumes_is_in_pass(assigner->empty_volumes)))
             try_again(a);
     }
 }
 
-void assign_refuse_all(struct master_server *m)
+void assign_refuse_all(struct assigner *assigner)
 {
-    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
+    for (struct assign *a = LIST_FIRST(&assigner->waiting), *next; a != NULL; a = next) {
         next = LIST_NEXT(a, link);
         stop_waiting(a);
         a->done(a, refuse_to_serve(a));
     }
 }
 
-void assign_sweep(struct master_server *m)
+void assign_sweep(struct assigner *assigner)
 {
     static const char *const missing[] = {
         [ASSIGN_NEEDS_SERVERS] = "no writable volumes, waiting for volume servers",
@@ -756,9 +757,9 @@ void assign_sweep(struct master_server *m)
         [ASSIGN_NEEDS_VOLUMES] = "no writable volumes, volume growth in progress",
         [ASSIGN_NEEDS_ROOM] = "no writable volumes, volume growth in progress",
     };
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(assigner->loop);
 
-    for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
+    for (struct assign *a = LIST_FIRST(&assigner->waiting), *next; a != NULL; a = next) {
         const char *trouble;
 
         next = LIST_NEXT(a, link);

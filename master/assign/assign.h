@@ -10,10 +10,9 @@
 
 #include <sys/queue.h>
 
+#include "master/base/master_node.h"
 #include "master/growth/volume_growth.h"
 #include "needle/fid.h"
-
-struct master_server;
 
 #define ASSIGN_WAIT_MS 20000u
 #define ASSIGN_WAITING_MAX 65536u
@@ -37,7 +36,7 @@ enum assign_need {
 
 struct assign {
     /* in: views must stay valid until done() */
-    struct master_server *master;
+    struct assigner *assigner;
     uint64_t count; /* 0 = 1 */
     struct bytes collection, replication, ttl, disk;
     struct placement_filter filter;
@@ -77,6 +76,25 @@ struct assign {
     LIST_ENTRY(assign) link;
 };
 
+/* The owner sets the first group of fields, and zeroes the rest. */
+struct assigner {
+    struct loop *loop;
+    struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+    struct sequencer *sequencer;
+    struct jobs *jobs;
+    struct emptied_volumes *emptied;
+    struct grower *grower;
+    struct controller *controller;
+    struct lookups *lookups;
+    struct policies *policies;
+
+    struct empty_volumes *empty_volumes;
+    LIST_HEAD(, assign) waiting; /* assigns that wait for a growth or for keys */
+    uint32_t waiting_count;
+};
+
 /* May be called again once it has ended, for another id.
  * 0: out is filled.  DFS_EAGAIN: done() will be called.  DFS_ESTALE, here or there: ask the leader.  Other negative: refused, see
  * http_status and reason. */
@@ -86,11 +104,11 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
 /* The caller is going away while the assign waits: done() will not be called. */
 void assign_cancel(struct assign *a);
 /* Servers have come or the warm-up is over: parked assigns try again. */
-void assign_retry(struct master_server *m);
+void assign_retry(struct assigner *assigner);
 /* The master is stopping (DFS_ECANCELLED) or leads no more (DFS_ESTALE): ends all that wait. */
-void assign_refuse_all(struct master_server *m);
+void assign_refuse_all(struct assigner *assigner);
 /* Answers what has waited too long. */
-void assign_sweep(struct master_server *m);
+void assign_sweep(struct assigner *assigner);
 
 /* The layout that the parameters and the collection's policy name; 0 or DFS_EINVAL with a reason and 400 or 406. */
 int assign_layout(struct assign *a, struct volume_layout **out);

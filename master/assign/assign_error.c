@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/policy/missing_servers.h"
 #include "needle/err.h"
 #include "net/health/quota_error.h"
@@ -21,25 +20,27 @@ static void say_try_again(struct assign *a)
 
 static struct assign_error judge(const struct assign *a, int rc)
 {
-    const struct master_server *m = a->master;
+    const struct assigner *assigner = a->assigner;
 
     switch (rc) {
     case DFS_ECANCELLED:
         return (struct assign_error){GRPC_UNAVAILABLE, "stopping"};
     case DFS_ENOTFOUND: /* no server matches the filter */
-        if (lookup_may_miss(m))
+        if (lookup_may_miss(assigner->lookups))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
-        return (struct assign_error){missing_servers_were_lost(m) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
+        return (struct assign_error){
+            missing_servers_were_lost(assigner->policies) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
     case DFS_ETIMEOUT:
-        if (lookup_may_miss(m))
+        if (lookup_may_miss(assigner->lookups))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
     case DFS_ENOSPC:
-        if (a->http_status == 503 || missing_servers_are_expected(m, a->layout != NULL ? a->layout->collection : NULL))
+        if (a->http_status == 503 ||
+            missing_servers_are_expected(assigner->policies, a->layout != NULL ? a->layout->collection : NULL))
             return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
         return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
     case DFS_ENOVOLUME: /* see assign.needs_writable */
-        if (lookup_may_miss(m))
+        if (lookup_may_miss(assigner->lookups))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
         return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
     case DFS_EDENIED:

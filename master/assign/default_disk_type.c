@@ -2,7 +2,6 @@
  * and what it creates is mixed. */
 #include "master/assign/default_disk_type.h"
 
-#include "master/master.h"
 #include "master/policy/spill_limit.h"
 
 /* The first type that a running server has slots of: an error then says what these disks lack. */
@@ -26,9 +25,9 @@ static uint8_t type_at(const struct topology *t, unsigned position)
 
 uint8_t default_disk_type(const struct assign *a, const char *collection, struct replica_placement rp, struct ttl ttl)
 {
-    struct master_server *m = a->master;
+    struct assigner *assigner = a->assigner;
     const struct placement_filter *f = &a->filter;
-    struct topology *t = &m->topology;
+    struct topology *t = assigner->topology;
     unsigned end = t->disk_types.last + 2u;
     bool may_use_any_type = a->is_for_tables && f->role == COLLECTION_JOURNAL_DATA;
     struct spill_limit limit = {0};
@@ -43,13 +42,13 @@ uint8_t default_disk_type(const struct assign *a, const char *collection, struct
             continue;
         if (l != NULL && (volume_growth_active(l) || (!a->grows && volume_layout_reaches(l, f))))
             return type;
-        if (volume_growth_can_place(&m->grower, rp, type, f))
+        if (volume_growth_can_place(assigner->grower, rp, type, f))
             return type;
         if (type == DISK_TYPE_HDD && !may_use_any_type) /* hdd is never barred, so most assigns are spared this */
-            limit = spill_limit_of(m, f->role, rp);
+            limit = spill_limit_of(assigner->policies, f->role, rp);
     }
     for (unsigned i = 0; i < end; i++) /* only a degraded volume is left */
-        if (!spill_limit_bars(limit, type_at(t, i)) && volume_growth_check(&m->grower, rp, type_at(t, i)) == 0)
+        if (!spill_limit_bars(limit, type_at(t, i)) && volume_growth_check(assigner->grower, rp, type_at(t, i)) == 0)
             return type_at(t, i);
     return limit.barred_types != 0 ? limit.home_type : first_disk_type(t);
 }

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/assign/assign.h"
 #include "master/base/emptied_volumes.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/topology/disk_report.h"
 #include "needle/check.h"
@@ -41,7 +41,7 @@ struct hold {
 };
 
 struct empty_volumes {
-    struct master_server *master;
+    struct assigner *assigner;
     struct loop_timer timer;
     uint64_t leader_epoch; /* to which the next two belong */
     uint64_t leads_since_ms;
@@ -75,16 +75,17 @@ static const struct job_kind removal_kind = {.name = "removal", .volume_is = "em
 
 static uint64_t now_ms(const struct empty_volumes *e)
 {
-    return loop_now_ms(e->master->loop);
+    return loop_now_ms(e->assigner->loop);
 }
 
 /* ---- which volumes may go ---- */
 
 static bool may_act(const struct empty_volumes *e)
 {
-    const struct master_server *m = e->master;
+    const struct assigner *assigner = e->assigner;
 
-    return !m->draining && !lookup_may_miss(m) && m->leader_epoch == e->leader_epoch && raft_cluster_is_confirmed(m->raft);
+    return !assigner->self->draining && !lookup_may_miss(assigner->lookups) && assigner->self->leader_epoch == e->leader_epoch &&
+           raft_cluster_is_confirmed(assigner->raft);
 }
 
 /* While no assign waits, a few slots are kept free, for repair and for the time when a server is down. */
@@ -111,7 +112,7 @@ static bool is_kept_for_uploads(const struct empty_volumes *e, const struct topo
 
     if (!ttl_is_none(l->ttl) || l->writable_count > v->writable)
         return false;
-    return l->collection[0] == '\0' || (!e->is_requested && loop_wall_s(e->master->loop) < l->used_s + IN_USE_S);
+    return l->collection[0] == '\0' || (!e->is_requested && loop_wall_s(e->assigner->loop) < l->used_s + IN_USE_S);
 }
 
 /* The roots of journals and the grants of gateways name the volumes of their collections, and do so for any length of time. */
@@ -128,12 +129,12 @@ static bool is_candidate(const struct empty_volumes *e, const struct topo_volume
 }
 
 /* Whether the replicas in the topology are all that may have a write, and are in sync.  Sets the generation of their set. */
-static bool knows_all_replicas(struct master_server *m, const struct topo_volume *v, uint32_t *generation)
+static bool knows_all_replicas(struct controller *k, const struct topo_volume *v, uint32_t *generation)
 {
     struct set_view s;
 
     *generation = 0;
-    if (!controller_is_active(m->controller) || !set_view_get(m->controller, v->id, &s))
+    if (!controller_is_active(k) || !set_view_get(k, v->id, &s))
         return false;
     FOREACH_REPLICA (c, &s)
         if (c->legacy || !c->heard || c->replica == NULL || c->role != ROLE_FULL || c->restored || c->move != MOVE_NONE)
@@ -176,7 +177,7 @@ static struct hold *find_withheld(struct empty_volumes *e, uint32_t volume_id)
 
 static bool begin_hold(struct empty_volumes *e, struct hold *h, struct topo_volume *v)
 {
-    if (job_begin(&e->master->jobs, &h->job, &removal_kind, NULL) != 0)
+    if (job_begin(e->assigner->jobs, &h->job, &removal_kind, NULL) != 0)
         return false;
     h->since_ms = now_ms(e);
     if (job_take(&h->job, v) == 0)
@@ -192,7 +193,7 @@ static void end_hold(struct hold *h)
 }
 
 /* Repair and drains skip a volume that is held. */
-static bool may_need_repair(struct master_server *m, const struct topo_volume *v)
+static bool may_need_repair(struct controller *k, const struct topo_volume *v)
 {
     uint32_t generation;
 
@@ -202,7 +203,7 @@ static bool may_need_repair(struct master_server *m, const struct topo_volume *v
         if (disk == NULL || disk->draining || !data_node_takes_data(r->node))
             return true;
     }
-    return v->replica_count < replica_placement_copies(v->layout->placement) || !knows_all_replicas(m, v, &generation);
+    return v->replica_count < replica_placement_copies(v->layout->placement) || !knows_all_replicas(k, v, &generation);
 }
 
 /* The collection keeps enough volumes to spread its writes. */
@@ -210,7 +211,7 @@ static void withhold(struct empty_volumes *e, struct topo_volume *v)
 {
     struct hold *unused = find_withheld(e, 0);
 
-    if (unused == NULL || may_need_repair(e->master, v))
+    if (unused == NULL || may_need_repair(e->assigner->controller, v))
         return;
     if (v->layout->writable_count > max_u64(v->layout->spread, 1) && has_lifetime_passed(e, e->leads_since_ms))
         (void)begin_hold(e, unused, v);
@@ -223,9 +224,9 @@ static void review_withheld(struct empty_volumes *e)
     for (struct hold *h = e->withheld; h < e->withheld + WITHHELD_MAX; h++) {
         if (h->job.state != JOB_RUNNING)
             continue;
-        const struct topo_volume *v = topology_find(&e->master->topology, h->job.volume_id);
+        const struct topo_volume *v = topology_find(e->assigner->topology, h->job.volume_id);
 
-        if (!may_act(e) || v == NULL || v->layout->writable_count == 0 || may_need_repair(e->master, v) ||
+        if (!may_act(e) || v == NULL || v->layout->writable_count == 0 || may_need_repair(e->assigner->controller, v) ||
             (!e->is_requested && !is_candidate(e, v)))
             end_hold(h);
     }
@@ -251,7 +252,7 @@ static void on_response(void *arg, enum grpc_status status, struct bytes message
     if (status != GRPC_OK && e->stage == REMOVING)
         log_warning("%s has not removed the empty volume %u: %.*s", c->node->url, e->volume_id, BYTES_SHOWN(message, 150));
     free(c);
-    if (--e->calls == 0 && !e->master->draining)
+    if (--e->calls == 0 && !e->assigner->self->draining)
         loop_timer_set(&e->timer, 0);
 }
 
@@ -262,7 +263,7 @@ static int call_replica(struct empty_volumes *e, const struct replica *r, const 
     if (c == NULL)
         return DFS_ENOMEM;
     *c = (struct replica_call){e, r->node, needs_its_slot(e, r)};
-    int rc = data_node_call(r->node, e->master->loop, TRASH_SERVICE "RemoveEmpty", &request->base,
+    int rc = data_node_call(r->node, e->assigner->loop, TRASH_SERVICE "RemoveEmpty", &request->base,
                             &dfs_pb__remove_empty_response__descriptor, CALL_TIMEOUT_MS, on_response, c);
     if (rc != 0)
         free(c);
@@ -307,7 +308,7 @@ static void end_pass(struct empty_volumes *e)
     e->stage = IDLE;
     e->is_requested = false;
     e->next_request_ms = was_requested && !e->has_removed ? now_ms(e) + FRUITLESS_PAUSE_MS : 0;
-    assign_retry(e->master);
+    assign_retry(e->assigner);
 }
 
 /* The batch keeps the lowest ids after the last visit, in order. */
@@ -329,7 +330,7 @@ static void collect(struct topo_volume *v, void *arg)
 
 static void scan(struct empty_volumes *e)
 {
-    bool has_more = topology_scan(&e->master->topology, &e->cursor, collect, e);
+    bool has_more = topology_scan(e->assigner->topology, &e->cursor, collect, e);
 
     enter(e, has_more ? SCANNING : VISITING);
 }
@@ -337,10 +338,10 @@ static void scan(struct empty_volumes *e)
 /* Returns whether the replicas are being asked. */
 static bool visit(struct empty_volumes *e, uint32_t volume_id)
 {
-    struct topo_volume *v = topology_find(&e->master->topology, volume_id);
+    struct topo_volume *v = topology_find(e->assigner->topology, volume_id);
 
     e->volume_id = volume_id;
-    if (v == NULL || !is_candidate(e, v) || !knows_all_replicas(e->master, v, &e->generation))
+    if (v == NULL || !is_candidate(e, v) || !knows_all_replicas(e->assigner->controller, v, &e->generation))
         return false;
     struct hold *withheld = find_withheld(e, volume_id);
 
@@ -367,7 +368,7 @@ static void visit_batch(struct empty_volumes *e)
 
 static void end_visit(struct empty_volumes *e)
 {
-    emptied_volumes_end_removal(e->master, e->volume_id);
+    emptied_volumes_end_removal(e->assigner->emptied, e->volume_id);
     end_hold(e->hold);
     enter(e, VISITING);
 }
@@ -375,12 +376,12 @@ static void end_visit(struct empty_volumes *e)
 /* Returns the visited volume if it may still be removed, or else NULL. */
 static const struct topo_volume *find_removable(struct empty_volumes *e)
 {
-    const struct topo_volume *v = topology_find(&e->master->topology, e->volume_id);
+    const struct topo_volume *v = topology_find(e->assigner->topology, e->volume_id);
     uint32_t generation;
 
     if (e->is_rejected || !e->frees_slot || v == NULL || !is_candidate(e, v))
         return NULL;
-    return knows_all_replicas(e->master, v, &generation) && generation == e->generation ? v : NULL;
+    return knows_all_replicas(e->assigner->controller, v, &generation) && generation == e->generation ? v : NULL;
 }
 
 static void on_recorded(void *arg, int rc, const char *why)
@@ -389,13 +390,13 @@ static void on_recorded(void *arg, int rc, const char *why)
 
     (void)why;
     e->is_rejected = rc != 0;
-    if (rc != DFS_ECANCELLED && !e->master->draining)
+    if (rc != DFS_ECANCELLED && !e->assigner->self->draining)
         loop_timer_set(&e->timer, 0);
 }
 
 static void after_asking(struct empty_volumes *e)
 {
-    if (find_removable(e) != NULL && emptied_volumes_record(e->master, e->volume_id, on_recorded, e) == 0)
+    if (find_removable(e) != NULL && emptied_volumes_record(e->assigner->emptied, e->volume_id, on_recorded, e) == 0)
         e->stage = RECORDING;
     else
         end_visit(e);
@@ -423,7 +424,7 @@ static void after_removing(struct empty_volumes *e)
 /* Until the servers have reported the removal, the volume must get no ids, and its slots do not count as free. */
 static void confirm(struct empty_volumes *e)
 {
-    if (topology_find(&e->master->topology, e->volume_id) != NULL && now_ms(e) < e->confirm_until_ms)
+    if (topology_find(e->assigner->topology, e->volume_id) != NULL && now_ms(e) < e->confirm_until_ms)
         enter(e, CONFIRMING);
     else
         end_visit(e);
@@ -458,7 +459,7 @@ static void begin_pass(struct empty_volumes *e)
 
 static bool is_any_server_short(const struct empty_volumes *e)
 {
-    const struct topology *t = &e->master->topology;
+    const struct topology *t = e->assigner->topology;
 
     TOPOLOGY_FOREACH_NODE (n, t)
         for (uint8_t type = 0; type <= n->last_type; type++)
@@ -469,13 +470,13 @@ static bool is_any_server_short(const struct empty_volumes *e)
 
 static void note_leader(struct empty_volumes *e)
 {
-    const struct master_server *m = e->master;
+    const struct assigner *assigner = e->assigner;
 
-    if (m->leader_epoch == e->leader_epoch)
+    if (assigner->self->leader_epoch == e->leader_epoch)
         return;
-    e->leader_epoch = m->leader_epoch;
+    e->leader_epoch = assigner->self->leader_epoch;
     e->leads_since_ms = now_ms(e);
-    e->inherited_id = (uint32_t)max_u64(sequencer_max_volume_id(m->sequencer), m->topology.greatest_id);
+    e->inherited_id = (uint32_t)max_u64(sequencer_max_volume_id(assigner->sequencer), assigner->topology->greatest_id);
     for (struct hold *h = e->withheld; h < e->withheld + WITHHELD_MAX; h++)
         h->since_ms = e->leads_since_ms;
 }
@@ -512,14 +513,14 @@ bool empty_volumes_is_in_pass(const struct empty_volumes *e)
     return e->stage != IDLE;
 }
 
-int empty_volumes_new(struct master_server *m, struct empty_volumes **out)
+int empty_volumes_new(struct assigner *assigner, struct empty_volumes **out)
 {
     struct empty_volumes *e = calloc(1, sizeof *e);
 
     if (e == NULL)
         return DFS_ENOMEM;
-    e->master = m;
-    loop_timer_init(&e->timer, m->loop, on_step, e);
+    e->assigner = assigner;
+    loop_timer_init(&e->timer, assigner->loop, on_step, e);
     *out = e;
     return 0;
 }

@@ -6,11 +6,11 @@
 
 #include <stdbool.h>
 
-struct master_server;
+struct assigner;
 struct empty_volumes;
 
 /* DFS_ENOMEM. */
-int empty_volumes_new(struct master_server *m, struct empty_volumes **out);
+int empty_volumes_new(struct assigner *assigner, struct empty_volumes **out);
 /* Call it when all calls to servers have ended, and after jobs_release().  NULL is allowed. */
 void empty_volumes_free(struct empty_volumes *e);
 

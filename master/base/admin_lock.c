@@ -3,55 +3,56 @@
 
 #include <string.h>
 
+#include "master/base/master_node.h"
 #include "master/base/planned_stops.h"
-#include "master/master.h"
 #include "needle/check.h"
+#include "net/sys/loop.h"
 
-bool admin_locks_logged(const struct master_server *m)
+bool admin_locks_logged(const struct admin_locks *locks)
 {
-    return raft_view(m->raft)->member_count > 1;
+    return raft_view(locks->raft)->member_count > 1;
 }
 
-void admin_lock_renew(const struct master_server *m, struct admin_lock *l)
+void admin_lock_renew(const struct admin_locks *locks, struct admin_lock *l)
 {
-    l->until_ms = loop_now_ms(m->loop) + ADMIN_LOCK_LEASE_MS;
+    l->until_ms = loop_now_ms(locks->loop) + ADMIN_LOCK_LEASE_MS;
 }
 
 /* Nobody waits for the entry: if it is lost, the next leader keeps the lock for one more lease. */
-void admin_lock_give_back(struct master_server *m, struct admin_lock *l)
+void admin_lock_give_back(struct admin_locks *locks, struct admin_lock *l)
 {
     l->until_ms = 0;
-    if (admin_locks_logged(m) || fsm_lock(raft_cluster_fsm(m->raft), l->state.name) != NULL)
-        (void)raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_UNLOCK, .lock = l->state}, NULL, NULL);
+    if (admin_locks_logged(locks) || fsm_lock(raft_cluster_fsm(locks->raft), l->state.name) != NULL)
+        (void)raft_cluster_propose(locks->raft, &(struct entry){.op = ENTRY_UNLOCK, .lock = l->state}, NULL, NULL);
 }
 
-void admin_locks_sweep(struct master_server *m)
+void admin_locks_sweep(struct admin_locks *locks)
 {
-    for (size_t i = 0; master_leads(m) && i < ARRAY_LEN(m->locks); i++)
-        if (m->locks[i].until_ms != 0 && m->locks[i].until_ms <= loop_now_ms(m->loop))
-            admin_lock_give_back(m, &m->locks[i]);
+    for (size_t i = 0; master_leads(locks->self) && i < ARRAY_LEN(locks->all); i++)
+        if (locks->all[i].until_ms != 0 && locks->all[i].until_ms <= loop_now_ms(locks->loop))
+            admin_lock_give_back(locks, &locks->all[i]);
 }
 
-void admin_locks_take_over(struct master_server *m)
+void admin_locks_take_over(struct admin_locks *locks)
 {
-    const struct fsm *a = raft_cluster_fsm(m->raft);
+    const struct fsm *a = raft_cluster_fsm(locks->raft);
 
-    memset(m->locks, 0, sizeof m->locks);
+    memset(locks->all, 0, sizeof locks->all);
     for (uint32_t i = 0; i < a->lock_count; i++) {
         if (planned_stop_is_lock(&a->locks[i]))
             continue;
-        m->locks[i].state = a->locks[i];
-        admin_lock_renew(m, &m->locks[i]);
+        locks->all[i].state = a->locks[i];
+        admin_lock_renew(locks, &locks->all[i]);
     }
 }
 
-struct admin_lock *admin_lock_find(struct master_server *m, const char *name, bool or_free)
+struct admin_lock *admin_lock_find(struct admin_locks *locks, const char *name, bool or_free)
 {
     struct admin_lock *spare = NULL;
 
-    admin_locks_sweep(m);
-    for (size_t i = 0; i < ARRAY_LEN(m->locks); i++) {
-        struct admin_lock *l = &m->locks[i];
+    admin_locks_sweep(locks);
+    for (size_t i = 0; i < ARRAY_LEN(locks->all); i++) {
+        struct admin_lock *l = &locks->all[i];
 
         if (l->until_ms != 0 && strcmp(l->state.name, name) == 0)
             return l;

@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-#include "master/master.h"
+#include "master/base/master_node.h"
+#include "master/topology/volume_layout.h"
 #include "needle/err.h"
 #include "net/text/jsonw.h"
 
@@ -11,33 +12,33 @@
 #define REMOVAL_MS            15000u
 #define WITHDRAWALS_PER_SWEEP 64u
 
-/* A row of master_server.removals. */
+/* A row of emptied_volumes.removals. */
 struct removal {
     uint32_t volume_id;
     uint64_t until_ms;
 };
 
-static int propose_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg)
+static int propose_record(struct raft_cluster *raft, uint32_t volume_id, raft_done_fn *done, void *arg)
 {
-    uint32_t serial = raft_cluster_fsm(m->raft)->emptied_serial + 1;
+    uint32_t serial = raft_cluster_fsm(raft)->emptied_serial + 1;
 
-    return raft_cluster_propose(m->raft, &ENTRY_EMPTIED(volume_id, serial), done, arg);
+    return raft_cluster_propose(raft, &ENTRY_EMPTIED(volume_id, serial), done, arg);
 }
 
-int emptied_volumes_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg)
+int emptied_volumes_record(struct emptied_volumes *emptied, uint32_t volume_id, raft_done_fn *done, void *arg)
 {
-    struct removal *r = id_table_get(&m->removals, volume_id, sizeof *r);
+    struct removal *r = id_table_get(&emptied->removals, volume_id, sizeof *r);
 
     if (r == NULL)
         return DFS_ENOMEM;
-    r->until_ms = loop_now_ms(m->loop) + REMOVAL_MS;
-    return propose_record(m, volume_id, done, arg);
+    r->until_ms = loop_now_ms(emptied->loop) + REMOVAL_MS;
+    return propose_record(emptied->raft, volume_id, done, arg);
 }
 
-void emptied_volumes_end_removal(struct master_server *m, uint32_t volume_id)
+void emptied_volumes_end_removal(struct emptied_volumes *emptied, uint32_t volume_id)
 {
-    if (id_table_find(&m->removals, volume_id) != NULL)
-        id_table_remove(&m->removals, volume_id);
+    if (id_table_find(&emptied->removals, volume_id) != NULL)
+        id_table_remove(&emptied->removals, volume_id);
 }
 
 /* A replica that is out of sync, or whose files have not been counted yet, may only look empty. */
@@ -52,67 +53,67 @@ static bool is_emptied(const struct topo_volume *v)
     return volume_layout_role(v->layout) == COLLECTION_USER;
 }
 
-void emptied_volumes_note_deletion(struct master_server *m, const struct data_node *n, uint32_t volume_id)
+void emptied_volumes_note_deletion(struct emptied_volumes *emptied, const struct data_node *n, uint32_t volume_id)
 {
-    const struct topo_volume *v = topology_find(&m->topology, volume_id);
+    const struct topo_volume *v = topology_find(emptied->topology, volume_id);
     bool is_last_replica = v != NULL && v->replica_count == 1 && v->replicas[0].node == n;
 
-    if (!is_last_replica || !master_leads(m))
+    if (!is_last_replica || !master_leads(emptied->self))
         return;
-    if (id_table_find(&m->removals, volume_id) == NULL && is_emptied(v))
-        (void)propose_record(m, volume_id, NULL, NULL);
-    emptied_volumes_end_removal(m, volume_id);
+    if (id_table_find(&emptied->removals, volume_id) == NULL && is_emptied(v))
+        (void)propose_record(emptied->raft, volume_id, NULL, NULL);
+    emptied_volumes_end_removal(emptied, volume_id);
 }
 
-void emptied_volumes_note_drop(struct master_server *m, const char *collection)
+void emptied_volumes_note_drop(struct emptied_volumes *emptied, const char *collection)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, emptied->topology) {
         for (uint32_t i = 0; i < n->volume_count; i++) {
             const struct topo_volume *v = n->volumes[i];
 
             if (v->replicas[0].node == n && strcmp(v->layout->collection, collection) == 0 && is_emptied(v))
-                (void)emptied_volumes_record(m, v->id, NULL, NULL);
+                (void)emptied_volumes_record(emptied, v->id, NULL, NULL);
         }
     }
 }
 
-static void end_removals(struct master_server *m)
+static void end_removals(struct emptied_volumes *emptied)
 {
-    const struct removal *r = id_table_next(&m->removals, 0);
+    const struct removal *r = id_table_next(&emptied->removals, 0);
 
     while (r != NULL) {
         uint32_t id = r->volume_id;
 
-        if (loop_now_ms(m->loop) >= r->until_ms || topology_find(&m->topology, id) == NULL)
-            id_table_remove(&m->removals, id);
-        r = id_table_next(&m->removals, id);
+        if (loop_now_ms(emptied->loop) >= r->until_ms || topology_find(emptied->topology, id) == NULL)
+            id_table_remove(&emptied->removals, id);
+        r = id_table_next(&emptied->removals, id);
     }
 }
 
-void emptied_volumes_sweep(struct master_server *m)
+void emptied_volumes_sweep(struct emptied_volumes *emptied)
 {
-    const struct id_table *records = &raft_cluster_fsm(m->raft)->emptied;
+    const struct id_table *records = &raft_cluster_fsm(emptied->raft)->emptied;
     uint32_t withdrawn = 0;
 
-    end_removals(m);
-    if (!master_leads(m))
+    end_removals(emptied);
+    if (!master_leads(emptied->self))
         return;
     for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id)) {
-        if (topology_find(&m->topology, e->volume_id) == NULL || id_table_find(&m->removals, e->volume_id) != NULL)
+        if (topology_find(emptied->topology, e->volume_id) == NULL || id_table_find(&emptied->removals, e->volume_id) != NULL)
             continue;
-        (void)raft_cluster_propose(m->raft, &ENTRY_EMPTIED(e->volume_id, 0), NULL, NULL);
+        (void)raft_cluster_propose(emptied->raft, &ENTRY_EMPTIED(e->volume_id, 0), NULL, NULL);
         if (++withdrawn == WITHDRAWALS_PER_SWEEP)
             return;
     }
 }
 
-void emptied_volumes_json(struct master_server *m, struct jsonw *w)
+void emptied_volumes_json(struct emptied_volumes *emptied, struct jsonw *w)
 {
-    const struct id_table *records = &raft_cluster_fsm(m->raft)->emptied;
+    const struct id_table *records = &raft_cluster_fsm(emptied->raft)->emptied;
 
     jsonw_put_array(w, "Volumes");
     for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id))
-        if (topology_find(&m->topology, e->volume_id) == NULL)
+        if (topology_find(emptied->topology, e->volume_id) == NULL)
             jsonw_u64(w, e->volume_id);
     jsonw_array_end(w);
 }

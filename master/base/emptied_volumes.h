@@ -9,21 +9,30 @@
 
 struct data_node;
 struct jsonw;
-struct master_server;
+
+/* The owner sets the first group of fields, and zeroes the rest. */
+struct emptied_volumes {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+
+    struct id_table removals; /* the owner releases it */
+};
 
 /* Records a volume that is being removed because all its files are deleted or have expired.  The result and `done` are
  * those of raft_cluster_propose().  The record is withdrawn if the volume stays, or ever returns. */
-int emptied_volumes_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg);
+int emptied_volumes_record(struct emptied_volumes *emptied, uint32_t volume_id, raft_done_fn *done, void *arg);
 /* The removal has ended or failed, so the next sweep withdraws the record if the volume exists. */
-void emptied_volumes_end_removal(struct master_server *m, uint32_t volume_id);
+void emptied_volumes_end_removal(struct emptied_volumes *emptied, uint32_t volume_id);
 /* A server reports that it no longer has its replica.  Call it before the topology forgets that. */
-void emptied_volumes_note_deletion(struct master_server *m, const struct data_node *n, uint32_t volume_id);
+void emptied_volumes_note_deletion(struct emptied_volumes *emptied, const struct data_node *n, uint32_t volume_id);
 /* The collection is about to be dropped. */
-void emptied_volumes_note_drop(struct master_server *m, const char *collection);
+void emptied_volumes_note_drop(struct emptied_volumes *emptied, const char *collection);
 
 /* Call it every MASTER_SWEEP_MS. */
-void emptied_volumes_sweep(struct master_server *m);
+void emptied_volumes_sweep(struct emptied_volumes *emptied);
 /* Adds the array "Volumes" with the ids, in ascending order. */
-void emptied_volumes_json(struct master_server *m, struct jsonw *w);
+void emptied_volumes_json(struct emptied_volumes *emptied, struct jsonw *w);
 
 #endif

@@ -14,8 +14,6 @@
 /* The other half is left to the locks of administrators. */
 #define PLANNED_STOPS_MAX (FSM_LOCKS_MAX / 2)
 
-struct master_server;
-
 struct planned_stop {
     uint32_t location;  /* one of the server's, under which it is stored */
     const char *server; /* "host:port"; valid until the next entry is applied */
@@ -24,25 +22,33 @@ struct planned_stop {
     uint64_t dividing_ms; /* wall clock: the process that is to stop started before this, and its successor starts after it */
 };
 
+/* The owner sets all fields. */
+struct planned_stops {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+};
+
 /* Whether the lock stores a planned stop, which may have ended. */
 bool planned_stop_is_lock(const struct fsm_lock *l);
 /* Sets *out to the next stop that has not ended.  *cursor begins at 0.  Returns false after the last. */
-bool planned_stops_next(const struct master_server *m, uint32_t *cursor, struct planned_stop *out);
+bool planned_stops_next(const struct planned_stops *stops, uint32_t *cursor, struct planned_stop *out);
 /* Whether the server has not been restarted since its stop was planned. */
-bool planned_stop_is_pending(struct master_server *m, const struct planned_stop *stop);
+bool planned_stop_is_pending(struct planned_stops *stops, const struct planned_stop *stop);
 /* The same for a master; false if it has no planned stop of its own. */
-bool planned_stop_is_pending_for(const struct master_server *m, const struct raft_member *member);
+bool planned_stop_is_pending_for(const struct planned_stops *stops, const struct raft_member *member);
 /* How long after the loop time away_ms that server is waited for: -repairDelay, or until its planned stop ends. */
-uint64_t planned_stop_delay_ms(const struct master_server *m, const char *server, uint64_t away_ms);
+uint64_t planned_stop_delay_ms(const struct planned_stops *stops, const char *server, uint64_t away_ms);
 
 /* Proposes that the stop of the location's server ends after so many seconds, at most PLANNED_STOP_MAX_S.  It replaces one
  * that was planned for the same location, and 0 ends that.  Errors and `done` as with raft_cluster_propose(). */
-int planned_stop_propose(struct master_server *m, uint32_t location, uint32_t seconds, bool includes_host, raft_done_fn *done,
+int planned_stop_propose(struct planned_stops *stops, uint32_t location, uint32_t seconds, bool includes_host, raft_done_fn *done,
                          void *arg);
 /* The same for a master. */
-int planned_stop_propose_for(struct master_server *m, const struct raft_member *member, uint32_t seconds, raft_done_fn *done,
+int planned_stop_propose_for(struct planned_stops *stops, const struct raft_member *member, uint32_t seconds, raft_done_fn *done,
                              void *arg);
 /* Removes the stops that have ended from the log.  Call it about every MASTER_SWEEP_MS. */
-void planned_stops_sweep(struct master_server *m);
+void planned_stops_sweep(struct planned_stops *stops);
 
 #endif

@@ -2,12 +2,12 @@
 #ifndef DFS_MASTER_BASE_REGISTERS_H
 #define DFS_MASTER_BASE_REGISTERS_H
 
-#include "master/master.h"
+#include "master/raft/raft_cluster.h"
 
 /* Valid until the next entry is applied. */
-static inline const struct fsm_journals *registers_of(const struct master_server *m)
+static inline const struct fsm_journals *registers_of(const struct raft_cluster *raft)
 {
-    return &raft_cluster_fsm(m->raft)->journals;
+    return &raft_cluster_fsm(raft)->journals;
 }
 
 /* The cookie is not compared. */

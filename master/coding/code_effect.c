@@ -7,20 +7,21 @@
 #include "master/coding/space.h"
 #include "master/coding/transcode.h"
 #include "master/policy/derived.h"
+#include "master/policy/policy.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
 #include "needle/erasure/manifest.h"
 #include "needle/err.h"
 
 struct walk {
-    struct master_server *master;
+    struct coding *coding;
     struct code_effect *effect;
     const struct collection_totals *totals;
 };
 
-bool code_effect_has_shards(const struct master_server *m, uint64_t collection)
+bool code_effect_has_shards(const struct raft_cluster *raft, uint64_t collection)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm *state = raft_cluster_fsm(raft);
     struct set_record set;
 
     for (uint32_t id = 0; (id = fsm_shards_next_volume(&state->shards, id)) != 0;)
@@ -66,12 +67,12 @@ static void count_volume(struct topo_volume *v, void *arg)
 
     if (v->layout->totals != w->totals || v->replica_count == 0)
         return;
-    find_current(raft_cluster_fsm(w->master->raft), v->id, &current);
+    find_current(raft_cluster_fsm(w->coding->deps.raft), v->id, &current);
     if (current.data_shards == code->k && current.parity_shards == code->m)
         return;
     if (current.data_shards == 0 && !transcode_is_full(v)) {
         e->small_volumes++;
-    } else if (current.data_shards == 0 && (why = transcode_why_never(w->master, v, &e->policy)) != NULL) {
+    } else if (current.data_shards == 0 && (why = transcode_why_never(w->coding, v, &e->policy)) != NULL) {
         e->skipped_volumes++;
         e->why_skipped = why;
     } else {
@@ -98,35 +99,35 @@ static int widen(struct volume_layout *l, void *arg)
 }
 
 /* The policy's replication, or else the widest of the collection's volumes, or else the default. */
-static struct replica_placement widest_replication(struct master_server *m, const struct collection_policy *p)
+static struct replica_placement widest_replication(struct coding *c, const struct collection_policy *p)
 {
-    struct replication_walk w = {.totals = collection_totals_find(&m->topology, p->collection)};
+    struct replication_walk w = {.totals = collection_totals_find(c->deps.topology, p->collection)};
 
     if (policy_sets(p, POLICY_REPLICATION))
         return p->replication;
-    volume_layout_each(&m->topology, widen, &w);
-    return w.has_volumes ? w.widest : m->default_placement;
+    volume_layout_each(c->deps.topology, widen, &w);
+    return w.has_volumes ? w.widest : c->deps.self->default_placement;
 }
 
-void code_effect_of(struct master_server *m, const struct collection_policy *after, struct code_effect *out)
+void code_effect_of(struct coding *c, const struct collection_policy *after, struct code_effect *out)
 {
-    struct walk w = {m, out, collection_totals_find(&m->topology, after->collection)};
+    struct walk w = {c, out, collection_totals_find(c->deps.topology, after->collection)};
 
     *out = (struct code_effect){.policy = *after, .replicas = after->code.k != 0 ? code_policy_replicas(&after->code) : 0};
-    out->widest = widest_replication(m, after);
-    for (uint32_t cursor = 0; w.totals != NULL && topology_scan(&m->topology, &cursor, count_volume, &w);)
+    out->widest = widest_replication(c, after);
+    for (uint32_t cursor = 0; w.totals != NULL && topology_scan(c->deps.topology, &cursor, count_volume, &w);)
         continue;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, c->deps.topology)
         out->free_bytes += data_node_takes_data(n) ? room_of_node(n, DISK_TYPE_ANY, false).usable_bytes : 0;
 }
 
 /* ---- checking ---- */
 
-static bool servers_are_registering(const struct master_server *m)
+static bool servers_are_registering(const struct coding *c)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, c->deps.topology)
         if (n->up && n->keeps_sets &&
-            (n->loading || !controller_sees_live(n) || (n->uuid_count > 0 && controller_location(m->controller, n, 0) == 0)))
+            (n->loading || !controller_sees_live(n) || (n->uuid_count > 0 && controller_location(c->deps.controller, n, 0) == 0)))
             return true;
     return false;
 }
@@ -140,33 +141,33 @@ static uint32_t count_capable_servers(const struct topology *t)
     return count;
 }
 
-static bool can_place(struct master_server *m, const struct code_effect *e, char *missing, size_t cap)
+static bool can_place(struct coding *c, const struct code_effect *e, char *missing, size_t cap)
 {
     struct shard_placement p = {.rules = e->policy.code, .disk_type = DISK_TYPE_ANY, .shard_bytes = SHARD_BLOCK_BYTES};
 
-    if (m->topology.node_count < 2) {
+    if (c->deps.topology->node_count < 2) {
         snprintf(missing, cap, "erasure coding needs at least two volume servers");
         return false;
     }
     const char *disk = policy_sets(&e->policy, POLICY_COLD_DISK) ? e->policy.cold_disk : e->policy.disk;
 
-    if (policy_sets(&e->policy, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(disk), &p.disk_type)) {
+    if (policy_sets(&e->policy, POLICY_DISK) && !disk_types_find(&c->deps.topology->disk_types, bytes_str(disk), &p.disk_type)) {
         snprintf(missing, cap, "no volume server has a disk of type '%.100s'", disk);
         return false;
     }
-    if (!shard_placement_complete(m->coding, &p)) {
-        shard_placement_explain(m->coding, &p, missing, cap);
+    if (!shard_placement_complete(c, &p)) {
+        shard_placement_explain(c, &p, missing, cap);
         return false;
     }
     snprintf(missing, cap, "a coded volume needs %u replicas of its index, but only %u servers can take one", e->replicas,
-             count_capable_servers(&m->topology));
-    return count_capable_servers(&m->topology) >= e->replicas;
+             count_capable_servers(c->deps.topology));
+    return count_capable_servers(c->deps.topology) >= e->replicas;
 }
 
-enum failure_domain code_effect_default_domain(struct master_server *m, const struct collection_policy *after)
+enum failure_domain code_effect_default_domain(struct coding *c, const struct collection_policy *after)
 {
-    const struct collection_policy *before = policy_find(m, after->collection);
-    struct replica_placement rp = widest_replication(m, after);
+    const struct collection_policy *before = policy_find(c->deps.policies, after->collection);
+    struct replica_placement rp = widest_replication(c, after);
     struct code_effect wider = {.policy = *after, .replicas = code_policy_replicas(&after->code)};
     struct code_policy *code = &wider.policy.code;
     char missing[POLICY_REJECTION_MAX];
@@ -177,24 +178,24 @@ enum failure_domain code_effect_default_domain(struct master_server *m, const st
     if (policy_sets(before, POLICY_CODE) && before->code.k == code->k && before->code.m == code->m &&
         before->code.survive == code->survive)
         return before->code.domain == code->domain ? code->domain : DOMAIN_HOST;
-    return can_place(m, &wider, missing, sizeof missing) ? code->domain : DOMAIN_HOST;
+    return can_place(c, &wider, missing, sizeof missing) ? code->domain : DOMAIN_HOST;
 }
 
-int code_effect_check(struct master_server *m, const struct code_effect *e, char why[POLICY_REJECTION_MAX])
+int code_effect_check(struct coding *c, const struct code_effect *e, char why[POLICY_REJECTION_MAX])
 {
     char missing[POLICY_REJECTION_MAX - 140];
 
     if (e->policy.code.k == 0)
         return 0;
-    if (collection_holds_journals(derived_expected_role(m, e->policy.collection))) {
+    if (collection_holds_journals(derived_expected_role(c->deps.policies, e->policy.collection))) {
         snprintf(why, POLICY_REJECTION_MAX, "collection '%.100s' holds the journals of the gateways, which stay replicated",
                  e->policy.collection);
         return DFS_EINVAL;
     }
-    if (can_place(m, e, missing, sizeof missing))
+    if (can_place(c, e, missing, sizeof missing))
         return 0;
     snprintf(why, POLICY_REJECTION_MAX, "the cluster cannot store this code: %s. Add servers, or lower -code or -survive", missing);
-    return servers_are_registering(m) ? DFS_EAGAIN : DFS_ENOSPC;
+    return servers_are_registering(c) ? DFS_EAGAIN : DFS_ENOSPC;
 }
 
 bool code_effect_needs_force(const struct code_effect *e, char why[POLICY_REJECTION_MAX])

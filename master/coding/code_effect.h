@@ -6,6 +6,9 @@
 #include "master/policy/effect.h"
 #include "net/text/jsonw.h"
 
+struct coding;
+struct raft_cluster;
+
 /* The numbers cover the volumes that are online. */
 struct code_effect {
     struct collection_policy policy; /* after the change */
@@ -22,16 +25,16 @@ struct code_effect {
 };
 
 /* Whether a volume of the collection with that fsm_collection_hash() lists a shard set. */
-bool code_effect_has_shards(const struct master_server *m, uint64_t collection);
+bool code_effect_has_shards(const struct raft_cluster *raft, uint64_t collection);
 /* `after` is the policy after the change. */
-void code_effect_of(struct master_server *m, const struct collection_policy *after, struct code_effect *out);
+void code_effect_of(struct coding *c, const struct collection_policy *after, struct code_effect *out);
 /* The domain for a code that was given none.  It is the one that the collection's replication spans, if the cluster can store the
  * code with it and with the same `survive`, which thus never tolerates less.  Otherwise it is the host.  A policy that has this
  * code already keeps either of the two, so that a repeated command moves no shard. */
-enum failure_domain code_effect_default_domain(struct master_server *m, const struct collection_policy *after);
+enum failure_domain code_effect_default_domain(struct coding *c, const struct collection_policy *after);
 /* Returns 0, or writes the cause and returns DFS_EINVAL (the collection cannot have a code), DFS_ENOSPC (the cluster cannot meet
  * it) or DFS_EAGAIN (it cannot now, but servers are still registering). */
-int code_effect_check(struct master_server *m, const struct code_effect *e, char why[POLICY_REJECTION_MAX]);
+int code_effect_check(struct coding *c, const struct code_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Whether decoding needs more space than is free.  If so, it writes how much. */
 bool code_effect_needs_force(const struct code_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Reports the consequences, as a fact or as a dry run. */

@@ -1,7 +1,9 @@
 /* Collects the state of a volume for the coding planner, and derives its stage, its fault tolerance and its counts. */
 #include "master/coding/coded_volume.h"
 
+#include "master/coding/coding_state.h"
 #include "master/coding/space.h"
+#include "master/policy/policy.h"
 #include "master/repair/cold.h"
 
 const char *coding_stage_name(enum coding_stage stage)
@@ -41,12 +43,12 @@ bool coded_volume_needs(const struct coded_volume *v, const struct shard_set_vie
 }
 
 /* A replica reports a shard set from the start of its conversion, and the heartbeat with the result may come later still. */
-static bool is_converted(struct master_server *m, const struct coded_volume *v)
+static bool is_converted(struct controller *k, const struct coded_volume *v)
 {
     FOREACH_REPLICA (c, &v->replicas.set_view) {
         if (!replica_serves(c))
             continue;
-        const struct shard_task_report *task = shard_sets_conversion(m->controller, v->id, c);
+        const struct shard_task_report *task = shard_sets_conversion(k, v->id, c);
 
         if (!replica_uses(c, v->current->record.id) ||
             (task != NULL && task->state == DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_RUNNING))
@@ -55,7 +57,7 @@ static bool is_converted(struct master_server *m, const struct coded_volume *v)
     return v->replicas.full == 0 || coded_volume_has_only_stubs(v);
 }
 
-static enum coding_stage stage_of(struct master_server *m, const struct coded_volume *v)
+static enum coding_stage stage_of(struct controller *k, const struct coded_volume *v)
 {
     const struct set_record *set = &v->replicas.set_view.set;
 
@@ -63,13 +65,13 @@ static enum coding_stage stage_of(struct master_server *m, const struct coded_vo
         if (s->state == SHARD_SET_NEXT)
             return s->record.shard_bytes == 0 ? STAGE_ENCODING : STAGE_VERIFYING;
     if (v->current != NULL)
-        return v->set_count == 1 && is_converted(m, v) ? STAGE_CODED : STAGE_CONVERTING;
+        return v->set_count == 1 && is_converted(k, v) ? STAGE_CODED : STAGE_CONVERTING;
     if (set_record_is_coded(set))
         return STAGE_DECODING;
     return set->coding.replicas != 0 ? STAGE_PREPARING : STAGE_REPLICATED;
 }
 
-static void get_shard_sets(struct master_server *m, struct coded_volume *v)
+static void get_shard_sets(struct controller *k, struct coded_volume *v)
 {
     const struct set_coding *coding = &v->replicas.set_view.set.coding;
 
@@ -80,7 +82,7 @@ static void get_shard_sets(struct master_server *m, struct coded_volume *v)
 
         if (coding->ids[i] == 0)
             continue;
-        (void)shard_set_view_get(m->controller, v->id, coding->ids[i], s); /* a set without a record counts as unreadable */
+        (void)shard_set_view_get(k, v->id, coding->ids[i], s); /* a set without a record counts as unreadable */
         s->record.id = coding->ids[i];
         if (s->state == SHARD_SET_CURRENT)
             v->current = s;
@@ -88,15 +90,15 @@ static void get_shard_sets(struct master_server *m, struct coded_volume *v)
     }
 }
 
-bool coded_volume_get(struct master_server *m, uint32_t volume_id, struct coded_volume *out)
+bool coded_volume_get(const struct coding *coding, uint32_t volume_id, struct coded_volume *out)
 {
     const struct set_view *view = &out->replicas.set_view;
 
-    if (!planner_look(m->repair, volume_id, &out->replicas))
+    if (!planner_look(coding->deps.repair, volume_id, &out->replicas))
         return false;
     out->id = volume_id;
-    out->policy = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, view->collection);
-    out->code = policy_enforces(m, out->policy, POLICY_CODE) ? &out->policy->code : NULL;
+    out->policy = fsm_policies_find(&raft_cluster_fsm(coding->deps.raft)->policies, view->collection);
+    out->code = policy_enforces(coding->deps.topology, out->policy, POLICY_CODE) ? &out->policy->code : NULL;
     out->own_replicas = fsm_replica_count(view->replication);
     if (policy_sets(out->policy, POLICY_REPLICATION))
         out->own_replicas = (uint32_t)max_u64(out->own_replicas, replica_placement_copies(out->policy->replication));
@@ -104,8 +106,8 @@ bool coded_volume_get(struct master_server *m, uint32_t volume_id, struct coded_
     FOREACH_REPLICA (c, view)
         if (replica_serves(c) && (out->largest == NULL || c->replica->size_bytes > out->largest->size_bytes))
             out->largest = c->replica;
-    get_shard_sets(m, out);
-    out->stage = stage_of(m, out);
+    get_shard_sets(coding->deps.controller, out);
+    out->stage = stage_of(coding->deps.controller, out);
     return true;
 }
 
@@ -122,13 +124,13 @@ struct code_policy coded_volume_rules(const struct coded_volume *v, const struct
     return rules;
 }
 
-uint8_t coded_volume_disk_type(const struct master_server *m, const struct coded_volume *v)
+uint8_t coded_volume_disk_type(const struct topology *t, const struct coded_volume *v)
 {
     uint8_t type;
 
-    if (cold_disk_type(v->policy, &m->topology.disk_types, &type))
+    if (cold_disk_type(v->policy, &t->disk_types, &type))
         return type;
-    if (policy_sets(v->policy, POLICY_DISK) && disk_types_find(&m->topology.disk_types, bytes_str(v->policy->disk), &type))
+    if (policy_sets(v->policy, POLICY_DISK) && disk_types_find(&t->disk_types, bytes_str(v->policy->disk), &type))
         return type;
     return condition_disk_type(&v->replicas);
 }

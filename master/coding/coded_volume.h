@@ -33,7 +33,7 @@ struct coded_volume {
 #define FOREACH_SHARD_SET(s, v) for (const struct shard_set_view *(s) = (v)->sets; (s) < (v)->sets + (v)->set_count; (s)++)
 
 /* Returns false if the volume has no replica set, or was deleted. */
-bool coded_volume_get(struct master_server *m, uint32_t volume_id, struct coded_volume *out);
+bool coded_volume_get(const struct coding *coding, uint32_t volume_id, struct coded_volume *out);
 /* As in the JSON of /ec/status; static. */
 const char *coding_stage_name(enum coding_stage stage);
 
@@ -57,7 +57,7 @@ bool coded_volume_needs(const struct coded_volume *v, const struct shard_set_vie
  * they ask for as little as still makes sense. */
 struct code_policy coded_volume_rules(const struct coded_volume *v, const struct shard_set_view *s);
 /* The disk type for its shards: the policy's, else that of its replicas. */
-uint8_t coded_volume_disk_type(const struct master_server *m, const struct coded_volume *v);
+uint8_t coded_volume_disk_type(const struct topology *t, const struct coded_volume *v);
 /* How many domains may fail before a file of the volume is unreadable; -1 if one already is. */
 int32_t coded_volume_spare_domains(const struct coded_volume *v, const struct shard_set_view *s);
 /* The share of its bytes that a new encode would free.  It must have a current shard set, and a member that serves. */

@@ -27,9 +27,9 @@
 #define IDLE_FACTOR       20u
 
 /* 0 if no policy has a code. */
-static uint32_t digest_codes(const struct master_server *m)
+static uint32_t digest_codes(const struct raft_cluster *raft)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(raft)->policies;
     uint32_t digest = 0;
 
     for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++)
@@ -49,7 +49,7 @@ static void begin_round(struct coding *c)
     c->now.stats = (struct coding_stats){0};
     memset(c->now.blocked_causes, 0, sizeof c->now.blocked_causes);
     c->now.collection_count = 0;
-    c->now.codes_digest = digest_codes(c->master);
+    c->now.codes_digest = digest_codes(c->deps.raft);
     c->now.wakes = c->wakes;
 }
 
@@ -67,7 +67,7 @@ static int compare_tasks(const void *a, const void *b)
 /* Without a code, only the volumes that the log marks are visited, so a cluster that codes nothing has nothing to count. */
 static void count_next(struct coding *c)
 {
-    const struct fsm_sets *sets = &raft_cluster_fsm(c->master->raft)->sets;
+    const struct fsm_sets *sets = &raft_cluster_fsm(c->deps.raft)->sets;
     const uint32_t *id = id_table_next(c->now.codes_digest != 0 ? &sets->rows : &sets->codings, c->cursor);
 
     c->cursor = id != NULL ? *id : 0;
@@ -95,7 +95,7 @@ static uint64_t pause_after_round_ms(const struct coding *c)
 {
     const struct coding_counts *n = &c->now.stats.all;
     bool is_busy = n->encoding + n->decoding + n->rebuilding_shards + n->moving_shards > 0 || c->now.wakes != c->wakes ||
-                   !controller_is_idle(c->master->controller);
+                   !controller_is_idle(c->deps.controller);
     uint64_t work_ms = c->work_ns / 1000000;
 
     if (is_busy)
@@ -120,11 +120,11 @@ static void end_round(struct coding *c)
 
 static void act_on(struct coding *c, uint32_t volume_id)
 {
-    const struct repair_stats *repair = &c->master->repair->repair_stats;
+    const struct repair_stats *repair = &c->deps.repair->repair_stats;
     struct reporter waits = coding_reporter(c, &c->now.stats.waits, repair->locked ? 0 : volume_id);
     struct coded_volume v;
 
-    if (!coded_volume_get(c->master, volume_id, &v) || v.replicas.set_view.changing || c->master->draining)
+    if (!coded_volume_get(c, volume_id, &v) || v.replicas.set_view.changing || c->deps.self->draining)
         return;
     if (repair->locked) {
         if (c->now.stats.waits.count == 0)
@@ -154,17 +154,17 @@ static void release_epoch(struct coding *c)
     memset((char *)c + offsetof(struct coding, leader_epoch), 0, sizeof *c - offsetof(struct coding, leader_epoch));
 }
 
-static uint64_t planning_epoch(const struct master_server *m)
+static uint64_t planning_epoch(const struct repair *r)
 {
-    return planner_ready(m->repair) ? m->repair->leader_epoch : 0;
+    return planner_ready(r) ? r->leader_epoch : 0;
 }
 
 static void follow_leadership(struct coding *c)
 {
-    if (c->leader_epoch == planning_epoch(c->master))
+    if (c->leader_epoch == planning_epoch(c->deps.repair))
         return;
     release_epoch(c);
-    c->leader_epoch = planning_epoch(c->master);
+    c->leader_epoch = planning_epoch(c->deps.repair);
 }
 
 static void verify_tally(const struct coding_tally *t)
@@ -194,7 +194,7 @@ static void on_timer(void *arg)
 
     follow_leadership(c);
     if (c->leader_epoch == 0) {
-        loop_timer_set(&c->timer, controller_is_active(c->master->controller) ? BUSY_MS : IDLE_MS);
+        loop_timer_set(&c->timer, controller_is_active(c->deps.controller) ? BUSY_MS : IDLE_MS);
         return;
     }
     if (c->phase == CODING_IDLE)
@@ -223,17 +223,18 @@ static void on_server_live(void *arg)
         coding_wake(c);
 }
 
-int coding_new(struct master_server *m, struct coding **out)
+int coding_new(const struct coding_deps *deps, struct coding **out)
 {
     struct coding *c = calloc(1, sizeof *c);
 
     if (c == NULL)
         return DFS_ENOMEM;
-    c->master = m;
-    loop_timer_init(&c->timer, m->loop, on_timer, c);
+    c->deps = *deps;
+    loop_timer_init(&c->timer, deps->loop, on_timer, c);
     loop_timer_set(&c->timer, IDLE_MS);
-    m->repair->shards = &shard_balancer;
-    controller_watch_live(m->controller, on_server_live, c);
+    deps->repair->shards = &shard_balancer;
+    deps->repair->coding = c;
+    controller_watch_live(deps->controller, on_server_live, c);
     *out = c;
     return 0;
 }
@@ -259,7 +260,7 @@ void coding_wake(struct coding *c)
 
 const struct coding_stats *coding_stats(const struct coding *c)
 {
-    return c->counted && c->leader_epoch == planning_epoch(c->master) ? &c->last.stats : NULL;
+    return c->counted && c->leader_epoch == planning_epoch(c->deps.repair) ? &c->last.stats : NULL;
 }
 
 struct coding_counts coding_counts_of(const struct coding *c, uint64_t collection)
@@ -274,7 +275,7 @@ struct coding_counts coding_counts_of(const struct coding *c, uint64_t collectio
 
 struct shard_usage coding_shard_usage(const struct coding *c, const struct data_node *n, uint32_t dir)
 {
-    struct controller *k = c->master->controller;
+    struct controller *k = c->deps.controller;
     struct shard_usage sum = {0};
 
     for (uint32_t i = 0; n != NULL && n->up && controller_is_active(k) && i < n->uuid_count; i++) {
@@ -289,7 +290,7 @@ struct shard_usage coding_shard_usage(const struct coding *c, const struct data_
 
 bool coding_is_up_to_date(const struct coding *c)
 {
-    return coding_stats(c) != NULL && c->last.wakes == c->wakes && c->last.codes_digest == digest_codes(c->master);
+    return coding_stats(c) != NULL && c->last.wakes == c->wakes && c->last.codes_digest == digest_codes(c->deps.raft);
 }
 
 /* ---- requests ---- */
@@ -328,7 +329,7 @@ int coding_request_encode(struct coding *c, uint32_t volume_id, char why[CODING_
     int rc;
 
     coding_wake(c);
-    if (!coded_volume_get(c->master, volume_id, &v)) {
+    if (!coded_volume_get(c, volume_id, &v)) {
         snprintf(why, CODING_WHY_MAX, "there is no volume %u", volume_id);
         return DFS_ENOTFOUND;
     }

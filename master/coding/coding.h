@@ -9,10 +9,21 @@
 #include "master/sets/shard_sets.h"
 
 struct coding;
-struct master_server;
+
+struct coding_deps {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+    struct planned_stops *stops;
+    struct controller *controller;
+    struct policies *policies;
+    struct vacuums *vacuums;
+    struct repair *repair;
+};
 
 /* Call it after repair_new().  DFS_ENOMEM. */
-int coding_new(struct master_server *m, struct coding **out);
+int coding_new(const struct coding_deps *deps, struct coding **out);
 /* NULL is allowed. */
 void coding_free(struct coding *c);
 /* Makes the next round begin soon, and marks the counts of the last one as outdated. */

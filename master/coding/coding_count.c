@@ -55,7 +55,7 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
     struct repair_node *d;
 
     if (h->node == NULL) {
-        if (!h->dir_gone && (d = repair_nodes_at(&c->master->repair->repair_nodes, h->url)) != NULL)
+        if (!h->dir_gone && (d = repair_nodes_at(&c->deps.repair->repair_nodes, h->url)) != NULL)
             d->offline_shards++;
     } else if (h->role == HOLDER_INCOMING) {
         coding_book_shard(c, h->node, h->dir, s->record.shard_bytes, true);
@@ -141,7 +141,7 @@ static int32_t urgency_of(const struct coding *c, const struct coded_volume *v, 
 /* A cheap test, which spares the view for most volumes that are not coded. */
 static bool is_of_interest(const struct coding *c, uint32_t volume_id)
 {
-    const struct fsm *state = raft_cluster_fsm(c->master->raft);
+    const struct fsm *state = raft_cluster_fsm(c->deps.raft);
     const struct topo_volume *volume;
     struct set_record set;
 
@@ -150,7 +150,7 @@ static bool is_of_interest(const struct coding *c, uint32_t volume_id)
     if (!fsm_sets_find(&state->sets, volume_id, &set) ||
         !policy_sets(fsm_policies_find(&state->policies, set.collection), POLICY_CODE))
         return false;
-    volume = topology_find(&c->master->topology, volume_id);
+    volume = topology_find(c->deps.topology, volume_id);
     return volume != NULL && transcode_is_full(volume);
 }
 
@@ -167,7 +167,7 @@ void coding_count_volume(struct coding *c, uint32_t volume_id)
     struct coded_volume v;
     bool is_stuck;
 
-    if (!is_of_interest(c, volume_id) || !coded_volume_get(c->master, volume_id, &v))
+    if (!is_of_interest(c, volume_id) || !coded_volume_get(c, volume_id, &v))
         return;
     transcode_observe(c, &v);
 
@@ -186,7 +186,7 @@ void coding_count_volume(struct coding *c, uint32_t volume_id)
 
 void coding_count_drains(struct coding *c)
 {
-    struct repair *r = c->master->repair;
+    struct repair *r = c->deps.repair;
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
         struct repair_node *d = r->repair_nodes.all[i];

@@ -88,5 +88,5 @@ struct coding_note coding_note_of(const struct coding *c, uint32_t volume_id)
 
 struct reporter coding_reporter_for(const struct coding *c, struct volume_examples *e)
 {
-    return (struct reporter){loop_wall_s(c->master->loop), repair_stats_keep_volume_example, e};
+    return (struct reporter){loop_wall_s(c->deps.loop), repair_stats_keep_volume_example, e};
 }

@@ -5,6 +5,7 @@
 #define DFS_MASTER_CODING_CODING_STATE_H
 
 #include "master/coding/coded_volume.h"
+#include "master/coding/coding.h"
 
 /* The volumes of one server that are encoded or decoded at a time.  It bounds the space that the two forms take together. */
 #define SERVER_TRANSCODES_MAX 2u
@@ -60,7 +61,7 @@ struct coding_task {
 };
 
 struct coding {
-    struct master_server *master;
+    struct coding_deps deps;
     struct loop_timer timer;
     uint32_t wakes;
 
@@ -84,7 +85,7 @@ struct coding {
 
 static inline uint64_t coding_now_ms(const struct coding *c)
 {
-    return loop_now_ms(c->master->loop);
+    return loop_now_ms(c->deps.loop);
 }
 
 /* The server's entry, which is created as zeros.  NULL if out of memory.  Valid until the next call. */

@@ -88,13 +88,13 @@ bool shard_balance_step(struct coding *c, const struct coded_volume *v)
 void shard_balance_end_round(struct coding *c)
 {
     if (c->now.wakes == c->wakes && c->balance_moves + c->now.stats.all.moving_shards == 0 &&
-        !c->master->repair->repair_stats.locked)
+        !c->deps.repair->repair_stats.locked)
         c->balances = false;
 }
 
 static void set_on(struct coding *c, bool on)
 {
-    c->balances = on && raft_cluster_fsm(c->master->raft)->shards.count > 0;
+    c->balances = on && raft_cluster_fsm(c->deps.raft)->shards.count > 0;
     c->wakes += c->balances;
 }
 
@@ -106,14 +106,14 @@ static bool is_on(const struct coding *c)
 
 bool shard_balance_can_plan(const struct coding *c)
 {
-    return raft_cluster_fsm(c->master->raft)->shards.count == 0 || (c->counted && c->phase != CODING_COUNTING);
+    return raft_cluster_fsm(c->deps.raft)->shards.count == 0 || (c->counted && c->phase != CODING_COUNTING);
 }
 
 /* The moves are booked in a copy of the loads. */
 static struct shard_trial try_plan(const struct coding *c)
 {
-    const struct fsm_shards *shards = &raft_cluster_fsm(c->master->raft)->shards;
-    struct coding trial = {.master = c->master, .load_count = c->load_count, .load_cap = c->load_count};
+    const struct fsm_shards *shards = &raft_cluster_fsm(c->deps.raft)->shards;
+    struct coding trial = {.deps = c->deps, .load_count = c->load_count, .load_cap = c->load_count};
     struct shard_trial out = {0};
     uint32_t id = 0;
     struct coded_volume v;
@@ -123,7 +123,7 @@ static struct shard_trial try_plan(const struct coding *c)
         return out;
     memcpy(trial.loads, c->loads, c->load_count * sizeof *c->loads);
     for (; out.looks < TRIAL_VOLUMES_MAX && (id = fsm_shards_next_volume(shards, id)) != 0; out.looks++) {
-        struct shard_move move = coded_volume_get(c->master, id, &v) ? find_move(&trial, &v) : (struct shard_move){0};
+        struct shard_move move = coded_volume_get(c, id, &v) ? find_move(&trial, &v) : (struct shard_move){0};
 
         if (move.from == NULL)
             continue;

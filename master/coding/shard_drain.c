@@ -40,8 +40,8 @@ static bool shards_can_leave(const struct coding *c, const struct coded_volume *
 
 bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s)
 {
-    struct controller *k = c->master->controller;
-    uint32_t looks = LOOKS_MAX / (c->master->topology.node_count + 16);
+    struct controller *k = c->deps.controller;
+    uint32_t looks = LOOKS_MAX / (c->deps.topology->node_count + 16);
     struct coded_volume v;
 
     for (uint32_t at = 0; n != NULL && n->up && controller_is_active(k) && at < n->uuid_count; at++) {
@@ -49,7 +49,7 @@ bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, 
         const uint32_t *ids = location != 0 ? shard_sets_volumes_at(k, location, &count) : NULL;
 
         for (uint32_t i = 0; i < count && looks > 0; i++, looks--)
-            if (coded_volume_get(c->master, ids[i], &v) && v.current != NULL && !shards_can_leave(c, &v, n, dir, s))
+            if (coded_volume_get(c, ids[i], &v) && v.current != NULL && !shards_can_leave(c, &v, n, dir, s))
                 return false;
     }
     return true;
@@ -64,8 +64,8 @@ void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, 
                 phrase_bytes(usage.bytes).text);
 }
 
-bool server_drain_is_possible(struct master_server *m, const char *url, const struct reporter *s)
+bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *s)
 {
-    return drain_is_possible(m->repair, url, s) &&
-           shard_drain_is_possible(m->coding, topology_find_node(&m->topology, bytes_str(url)), DIR_NONE, s);
+    return drain_is_possible(c->deps.repair, url, s) &&
+           shard_drain_is_possible(c, topology_find_node(c->deps.topology, bytes_str(url)), DIR_NONE, s);
 }

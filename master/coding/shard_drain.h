@@ -11,6 +11,6 @@ bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, 
 /* Reports how many shards would move, if any would. */
 void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s);
 /* All checks of `dfs volume drain`: that one, and drain_is_possible() for the replicas.  The planner must be ready. */
-bool server_drain_is_possible(struct master_server *m, const char *url, const struct reporter *s);
+bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *s);
 
 #endif

@@ -22,7 +22,7 @@ struct rank {
 struct shard_placement shard_placement_for_encode(const struct coding *c, const struct coded_volume *v)
 {
     return (struct shard_placement){.rules = *v->code,
-                                    .disk_type = coded_volume_disk_type(c->master, v),
+                                    .disk_type = coded_volume_disk_type(c->deps.topology, v),
                                     .shard_bytes = space_shard_bytes(space_content(v->largest), v->code),
                                     .encoded = v};
 }
@@ -93,7 +93,7 @@ static enum refusal site_refusal(const struct coding *c, const struct shard_plac
 
 static struct shard_site site_at(const struct coding *c, struct data_node *n, uint32_t dir)
 {
-    return (struct shard_site){n, dir, controller_location(c->master->controller, n, dir)};
+    return (struct shard_site){n, dir, controller_location(c->deps.controller, n, dir)};
 }
 
 /* ---- the best directory ---- */
@@ -134,7 +134,7 @@ struct shard_site shard_placement_next(const struct coding *c, const struct shar
     struct shard_site best = {0};
     struct rank best_rank = {0};
 
-    TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
+    TOPOLOGY_FOREACH_NODE (n, c->deps.topology) {
         if (server_refusal(n) != REFUSAL_NONE)
             continue;
         struct rank rank = rank_server(p, n);
@@ -195,7 +195,7 @@ static void list_refusals(const struct coding *c, const struct shard_placement *
     uint32_t servers[REFUSAL_NONE + 1] = {0};
     size_t n = 0;
 
-    TOPOLOGY_FOREACH_NODE (node, &c->master->topology)
+    TOPOLOGY_FOREACH_NODE (node, c->deps.topology)
         servers[refusal_of(c, p, node)]++;
     out[0] = '\0';
     for (unsigned r = 0; r < REFUSAL_TAKEN && n < cap; r++)

@@ -26,7 +26,7 @@ struct shard_placement shard_repair_placement(const struct coding *c, const stru
                                               uint32_t leaving)
 {
     struct shard_placement p = {.rules = coded_volume_rules(v, s),
-                                .disk_type = coded_volume_disk_type(c->master, v),
+                                .disk_type = coded_volume_disk_type(c->deps.topology, v),
                                 .shard_bytes = s->record.shard_bytes,
                                 .set = s,
                                 .prefers_idle_server = true};
@@ -38,7 +38,7 @@ struct shard_placement shard_repair_placement(const struct coding *c, const stru
         if ((leaving >> other & 1) != 0 || h == NULL || h->dir_gone || (h->draining && h->node == NULL))
             continue;
         /* A server that is down may return, so it keeps its position in its domain. */
-        struct data_node *n = h->node != NULL ? h->node : topology_node_at(&c->master->topology, bytes_str(h->url));
+        struct data_node *n = h->node != NULL ? h->node : topology_node_at(c->deps.topology, bytes_str(h->url));
 
         if (n != NULL)
             shard_placement_add(&p, (struct shard_site){n, h->node != NULL ? h->dir : DIR_NONE, h->location});
@@ -55,7 +55,7 @@ static bool is_misplaced(const struct coding *c, const struct coded_volume *v, c
 
     if (s->state != SHARD_SET_CURRENT || !coded_volume_wants_code(v) || !code_policy_equal(&rules, v->code))
         return false;
-    if (policy_sets(v->policy, POLICY_DISK) && h->node->uuids[h->dir].disk_type != coded_volume_disk_type(c->master, v))
+    if (policy_sets(v->policy, POLICY_DISK) && h->node->uuids[h->dir].disk_type != coded_volume_disk_type(c->deps.topology, v))
         return true;
     FOREACH_HOLDER (other, s)
         before += other->role == HOLDER_ADMITTED && other->shard < h->shard && other->node != NULL &&
@@ -94,16 +94,16 @@ enum shard_need shard_repair_need(const struct coding *c, const struct coded_vol
 /* The loop time until which the holder is expected back, or 0. */
 static uint64_t expected_until_ms(const struct coding *c, const struct shard_set_view *s, const struct holder_view *h)
 {
-    const struct repair *r = c->master->repair;
+    const struct repair *r = c->deps.repair;
     uint64_t until_ms = 0;
 
     if (h == NULL || h->heard || h->dir_gone || h->draining)
         return 0;
     if (h->away_ms == 0)
         until_ms = max_u64(h->node != NULL ? h->node->up_ms : 0, r->leader_epoch_ms) +
-                   max_u64(c->master->options.repair_delay_ms, LISTING_MS);
+                   max_u64(c->deps.self->options.repair_delay_ms, LISTING_MS);
     else if (h->away_ms > r->hurry_ms)
-        until_ms = h->away_ms + planned_stop_delay_ms(c->master, h->url, h->away_ms);
+        until_ms = h->away_ms + planned_stop_delay_ms(c->deps.stops, h->url, h->away_ms);
     if (r->mass_failure_ms > r->hurry_ms && shard_set_view_spare(s) > 0)
         until_ms = max_u64(until_ms, r->mass_failure_ms + MASS_FAILURE_GUARD_MS);
     return until_ms > coding_now_ms(c) ? until_ms : 0;
@@ -112,7 +112,7 @@ static uint64_t expected_until_ms(const struct coding *c, const struct shard_set
 static void count_delayed(struct coding *c, uint64_t until_ms)
 {
     struct coding_stats *stats = &c->now.stats;
-    uint64_t due_s = loop_wall_s(c->master->loop) + (until_ms - coding_now_ms(c) + 999) / 1000;
+    uint64_t due_s = loop_wall_s(c->deps.loop) + (until_ms - coding_now_ms(c) + 999) / 1000;
 
     stats->due_s = stats->delayed_shards++ == 0 ? due_s : min_u64(stats->due_s, due_s);
 }
@@ -135,7 +135,7 @@ bool shard_repair_begin(struct coding *c, const struct coded_volume *v, const st
     if (is_usable(s, shard))
         check_move(c, v, s, shard, target.node);
     if (!coding_may_enter(c, target.node, target.dir) || !shard_room_prepare(c, s, target) ||
-        shard_sets_rebuild(c->master->controller, s->record.volume_id, s->record.id, shard, target.location) != 0)
+        shard_sets_rebuild(c->deps.controller, s->record.volume_id, s->record.id, shard, target.location) != 0)
         return false;
     coding_book_shard(c, target.node, target.dir, s->record.shard_bytes, true);
     return true;
@@ -224,7 +224,7 @@ static bool watch_transfer(struct coding *c, const struct coded_volume *v, const
     struct coding_note *note;
 
     if (is_lost || incoming->draining)
-        return shard_sets_cancel_rebuild(c->master->controller, v->id, s->record.id, incoming->shard) == 0;
+        return shard_sets_cancel_rebuild(c->deps.controller, v->id, s->record.id, incoming->shard) == 0;
     if (!has_failed(incoming))
         return false;
     c->now.stats.blocked_shards++;
@@ -236,7 +236,7 @@ static bool watch_transfer(struct coding *c, const struct coded_volume *v, const
     struct shard_placement p = shard_repair_placement(c, v, s, 1u << incoming->shard);
     struct shard_site site = shard_placement_next(c, &p);
 
-    note->retry_ms = planner_back_off(c->master->repair, &note->failures);
+    note->retry_ms = planner_back_off(c->deps.repair, &note->failures);
     note->failed_location = incoming->location;
     return site.node != NULL && (!is_usable(s, incoming->shard) || shard_placement_admits(&p, site.node)) &&
            shard_repair_begin(c, v, s, incoming->shard, site);
@@ -259,7 +259,7 @@ static bool has_other_form(struct controller *k, const struct shard_set_view *s,
  * in another form, which first rejoins the replica set if it has left.  A decode that has already begun needs that replica too. */
 static bool fall_back(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s)
 {
-    struct controller *k = c->master->controller;
+    struct controller *k = c->deps.controller;
     int spare = shard_set_view_spare(s);
 
     FOREACH_HOLDER (h, s)

@@ -87,7 +87,7 @@ static double transfer_room_bytes(const struct coding *c, const struct shard_set
 {
     bool is_whole = (uint32_t)__builtin_popcountll(s->usable) == shard_set_size(s);
     enum copy_purpose purpose = is_whole ? COPY_TO_MOVE : COPY_TO_REPAIR;
-    struct room_claim claim = claims_for(c->master->repair, purpose, s->record.shard_bytes);
+    struct room_claim claim = claims_for(c->deps.repair, purpose, s->record.shard_bytes);
     const struct disk_report *disk = disk_of(n, dir);
     double promised = (double)promised_bytes(c, n, dir);
 
@@ -167,7 +167,7 @@ uint64_t shard_room_missing_to_decode(const struct coding *c, const struct coded
 bool shard_room_decode_spares_clients(const struct coding *c, const struct coded_volume *v, const struct replica_view *r)
 {
     const struct disk_report *disk = disk_of(r->node, r->dir);
-    struct room_claim claim = claims_for(c->master->repair, COPY_TO_MOVE, space_decode_bytes(v->largest));
+    struct room_claim claim = claims_for(c->deps.repair, COPY_TO_MOVE, space_decode_bytes(v->largest));
 
     if (disk == NULL || claim.clients_share <= 0 || decode_frees_space(v, r))
         return true;
@@ -187,7 +187,7 @@ bool shard_room_is_short(const struct coding *c, const struct coded_volume *v)
         if (disk == NULL)
             continue;
         double wanted_bytes = (double)v->current->record.shard_bytes + (double)disk->capacity_bytes / SHORT_PART +
-                              garbage * (double)shard_sets_usage(c->master->controller, h->location).bytes;
+                              garbage * (double)shard_sets_usage(c->deps.controller, h->location).bytes;
 
         if (disk->state == DISK_REPORT_FULL || (double)(disk->free_bytes + disk->trash_bytes) < wanted_bytes)
             return true;

@@ -5,6 +5,8 @@
 
 #include "master/coding/shard_room.h"
 #include "master/coding/space.h"
+#include "master/policy/policy.h"
+#include "master/vacuum/vacuum.h"
 #include "needle/check.h"
 #include "needle/needle.h"
 #include "net/cluster/vacuum_backoff.h"
@@ -28,17 +30,17 @@ bool transcode_is_full(const struct topo_volume *v)
     return v->version == NEEDLE_V3 && topo_volume_size(v) >= v->layout->topology->size_limit_bytes / 10 * 9;
 }
 
-static bool expires_soon(const struct master_server *m, const struct topo_volume *v, const struct collection_policy *p)
+static bool expires_soon(const struct coding *c, const struct topo_volume *v, const struct collection_policy *p)
 {
-    struct ttl ttl = policy_shortens(m, p, v->layout->ttl) ? p->ttl : v->layout->ttl;
-    uint64_t now_s = loop_wall_s(m->loop);
+    struct ttl ttl = policy_shortens(c->deps.topology, p, v->layout->ttl) ? p->ttl : v->layout->ttl;
+    uint64_t now_s = loop_wall_s(c->deps.loop);
 
     return !ttl_is_none(ttl) && min_u64(expiry_last_write_s(v), now_s) + (uint64_t)ttl_minutes(ttl) * 60 < now_s + LIFETIME_MIN_S;
 }
 
-const char *transcode_why_never(const struct master_server *m, const struct topo_volume *v, const struct collection_policy *p)
+const char *transcode_why_never(const struct coding *c, const struct topo_volume *v, const struct collection_policy *p)
 {
-    if (expires_soon(m, v, p))
+    if (expires_soon(c, v, p))
         return "it expires within a week";
     if (space_saved_share(space_content(&v->replicas[0]), &p->code, replica_placement_copies(v->layout->placement)) <
         SAVED_SHARE_MIN)
@@ -58,7 +60,7 @@ static void observe_puts(struct coding *c, const struct coded_volume *v)
     if (note == NULL)
         return;
     if (note->last_put_s == 0 || file_count > note->file_count)
-        note->last_put_s = max_u64(min_u64(expiry_last_write_s(v->replicas.set_view.volume), loop_wall_s(c->master->loop)), 1);
+        note->last_put_s = max_u64(min_u64(expiry_last_write_s(v->replicas.set_view.volume), loop_wall_s(c->deps.loop)), 1);
     note->file_count = file_count;
 }
 
@@ -73,9 +75,9 @@ static void observe_outcome(struct coding *c, const struct coded_volume *v, stru
         return;
     if (v->current != NULL && v->current->record.id != note->replaces) {
         *note = (struct coding_note){.volume_id = v->id, .is_requested = note->is_repeated};
-    } else if (shard_sets_failure(c->master->controller, v->id) != NULL || note->retry_ms <= coding_now_ms(c)) {
+    } else if (shard_sets_failure(c->deps.controller, v->id) != NULL || note->retry_ms <= coding_now_ms(c)) {
         note->has_begun = false;
-        note->retry_ms = planner_back_off(c->master->repair, &note->failures);
+        note->retry_ms = planner_back_off(c->deps.repair, &note->failures);
     }
 }
 
@@ -106,16 +108,16 @@ static bool is_quiet(const struct coding *c, const struct coded_volume *v)
 
     if (awaits_cold(v))
         return false;
-    return last_put_s != 0 && last_put_s + v->code->quiet_s <= loop_wall_s(c->master->loop);
+    return last_put_s != 0 && last_put_s + v->code->quiet_s <= loop_wall_s(c->deps.loop);
 }
 
 uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volume *v)
 {
     const struct topo_volume *volume = v->replicas.set_view.volume;
-    uint64_t last_put_s = coding_note_of(c, v->id).last_put_s, now_s = loop_wall_s(c->master->loop);
+    uint64_t last_put_s = coding_note_of(c, v->id).last_put_s, now_s = loop_wall_s(c->deps.loop);
 
     if (v->stage != STAGE_REPLICATED || !coded_volume_wants_code(v) || v->largest == NULL || !transcode_is_full(volume) ||
-        transcode_due(c, v) != TRANSCODE_NOTHING || transcode_why_never(c->master, volume, v->policy) != NULL)
+        transcode_due(c, v) != TRANSCODE_NOTHING || transcode_why_never(c, volume, v->policy) != NULL)
         return 0;
     uint64_t age_s = last_put_s != 0 ? now_s - min_u64(last_put_s, now_s) : 0;
     uint64_t wait_s = max_u64(v->code->quiet_s, awaits_cold(v) ? v->policy->cold_after_s : 0);
@@ -125,11 +127,12 @@ uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volum
 
 double transcode_urgent_garbage(const struct coding *c, const struct coded_volume *v)
 {
-    if (v->stage != STAGE_CODED || v->largest == NULL || c->master->vacuum_disabled || c->master->options.garbage_threshold >= 1)
+    if (v->stage != STAGE_CODED || v->largest == NULL || c->deps.vacuums->is_disabled ||
+        c->deps.self->options.garbage_threshold >= 1)
         return 0;
     double garbage = coded_volume_garbage_share(v), unencoded = space_unencoded_share(v->largest);
 
-    if (c->master->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX && garbage < c->master->options.garbage_threshold)
+    if (c->deps.self->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX && garbage < c->deps.self->options.garbage_threshold)
         garbage = 0;
     garbage = garbage > unencoded ? garbage : unencoded;
     return garbage > URGENT_GARBAGE && shard_room_is_short(c, v) ? garbage : 0;
@@ -149,8 +152,8 @@ static enum transcode due_for_coded(const struct coding *c, const struct coded_v
     }
     if (coding_note_of(c, v->id).is_requested || record->data_shards != v->code->k || record->parity_shards != v->code->m)
         return TRANSCODE_ENCODE;
-    if (coded_volume_garbage_share(v) <= c->master->options.garbage_threshold || c->master->vacuum_disabled ||
-        expires_soon(c->master, v->replicas.set_view.volume, v->policy))
+    if (coded_volume_garbage_share(v) <= c->deps.self->options.garbage_threshold || c->deps.vacuums->is_disabled ||
+        expires_soon(c, v->replicas.set_view.volume, v->policy))
         return TRANSCODE_NOTHING;
     return space_saved_share(content, v->code, v->own_replicas) > 0 ? TRANSCODE_ENCODE : TRANSCODE_DECODE;
 }
@@ -170,7 +173,7 @@ enum transcode transcode_due(const struct coding *c, const struct coded_volume *
     if (v->stage != STAGE_REPLICATED)
         return TRANSCODE_NOTHING;
     if (coding_note_of(c, v->id).is_requested ||
-        (transcode_is_full(volume) && is_quiet(c, v) && transcode_why_never(c->master, volume, v->policy) == NULL))
+        (transcode_is_full(volume) && is_quiet(c, v) && transcode_why_never(c, volume, v->policy) == NULL))
         return TRANSCODE_ENCODE;
     return TRANSCODE_NOTHING;
 }
@@ -199,7 +202,7 @@ static int want_replicas(struct coding *c, const struct coded_volume *v, uint32_
 
     CHECK(replicas <= 2 || replicas <= view->wanted || coded_volume_has_only_stubs(v));
     CHECK(v->code != NULL || v->current == NULL || replicas >= view->wanted);
-    return shard_sets_want_replicas(c->master->controller, v->id, replicas);
+    return shard_sets_want_replicas(c->deps.controller, v->id, replicas);
 }
 
 bool transcode_has_its_replicas(const struct coding *c, const struct coded_volume *v)
@@ -231,7 +234,7 @@ static bool judge_conversions(const struct coding *c, const struct coded_volume 
 
     *share = 0;
     FOREACH_REPLICA (r, &v->replicas.set_view) {
-        const struct shard_task_report *task = replica_serves(r) ? shard_sets_conversion(c->master->controller, v->id, r) : NULL;
+        const struct shard_task_report *task = replica_serves(r) ? shard_sets_conversion(c->deps.controller, v->id, r) : NULL;
 
         if (replica_serves(r))
             *share += (task != NULL ? share_done(task) : replica_uses(r, v->current != NULL ? v->current->record.id : 0)) /
@@ -291,7 +294,7 @@ static bool is_healthy(const struct coded_volume *v, const char *verb, const str
 /* A second replica doubles the volume's space for a while, so it is made only for a volume whose shards have room. */
 static void begin_encode(struct coding *c, const struct coded_volume *v, const struct shard_placement *p, struct coding_note *note)
 {
-    struct controller *k = c->master->controller;
+    struct controller *k = c->deps.controller;
 
     if (v->replicas.set_view.wanted < 2) {
         if (want_replicas(c, v, 2) == 0)
@@ -313,7 +316,7 @@ static void begin_encode(struct coding *c, const struct coded_volume *v, const s
 static bool may_encode(struct coding *c, const struct coded_volume *v, const struct coding_note *note, const struct reporter *waits)
 {
     const struct set_view *view = &v->replicas.set_view;
-    const char *why = shard_sets_failure(c->master->controller, v->id);
+    const char *why = shard_sets_failure(c->deps.controller, v->id);
 
     if (note->has_begun)
         return false;
@@ -390,7 +393,7 @@ static void decode(struct coding *c, const struct coded_volume *v, const struct 
 
     CHECK(v->code != NULL && v->current != NULL);
     if (!is_healthy(v, "decoded", waits) || v->largest == NULL || (v->stage == STAGE_CODED && !servers_are_free(c, v)) ||
-        !replicas_have_room(c, v, waits) || shard_sets_decode(c->master->controller, v->id) != 0)
+        !replicas_have_room(c, v, waits) || shard_sets_decode(c->deps.controller, v->id) != 0)
         return;
     if (note != NULL)
         note->is_requested = false;
@@ -410,7 +413,7 @@ static bool next_is_unwanted(const struct coded_volume *v)
 
 void transcode_step(struct coding *c, const struct coded_volume *v, const struct reporter *waits)
 {
-    struct controller *k = c->master->controller;
+    struct controller *k = c->deps.controller;
     uint32_t replicas = replicas_wanted(c, v);
     enum transcode due = transcode_due(c, v);
 

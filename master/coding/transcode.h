@@ -10,7 +10,7 @@ enum transcode { TRANSCODE_NOTHING, TRANSCODE_ENCODE, TRANSCODE_DECODE };
 /* Whether a volume without shards is large enough to be encoded, and has a format that allows it. */
 bool transcode_is_full(const struct topo_volume *v);
 /* Why the code would not be applied to that full volume even once it is quiet, as a static clause; NULL if it would. */
-const char *transcode_why_never(const struct master_server *m, const struct topo_volume *v, const struct collection_policy *p);
+const char *transcode_why_never(const struct coding *c, const struct topo_volume *v, const struct collection_policy *p);
 /* Updates the volume's note: the time of its last put, and the outcome of its last encode.  Call it once in each round. */
 void transcode_observe(struct coding *c, const struct coded_volume *v);
 /* The share of a coded volume that is garbage or is not in the shards, if it is due to be encoded again because space is short;

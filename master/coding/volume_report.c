@@ -43,7 +43,7 @@ static const char *why_replicated(const struct coding *c, const struct coded_vol
         return "it waits for its turn to be encoded";
     if (!transcode_is_full(volume))
         return volume->version == NEEDLE_V3 ? "it is not full" : "its format is older than version 3";
-    why = transcode_why_never(c->master, volume, v->policy);
+    why = transcode_why_never(c, volume, v->policy);
     return why != NULL ? why : "the leader has yet to examine it";
 }
 

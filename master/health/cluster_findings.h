@@ -3,11 +3,12 @@
 #define DFS_MASTER_HEALTH_CLUSTER_FINDINGS_H
 
 #include "master/health/file_count.h"
+#include "master/health/monitor.h"
 #include "master/repair/planner.h"
 #include "net/health/findings.h"
 
 struct cluster_check {
-    struct master_server *master;
+    struct monitor *monitor;
     const struct repair_stats *stats; /* NULL: this master is not the leader, has not counted yet, or never had two servers */
     const struct file_count *files;
     uint64_t now_s;
@@ -25,23 +26,23 @@ struct write_dry_run {
 };
 
 /* Only on the leader, as are the next two. */
-void writes_dry_run(struct master_server *m, struct write_dry_run *out);
+void writes_dry_run(struct monitor *monitor, struct write_dry_run *out);
 /* Starts a growth of check->retry, so that the finding ends without a client's assign once the cause is gone. */
-void writes_retry_growth(struct master_server *m, const struct write_dry_run *check);
+void writes_retry_growth(struct monitor *monitor, const struct write_dry_run *check);
 /* Reports the layouts that accept no new files. */
 void check_writes(const struct cluster_check *e, const struct write_dry_run *check);
 
 /* Reports the state of the Raft cluster, and what keeps -minReplicas from taking effect. */
 void check_masters(const struct cluster_check *e);
 /* Records in each node_health whether its server is responding.  Returns whether that has changed for any server. */
-bool update_presence(struct master_server *m);
+bool update_presence(struct monitor *monitor);
 /* Reports servers that are down or rejected, and merges the others' own findings, capacity and report age. */
 void check_servers(const struct cluster_check *e);
 /* Adds a note if the masters and volume servers that are up run different versions. */
-void check_versions(const struct master_server *m, struct findings *out);
+void check_versions(const struct monitor *monitor, struct findings *out);
 /* Adds a note if no server has a free volume slot, unless there is a problem already. */
 void check_slots(const struct cluster_check *e);
-/* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->master. */
+/* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->monitor. */
 void check_replicas(const struct cluster_check *e);
 /* Reports replicas that have returned smaller, while one that may have the rest is offline.  Only on the leader. */
 void check_shrunken_replicas(const struct cluster_check *e);

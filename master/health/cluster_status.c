@@ -4,12 +4,14 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "master/base/relay.h"
+#include "master/base/sequencer.h"
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
-#include "master/master.h"
+#include "net/auth/gate.h"
 #include "net/clock/cluster_clock.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
@@ -36,27 +38,27 @@ static void put_member(struct jsonw *w, const struct raft_view *v, const struct 
     jsonw_object_end(w);
 }
 
-static void put_group(const struct master_server *m, struct jsonw *w)
+static void put_group(const struct monitor *monitor, struct jsonw *w)
 {
     static const char *const roles[] = {[MASTER_SEEKING] = "seeking",
                                         [MASTER_FOLLOWER] = "follower",
                                         [MASTER_LEADER] = "leader",
                                         [MASTER_REMOVED] = "removed",
                                         [MASTER_HALTED] = "halted"};
-    const struct raft_view *v = raft_view(m->raft);
-    const struct fsm *a = raft_cluster_fsm(m->raft);
-    struct reporter s = {loop_wall_s(m->loop), report_to_json, w};
+    const struct raft_view *v = raft_view(monitor->raft);
+    const struct fsm *a = raft_cluster_fsm(monitor->raft);
+    struct reporter s = {loop_wall_s(monitor->loop), report_to_json, w};
     char time[CLOCK_READING_TEXT_MAX];
 
     clock_reading_format(cluster_clock_reading(), time);
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
     raft_say_summary(v, &s);
-    health_report(m, check_masters, &s);
+    health_report(monitor, check_masters, &s);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
-    jsonw_put_bool(w, "Starting", health_is_starting(m));
-    jsonw_put_str(w, "Self", m->self_grpc);
+    jsonw_put_bool(w, "Starting", health_is_starting(monitor));
+    jsonw_put_str(w, "Self", monitor->self->grpc_address);
     jsonw_put_str(w, "Role", roles[v->role]);
     jsonw_put_u64(w, "SinceSecond", v->since_s);
     jsonw_put_str(w, "Time", time);
@@ -83,13 +85,13 @@ static void put_group(const struct master_server *m, struct jsonw *w)
 }
 
 /* The other masters, each once. */
-static void put_peers(const struct master_server *m, const struct raft_view *v, struct jsonw *w)
+static void put_peers(const struct master_node *self, const struct raft_view *v, struct jsonw *w)
 {
     jsonw_put_array(w, "Peers");
     for (uint32_t i = 0; i < v->member_count; i++) {
         const char *address = v->members[i].address;
 
-        if (strcmp(address, m->self_grpc) != 0 && member_named(v, address) == &v->members[i])
+        if (strcmp(address, self->grpc_address) != 0 && member_named(v, address) == &v->members[i])
             report_to_json(w, master_name(address).text);
     }
     jsonw_array_end(w);
@@ -107,23 +109,23 @@ static void put_admin_address(const struct master_options *o, struct jsonw *w)
     jsonw_put_str(w, "AdminAddress", address);
 }
 
-void cluster_status_json(const struct master_server *m, struct jsonw *w)
+void cluster_status_json(const struct monitor *monitor, struct jsonw *w)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(monitor->raft);
 
     jsonw_object(w);
     jsonw_put_bool(w, "IsLeader", v->role == MASTER_LEADER);
     jsonw_put_str(w, "Leader", v->leader);
     if (v->member_count > 1)
-        put_peers(m, v, w);
-    put_admin_address(&m->options, w);
+        put_peers(monitor->self, v, w);
+    put_admin_address(&monitor->self->options, w);
     tls_status(w);
-    jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(m->sequencer));
-    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
-    put_group(m, w);
-    replica_status_json(m, w);
-    coding_status_json(m, w);
-    gate_status(&m->gate, w);
+    jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(monitor->sequencer));
+    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(monitor->sequencer));
+    put_group(monitor, w);
+    replica_status_json(monitor, w);
+    coding_status_json(monitor->coding, w);
+    gate_status(monitor->gate, w);
     jsonw_object_end(w);
 }
 
@@ -145,12 +147,12 @@ static void write_members(const struct raft_view *v, struct text_buffer *out)
     text_printf(out, "</table>");
 }
 
-void cluster_status_page(const struct master_server *m, struct text_buffer *out)
+void cluster_status_page(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(monitor->raft);
 
     text_printf(out, "<section id='masters'><h2>Masters</h2>");
-    raft_say_summary(v, &(struct reporter){loop_wall_s(m->loop), say_in_html, out});
+    raft_say_summary(v, &(struct reporter){loop_wall_s(monitor->loop), say_in_html, out});
     if (v->member_count > 1)
         write_members(v, out);
     text_printf(out, "</section>\n");
@@ -167,9 +169,9 @@ static uint32_t members_up(const struct raft_view *v)
     return up;
 }
 
-void cluster_status_metrics(const struct master_server *m, struct text_buffer *out)
+void cluster_status_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(monitor->raft);
     struct metric_family f;
 
     metric_put_gauge(out, "SeaweedFS_master_is_leader", "1 if this master is the leader.", v->role == MASTER_LEADER);
@@ -182,11 +184,13 @@ void cluster_status_metrics(const struct master_server *m, struct text_buffer *o
     metric_put_gauge(out, "dfs_master_log_last_index", "Index of the last Raft log entry.", v->last_index);
     metric_put_gauge(out, "dfs_master_log_applied_index", "Index of the last applied Raft log entry.", v->applied_index);
     metric_put_counter(out, "dfs_master_raft_refused_total", "Connections rejected at the Raft port.", v->refused_connections);
-    metric_put_gauge(out, "dfs_master_passing_on", "Forwarded requests that wait for a leader or its response.", m->relay->count);
-    metric_put_counter(out, "dfs_master_passed_on_total", "Requests that had to be forwarded to the leader.", m->relay->begun);
+    metric_put_gauge(out, "dfs_master_passing_on", "Forwarded requests that wait for a leader or its response.",
+                     monitor->relay->count);
+    metric_put_counter(out, "dfs_master_passed_on_total", "Requests that had to be forwarded to the leader.",
+                       monitor->relay->begun);
     metric_put_counter(out, "dfs_master_block_assigns_total", "Assigns that this master served as a follower, from blocks of ids.",
-                       m->counts[COUNT_ASSIGN_FROM_BLOCK]);
-    metric_put_counter(out, "dfs_master_passed_on_failed_total", "Requests rejected for lack of a leader.", m->relay->failed);
+                       monitor->self->counts[COUNT_ASSIGN_FROM_BLOCK]);
+    metric_put_counter(out, "dfs_master_passed_on_failed_total", "Requests rejected for lack of a leader.", monitor->relay->failed);
     f = metric_family(out, METRIC_GAUGE, "dfs_master_losses_left", "Voters that may still fail; negative without a quorum.");
     metric_put_double(f, NULL, group_losses_left(v));
 }

@@ -4,14 +4,14 @@
 #define DFS_MASTER_HEALTH_CLUSTER_STATUS_H
 
 struct jsonw;
-struct master_server;
+struct monitor;
 struct text_buffer;
 
 /* Writes the whole of /cluster/status. */
-void cluster_status_json(const struct master_server *m, struct jsonw *w);
+void cluster_status_json(const struct monitor *monitor, struct jsonw *w);
 /* Appends paragraphs and a table in HTML. */
-void cluster_status_page(const struct master_server *m, struct text_buffer *out);
+void cluster_status_page(const struct monitor *monitor, struct text_buffer *out);
 /* Appends the metrics of the Raft cluster. */
-void cluster_status_metrics(const struct master_server *m, struct text_buffer *out);
+void cluster_status_metrics(const struct monitor *monitor, struct text_buffer *out);
 
 #endif

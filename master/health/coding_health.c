@@ -21,12 +21,12 @@ static void add_unknown(void *arg, const struct unknown_shard *u)
     all->bytes += u->bytes;
 }
 
-static struct unknown_shards count_unknown(const struct master_server *m)
+static struct unknown_shards count_unknown(struct controller *k)
 {
     struct unknown_shards all = {0};
 
-    if (controller_is_active(m->controller))
-        shard_sets_each_unknown(m->controller, add_unknown, &all);
+    if (controller_is_active(k))
+        shard_sets_each_unknown(k, add_unknown, &all);
     return all;
 }
 
@@ -81,7 +81,7 @@ static void check_degraded(const struct cluster_check *e, const struct coding_st
         finding_say(f.doing, "The rebuild of %s starts in %s, if still needed and a suitable directory exists. To start it now: %s",
                     phrase_count(stats->delayed_shards, "shard", "shards").text,
                     phrase_span(stats->due_s - min_u64(stats->due_s, e->now_s)).text,
-                    advice_command("dfs cluster repair -now -master %s", e->master->self).text);
+                    advice_command("dfs cluster repair -now -master %s", e->monitor->self->address).text);
     advise(e, &f, &stats->blocked);
     findings_add(e->out, &f);
 }
@@ -120,8 +120,8 @@ static void check_transcodes(const struct cluster_check *e, const struct coding_
 
 static void check_unknown(const struct cluster_check *e)
 {
-    const struct fsm *state = raft_cluster_fsm(e->master->raft);
-    struct unknown_shards unknown = count_unknown(e->master);
+    const struct fsm *state = raft_cluster_fsm(e->monitor->raft);
+    struct unknown_shards unknown = count_unknown(e->monitor->controller);
     struct finding f = finding_of(FINDING_UNKNOWN_SHARDS, SEVERITY_FINE, "");
 
     if (unknown.count == 0 || unknown.first.location == 0 || unknown.first.location > state->location_count)
@@ -132,14 +132,14 @@ static void check_unknown(const struct cluster_check *e)
                 phrase_bytes(unknown.bytes).text, unknown.count == 1 ? "belongs" : "belong");
     finding_say(f.doing, "Such shards are kept, because a server that is offline may have a volume that needs them.");
     finding_say(f.advice, "Once all volume servers are up, list those of one server and remove them with -apply: %s",
-                advice_command("dfs ec discard %s -master %s", server, e->master->self).text);
+                advice_command("dfs ec discard %s -master %s", server, e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
 void check_coding(const struct cluster_check *e)
 {
-    const struct coding_stats *stats = coding_stats(e->master->coding);
-    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
+    const struct coding_stats *stats = coding_stats(e->monitor->coding);
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->monitor->self->address);
 
     check_unknown(e);
     if (stats != NULL) {
@@ -147,35 +147,35 @@ void check_coding(const struct cluster_check *e)
         check_degraded(e, stats);
         check_placement(e, stats);
         check_transcodes(e, stats);
-    } else if (e->stats != NULL && raft_cluster_fsm(e->master->raft)->shards.count > 0) {
-        finding_say(f.what, "%s has just become the leader, and is still counting the shards.", e->master->self);
+    } else if (e->stats != NULL && raft_cluster_fsm(e->monitor->raft)->shards.count > 0) {
+        finding_say(f.what, "%s has just become the leader, and is still counting the shards.", e->monitor->self->address);
         findings_add(e->out, &f);
     }
 }
 
 /* ---- status ---- */
 
-bool coding_needs_operator(const struct master_server *m)
+bool coding_needs_operator(const struct coding *c)
 {
-    return coding_stats(m->coding) != NULL && coding_stats(m->coding)->all.unreadable + coding_stats(m->coding)->blocked_shards > 0;
+    return coding_stats(c) != NULL && coding_stats(c)->all.unreadable + coding_stats(c)->blocked_shards > 0;
 }
 
-void coding_say_summary(const struct master_server *m, const struct reporter *s)
+void coding_say_summary(const struct coding *c, const struct reporter *s)
 {
-    if (coding_stats(m->coding) != NULL)
-        coding_counts_say_summary(&coding_stats(m->coding)->all, s);
+    if (coding_stats(c) != NULL)
+        coding_counts_say_summary(&coding_stats(c)->all, s);
 }
 
-void coding_status_json(const struct master_server *m, struct jsonw *w)
+void coding_status_json(const struct coding *c, struct jsonw *w)
 {
-    if (coding_stats(m->coding) != NULL)
-        coding_counts_json(&coding_stats(m->coding)->all, w);
+    if (coding_stats(c) != NULL)
+        coding_counts_json(&coding_stats(c)->all, w);
 }
 
-void coding_status_page(const struct master_server *m, struct text_buffer *out)
+void coding_status_page(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct coding_stats *stats = coding_stats(m->coding);
-    struct reporter s = {loop_wall_s(m->loop), say_in_html, out};
+    const struct coding_stats *stats = coding_stats(monitor->coding);
+    struct reporter s = {loop_wall_s(monitor->loop), say_in_html, out};
 
     if (stats == NULL || stats->all.volumes + stats->all.unsettled == 0)
         return;
@@ -186,9 +186,9 @@ void coding_status_page(const struct master_server *m, struct text_buffer *out)
     text_printf(out, "</section>\n");
 }
 
-void coding_metrics(const struct master_server *m, struct text_buffer *out)
+void coding_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct coding_stats *stats = coding_stats(m->coding);
+    const struct coding_stats *stats = coding_stats(monitor->coding);
     struct metric_family f;
 
     if (stats == NULL)
@@ -209,7 +209,7 @@ void coding_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("state", "rebuilding"), n->rebuilding_shards);
     metric_put(f, LABELS("state", "moving"), n->moving_shards);
     metric_put(f, LABELS("state", "blocked"), stats->blocked_shards);
-    metric_put(f, LABELS("state", "unknown"), count_unknown(m).count);
+    metric_put(f, LABELS("state", "unknown"), count_unknown(monitor->controller).count);
     metric_put_gauge(out, "dfs_master_shard_bytes", "Bytes of all shards that the log lists.", n->shard_bytes);
     f = metric_family(out, METRIC_GAUGE, "dfs_master_coding_saved_bytes",
                       "Space that coded volumes save, compared with their replication.");

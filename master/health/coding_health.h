@@ -7,12 +7,12 @@
 /* Reports unreadable and degraded coded volumes, misplaced and unknown shards, and the encodes and decodes that are left. */
 void check_coding(const struct cluster_check *e);
 /* Whether a coded volume is unreadable, or a shard can be neither rebuilt nor moved. */
-bool coding_needs_operator(const struct master_server *m);
+bool coding_needs_operator(const struct coding *c);
 /* Reports the sentence on all coded volumes, if there are any. */
-void coding_say_summary(const struct master_server *m, const struct reporter *s);
+void coding_say_summary(const struct coding *c, const struct reporter *s);
 /* Each writes nothing unless this master is the leader and the cluster has used erasure coding. */
-void coding_status_json(const struct master_server *m, struct jsonw *w);
-void coding_status_page(const struct master_server *m, struct text_buffer *out);
-void coding_metrics(const struct master_server *m, struct text_buffer *out);
+void coding_status_json(const struct coding *c, struct jsonw *w);
+void coding_status_page(const struct monitor *monitor, struct text_buffer *out);
+void coding_metrics(const struct monitor *monitor, struct text_buffer *out);
 
 #endif

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "master/admin/stop_targets.h"
-#include "master/master.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
 #include "master/topology/injected_bugs.h"
@@ -14,11 +13,11 @@
 /* The other nodes recover within seconds of a verdict, so a failure that begins this much later has another cause. */
 #define AFTERMATH_S 60u
 
-bool node_is_faulty_but_heard(const struct master_server *m, const struct data_node *n)
+bool node_is_faulty_but_heard(const struct controller *k, const struct data_node *n)
 {
     struct verdict v;
 
-    return node_is_faulty(m, n, &v) && v.cause != VERDICT_LOST;
+    return node_is_faulty(k, n, &v) && v.cause != VERDICT_LOST;
 }
 
 /* Whether the address, or the host, belongs to the node.  Of several servers on one host, each has only its own process. */
@@ -55,7 +54,7 @@ bool faulty_node_describe(const struct cluster_check *e, const struct data_node 
 {
     struct verdict v;
 
-    if (!node_is_faulty(e->master, n, &v))
+    if (!node_is_faulty(e->monitor->controller, n, &v))
         return false;
     if (e->is_cut_off) {
         finding_say(f->what, "The leader cannot work with the volume server %s, which is running.", n->url);
@@ -96,7 +95,7 @@ static void report_gateway(const struct cluster_check *e, const struct verdict *
 /* It is as severe as the worst finding, because this leader cannot tell which of them are true. */
 static void report_cut_off(const struct cluster_check *e)
 {
-    const char *self = e->master->self;
+    const char *self = e->monitor->self->address;
     struct finding f = finding_of(FINDING_MASTERS, e->out->verdict != SEVERITY_FINE ? e->out->verdict : SEVERITY_AT_RISK, self);
 
     f.is_faulty_node = true;
@@ -126,15 +125,15 @@ void check_faulty_nodes(const struct cluster_check *e)
         report_cut_off(e);
         return;
     }
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
-        if (node_health_is_unresponsive(n) || !node_is_faulty(e->master, n, NULL))
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
+        if (node_health_is_unresponsive(n) || !node_is_faulty(e->monitor->controller, n, NULL))
             continue;
         struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
         (void)faulty_node_describe(e, n, &f);
         findings_add(e->out, &f);
     }
-    for (uint32_t cursor = 0; verdict_next_lone_gateway(e->master, &cursor, &v);)
+    for (uint32_t cursor = 0; verdict_next_lone_gateway(e->monitor->controller, &cursor, &v);)
         report_gateway(e, &v);
     say_count(e->out);
 }
@@ -166,7 +165,7 @@ static bool rests_on_silence(const struct finding *f)
 static bool is_claimed_by(const struct cluster_check *e, const struct finding *verdict, const struct data_node *n,
                           const struct finding *f)
 {
-    const struct topology *t = &e->master->topology;
+    const struct topology *t = e->monitor->topology;
 
     if (e->is_cut_off)
         return rests_on_silence(f);
@@ -174,7 +173,7 @@ static bool is_claimed_by(const struct cluster_check *e, const struct finding *v
         return true;
     if (n == NULL || !finding_can_follow(f, FAULT_NODE))
         return false;
-    if (f->kind == FINDING_UNREACHABLE && (strcmp(f->server, n->url) == 0 || is_on_node(t, n, e->master->self)))
+    if (f->kind == FINDING_UNREACHABLE && (strcmp(f->server, n->url) == 0 || is_on_node(t, n, e->monitor->self->address)))
         return true; /* its own complaint, as a volume server or as the leader */
     return is_on_node(t, n, finding_place(f));
 }
@@ -195,7 +194,7 @@ void faulty_nodes_claim_findings(const struct cluster_check *e)
     for (struct finding *verdict = all->list; verdict < all->list + all->count; verdict++) {
         if ((verdict->faults & FAULT_NODE) == 0 || INJECTED(MASTER_BUG_NO_FOLDING))
             continue;
-        const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(verdict->server));
+        const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(verdict->server));
 
         yield_to_failed_disk(all, verdict);
         for (struct finding *f = all->list; f < all->list + all->count; f++)
@@ -222,11 +221,11 @@ static void reword_masters(const struct raft_view *v, struct finding *f)
 /* Whether it is the result of the other masters' checks of the faulty node's master. */
 static bool is_about_ports_of(const struct cluster_check *e, const struct finding *verdict, const struct finding *f)
 {
-    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(verdict->server));
+    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(verdict->server));
 
-    if (f->kind != FINDING_UNREACHABLE || member_named(raft_view(e->master->raft), f->server) == NULL)
+    if (f->kind != FINDING_UNREACHABLE || member_named(raft_view(e->monitor->raft), f->server) == NULL)
         return false;
-    return n != NULL ? is_on_node(&e->master->topology, n, f->server) : strcmp(f->server, verdict->server) == 0;
+    return n != NULL ? is_on_node(e->monitor->topology, n, f->server) : strcmp(f->server, verdict->server) == 0;
 }
 
 /* A volume server's own report begins with its name, and the leader's report about it does not. */
@@ -251,7 +250,7 @@ static void reword(const struct cluster_check *e, struct finding *verdict, struc
     if (e->is_cut_off || !has_own_remedy)
         f->advice[0] = '\0';
     if (f->kind == FINDING_MASTERS && f->server[0] == '\0' && f->severity != SEVERITY_FINE && !e->is_cut_off)
-        reword_masters(raft_view(e->master->raft), f);
+        reword_masters(raft_view(e->monitor->raft), f);
     if (is_complaint_of(verdict, f)) {
         f->what[0] = '\0';
         finding_say(f->what, "Because of its fault, %s cannot reach the volume servers of other nodes.", f->server);

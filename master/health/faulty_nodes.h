@@ -8,7 +8,7 @@
 #include "master/sets/verdict.h"
 
 /* Whether the leader finds the node faulty, although it hears its volume server. */
-bool node_is_faulty_but_heard(const struct master_server *m, const struct data_node *n);
+bool node_is_faulty_but_heard(const struct controller *k, const struct data_node *n);
 /* If the node is faulty, writes the texts of `f` and marks it as the verdict.  Returns whether it has done so. */
 bool faulty_node_describe(const struct cluster_check *e, const struct data_node *n, struct finding *f);
 

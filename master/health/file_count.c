@@ -5,7 +5,6 @@
 
 #include "master/base/registers.h"
 #include "master/health/site_loss.h"
-#include "master/master.h"
 #include "master/sets/node_health.h"
 #include "master/topology/volume_layout.h"
 
@@ -74,12 +73,12 @@ static void count_volume(struct topo_volume *v, void *arg)
     c->has_legacy |= p.has_legacy;
 }
 
-static void begin(struct file_count *c, const struct master_server *m)
+static void begin(struct file_count *c, const struct monitor *monitor)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(monitor->raft);
 
-    c->began_s = loop_wall_s(m->loop);
-    c->began_ms = loop_now_ms(m->loop);
+    c->began_s = loop_wall_s(monitor->loop);
+    c->began_ms = loop_now_ms(monitor->loop);
     for (uint32_t i = 0; i < j->count; i++) {
         c->has_vdisks |= j->all[i].reg.kind == JOURNAL_KIND_DISK;
         c->has_s3 |= j->all[i].reg.kind == JOURNAL_KIND_MAP;
@@ -87,13 +86,13 @@ static void begin(struct file_count *c, const struct master_server *m)
     }
 }
 
-bool file_count_step(struct file_count *c, struct master_server *m, struct site_survey *sites)
+bool file_count_step(struct file_count *c, struct monitor *monitor, struct site_survey *sites)
 {
-    struct topology *t = &m->topology;
+    struct topology *t = monitor->topology;
     struct walk w = {c, sites};
 
     if (c->cursor == 0) {
-        begin(c, m);
+        begin(c, monitor);
         site_survey_begin(sites);
     }
     if (topology_scan(t, &c->cursor, count_volume, &w) && c->cursor < t->bucket_count)

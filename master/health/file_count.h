@@ -7,7 +7,7 @@
 #include "master/topology/topology.h"
 #include "net/health/findings.h"
 
-struct master_server;
+struct monitor;
 struct site_survey;
 
 /* Zeroed, it is ready to start.  Files without any replica are not counted, because no server reports them. */
@@ -38,7 +38,7 @@ struct data_phrase gateway_data_phrase(const struct file_count *c, const char *c
 
 /* Counts about a thousand volumes.  True: the count is complete, and each server's node_health has its share.  The survey
  * is shown the same volumes. */
-bool file_count_step(struct file_count *c, struct master_server *m, struct site_survey *sites);
+bool file_count_step(struct file_count *c, struct monitor *monitor, struct site_survey *sites);
 /* Appends to a finding's text how many replicas the data has, and which server must not fail.  `report` has the numbers of S3
  * objects and virtual disks.  verified: the replicas were compared. */
 void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text);

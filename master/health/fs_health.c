@@ -6,11 +6,11 @@
 
 #include "master/health/health.h"
 #include "master/health/partition_status.h"
-#include "master/master.h"
+#include "master/journals/journals.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
 
-#define PARTITIONS_EACH(m, p) for (uint32_t cursor = 0; partition_status_next((m), JOURNAL_KIND_FS, &cursor, (p));)
+#define PARTITIONS_EACH(journals, p) for (uint32_t cursor = 0; partition_status_next((journals), JOURNAL_KIND_FS, &cursor, (p));)
 
 struct survey {
     struct worst_partitions worst;
@@ -115,10 +115,10 @@ static void advise_higher_quota(const struct cluster_check *e, const char *name,
 
     snprintf(files, sizeof files, "%" PRIu64, 2 * max_u64(r->quota_files, r->files));
     if (fs_is_nearly_full(&only_bytes))
-        command = advice_command("dfs fs set -master %s -quota %s %s", e->master->self,
+        command = advice_command("dfs fs set -master %s -quota %s %s", e->monitor->self->address,
                                  advice_size(2 * max_u64(r->quota_bytes, r->bytes)).text, name);
     else
-        command = advice_command("dfs fs set -master %s -files %s %s", e->master->self, files, name);
+        command = advice_command("dfs fs set -master %s -files %s %s", e->monitor->self->address, files, name);
     if (e->out->s3.partitions != 0)
         finding_say(f->what, "The open uploads of its buckets count too, and `dfs fs info` shows them.");
     finding_say(f->advice, "Remove files, or raise the quota: %s", command.text);
@@ -149,7 +149,7 @@ static void report_full_subvolumes(const struct cluster_check *e, const struct p
         advise_higher_quota(e, fullest.name, &fullest.usage, &f);
     }
     finding_say(f.advice, "List their usage: %s",
-                advice_command("dfs fs ls -master %s %s", e->master->self, p->view.report.fs.name).text);
+                advice_command("dfs fs ls -master %s %s", e->monitor->self->address, p->view.report.fs.name).text);
     findings_add(e->out, &f);
 }
 
@@ -159,12 +159,12 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     struct partition_status p;
     struct survey v = {0};
 
-    PARTITIONS_EACH (e->master, &p)
+    PARTITIONS_EACH (e->monitor->journals, &p)
         add_partition(s, &v, &p);
     if (s->partitions == 0)
         return;
-    memcpy(s->collection, raft_cluster_fsm(e->master->raft)->journals.fs_collection, sizeof s->collection);
-    if (registry_needs_rebuild(e->master))
+    memcpy(s->collection, raft_cluster_fsm(e->monitor->raft)->journals.fs_collection, sizeof s->collection);
+    if (registry_needs_rebuild(e->monitor->journals))
         return;
     s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
@@ -178,12 +178,12 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
 enum family { FAMILY_BYTES, FAMILY_FILES, FAMILY_MOUNTS };
 
 /* The partition is a label because two names may look alike once their unprintable bytes are replaced. */
-static void put_each(const struct master_server *m, struct metric_family f, enum family family)
+static void put_each(const struct journals *journals, struct metric_family f, enum family family)
 {
     static const char *const kinds[] = {"live", "trash", "quota"};
     struct partition_status p;
 
-    PARTITIONS_EACH (m, &p) {
+    PARTITIONS_EACH (journals, &p) {
         const struct fs_report *r = &p.view.report.fs;
         const uint64_t values[][3] = {[FAMILY_BYTES] = {r->bytes, r->trash_bytes, r->quota_bytes},
                                       [FAMILY_FILES] = {r->files, r->trash_files, r->quota_files}};
@@ -201,11 +201,11 @@ static void put_each(const struct master_server *m, struct metric_family f, enum
     }
 }
 
-static void put_subvolumes(const struct master_server *m, struct metric_family f)
+static void put_subvolumes(const struct journals *journals, struct metric_family f)
 {
     struct partition_status p;
 
-    PARTITIONS_EACH (m, &p) {
+    PARTITIONS_EACH (journals, &p) {
         const struct fs_report *r = &p.view.report.fs;
 
         if (!has_file_system(&p))
@@ -215,11 +215,11 @@ static void put_subvolumes(const struct master_server *m, struct metric_family f
     }
 }
 
-static void put_pins(const struct master_server *m, struct metric_family f)
+static void put_pins(const struct journals *journals, struct metric_family f)
 {
     struct partition_status p;
 
-    PARTITIONS_EACH (m, &p) {
+    PARTITIONS_EACH (journals, &p) {
         const struct fs_report *r = &p.view.report.fs;
 
         if (!has_file_system(&p))
@@ -230,12 +230,12 @@ static void put_pins(const struct master_server *m, struct metric_family f)
     }
 }
 
-void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
+void fs_cluster_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct fs_summary *s = &health_findings(m)->fs;
+    const struct fs_summary *s = &health_findings(monitor)->fs;
     struct metric_family f;
 
-    if (!master_leads(m) || s->partitions == 0)
+    if (!master_leads(monitor->self) || s->partitions == 0)
         return;
     metric_put_gauge(out, "dfs_cluster_fs_gateways", "Gateways of file systems that are running.", s->gateways);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_partitions",
@@ -248,14 +248,16 @@ void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
     if (s->counted == s->partitions) /* a partial count would look like a loss */
         metric_put_gauge(out, "dfs_cluster_file_systems", "File systems.", s->count);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_bytes", "The size of the files of a file system, for one replica.");
-    put_each(m, f, FAMILY_BYTES);
-    put_each(m, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_files", "The inodes of a file system."), FAMILY_FILES);
-    put_each(m, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_mounts", "The mounts of a file system."), FAMILY_MOUNTS);
+    put_each(monitor->journals, f, FAMILY_BYTES);
+    put_each(monitor->journals, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_files", "The inodes of a file system."),
+             FAMILY_FILES);
+    put_each(monitor->journals, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_mounts", "The mounts of a file system."),
+             FAMILY_MOUNTS);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_subvolumes",
                       "Subvolumes, and those that have used nearly all of a quota.");
-    put_subvolumes(m, f);
+    put_subvolumes(monitor->journals, f);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_snapshots", "Snapshots, read-only claims and unfinished clones.");
-    put_pins(m, f);
+    put_pins(monitor->journals, f);
 }
 
 /* ---- the page ---- */
@@ -283,16 +285,16 @@ static const char *quota_text(const struct fs_report *r, char out[FS_SUMMARY_TEX
     return out;
 }
 
-void page_table_of_file_systems(const struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_file_systems(const struct monitor *monitor, const struct view *view, struct table *out)
 {
     struct partition_status p;
 
-    if (health_findings(m)->fs.partitions == 0)
+    if (health_findings(monitor)->fs.partitions == 0)
         return;
     table_init(out, &file_systems_spec, view);
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         out->caveat = "Only the leader shows the names, sizes and mounts of file systems, waits and ended leases.";
-    PARTITIONS_EACH (m, &p) {
+    PARTITIONS_EACH (monitor->journals, &p) {
         const struct fs_report *r = &p.view.report.fs;
         char state[VDISK_STATE_MAX], quota[FS_SUMMARY_TEXT_MAX];
         struct table_row row = {
@@ -308,7 +310,7 @@ void page_table_of_file_systems(const struct master_server *m, const struct view
                       {.text = r->collection}},
         };
 
-        row.cells[1].text = partition_row_state(m, &p, &row, state);
+        row.cells[1].text = partition_row_state(monitor->raft, &p, &row, state);
         if (has_file_system(&p) || !is_counted(&p) || row.severity != SEVERITY_FINE)
             table_offer(out, &row);
     }
@@ -344,11 +346,11 @@ static void offer_subvolume(struct table *table, struct subvolume_status s)
     table_offer(table, &row);
 }
 
-void page_table_of_subvolumes(const struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_subvolumes(const struct journals *journals, const struct view *view, struct table *out)
 {
     struct partition_status p;
 
-    PARTITIONS_EACH (m, &p) {
+    PARTITIONS_EACH (journals, &p) {
         const struct journal_report *r = &p.view.report;
 
         if (!has_file_system(&p) || r->fs.subvolumes == 0)

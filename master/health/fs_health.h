@@ -6,14 +6,16 @@
 #include "master/health/cluster_findings.h"
 #include "net/page/table.h"
 
+struct journals;
+
 /* Fills e->out->fs and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
  * previous check.  Only on the leader. */
 void check_file_systems(const struct cluster_check *e, const struct fs_summary *before);
 /* Appends nothing on a follower, or if the service has no partitions. */
-void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out);
+void fs_cluster_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */
-void page_table_of_file_systems(const struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_file_systems(const struct monitor *monitor, const struct view *view, struct table *out);
 /* The same for the subvolumes that the holders report. */
-void page_table_of_subvolumes(const struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_subvolumes(const struct journals *journals, const struct view *view, struct table *out);
 
 #endif

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/master.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/http/http_util.h"
@@ -60,7 +59,7 @@ void check_gateway_reports(const struct cluster_check *e, const struct gateway_r
     for (const struct gateway_report *r = all->v; r < all->v + GATEWAY_REPORTS_MAX; r++) {
         char role[sizeof r->kind + sizeof " gateway"];
 
-        if (loop_now_ms(e->master->loop) >= r->until_ms || (r->verdict.lacks_space && has_reached_a_quota(e->out)))
+        if (loop_now_ms(e->monitor->loop) >= r->until_ms || (r->verdict.lacks_space && has_reached_a_quota(e->out)))
             continue;
         snprintf(role, sizeof role, "%s gateway", r->kind);
         request_verdict_report(&r->verdict, role, r->address, e->now_s, e->out);

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "master/base/locations.h"
+#include "master/base/registration_queue.h"
 #include "master/health/causes.h"
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
@@ -30,7 +32,7 @@
 #include "master/heartbeat/probes.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/sets/leader_check.h"
 #include "master/sets/node_health.h"
 #include "needle/err.h"
@@ -39,6 +41,9 @@
 #include "net/health/findings_format.h"
 #include "net/health/own_name.h"
 #include "net/health/security.h"
+#include "net/http/http_client.h"
+#include "net/http/http_server.h"
+#include "net/http/http_util.h"
 #include "net/sys/clock.h"
 
 #define EVERY_MS 500u
@@ -67,7 +72,7 @@ struct waiter {
 };
 
 struct health {
-    struct master_server *master;
+    struct monitor *monitor;
     uint32_t rebuild_turn; /* for check_rebuild_room() */
     struct loop_timer timer;
     uint64_t due_ms; /* of the next list */
@@ -106,43 +111,44 @@ struct health {
 static void invalidate(struct health *h)
 {
     h->probes.epoch++;
-    h->changed_ms = loop_now_ms(h->master->loop);
+    h->changed_ms = loop_now_ms(h->monitor->loop);
     h->settled = false;
     h->reported_ms = h->reuse_until_ms = h->leaders_until_ms = h->ask_ms = 0;
 }
 
-void health_invalidate(struct master_server *m)
+void health_invalidate(struct monitor *monitor)
 {
-    struct health *h = m->health;
+    struct health *h = monitor->health;
 
     if (h == NULL)
         return;
-    if (loop_now_ms(m->loop) >= h->changed_ms + SETTLING_EVERY_MS) /* a series of changes must not postpone the timer for ever */
+    /* a series of changes must not postpone the timer for ever */
+    if (loop_now_ms(monitor->loop) >= h->changed_ms + SETTLING_EVERY_MS)
         loop_timer_set(&h->timer, 0);
     invalidate(h);
 }
 
 static bool has_reported(const struct health *h, const struct data_node *n)
 {
-    bool is_heard = controller_sees_live(n) || node_is_faulty_but_heard(h->master, n);
-    bool attends = !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->master->controller) || is_heard));
+    bool is_heard = controller_sees_live(n) || node_is_faulty_but_heard(h->monitor->controller, n);
+    bool attends = !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->monitor->controller) || is_heard));
 
     return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
 }
 
 /* The loss of a directory is noticed only if the log has it. */
-static bool directories_are_logged(struct master_server *m)
+static bool directories_are_logged(struct monitor *monitor)
 {
-    struct locations *places = &m->grower.plans.locations;
+    struct locations *places = monitor->locations;
 
     locations_sweep(places);
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE(n, monitor->topology) {
         for (uint32_t i = 0; n->up && i < n->uuid_count; i++) {
             uint32_t number = locations_find(places, n->uuids[i].text, n->url);
 
             if (n->uuids[i].placeholder)
                 continue;
-            if (number == 0 || raft_cluster_fsm(m->raft)->locations[number - 1].use == LOCATION_REPLACED)
+            if (number == 0 || raft_cluster_fsm(monitor->raft)->locations[number - 1].use == LOCATION_REPLACED)
                 return false;
         }
     }
@@ -153,30 +159,30 @@ static bool directories_are_logged(struct master_server *m)
  * serve reads by itself, so the next server of a rolling restart must not be stopped before that. */
 static const char *settle(struct health *h, const struct repair_stats *c)
 {
-    struct master_server *m = h->master;
-    bool has_sets = controller_is_active(m->controller);
+    struct monitor *monitor = h->monitor;
+    bool has_sets = controller_is_active(monitor->controller);
 
     if (h->settled)
         return NULL;
     if (h->reported_ms == 0) {
-        TOPOLOGY_FOREACH_NODE(n, &m->topology)
+        TOPOLOGY_FOREACH_NODE(n, monitor->topology)
             if (n->up && !has_reported(h, n))
                 return "not all volume servers have reported and been probed";
-        if (m->registration_queue.bytes > 0 || (has_sets && !controller_is_idle(m->controller)))
+        if (monitor->registration_queue->bytes > 0 || (has_sets && !controller_is_idle(monitor->controller)))
             return "their reports are being processed";
         /* The log may have no room for them, so this wait is bounded. */
-        if (loop_now_ms(m->loop) < h->changed_ms + SETTLING_MS && !directories_are_logged(m))
+        if (loop_now_ms(monitor->loop) < h->changed_ms + SETTLING_MS && !directories_are_logged(monitor))
             return "their directories are being recorded";
-        h->reported_ms = loop_now_ms(m->loop);
+        h->reported_ms = loop_now_ms(monitor->loop);
         if (has_sets)
-            planner_wake(m->repair);
+            planner_wake(monitor->repair);
     }
     if (h->files.began_ms <= h->reported_ms || (has_sets && (c == NULL || c->began_ms <= h->reported_ms)))
         return "the replicas are being counted";
     if (has_sets && c->with[TRAIT_UNVERIFIED] > 0)
         return "the replicas are being verified";
     /* A root may stay unreadable, so this wait is bounded too. */
-    if (loop_now_ms(m->loop) < h->reported_ms + SETTLING_MS && root_watch_is_behind(m))
+    if (loop_now_ms(monitor->loop) < h->reported_ms + SETTLING_MS && root_watch_is_behind(monitor->journals))
         return "the journals are being checked";
     h->settled = true;
     return NULL;
@@ -184,7 +190,7 @@ static const char *settle(struct health *h, const struct repair_stats *c)
 
 static void check_settling(struct health *h, const struct cluster_check *e)
 {
-    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->monitor->self->address);
     const char *pending = settle(h, e->stats);
 
     if (pending == NULL || e->out->verdict != SEVERITY_FINE)
@@ -197,23 +203,23 @@ static void check_settling(struct health *h, const struct cluster_check *e)
 
 void check_masters(const struct cluster_check *e)
 {
-    raft_check(raft_view(e->master->raft), e->now_s, e->out);
-    min_replicas_check(e->master, e->out);
+    raft_check(raft_view(e->monitor->raft), e->now_s, e->out);
+    min_replicas_check(e->monitor, e->out);
 }
 
 /* Returns false if this master may not know all volumes. */
 static bool check_completeness(const struct cluster_check *e)
 {
-    const struct master_server *m = e->master;
-    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, m->self);
+    const struct monitor *monitor = e->monitor;
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, monitor->self->address);
 
-    if (m->leader[0] == '\0')
+    if (monitor->self->leader[0] == '\0')
         return false;
-    if (!master_leads(m))
-        finding_say(f.what, "The leader, %s, has not reported the state of the replicas to %s.", master_name(m->leader).text,
-                    m->self);
+    if (!master_leads(monitor->self))
+        finding_say(f.what, "The leader, %s, has not reported the state of the replicas to %s.",
+                    master_name(monitor->self->leader).text, monitor->self->address);
     else if (e->stats == NULL)
-        finding_say(f.what, "%s has just become the leader, and is still counting the replicas.", m->self);
+        finding_say(f.what, "%s has just become the leader, and is still counting the replicas.", monitor->self->address);
     else
         return true;
     findings_add(e->out, &f);
@@ -221,22 +227,22 @@ static bool check_completeness(const struct cluster_check *e)
 }
 
 /* While servers are still registering, only the sum of their space is known. */
-static uint64_t default_room_bytes(struct master_server *m, const struct capacity *c)
+static uint64_t default_room_bytes(struct policies *policies, const struct capacity *c)
 {
-    struct collection_room room = policy_room_of(m, "");
+    struct collection_room room = policy_room_of(policies, "");
 
     return room.smallest_disk_bytes != 0 ? room.usable_bytes : c->available_bytes / max_u64(c->replicas, 1);
 }
 
 /* What is written while a server is down gets its last replica later, so that needs room too. */
-static void count_default_replicas(const struct master_server *m, struct capacity *c)
+static void count_default_replicas(const struct monitor *monitor, struct capacity *c)
 {
-    uint16_t replicas = (uint16_t)replica_placement_copies(m->default_placement);
+    uint16_t replicas = (uint16_t)replica_placement_copies(monitor->self->default_placement);
 
-    if (m->topology.nodes_up + m->topology.nodes_away < replicas)
+    if (monitor->topology->nodes_up + monitor->topology->nodes_away < replicas)
         return;
     c->replicas = replicas;
-    c->awaits_servers = m->topology.nodes_up < replicas;
+    c->awaits_servers = monitor->topology->nodes_up < replicas;
 }
 
 static void measure_disk_types(const struct topology *t, struct capacity *c)
@@ -263,7 +269,7 @@ static void measure_disk_types(const struct topology *t, struct capacity *c)
 /* Returns whether this step has completed a count. */
 static bool step_count(struct health *h)
 {
-    if (!file_count_step(&h->counting, h->master, h->sites))
+    if (!file_count_step(&h->counting, h->monitor, h->sites))
         return false;
     h->files = h->counting;
     h->counting = (struct file_count){0};
@@ -278,7 +284,7 @@ static bool count_follows_planner(struct health *h, const struct repair_stats *c
 
     if (lacks_replicas != h->lacks_replicas) {
         h->lacks_replicas = lacks_replicas;
-        h->lack_changed_ms = loop_now_ms(h->master->loop);
+        h->lack_changed_ms = loop_now_ms(h->monitor->loop);
         (void)step_count(h);
     }
     return h->files.began_ms >= h->lack_changed_ms;
@@ -286,11 +292,11 @@ static bool count_follows_planner(struct health *h, const struct repair_stats *c
 
 static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
-    struct master_server *m = h->master;
-    const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
+    struct monitor *monitor = h->monitor;
+    const struct repair_stats *c = planner_ready(monitor->repair) ? &monitor->repair->repair_stats : NULL;
     bool is_count_current = count_follows_planner(h, c);
     bool is_verified = is_count_current && c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0;
-    struct cluster_check e = {m, c, &h->files, now_s, &h->next, verdict_leader_is_cut_off(m)};
+    struct cluster_check e = {monitor, c, &h->files, now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
@@ -299,23 +305,23 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     findings_clear(e.out, h->files.began_s);
     check_masters(&e);
     check_servers(&e);
-    if (master_leads(m)) { /* SeaweedFS's volume servers report only to the leader */
+    if (master_leads(monitor->self)) { /* SeaweedFS's volume servers report only to the leader */
         check_replicas(&e);
         check_shrunken_replicas(&e);
     }
-    certificate_check(m->self, now_s, e.out);
-    security_check(m->self, e.out);
+    certificate_check(monitor->self->address, now_s, e.out);
+    security_check(monitor->self->address, e.out);
     own_name_check(e.out);
-    check_versions(m, e.out);
+    check_versions(monitor, e.out);
     known = check_completeness(&e);
-    if (master_leads(m)) {
-        writes_dry_run(m, writes);
+    if (master_leads(monitor->self)) {
+        writes_dry_run(monitor, writes);
         h->probes.pairs = writes->pairs;
         check_writes(&e, writes);
         check_policies(&e);
         check_coding(&e);
         check_vdisks(&e);
-        check_state_limits(raft_cluster_fsm(m->raft), e.out);
+        check_state_limits(raft_cluster_fsm(monitor->raft), e.out);
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
         check_open_ports(&e);
@@ -336,20 +342,20 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         mirror_reports_clear(&h->mirrors);
     }
     if (known && !e.is_cut_off && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, &m->topology, e.out, is_verified, overview);
-    coding_say_summary(m, &in_overview);
+        file_count_say(e.files, monitor->topology, e.out, is_verified, overview);
+    coding_say_summary(monitor->coding, &in_overview);
     if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %s may fail.", redundant.text);
-    count_default_replicas(m, &e.out->capacity);
-    e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
-    measure_disk_types(&m->topology, &e.out->capacity);
+    count_default_replicas(monitor, &e.out->capacity);
+    e.out->capacity.room_bytes = default_room_bytes(monitor->policies, &e.out->capacity);
+    measure_disk_types(monitor->topology, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);
     offline_servers_claim_findings(&e);
     faulty_nodes_claim_findings(&e);
-    if (master_leads(m))
+    if (master_leads(monitor->self))
         causes_claim_findings(&e);
     findings_group(e.out);
-    if (master_leads(m))
+    if (master_leads(monitor->self))
         faulty_nodes_reword_findings(&e);
     causes_reword_findings(e.out);
     findings_summarize(e.out, overview);
@@ -359,8 +365,8 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
 static void repeat_leader(struct health *h, uint64_t now_s)
 {
     findings_copy(&h->next, &h->leaders);
-    certificate_check(h->master->self, now_s, &h->next);
-    security_check(h->master->self, &h->next);
+    certificate_check(h->monitor->self->address, now_s, &h->next);
+    security_check(h->monitor->self->address, &h->next);
     findings_date(&h->next, &h->shown, now_s);
     if (h->next.of_kind[FINDING_CERTIFICATE] > 1)
         findings_group(&h->next);
@@ -368,17 +374,17 @@ static void repeat_leader(struct health *h, uint64_t now_s)
         findings_summarize(&h->next, h->leaders.summary);
 }
 
-static bool follows(const struct master_server *m)
+static bool follows(const struct master_node *self)
 {
-    return !master_leads(m) && m->leader[0] != '\0';
+    return !master_leads(self) && self->leader[0] != '\0';
 }
 
 /* Whether the list shows a state that a normal start passes through. */
 static bool shows_start(const struct health *h)
 {
-    const struct master_server *m = h->master;
+    const struct monitor *monitor = h->monitor;
 
-    if (m->leader[0] == '\0' || group_is_forming(raft_view(m->raft)))
+    if (monitor->self->leader[0] == '\0' || group_is_forming(raft_view(monitor->raft)))
         return true;
     if (h->shown.verdict == SEVERITY_FINE)
         return false;
@@ -386,25 +392,25 @@ static bool shows_start(const struct health *h)
         if (h->shown.list[i].kind == FINDING_UNKNOWN)
             return true;
     /* Any other finding may be due to a server that has not registered yet. */
-    return loop_now_ms(m->loop) < h->changed_ms + SETTLING_MS;
+    return loop_now_ms(monitor->loop) < h->changed_ms + SETTLING_MS;
 }
 
 /* A follower runs the checks too, so that it knows since when a server is down if it becomes the leader. */
 static struct write_dry_run make_list(struct health *h)
 {
-    struct master_server *m = h->master;
-    uint64_t now_s = loop_wall_s(m->loop), began_ms = clock_mono_ms();
+    struct monitor *monitor = h->monitor;
+    uint64_t now_s = loop_wall_s(monitor->loop), began_ms = clock_mono_ms();
     struct write_dry_run writes = {0};
 
-    if (update_presence(m))
+    if (update_presence(monitor))
         invalidate(h);
     check_all(h, now_s, &writes);
-    if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
+    if (follows(monitor->self) && loop_now_ms(monitor->loop) < h->leaders_until_ms)
         repeat_leader(h, now_s);
     findings_copy(&h->shown, &h->next);
-    if (health_is_starting(m) && !shows_start(h))
+    if (health_is_starting(monitor) && !shows_start(h))
         h->starting_until_ms = 0;
-    h->reuse_until_ms = loop_now_ms(m->loop) + 1 + REUSE_FACTOR * (clock_mono_ms() - began_ms);
+    h->reuse_until_ms = loop_now_ms(monitor->loop) + 1 + REUSE_FACTOR * (clock_mono_ms() - began_ms);
     return writes;
 }
 
@@ -423,13 +429,13 @@ static void ask_leader(struct health *h);
 
 static bool may_ask(const struct health *h)
 {
-    return h->master->relay->leader[0] != '\0' && !h->master->draining;
+    return h->monitor->relay->leader[0] != '\0' && !h->monitor->self->draining;
 }
 
 /* Serves those that waited for a fetch up to that number, and those whose time is over. */
 static void serve_waiters(struct health *h, uint64_t fetch)
 {
-    uint64_t now_ms = loop_now_ms(h->master->loop);
+    uint64_t now_ms = loop_now_ms(h->monitor->loop);
     struct waiter *w;
 
     while ((w = STAILQ_FIRST(&h->waiters)) != NULL && (w->fetch <= fetch || w->until_ms <= now_ms)) {
@@ -452,7 +458,7 @@ static void on_wait_over(void *arg)
 
 static void take_response(struct health *h)
 {
-    struct loop *loop = h->master->loop;
+    struct loop *loop = h->monitor->loop;
     json_t *document = json_loadb(h->response.data, h->response.len, 0, NULL);
 
     if (findings_take(document, loop_wall_s(loop), &h->leaders) == 0) {
@@ -471,7 +477,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch)
         take_response(h);
     else if (rc != 0 && rc != DFS_ECANCELLED)
-        leader_check_suspect(h->master);
+        leader_check_suspect(h->monitor->leader_check);
     text_release(&h->response);
     h->asking = false;
     if (rc != DFS_ECANCELLED)
@@ -481,32 +487,32 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 static void ask_leader(struct health *h)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
-    struct master_server *m = h->master;
-    struct http_call_request call = {.addr = &m->relay->leader_at, .method = HTTP_GET,
+    struct monitor *monitor = h->monitor;
+    struct http_call_request call = {.addr = &monitor->relay->leader_at, .method = HTTP_GET,
                                      .target = BYTES_LIT("/cluster/health?traffic=true"),
                                      .deadline_ms = LEADER_MS, .ops = &ops, .arg = h};
 
-    h->ask_ms = loop_now_ms(m->loop) + ASK_EVERY_MS;
+    h->ask_ms = loop_now_ms(monitor->loop) + ASK_EVERY_MS;
     h->fetches++;
     h->fetch_epoch = h->probes.epoch;
-    h->asking = http_call_start(m->client, &call, NULL) == 0;
+    h->asking = http_call_start(monitor->client, &call, NULL) == 0;
 }
 
-const struct traffic *health_copied_traffic(const struct master_server *m, enum interface interface)
+const struct traffic *health_copied_traffic(const struct monitor *monitor, enum interface interface)
 {
-    return &m->health->traffic.copied[interface];
+    return &monitor->health->traffic.copied[interface];
 }
 
-void health_serve(struct master_server *m, struct http_req *r, void (*serve)(struct http_req *r))
+void health_serve(struct monitor *monitor, struct http_req *r, void (*serve)(struct http_req *r))
 {
-    struct health *h = m->health;
+    struct health *h = monitor->health;
     struct waiter *w = may_ask(h) ? http_req_alloc(r, sizeof *w) : NULL;
 
     if (w == NULL) {
         serve(r);
         return;
     }
-    *w = (struct waiter){.request = r, .serve = serve, .fetch = h->fetches + 1, .until_ms = loop_now_ms(m->loop) + WAIT_MS};
+    *w = (struct waiter){.request = r, .serve = serve, .fetch = h->fetches + 1, .until_ms = loop_now_ms(monitor->loop) + WAIT_MS};
     http_req_hold(r);
     STAILQ_INSERT_TAIL(&h->waiters, w, entry);
     serve_waiters(h, 0);
@@ -517,20 +523,20 @@ void health_serve(struct master_server *m, struct http_req *r, void (*serve)(str
 static void step_probes(void *arg)
 {
     struct health *h = arg;
-    bool does_probe = master_leads(h->master) || h->probes.blocked_from[0] != '\0';
+    bool does_probe = master_leads(h->monitor->self) || h->probes.blocked_from[0] != '\0';
 
-    if (does_probe && !h->master->draining && probes_step(h->master, &h->probes))
+    if (does_probe && !h->monitor->self->draining && probes_step(h->monitor->heartbeats, &h->probes))
         loop_timer_set(&h->probe_timer, BETWEEN_PROBE_STEPS_MS);
 }
 
 static void on_timer(void *arg)
 {
     struct health *h = arg;
-    struct master_server *m = h->master;
-    uint64_t now_ms = loop_now_ms(m->loop);
-    bool counted, settling = master_leads(m) && !h->settled && now_ms < h->changed_ms + SETTLING_MS;
+    struct monitor *monitor = h->monitor;
+    uint64_t now_ms = loop_now_ms(monitor->loop);
+    bool counted, settling = master_leads(monitor->self) && !h->settled && now_ms < h->changed_ms + SETTLING_MS;
 
-    if (h->counting.cursor == 0 && update_presence(m))
+    if (h->counting.cursor == 0 && update_presence(monitor))
         invalidate(h);
     counted = step_count(h);
     loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
@@ -540,35 +546,35 @@ static void on_timer(void *arg)
             struct write_dry_run writes = make_list(h);
 
             h->rest_until_ms = h->reuse_until_ms;
-            writes_retry_growth(m, &writes);
+            writes_retry_growth(monitor, &writes);
         }
-        probes_begin_run(m, &h->probes);
-        leader_check_note_blocked(m, h->probes.blocked_from);
+        probes_begin_run(monitor->heartbeats, &h->probes);
+        leader_check_note_blocked(monitor->leader_check, h->probes.blocked_from);
         step_probes(h);
     }
     if (h->asking && h->ask_ms != 0 && now_ms >= h->ask_ms)
-        leader_check_suspect(m);
+        leader_check_suspect(monitor->leader_check);
     if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
 }
 
-int health_new(struct master_server *m, struct health **out)
+int health_new(struct monitor *monitor, struct health **out)
 {
     struct health *h = calloc(1, sizeof *h);
 
-    if (h == NULL || site_survey_new(m, &h->sites) != 0) {
+    if (h == NULL || site_survey_new(monitor, &h->sites) != 0) {
         free(h);
         return DFS_ENOMEM;
     }
-    h->master = m;
-    h->files.began_s = m->start_s;
-    h->starting_until_ms = m->start_ms + STARTING_MS;
+    h->monitor = monitor;
+    h->files.began_s = monitor->self->start_s;
+    h->starting_until_ms = monitor->self->start_ms + STARTING_MS;
     h->probes.epoch = 1;
-    findings_init(&h->shown, m->self, m->start_s);
+    findings_init(&h->shown, monitor->self->address, monitor->self->start_s);
     STAILQ_INIT(&h->waiters);
-    loop_timer_init(&h->wait_timer, m->loop, on_wait_over, h);
-    loop_timer_init(&h->probe_timer, m->loop, step_probes, h);
-    loop_timer_init(&h->timer, m->loop, on_timer, h);
+    loop_timer_init(&h->wait_timer, monitor->loop, on_wait_over, h);
+    loop_timer_init(&h->probe_timer, monitor->loop, step_probes, h);
+    loop_timer_init(&h->timer, monitor->loop, on_timer, h);
     loop_timer_set(&h->timer, EVERY_MS);
     *out = h;
     return 0;
@@ -595,73 +601,73 @@ void health_free(struct health *h)
     free(h);
 }
 
-const struct findings *health_findings(const struct master_server *m)
+const struct findings *health_findings(const struct monitor *monitor)
 {
-    if (loop_now_ms(m->loop) >= m->health->reuse_until_ms)
-        make_list(m->health);
-    return &m->health->shown;
+    if (loop_now_ms(monitor->loop) >= monitor->health->reuse_until_ms)
+        make_list(monitor->health);
+    return &monitor->health->shown;
 }
 
-bool health_is_starting(const struct master_server *m)
+bool health_is_starting(const struct monitor *monitor)
 {
-    return loop_now_ms(m->loop) < m->health->starting_until_ms;
+    return loop_now_ms(monitor->loop) < monitor->health->starting_until_ms;
 }
 
-void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s)
+void health_report(const struct monitor *monitor, void (*check)(const struct cluster_check *e), const struct reporter *s)
 {
-    struct health *h = m->health;
-    const struct repair_stats *stats = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
-    struct cluster_check e = {h->master, stats, &h->files, s->now_s, &h->next, verdict_leader_is_cut_off(m)};
+    struct health *h = monitor->health;
+    const struct repair_stats *stats = planner_ready(monitor->repair) ? &monitor->repair->repair_stats : NULL;
+    struct cluster_check e = {h->monitor, stats, &h->files, s->now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
 
     findings_clear(e.out, s->now_s);
     check(&e);
     findings_report(e.out, s);
 }
 
-void health_metrics(const struct master_server *m, struct text_buffer *out)
+void health_metrics(struct monitor *monitor, struct text_buffer *out)
 {
-    const struct file_count *c = &m->health->files;
+    const struct file_count *c = &monitor->health->files;
     struct metric_family f;
 
-    findings_metrics(health_findings(m), "cluster", loop_wall_s(m->loop), out);
+    findings_metrics(health_findings(monitor), "cluster", loop_wall_s(monitor->loop), out);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_faulty_nodes", "Nodes that run, but that the leader has found faulty.");
-    metric_put(f, NULL, health_findings(m)->faulty_nodes);
-    if (!master_leads(m))
+    metric_put(f, NULL, health_findings(monitor)->faulty_nodes);
+    if (!master_leads(monitor->self))
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Blobs with any current replica, with only one, and with too few.");
     metric_put(f, LABELS("copies", "any"), c->all.needles);
     metric_put(f, LABELS("copies", "one"), c->sole_needles);
     metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);
-    journal_dir_metrics(m->health->master, out);
-    mirror_metrics(m, &m->health->mirrors, out);
+    journal_dir_metrics(monitor, out);
+    mirror_metrics(monitor->loop, &monitor->health->mirrors, out);
 }
 
-bool health_agrees_with_leader(const struct master_server *m)
+bool health_agrees_with_leader(const struct monitor *monitor)
 {
-    const struct health *h = m->health;
+    const struct health *h = monitor->health;
 
-    if (!follows(m) || loop_now_ms(m->loop) >= h->leaders_until_ms)
+    if (!follows(monitor->self) || loop_now_ms(monitor->loop) >= h->leaders_until_ms)
         return false;
-    return memcmp(health_findings(m)->of_kind, h->leaders.of_kind, sizeof h->leaders.of_kind) == 0;
+    return memcmp(health_findings(monitor)->of_kind, h->leaders.of_kind, sizeof h->leaders.of_kind) == 0;
 }
 
-int health_take_gateway_report(const struct master_server *m, const struct http_params *params)
+int health_take_gateway_report(const struct monitor *monitor, const struct http_params *params)
 {
     bool is_news = false;
-    int rc = gateway_reports_take(&m->health->gateways, params, loop_now_ms(m->loop), &is_news);
+    int rc = gateway_reports_take(&monitor->health->gateways, params, loop_now_ms(monitor->loop), &is_news);
 
     if (is_news)
-        m->health->reuse_until_ms = 0;
+        monitor->health->reuse_until_ms = 0;
     return rc;
 }
 
-struct load_sources *health_load(const struct master_server *m)
+struct load_sources *health_load(const struct monitor *monitor)
 {
-    return &m->health->load;
+    return &monitor->health->load;
 }
 
-struct mirror_reports *health_mirrors(const struct master_server *m)
+struct mirror_reports *health_mirrors(const struct monitor *monitor)
 {
-    m->health->reuse_until_ms = 0;
-    return &m->health->mirrors;
+    monitor->health->reuse_until_ms = 0;
+    return &monitor->health->mirrors;
 }

@@ -5,9 +5,10 @@
 #include "master/base/registers.h"
 #include "master/health/absent_dirs.h"
 #include "master/health/vdisk_health.h"
+#include "master/journals/registry.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/repair/accept.h"
 #include "net/health/advice.h"
 
@@ -18,37 +19,38 @@ struct journal_tally {
     uint32_t lost_volume;             /* that it needs */
 };
 
-static bool is_absent(struct master_server *m, uint32_t volume_id)
+static bool is_absent(struct topology *t, uint32_t volume_id)
 {
-    return topology_find(&m->topology, volume_id) == NULL;
+    return topology_find(t, volume_id) == NULL;
 }
 
-uint32_t journal_lost_tail_volume(struct master_server *m, const struct journal_view *view)
+uint32_t journal_lost_tail_volume(struct monitor *monitor, const struct journal_view *view)
 {
     const struct journal_report *report = &view->report;
-    struct root_facts root = root_watch_facts(m, &view->reg);
+    struct root_facts root = root_watch_facts(monitor->journals, &view->reg);
 
     if (view->reg.name[0] == '\0' || journal_view_is_served(view))
         return 0;
-    if (report->awaited_volume != 0 && report->waiting_ms >= JOURNAL_WAIT_SHOWN_MS && is_absent(m, report->awaited_volume))
+    if (report->awaited_volume != 0 && report->waiting_ms >= JOURNAL_WAIT_SHOWN_MS &&
+        is_absent(monitor->topology, report->awaited_volume))
         return report->awaited_volume;
     for (uint32_t i = 0; i < root.tail_volume_count; i++)
-        if (is_absent(m, root.tail_volumes[i]))
+        if (is_absent(monitor->topology, root.tail_volumes[i]))
             return root.tail_volumes[i];
     return 0;
 }
 
-static void count_journals(struct master_server *m, struct journal_tally *out)
+static void count_journals(struct monitor *monitor, struct journal_tally *out)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(monitor->raft);
     struct journal_view view;
 
     *out = (struct journal_tally){0};
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
 
-        registry_view(m, reg, &view);
-        uint32_t lost_volume = journal_lost_tail_volume(m, &view);
+        registry_view(monitor->journals, reg, &view);
+        uint32_t lost_volume = journal_lost_tail_volume(monitor, &view);
 
         out->on_ssd += view.report.is_on_ssd;
         out->left_ssd += view.report.has_left_ssd;
@@ -57,18 +59,18 @@ static void count_journals(struct master_server *m, struct journal_tally *out)
             out->without_records_name = reg->name;
             out->lost_volume = lost_volume;
         }
-        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING)
+        if (reg->name[0] != '\0' && root_watch_facts(monitor->journals, reg).state == ROOT_MISSING)
             out->without_root++;
     }
 }
 
-bool journals_may_lack_records(struct master_server *m)
+bool journals_may_lack_records(struct monitor *monitor)
 {
     struct journal_tally tally;
 
-    if (registry_needs_rebuild(m))
+    if (registry_needs_rebuild(monitor->journals))
         return true;
-    count_journals(m, &tally);
+    count_journals(monitor, &tally);
     return tally.without_records > 0 || tally.without_root > 0;
 }
 
@@ -78,21 +80,21 @@ static void report_left(const struct cluster_check *e, uint32_t journals)
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
     uint32_t usable = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
         usable += data_node_free_slots_on(n, DISK_TYPE_JOURNAL) > 0;
-    if (usable >= e->master->topology.nodes_up) /* otherwise the option is missing somewhere, or an SSD is at fault */
+    if (usable >= e->monitor->topology->nodes_up) /* otherwise the option is missing somewhere, or an SSD is at fault */
         f.follows = FAULT_DOWN | FAULT_EXCLUDED;
     finding_say(f.what, "Small writes are slower, because %s the data directories instead of the SSDs.",
                 phrase_count(journals, "journal uses", "journals use").text);
     finding_say(f.what, "The -journalDir is usable on %u of %s.", usable,
-                phrase_count(e->master->topology.nodes_up, "volume server", "volume servers").text);
+                phrase_count(e->monitor->topology->nodes_up, "volume server", "volume servers").text);
     finding_say(f.doing, "They return by themselves when each replica can be on an SSD, unless the cluster is nearly full.");
     findings_add(e->out, &f);
 }
 
 static struct advice_command accept_command(const struct cluster_check *e)
 {
-    return advice_command("dfs journal accept -all -force -master %s", e->master->self);
+    return advice_command("dfs journal accept -all -force -master %s", e->monitor->self->address);
 }
 
 /* The masters' state is usually on the same SSDs, and a plain rebuild fails without the volumes that were there. */
@@ -105,7 +107,7 @@ static void report_rebuild(const struct cluster_check *e)
     finding_say(f.advice, "Mount any SSD that still has them, and restart its server.");
     if (may_advise_giving_up(e, &f)) {
         finding_say(f.advice, "If none has, rebuild without them: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
         finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
     }
     findings_add(e->out, &f);
@@ -155,20 +157,20 @@ static int has_data_on_hdd(struct volume_layout *l, void *arg)
 
 static void check_log_policy(const struct cluster_check *e)
 {
-    const char *log = registers_of(e->master)->log_collection;
-    const struct collection_policy *policy = policy_find(e->master, log);
+    const char *log = registers_of(e->monitor->raft)->log_collection;
+    const struct collection_policy *policy = policy_find(e->monitor->policies, log);
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
 
     if (log[0] == '\0' || !policy_sets(policy, POLICY_DISK) || policy->disk[0] == '\0')
         return;
-    if (volume_layout_each(&e->master->topology, has_data_on_hdd, NULL) == 0)
+    if (volume_layout_each(e->monitor->topology, has_data_on_hdd, NULL) == 0)
         return;
     finding_say(f.what,
                 "A policy keeps collection '%s' on disks of type '%s'. If those are full, writes stop. If all of them are lost, so "
                 "is every virtual disk, bucket and file system, because that collection has their roots.",
                 log, policy->disk);
     finding_say(f.advice, "Use -journalDir instead (docs/deployment.md). First move the collection back: %s",
-                advice_command("dfs collection set -master %s -disk hdd %s", e->master->self, log).text);
+                advice_command("dfs collection set -master %s -disk hdd %s", e->monitor->self->address, log).text);
     findings_add(e->out, &f);
 }
 
@@ -188,13 +190,13 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
 /* While a server is down or starting, or reports a fault of its journal directory, no advice may give up records that it has. */
 static bool knows_all_volumes(const struct cluster_check *e)
 {
-    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && !journal_dirs_have_fault(e->master) &&
-           e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
+    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && !journal_dirs_have_fault(e->monitor->topology) &&
+           e->monitor->topology->nodes_loading == 0 && !lookup_starting(e->monitor->lookups);
 }
 
 bool journal_dirs_may_be_lost(const struct cluster_check *e)
 {
-    return has_journal_dirs(&e->master->topology) && knows_all_volumes(e) && !registry_needs_rebuild(e->master);
+    return has_journal_dirs(e->monitor->topology) && knows_all_volumes(e) && !registry_needs_rebuild(e->monitor->journals);
 }
 
 void check_journal_dirs(const struct cluster_check *e)
@@ -202,29 +204,30 @@ void check_journal_dirs(const struct cluster_check *e)
     struct journal_tally tally;
     bool may_give_up = knows_all_volumes(e);
 
-    if (fsm_journals_need_rebuild(registers_of(e->master)) && may_give_up && has_only_empty_journal_dirs(&e->master->topology))
+    if (fsm_journals_need_rebuild(registers_of(e->monitor->raft)) && may_give_up &&
+        has_only_empty_journal_dirs(e->monitor->topology))
         report_rebuild(e);
-    if (!fsm_journals_enabled(registers_of(e->master)))
+    if (!fsm_journals_enabled(registers_of(e->monitor->raft)))
         return;
-    count_journals(e->master, &tally);
+    count_journals(e->monitor, &tally);
     if (tally.left_ssd > 0)
         report_left(e, tally.left_ssd);
     /* Outdated registers name old roots, so nothing may be given up before they are rebuilt. */
-    may_give_up &= !registry_needs_rebuild(e->master);
-    may_give_up &= tally.without_root == 0 || !has_journal_dirs(&e->master->topology);
+    may_give_up &= !registry_needs_rebuild(e->monitor->journals);
+    may_give_up &= tally.without_root == 0 || !has_journal_dirs(e->monitor->topology);
     if (may_give_up && tally.without_records > 0)
         report_lost_records(e, &tally);
     check_log_policy(e);
-    volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);
+    volume_layout_each(e->monitor->topology, check_foreign_volumes, e->out);
 }
 
-void journal_dir_metrics(struct master_server *m, struct text_buffer *out)
+void journal_dir_metrics(struct monitor *monitor, struct text_buffer *out)
 {
     struct metric_family f = metric_family(out, METRIC_GAUGE, "dfs_cluster_ssd_journals",
                                            "Open journals that use -journalDir, and those that should but cannot.");
     struct journal_tally tally;
 
-    count_journals(m, &tally);
+    count_journals(monitor, &tally);
     metric_put(f, LABELS("state", "active"), tally.on_ssd);
     metric_put(f, LABELS("state", "fallback"), tally.left_ssd);
 }

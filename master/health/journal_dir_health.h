@@ -7,13 +7,13 @@
 struct journal_view;
 
 /* A volume that no server has, and without which the journal cannot be opened; or 0. */
-uint32_t journal_lost_tail_volume(struct master_server *m, const struct journal_view *view);
+uint32_t journal_lost_tail_volume(struct monitor *monitor, const struct journal_view *view);
 /* Whether a journal lacks such a volume, or the registers are too outdated to tell.  Only on the leader. */
-bool journals_may_lack_records(struct master_server *m);
+bool journals_may_lack_records(struct monitor *monitor);
 /* Adds the findings.  Only on the leader. */
 void check_journal_dirs(const struct cluster_check *e);
 /* Appends the metrics.  Only on the leader. */
-void journal_dir_metrics(struct master_server *m, struct text_buffer *out);
+void journal_dir_metrics(struct monitor *monitor, struct text_buffer *out);
 /* Whether advice may assume that the volumes which are missing were lost with the journal directories, because every server has
  * reported its volumes and no fault.  Call it after check_servers(). */
 bool journal_dirs_may_be_lost(const struct cluster_check *e);

@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "master/health/cluster_findings.h"
-#include "master/master.h"
 #include "needle/array.h"
 #include "needle/label.h"
 #include "needle/order.h"
@@ -108,7 +107,7 @@ void check_rate_limits(const struct cluster_check *e, const struct load_sources 
         const struct load_source *s = &all->v[i];
         uint64_t least_us = worst != NULL ? worst->most_limited.counts.limited_us : LIMITED_US;
 
-        if (s->most_limited.counts.limited_us > least_us && load_source_is_current(s, loop_now_ms(e->master->loop)))
+        if (s->most_limited.counts.limited_us > least_us && load_source_is_current(s, loop_now_ms(e->monitor->loop)))
             worst = s;
     }
     if (worst == NULL)
@@ -120,7 +119,7 @@ void check_rate_limits(const struct cluster_check *e, const struct load_sources 
                 phrase_bytes((row->counts.read_bytes + row->counts.written_bytes) / LOAD_REPORT_SPAN_S).text, worst->name);
     finding_say(f.advice,
                 "If that is not intended, raise or remove the -rate or -iops of that tenant, or of the key that it uses.");
-    finding_say(f.advice, "To see all tenants that wait: %s", advice_command("dfs top -master %s", e->master->self).text);
+    finding_say(f.advice, "To see all tenants that wait: %s", advice_command("dfs top -master %s", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 

@@ -1,15 +1,23 @@
 /* Status documents. */
+#include "master/health/master_status.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "master/base/job.h"
+#include "master/base/sequencer.h"
+#include "master/health/monitor.h"
 #include "master/lookup/collections.h"
-#include "master/master.h"
+#include "master/lookup/lookup.h"
 #include "master/topology/legacy_shards.h"
+#include "master/vacuum/vacuum.h"
 #include "needle/check.h"
 #include "needle/order.h"
 #include "needle/superblock.h"
+#include "net/text/text_buffer.h"
+#include "net/version.h"
 
 /* ---- /dir/status ---- */
 
@@ -81,12 +89,18 @@ static void put_id(const struct topo_volume *v, void *arg)
     jsonw_u64(arg, v->id);
 }
 
+struct layout_list {
+    const struct lookups *lookups;
+    struct jsonw *w;
+};
+
 static int put_layout(struct volume_layout *l, void *arg)
 {
-    struct jsonw *w = arg;
+    const struct layout_list *list = arg;
+    struct jsonw *w = list->w;
     char rp[4];
 
-    if (!collection_layout_exists(CONTAINER_OF(l->topology, struct master_server, topology), l))
+    if (!collection_layout_exists(list->lookups, l))
         return 0;
     replica_placement_format(l->placement, rp);
     jsonw_object(w);
@@ -102,11 +116,11 @@ static int put_layout(struct volume_layout *l, void *arg)
 }
 
 /* Servers, and single volumes of servers, that are refused because they are not this cluster's; listed until that is mended. */
-static void put_refused(struct master_server *m, struct jsonw *w)
+static void put_refused(struct monitor *monitor, struct jsonw *w)
 {
     jsonw_put_array(w, "Refused");
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next) {
-        if (data_node_is_rejected(n, loop_now_ms(m->loop))) {
+    for (const struct data_node *n = monitor->topology->nodes; n != NULL; n = n->next) {
+        if (data_node_is_rejected(n, loop_now_ms(monitor->loop))) {
             jsonw_object(w);
             jsonw_put_str(w, "Url", n->url);
             jsonw_put_str(w, "Reason", n->rejection);
@@ -126,9 +140,9 @@ static void put_refused(struct master_server *m, struct jsonw *w)
     jsonw_array_end(w);
 }
 
-void status_dir(struct master_server *m, struct jsonw *w)
+void status_dir(struct monitor *monitor, struct jsonw *w)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = monitor->topology;
     struct topology_sums sums;
 
     topology_sums(t, &sums);
@@ -147,31 +161,31 @@ void status_dir(struct master_server *m, struct jsonw *w)
     }
     jsonw_array_end(w);
     jsonw_put_array(w, "Layouts");
-    volume_layout_each(&m->topology, put_layout, w);
+    volume_layout_each(monitor->topology, put_layout, &(struct layout_list){monitor->lookups, w});
     jsonw_array_end(w);
     jsonw_object_end(w);
-    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(m->sequencer));
-    put_refused(m, w);
+    jsonw_put_str(w, "TopologyId", sequencer_cluster_id(monitor->sequencer));
+    put_refused(monitor, w);
     jsonw_key(w, "Vacuum");
-    vacuum_status(m, w);
-    if (sequencer_trouble(m->sequencer)[0] != '\0')
-        jsonw_put_str(w, "Trouble", sequencer_trouble(m->sequencer));
+    vacuum_status(monitor->vacuums, w);
+    if (sequencer_trouble(monitor->sequencer)[0] != '\0')
+        jsonw_put_str(w, "Trouble", sequencer_trouble(monitor->sequencer));
     jsonw_put_str(w, "Version", DFS_NAME_AND_VERSION);
     jsonw_object_end(w);
 }
 
 /* ---- /vol/status ---- */
 
-static void put_volume(struct master_server *m, struct jsonw *w, const struct topo_volume *v, const struct replica *r)
+static void put_volume(struct monitor *monitor, struct jsonw *w, const struct topo_volume *v, const struct replica *r)
 {
     const struct replica_placement *rp = &v->layout->placement;
-    const char *why = volume_layout_why_not(&m->topology, v);
-    const struct job *job = job_on_volume(&m->jobs, v);
+    const char *why = volume_layout_why_not(monitor->topology, v);
+    const struct job *job = job_on_volume(monitor->jobs, v);
 
     jsonw_object(w);
     jsonw_put_u64(w, "Id", v->id);
     jsonw_put_str(w, "Collection", v->layout->collection);
-    jsonw_put_str(w, "DiskType", m->topology.disk_types.names[r->disk_type]);
+    jsonw_put_str(w, "DiskType", monitor->topology->disk_types.names[r->disk_type]);
     jsonw_put_str(w, "RemoteStorageName", "");
     jsonw_put_object(w, "ReplicaPlacement");
     if (rp->same_rack != 0)
@@ -204,7 +218,7 @@ static void put_volume(struct master_server *m, struct jsonw *w, const struct to
     jsonw_object_end(w);
 }
 
-static void put_rack_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w,
+static void put_rack_volumes(struct monitor *monitor, const struct placement_filter *f, struct jsonw *w,
                              const struct data_node *first)
 {
     jsonw_put_object(w, first->rack);
@@ -214,7 +228,7 @@ static void put_rack_volumes(struct master_server *m, const struct placement_fil
             continue;
         jsonw_put_array(w, n->url);
         for (uint32_t i = 0; i < n->volume_count; i++)
-            put_volume(m, w, n->volumes[i], topo_volume_replica(n->volumes[i], n));
+            put_volume(monitor, w, n->volumes[i], topo_volume_replica(n->volumes[i], n));
         jsonw_array_end(w);
     }
     jsonw_object_end(w);
@@ -237,9 +251,9 @@ static void put_jobs(struct jsonw *w, const struct job_list *list)
     }
 }
 
-void status_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w)
+void status_volumes(struct monitor *monitor, const struct placement_filter *f, struct jsonw *w)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = monitor->topology;
     struct topology_sums sums;
 
     topology_sums(t, &sums);
@@ -253,7 +267,7 @@ void status_volumes(struct master_server *m, const struct placement_filter *f, s
         jsonw_put_object(w, n->data_center);
         for (const struct data_node *o = n; o != NULL; o = o->next)
             if (o->up && strcmp(o->data_center, n->data_center) == 0 && topology_first_of_rack(o))
-                put_rack_volumes(m, f, w, o);
+                put_rack_volumes(monitor, f, w, o);
         jsonw_object_end(w);
     }
     jsonw_object_end(w);
@@ -261,8 +275,8 @@ void status_volumes(struct master_server *m, const struct placement_filter *f, s
     jsonw_put_u64(w, "Max", sums.max_volumes);
     jsonw_object_end(w);
     jsonw_put_array(w, "Jobs");
-    put_jobs(w, &m->jobs.running);
-    put_jobs(w, &m->jobs.in_line);
+    put_jobs(w, &monitor->jobs->running);
+    put_jobs(w, &monitor->jobs->in_line);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }
@@ -304,16 +318,16 @@ static int put_layout_sums(struct volume_layout *l, void *arg)
     return 0;
 }
 
-void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w)
+void status_collection(struct topology *t, const char *name, bool detail, struct jsonw *w)
 {
     struct collection_sums c = {.name = name, .w = w};
 
     if (detail) {
         jsonw_array(w);
-        volume_layout_each(&m->topology, put_layout_sums, &c);
+        volume_layout_each(t, put_layout_sums, &c);
         jsonw_array_end(w);
         return;
     }
-    c.usage = topology_usage(&m->topology, name);
+    c.usage = topology_usage(t, name);
     put_sums(&c);
 }

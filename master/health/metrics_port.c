@@ -2,10 +2,13 @@
  *
  * That other part may take longer than a loop's step, so it is written by a worker. */
 #include "master/health/health.h"
-#include "master/master.h"
+#include "master/health/master_metrics.h"
+#include "master/health/monitor.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/sys/work.h"
+#include "net/text/text_buffer.h"
 
 /* In the request's memory; the request is held while the worker writes. */
 struct metrics_page {
@@ -17,9 +20,9 @@ struct metrics_page {
 static void write_more(struct work *w)
 {
     struct metrics_page *p = CONTAINER_OF(w, struct metrics_page, work);
-    const struct master_server *m = p->r->server_arg;
+    const struct monitor *monitor = p->r->server_arg;
 
-    m->options.more_metrics(&p->text, m->options.more_metrics_arg);
+    monitor->self->options.more_metrics(&p->text, monitor->self->options.more_metrics_arg);
 }
 
 static void send_page(struct metrics_page *p)
@@ -41,29 +44,29 @@ static void on_written(struct work *w)
 
 static void render(struct http_req *r)
 {
-    struct master_server *m = r->server_arg;
+    struct monitor *monitor = r->server_arg;
     struct metrics_page *p = r->user;
 
-    master_metrics(m, &p->text);
-    if (m->options.more_metrics == NULL) {
+    master_metrics(monitor, &p->text);
+    if (monitor->self->options.more_metrics == NULL) {
         send_page(p);
         return;
     }
     http_req_hold(r);
-    p->work = (struct work){.loop = m->loop, .run = write_more, .done = on_written};
-    work_submit(m->metrics_pool, &p->work);
+    p->work = (struct work){.loop = monitor->loop, .run = write_more, .done = on_written};
+    work_submit(monitor->metrics_pool, &p->work);
 }
 
 static void on_request(struct http_req *r)
 {
-    struct master_server *m = r->server_arg;
+    struct monitor *monitor = r->server_arg;
     struct metrics_page *p;
 
     if (!bytes_eq(r->head.path, BYTES_LIT("/metrics"))) {
         http_reply_text(r, 404, "404 page not found\n");
         return;
     }
-    if (!gate_admits(&m->gate, r, &(struct gate_request){.permission = PERM_STATUS, .port = PORT_METRICS}))
+    if (!gate_admits(monitor->gate, r, &(struct gate_request){.permission = PERM_STATUS, .port = PORT_METRICS}))
         return;
     p = http_req_alloc(r, sizeof *p);
     if (p == NULL) {
@@ -72,7 +75,7 @@ static void on_request(struct http_req *r)
     }
     r->user = p;
     p->r = r;
-    health_serve(m, r, render);
+    health_serve(monitor, r, render);
 }
 
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)

@@ -3,22 +3,24 @@
 
 #include <stdio.h>
 
-#include "master/master.h"
+#include "master/health/monitor.h"
 #include "master/raft/members.h"
 #include "master/sets/controller.h"
+#include "master/sets/min_replicas_setting.h"
 #include "master/topology/rack_census.h"
+#include "net/metrics.h"
 
-void min_replicas_say(const struct master_server *m, const struct reporter *s)
+void min_replicas_say(const struct monitor *monitor, const struct reporter *s)
 {
     static const char *const needs[] = {
         [MIN_REPLICAS_ALL] = "all its replicas",
         [MIN_REPLICAS_MAJORITY] = "a majority of its replicas",
         [MIN_REPLICAS_ONE] = "one replica",
     };
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-    enum min_replicas now = state->min_replicas, wanted = min_replicas_decide(raft_view(m->raft), state).wanted;
+    const struct fsm *state = raft_cluster_fsm(monitor->raft);
+    enum min_replicas now = state->min_replicas, wanted = min_replicas_decide(raft_view(monitor->raft), state).wanted;
 
-    if (wanted != now && min_replicas_awaits_servers(m, wanted))
+    if (wanted != now && min_replicas_awaits_servers(monitor->min_replicas, wanted))
         reportf(s, "A volume needs %s to accept writes (-minReplicas %s; it becomes %s when another volume server joins).",
                 needs[now], min_replicas_name(now), min_replicas_name(wanted));
     else
@@ -39,17 +41,17 @@ static void check_dissent(const struct min_replicas_decision *d, enum min_replic
 }
 
 /* A stored `all` may be the operator's choice, so the leader does not change it. */
-static void recommend_majority(struct master_server *m, struct findings *out)
+static void recommend_majority(struct monitor *monitor, struct findings *out)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
     struct replications used;
     bool would_gain = false;
 
-    replications_in_use(&m->topology, m->default_placement, &used);
+    replications_in_use(monitor->topology, monitor->self->default_placement, &used);
     for (uint32_t i = 0; i < used.count; i++) {
         uint32_t copies = replica_placement_copies(used.all[i]);
 
-        would_gain |= min_replicas_required(MIN_REPLICAS_MAJORITY, copies) < copies && copies <= m->topology.node_count;
+        would_gain |= min_replicas_required(MIN_REPLICAS_MAJORITY, copies) < copies && copies <= monitor->topology->node_count;
     }
     if (!would_gain)
         return;
@@ -59,13 +61,13 @@ static void recommend_majority(struct master_server *m, struct findings *out)
     findings_add(out, &f);
 }
 
-static void check_legacy_servers(const struct master_server *m, struct findings *out)
+static void check_legacy_servers(const struct topology *t, struct findings *out)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
     const struct data_node *example = NULL;
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE(n, t) {
         if (!n->up || n->keeps_sets)
             continue;
         example = n;
@@ -79,25 +81,25 @@ static void check_legacy_servers(const struct master_server *m, struct findings 
     findings_add(out, &f);
 }
 
-void min_replicas_check(struct master_server *m, struct findings *out)
+void min_replicas_check(struct monitor *monitor, struct findings *out)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-    struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
+    const struct fsm *state = raft_cluster_fsm(monitor->raft);
+    struct min_replicas_decision d = min_replicas_decide(raft_view(monitor->raft), state);
 
     snprintf(out->min_replicas, sizeof out->min_replicas, "%s", min_replicas_name(state->min_replicas));
-    if (m->leader[0] == '\0')
+    if (monitor->self->leader[0] == '\0')
         return;
     check_dissent(&d, state->min_replicas, out);
-    if (d.wanted == MIN_REPLICAS_ALL && !d.configured && d.dissenter == NULL && master_leads(m))
-        recommend_majority(m, out);
-    if (state->min_replicas != MIN_REPLICAS_ALL && controller_is_active(m->controller))
-        check_legacy_servers(m, out);
+    if (d.wanted == MIN_REPLICAS_ALL && !d.configured && d.dissenter == NULL && master_leads(monitor->self))
+        recommend_majority(monitor, out);
+    if (state->min_replicas != MIN_REPLICAS_ALL && controller_is_active(monitor->controller))
+        check_legacy_servers(monitor->topology, out);
 }
 
-void min_replicas_metrics(const struct master_server *m, struct text_buffer *out)
+void min_replicas_metrics(const struct raft_cluster *raft, struct text_buffer *out)
 {
     struct metric_family f = metric_family(out, METRIC_GAUGE, "dfs_master_min_replicas", "1 for the cluster's -minReplicas.");
 
     for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
-        metric_put(f, LABELS("value", min_replicas_name(value)), value == raft_cluster_fsm(m->raft)->min_replicas);
+        metric_put(f, LABELS("value", min_replicas_name(value)), value == raft_cluster_fsm(raft)->min_replicas);
 }

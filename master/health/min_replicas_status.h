@@ -4,15 +4,16 @@
 
 #include "net/health/findings.h"
 
-struct master_server;
+struct monitor;
+struct raft_cluster;
 struct text_buffer;
 
 /* Reports the value and its meaning in one sentence. */
-void min_replicas_say(const struct master_server *m, const struct reporter *s);
+void min_replicas_say(const struct monitor *monitor, const struct reporter *s);
 /* Stores the value in the list, and adds findings about masters that are configured differently and about servers that do not
  * support it.  They are only notes, because a rolling restart passes through these states and must not wait for their end. */
-void min_replicas_check(struct master_server *m, struct findings *out);
+void min_replicas_check(struct monitor *monitor, struct findings *out);
 /* Appends the gauge dfs_master_min_replicas. */
-void min_replicas_metrics(const struct master_server *m, struct text_buffer *out);
+void min_replicas_metrics(const struct raft_cluster *raft, struct text_buffer *out);
 
 #endif

@@ -4,10 +4,11 @@
 #include <string.h>
 
 #include "master/base/registers.h"
-#include "master/master.h"
+#include "master/journals/registry.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
+#include "net/http/http_util.h"
 
 #define LAG_INTERVALS 4u     /* a lag of so many intervals is a warning */
 #define SILENT_MS     30000u /* a running mirror reports every few seconds */
@@ -63,16 +64,16 @@ void mirror_reports_clear(struct mirror_reports *all)
     memset(all, 0, sizeof *all);
 }
 
-static uint64_t seconds_since(const struct mirror_report *r, const struct master_server *m)
+static uint64_t seconds_since(const struct mirror_report *r, const struct loop *loop)
 {
-    return (loop_now_ms(m->loop) - r->received_ms) / 1000;
+    return (loop_now_ms(loop) - r->received_ms) / 1000;
 }
 
 /* ---- findings ---- */
 
 static void report_mirror(const struct cluster_check *e, const struct mirror_report *r)
 {
-    uint64_t since_s = seconds_since(r, e->master), lag_s = r->lag_s + since_s, complete_lag_s = r->complete_lag_s + since_s;
+    uint64_t since_s = seconds_since(r, e->monitor->loop), lag_s = r->lag_s + since_s, complete_lag_s = r->complete_lag_s + since_s;
     bool is_silent = r->every_s != 0 && since_s * 1000 >= SILENT_MS;
     bool lags = r->every_s != 0 && complete_lag_s >= LAG_INTERVALS * r->every_s;
     bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0 || r->is_space_low;
@@ -107,22 +108,22 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     if (is_silent) {
         finding_say(f.what, "It has not reported for %s.", phrase_span(since_s).text);
         finding_say(f.advice, "Start it again. If it is no longer used: %s",
-                    advice_command("dfs journal unpin -master %s %s", e->master->self, r->id).text);
+                    advice_command("dfs journal unpin -master %s %s", e->monitor->self->address, r->id).text);
     } else if (lags && r->held_s == 0) {
         finding_say(f.advice, "Read its log. It may lack space, or the link may be too slow for the writes.");
     }
     findings_add(e->out, &f);
 }
 
-static bool has_mirror_pins(const struct master_server *m)
+static bool has_mirror_pins(const struct monitor *monitor)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(monitor->raft);
     struct journal_view view;
 
     for (uint32_t i = 0; i < j->count; i++) {
         if (j->all[i].reg.holder == 0)
             continue;
-        registry_view(m, &j->all[i].reg, &view);
+        registry_view(monitor->journals, &j->all[i].reg, &view);
         if (view.report.has_mirror_pin)
             return true;
     }
@@ -135,13 +136,13 @@ static void report_unreported(const struct cluster_check *e)
 
     finding_say(f.what, "A mirror has pinned disks or partitions, but has not reported to this leader, so its lag is unknown.");
     finding_say(f.advice, "Start it again. If it is no longer used, find its id and drop its pins: %s",
-                advice_command("dfs journal unpin -master %s", e->master->self).text);
+                advice_command("dfs journal unpin -master %s", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
 void check_mirrors(const struct cluster_check *e, struct mirror_reports *all)
 {
-    uint64_t now_ms = loop_now_ms(e->master->loop);
+    uint64_t now_ms = loop_now_ms(e->monitor->loop);
     bool has_report = false;
 
     for (const struct mirror_report *r = all->v; r < all->v + MIRROR_REPORTS_MAX; r++) {
@@ -149,7 +150,7 @@ void check_mirrors(const struct cluster_check *e, struct mirror_reports *all)
             report_mirror(e, r);
         has_report |= r->every_s != 0;
     }
-    if (has_report || !has_mirror_pins(e->master))
+    if (has_report || !has_mirror_pins(e->monitor))
         all->unreported_since_ms = 0;
     else if (all->unreported_since_ms == 0)
         all->unreported_since_ms = now_ms;
@@ -159,7 +160,7 @@ void check_mirrors(const struct cluster_check *e, struct mirror_reports *all)
 
 /* ---- metrics ---- */
 
-void mirror_metrics(const struct master_server *m, const struct mirror_reports *all, struct text_buffer *out)
+void mirror_metrics(const struct loop *loop, const struct mirror_reports *all, struct text_buffer *out)
 {
     static const char *const families[][2] = {
         {"dfs_backup_lag_seconds", "Age of the newest recovery point of a mirror."},
@@ -171,7 +172,7 @@ void mirror_metrics(const struct master_server *m, const struct mirror_reports *
         struct metric_family f = {0};
 
         for (const struct mirror_report *r = all->v; r < all->v + MIRROR_REPORTS_MAX; r++) {
-            const uint64_t values[] = {r->lag_s + seconds_since(r, m), r->complete_lag_s + seconds_since(r, m), r->every_s};
+            const uint64_t values[] = {r->lag_s + seconds_since(r, loop), r->complete_lag_s + seconds_since(r, loop), r->every_s};
 
             if (r->id[0] == '\0')
                 continue;

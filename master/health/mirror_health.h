@@ -37,6 +37,6 @@ void mirror_reports_clear(struct mirror_reports *all);
 /* Adds a note or a warning for each mirror.  Only on the leader, as is the next. */
 void check_mirrors(const struct cluster_check *e, struct mirror_reports *all);
 /* Appends nothing if no mirror has reported. */
-void mirror_metrics(const struct master_server *m, const struct mirror_reports *all, struct text_buffer *out);
+void mirror_metrics(const struct loop *loop, const struct mirror_reports *all, struct text_buffer *out);
 
 #endif

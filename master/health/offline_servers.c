@@ -6,7 +6,6 @@
 #include "master/base/planned_stops.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/faulty_nodes.h"
-#include "master/master.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
@@ -19,18 +18,19 @@
 
 /* ---- one server ---- */
 
-static bool is_offline(const struct master_server *m, const struct data_node *n)
+static bool is_offline(const struct master_node *self, const struct data_node *n)
 {
-    return node_health_is_unresponsive(n) && (n->up || (n->away && (n->claim.to_all || master_leads(m))));
+    return node_health_is_unresponsive(n) && (n->up || (n->away && (n->claim.to_all || master_leads(self))));
 }
 
 /* A server that is down can always be drained.  Checking a silent one takes milliseconds, so only the first is checked. */
 static bool may_drain(const struct cluster_check *e, const struct data_node *n)
 {
     struct stats_examples missing = {0};
-    struct reporter s = planner_speaker(e->master->repair, &missing);
+    struct reporter s = planner_speaker(e->monitor->repair, &missing);
 
-    return n == NULL || !n->up || (e->out->of_kind[FINDING_SERVER_DOWN] == 0 && server_drain_is_possible(e->master, n->url, &s));
+    return n == NULL || !n->up ||
+           (e->out->of_kind[FINDING_SERVER_DOWN] == 0 && server_drain_is_possible(e->monitor->coding, n->url, &s));
 }
 
 /* `n` is NULL for a server that this master has never seen. */
@@ -43,13 +43,13 @@ static void say_remedy(const struct cluster_check *e, const struct data_node *n,
         return;
     finding_say(f->advice, "To replace it, start a new machine with the same address and empty disks.");
     finding_say(f->advice, "If it is permanently lost, and no other machine will take its address: %s",
-                advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
+                advice_command("dfs volume drain -master %s %s", e->monitor->self->address, f->server).text);
 }
 
 /* False if those files have appeared on another server, or were written off. */
 static bool holds_only_replicas(const struct cluster_check *e, const struct data_node *n, bool missed)
 {
-    const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
+    const struct topo_volume *v = topology_find(e->monitor->topology, n->health->sole.volume_id);
 
     return n->health->sole.data.needles > 0 &&
            (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
@@ -68,7 +68,7 @@ static struct absence absence_of(const struct cluster_check *e, const struct dat
     const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
     uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
     bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated.needles > 0;
-    bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
+    bool expected_back = down_for_s < e->monitor->self->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
     struct absence a = {.severity = SEVERITY_AT_RISK, .since_s = n->health->down_s};
 
     a.lacks_replicas = missed || n->health->sole.data.needles > 0;
@@ -104,11 +104,11 @@ static void set_origin(struct finding *f, const struct domain_name *name)
 /* A server is missed a moment before the leader has a verdict, which tells whether it runs. */
 static bool awaits_verdict(const struct cluster_check *e, const struct data_node *n)
 {
-    const struct raft_member *own = member_named(raft_view(e->master->raft), n->health->daemons.addresses[OWN_MASTER]);
+    const struct raft_member *own = member_named(raft_view(e->monitor->raft), n->health->daemons.addresses[OWN_MASTER]);
     bool may_run = n->up || (own != NULL && own->up);
     bool is_recent = e->now_s < n->health->down_s + VERDICT_WAIT_S;
 
-    return may_run && is_recent && n->keeps_sets && e->stats != NULL && !verdict_on_server(e->master, n, NULL);
+    return may_run && is_recent && n->keeps_sets && e->stats != NULL && !verdict_on_server(e->monitor->controller, n, NULL);
 }
 
 static void report_down(const struct cluster_check *e, const struct data_node *n)
@@ -140,7 +140,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
 /* Servers that went down before this master started: only the Raft log names them. */
 static void report_never_seen(const struct cluster_check *e)
 {
-    const struct repair_nodes *all = &e->master->repair->repair_nodes;
+    const struct repair_nodes *all = &e->monitor->repair->repair_nodes;
 
     for (uint32_t i = 0; e->stats != NULL && i < all->count; i++) {
         const struct repair_node *d = all->all[i];
@@ -158,21 +158,21 @@ static void report_never_seen(const struct cluster_check *e)
 
 /* ---- racks and data centers ---- */
 
-static bool runs(const struct data_node *n, const void *master)
+static bool runs(const struct data_node *n, const void *controller)
 {
-    return !node_health_is_unresponsive(n) || node_is_faulty(master, n, NULL);
+    return !node_health_is_unresponsive(n) || node_is_faulty(controller, n, NULL);
 }
 
 /* The census is empty unless several servers are offline. */
-static struct rack_census take_census(const struct master_server *m)
+static struct rack_census take_census(const struct monitor *monitor)
 {
     struct rack_census census = {0};
     uint32_t offline = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        offline += is_offline(m, n) && !n->draining;
+    TOPOLOGY_FOREACH_NODE (n, monitor->topology)
+        offline += is_offline(monitor->self, n) && !n->draining;
     if (offline > 1)
-        (void)rack_census_take(&m->topology, runs, m, &census);
+        (void)rack_census_take(monitor->topology, runs, monitor->controller, &census);
     return census;
 }
 
@@ -221,8 +221,8 @@ static void report_domain(const struct cluster_check *e, const struct rack_censu
     struct absence sum = {0};
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
-        if (!is_offline(e->master, n) || n->draining || strcmp(n->data_center, data_center) != 0)
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
+        if (!is_offline(e->monitor->self, n) || n->draining || strcmp(n->data_center, data_center) != 0)
             continue;
         if (rack[0] != '\0' && strcmp(n->rack, rack) != 0)
             continue;
@@ -271,8 +271,8 @@ static void claim_findings_about(const struct data_node *n, struct findings *all
 
 void offline_servers_claim_findings(const struct cluster_check *e)
 {
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
-        if (is_offline(e->master, n) && n->health->lost_domain.text[0] != '\0')
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
+        if (is_offline(e->monitor->self, n) && n->health->lost_domain.text[0] != '\0')
             claim_findings_about(n, e->out);
 }
 
@@ -284,7 +284,7 @@ static void report_planned_stops(const struct cluster_check *e)
     struct planned_stop stop, last = {0};
     uint32_t count = 0;
 
-    for (uint32_t cursor = 0; planned_stops_next(e->master, &cursor, &stop); count++)
+    for (uint32_t cursor = 0; planned_stops_next(e->monitor->stops, &cursor, &stop); count++)
         if (stop.left_s > last.left_s)
             last = stop;
     if (count == 0)
@@ -294,17 +294,17 @@ static void report_planned_stops(const struct cluster_check *e)
     if (count > 1)
         finding_say(f.what, "%s a planned stop too.", phrase_count(count - 1, "more server has", "more servers have").text);
     finding_say(f.advice, "To end it earlier: %s",
-                advice_command("dfs ok-to-stop -cancel -master %s %s", e->master->self, last.server).text);
+                advice_command("dfs ok-to-stop -cancel -master %s %s", e->monitor->self->address, last.server).text);
     findings_add(e->out, &f);
 }
 
 void check_offline_servers(const struct cluster_check *e)
 {
-    struct rack_census census = take_census(e->master);
+    struct rack_census census = take_census(e->monitor);
 
     report_domains(e, &census);
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
-        if (!is_offline(e->master, n))
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
+        if (!is_offline(e->monitor->self, n))
             continue;
         n->health->lost_domain = lost_domain_of(&census, n);
         report_down(e, n);

@@ -6,7 +6,6 @@
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "net/health/advice.h"
 
 /* The journals with one cause. */
@@ -30,15 +29,15 @@ static void advise_rebuild(const struct cluster_check *e, struct finding *f)
         finding_say(f->advice,
                     "If every -journalDir was rolled back with the masters' state, stop the guests and mounts, and find the newest "
                     "roots without those volumes: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
     else
         finding_say(f->advice, "If the masters' state is older than the volumes, as after a rollback, find the current roots: %s",
-                    advice_command("dfs journal rebuild -master %s", e->master->self).text);
+                    advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
 }
 
 static void say_remedy(const struct cluster_check *e, const struct failed_journal *j, struct finding *f)
 {
-    const char *master = e->master->self;
+    const char *master = e->monitor->self->address;
 
     if (j->failure->cause == OPEN_FAILURE_OTHER) {
         finding_say(f->advice, "Fix that cause. The gateway is running, and keeps trying.");
@@ -90,13 +89,13 @@ static struct failure_group find_missing_roots(const struct cluster_check *e, en
 {
     static const struct open_failure no_root = {.cause = OPEN_FAILURE_NO_ROOT,
                                                 .error = "the root that the masters know no longer exists"};
-    const struct fsm_journals *all = &raft_cluster_fsm(e->master->raft)->journals;
+    const struct fsm_journals *all = &raft_cluster_fsm(e->monitor->raft)->journals;
     struct failure_group g = {.example.failure = &no_root};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct journal_register *reg = &all->all[i].reg;
 
-        if (reg->kind != kind || reg->name[0] == '\0' || root_watch_facts(e->master, reg).state != ROOT_MISSING)
+        if (reg->kind != kind || reg->name[0] == '\0' || root_watch_facts(e->monitor->journals, reg).state != ROOT_MISSING)
             continue;
         g.example.reg = reg;
         g.count++;
@@ -114,11 +113,11 @@ bool check_open_failures(const struct cluster_check *e, enum journal_kind kind, 
         groups[OPEN_FAILURE_NO_ROOT] = find_missing_roots(e, kind);
     bool has_any = groups[OPEN_FAILURE_NO_ROOT].count > 0;
 
-    for (uint32_t cursor = 0; open_failures_next(e->master, kind, &cursor, &j);) {
+    for (uint32_t cursor = 0; open_failures_next(e->monitor->journals, kind, &cursor, &j);) {
         has_any = true;
-        if (lookup_is_gone(e->master, j.reg->root.volume_id)) /* check_vdisks() reports that, with another remedy */
+        if (lookup_is_gone(e->monitor->lookups, j.reg->root.volume_id)) /* check_vdisks() reports that, with another remedy */
             continue;
-        if (with_own_reads && root_watch_facts(e->master, j.reg).state == ROOT_MISSING) /* it is counted above */
+        if (with_own_reads && root_watch_facts(e->monitor->journals, j.reg).state == ROOT_MISSING) /* it is counted above */
             continue;
         groups[j.failure->cause].example = j;
         groups[j.failure->cause].count++;

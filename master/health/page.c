@@ -13,8 +13,9 @@
 #include "master/health/s3_page.h"
 #include "master/health/top.h"
 #include "master/health/vdisk_health.h"
-#include "master/master.h"
 #include "needle/err.h"
+#include "net/http/http_server.h"
+#include "net/http/http_util.h"
 #include "net/page/frame.h"
 #include "net/sys/clock.h"
 
@@ -31,7 +32,7 @@ struct reader {
 };
 
 struct master_page {
-    struct master_server *master;
+    struct monitor *monitor;
     struct timeline *timeline;
     struct metric_histogram response_seconds;
     struct traffic_sum traffic[INTERFACES];
@@ -49,11 +50,11 @@ _Static_assert(TIMES < TIMELINE_CHARTS_MAX, "all charts fit");
 static void read_counters(void *arg, struct chart_reading *out)
 {
     struct master_page *p = arg;
-    const uint64_t *counts = p->master->counts;
+    const uint64_t *counts = p->monitor->self->counts;
 
     for (unsigned interface = 0; interface < INTERFACES; interface++) {
-        const struct traffic *total = traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
-        const struct traffic *copied = health_copied_traffic(p->master, (enum interface)interface);
+        const struct traffic *total = traffic_sum_total(&p->traffic[interface], loop_now_ms(p->monitor->loop));
+        const struct traffic *copied = health_copied_traffic(p->monitor, (enum interface)interface);
 
         for (unsigned i = 0; i < TRAFFIC_COUNTS; i++)
             out[interface * INTERFACE_CHARTS + i / CHART_LINES].count[i % CHART_LINES] = total->count[i] + copied->count[i];
@@ -89,7 +90,7 @@ void master_page_time(struct master_page *p, const struct http_req *r)
 
 void master_page_add_traffic(struct master_page *p, enum interface interface, const struct traffic *increase)
 {
-    traffic_sum_add(&p->traffic[interface], increase, loop_now_ms(p->master->loop));
+    traffic_sum_add(&p->traffic[interface], increase, loop_now_ms(p->monitor->loop));
 }
 
 int master_page_take_traffic(struct master_page *p, const struct http_params *params)
@@ -104,7 +105,7 @@ int master_page_take_traffic(struct master_page *p, const struct http_params *pa
             return DFS_EINVAL;
     if (interface < INTERFACES)
         master_page_add_traffic(p, (enum interface)interface, &increase);
-    load_sources_take_gateway(health_load(p->master), params, loop_now_ms(p->master->loop));
+    load_sources_take_gateway(health_load(p->monitor), params, loop_now_ms(p->monitor->loop));
     return 0;
 }
 
@@ -113,7 +114,7 @@ void master_page_put_traffic(struct master_page *p, struct jsonw *w)
     struct traffic totals[INTERFACES];
 
     for (unsigned interface = 0; interface < INTERFACES; interface++)
-        totals[interface] = *traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
+        totals[interface] = *traffic_sum_total(&p->traffic[interface], loop_now_ms(p->monitor->loop));
     leader_traffic_put(totals, w);
 }
 
@@ -126,7 +127,7 @@ static uint32_t unused_charts(const struct master_page *p)
         unsigned interface = chart / INTERFACE_CHARTS;
 
         if (interface != INTERFACE_BLOBS && traffic_is_zero(&p->traffic[interface].total) &&
-            traffic_is_zero(health_copied_traffic(p->master, (enum interface)interface)))
+            traffic_is_zero(health_copied_traffic(p->monitor, (enum interface)interface)))
             unused |= 1u << chart;
     }
     return unused;
@@ -148,15 +149,15 @@ static void reply(struct http_req *r, struct text_buffer *text)
 static void respond(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
-    struct master_server *m = p->master;
+    struct monitor *monitor = p->monitor;
     struct text_buffer text = {0};
     struct table servers, tenants, contents[CONTENT_TABLES] = {0};
     struct frame f = {.role = "master",
-                      .server = m->self,
-                      .start_s = m->start_s,
-                      .now_s = loop_wall_s(m->loop),
+                      .server = monitor->self->address,
+                      .start_s = monitor->self->start_s,
+                      .now_s = loop_wall_s(monitor->loop),
                       .view = &reader->view,
-                      .findings = health_findings(m),
+                      .findings = health_findings(monitor),
                       .timeline = p->timeline,
                       .locations = &servers,
                       .collections = &reader->collections.table,
@@ -167,18 +168,18 @@ static void respond(struct master_page *p, struct reader *reader)
                       .disks = &reader->disks.table,
                       .hidden_charts = unused_charts(p)};
 
-    page_table_of_servers(m, f.view, &servers);
-    page_table_of_tenants(m, health_load(m), f.view, &tenants);
-    page_table_of_buckets(m, f.view, &contents[BUCKETS]);
-    page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
-    page_table_of_subvolumes(m, f.view, &contents[SUBVOLUMES]);
-    page_table_of_vdisks(m, f.view, &contents[VDISKS]);
+    page_table_of_servers(monitor, f.view, &servers);
+    page_table_of_tenants(monitor, health_load(monitor), f.view, &tenants);
+    page_table_of_buckets(monitor, f.view, &contents[BUCKETS]);
+    page_table_of_file_systems(monitor, f.view, &contents[FILE_SYSTEMS]);
+    page_table_of_subvolumes(monitor->journals, f.view, &contents[SUBVOLUMES]);
+    page_table_of_vdisks(monitor, f.view, &contents[VDISKS]);
     frame_begin(&f, &text);
     table_write(&tenants, &text);
-    s3_cluster_page(m, f.view, &text);
-    cluster_status_page(m, &text);
-    replica_status_page(m, &text);
-    coding_status_page(m, &text);
+    s3_cluster_page(monitor, f.view, &text);
+    cluster_status_page(monitor, &text);
+    replica_status_page(monitor, &text);
+    coding_status_page(monitor, &text);
     frame_end(&f, &text);
     reply(reader->r, &text);
     table_release(&servers);
@@ -210,9 +211,9 @@ static bool advance(struct master_page *p, struct reader *reader)
 {
     if (reader->r->dead)
         return true;
-    if (!page_table_of_disks(p->master, &reader->view, &reader->disks) ||
-        !page_table_of_volumes(p->master, &reader->view, &reader->walk) ||
-        !page_table_of_collections(p->master, &reader->view, &reader->collections))
+    if (!page_table_of_disks(p->monitor, &reader->view, &reader->disks) ||
+        !page_table_of_volumes(p->monitor, &reader->view, &reader->walk) ||
+        !page_table_of_collections(p->monitor->inventory, &reader->view, &reader->collections))
         return false;
     respond(p, reader);
     return true;
@@ -257,17 +258,17 @@ void master_page_serve(struct master_page *p, struct http_req *r)
 
 /* ---- lifecycle ---- */
 
-int master_page_new(struct master_server *m, struct master_page **out)
+int master_page_new(struct monitor *monitor, struct master_page **out)
 {
     struct master_page *p = calloc(1, sizeof *p);
 
-    if (p == NULL || timeline_new(m->loop, &history, p, &p->timeline) != 0) {
+    if (p == NULL || timeline_new(monitor->loop, &history, p, &p->timeline) != 0) {
         free(p);
         return DFS_ENOMEM;
     }
-    p->master = m;
+    p->monitor = monitor;
     STAILQ_INIT(&p->waiting);
-    loop_timer_init(&p->timer, m->loop, on_timer, p);
+    loop_timer_init(&p->timer, monitor->loop, on_timer, p);
     *out = p;
     return 0;
 }

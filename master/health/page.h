@@ -9,10 +9,10 @@ struct http_params;
 struct http_req;
 struct jsonw;
 struct master_page;
-struct master_server;
+struct monitor;
 
 /* DFS_ENOMEM. */
-int master_page_new(struct master_server *m, struct master_page **out);
+int master_page_new(struct monitor *monitor, struct master_page **out);
 /* master_page_stop() rejects the waiting requests before the HTTP servers end; master_page_free() comes after them.  Both accept
  * NULL. */
 void master_page_stop(struct master_page *p);

@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "master/health/health.h"
+#include "master/health/monitor.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/node_state.h"
 #include "master/inventory/volume_severity.h"
 #include "master/lookup/collections.h"
-#include "master/master.h"
 #include "master/policy/settings.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
@@ -62,13 +62,13 @@ static const struct table_spec collections_spec = {
 
 /* ---- servers ---- */
 
-void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_servers(struct monitor *monitor, const struct view *view, struct table *out)
 {
     table_init(out, &servers_spec, view);
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE(n, monitor->topology) {
         struct node_version_text version = node_version_describe(&n->version);
         struct node_space space = data_node_space(n);
-        struct state_row state = state_of_server(m, health_findings(m), n);
+        struct state_row state = state_of_server(monitor->inventory, health_findings(monitor), n);
         struct table_row row = {
             .severity = state.severity,
             .unmeasured = !state.is_measured,
@@ -92,16 +92,16 @@ static uint64_t available_as_shown(const struct data_node *n, const struct disk_
     return d->free_bytes - min_u64(d->free_bytes, d->reserve_bytes);
 }
 
-static void offer_disk(struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
+static void offer_disk(struct monitor *monitor, const struct data_node *n, const struct disk_report *d, struct table *table)
 {
-    struct state_row state = state_of_disk(m, health_findings(m), n, d);
+    struct state_row state = state_of_disk(monitor->inventory, health_findings(monitor), n, d);
     struct table_row row = {
         .severity = state.severity,
         .unmeasured = !state.is_measured,
         .cells = {{.text = n->url},
                   {.text = state.words},
                   {.text = d->path},
-                  {.text = disk_types_shown(&m->topology.disk_types, d->disk_type)},
+                  {.text = disk_types_shown(&monitor->topology->disk_types, d->disk_type)},
                   {.number = d->volumes},
                   {.number = d->total_bytes},
                   {.number = available_as_shown(n, d)},
@@ -111,9 +111,9 @@ static void offer_disk(struct master_server *m, const struct data_node *n, const
     table_offer(table, &row);
 }
 
-bool page_table_of_disks(struct master_server *m, const struct view *view, struct disk_table *d)
+bool page_table_of_disks(struct monitor *monitor, const struct view *view, struct disk_table *d)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = monitor->topology;
 
     if (d->table.spec == NULL)
         table_init(&d->table, &disks_spec, view);
@@ -121,7 +121,7 @@ bool page_table_of_disks(struct master_server *m, const struct view *view, struc
         const struct data_node *n = t->node_array[d->node];
 
         for (uint32_t i = 0; i < n->disk_count; i++)
-            offer_disk(m, n, &n->disks[i], &d->table);
+            offer_disk(monitor, n, &n->disks[i], &d->table);
         if (n->up && n->disk_count == 0)
             d->table.caveat = "Some servers do not report their disks.";
         offered += n->disk_count;
@@ -179,7 +179,7 @@ static void offer_reported(struct topo_volume *v, void *arg)
     table_offer(&w->table, &row);
 }
 
-static void offer_missed(struct master_server *m, uint32_t id, struct table *table)
+static void offer_missed(struct monitor *monitor, uint32_t id, struct table *table)
 {
     struct replica_placement placement = {0};
     struct server_list servers = {""};
@@ -192,12 +192,12 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
         .cells = {{.number = id}, {.text = "no replica online"}, {.text = "?"}, {.text = replication}, {.text = servers.text}},
     };
 
-    if (!set_view_get(m->controller, id, &s) || s.being_made || set_view_has_expired(&s))
+    if (!set_view_get(monitor->controller, id, &s) || s.being_made || set_view_has_expired(&s))
         return;
     FOREACH_REPLICA (c, &s)
         if (c->role == ROLE_FULL)
             list_server(&servers, c->url);
-    collection = collection_name_of(m, s.collection);
+    collection = collection_name_of(monitor->lookups, s.collection);
     if (collection != NULL)
         row.cells[2].text = collection;
     replica_placement_from_byte(s.replication, &placement);
@@ -205,9 +205,9 @@ static void offer_missed(struct master_server *m, uint32_t id, struct table *tab
     table_offer(table, &row);
 }
 
-bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w)
+bool page_table_of_volumes(struct monitor *monitor, const struct view *view, struct volume_walk *w)
 {
-    struct topology *t = &m->topology;
+    struct topology *t = monitor->topology;
     struct set_record set;
 
     if (w->is_complete)
@@ -217,19 +217,20 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
         table_release(&w->table);
         *w = (struct volume_walk){.bucket_count = t->bucket_count};
         table_init(&w->table, &volumes_spec, view);
-        if (!master_leads(m))
+        if (!master_leads(monitor->self))
             w->table.caveat = "Only the leader lists volumes that have no replica online.";
     }
     if (topology_scan(t, &w->cursor, offer_reported, w) && w->cursor < t->bucket_count)
         return false;
     for (uint32_t i = 0; i < SETS_PER_STEP; i++) {
-        w->is_complete = !controller_is_active(m->controller) || !fsm_sets_next(&raft_cluster_fsm(m->raft)->sets, w->set_id, &set);
+        w->is_complete =
+            !controller_is_active(monitor->controller) || !fsm_sets_next(&raft_cluster_fsm(monitor->raft)->sets, w->set_id, &set);
         if (w->is_complete)
             return true;
         w->set_id = set.volume_id;
         if (topology_find(t, set.volume_id) != NULL)
             continue;
-        offer_missed(m, set.volume_id, &w->table);
+        offer_missed(monitor, set.volume_id, &w->table);
         i += t->layout_count / 64; /* the search for its collection's name walks the layouts */
     }
     return false;
@@ -284,7 +285,7 @@ static void offer_collection(struct table *table, const struct collection_entry 
     table_offer(table, &row);
 }
 
-bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c)
+bool page_table_of_collections(struct inventory *inventory, const struct view *view, struct collection_table *c)
 {
     uint64_t until_ns = clock_mono_ns() + INVENTORY_SLICE_NS;
     struct collection_entry e;
@@ -294,7 +295,7 @@ bool page_table_of_collections(struct master_server *m, const struct view *view,
         collection_walk_init(&c->walk, 0, UINT64_MAX);
     }
     while (!c->is_complete && clock_mono_ns() < until_ns) {
-        enum walk_result result = collection_walk_step(&c->walk, m, &e);
+        enum walk_result result = collection_walk_step(&c->walk, inventory, &e);
 
         if (result == WALK_ENTRY)
             offer_collection(&c->table, &e);

@@ -5,7 +5,7 @@
 #include "master/inventory/collection_walk.h"
 #include "net/page/table.h"
 
-struct master_server;
+struct monitor;
 
 /* A scan of the topology, and then of the replica sets for the volumes that no server reports.  Zeroed, it is at its start.
  * The caller releases the table. */
@@ -29,12 +29,12 @@ struct disk_table {
 };
 
 /* Builds the table; the caller releases it. */
-void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_servers(struct monitor *monitor, const struct view *view, struct table *out);
 /* Adds about a thousand more volumes; true when all are in.  Anything may change between calls. */
-bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
+bool page_table_of_volumes(struct monitor *monitor, const struct view *view, struct volume_walk *w);
 /* The same for the data and journal directories of all servers. */
-bool page_table_of_disks(struct master_server *m, const struct view *view, struct disk_table *d);
+bool page_table_of_disks(struct monitor *monitor, const struct view *view, struct disk_table *d);
 /* Adds collections for one slice of time; true when all are in. */
-bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c);
+bool page_table_of_collections(struct inventory *inventory, const struct view *view, struct collection_table *c);
 
 #endif

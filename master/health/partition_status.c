@@ -8,6 +8,7 @@
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
 #include "master/sets/node_health.h"
+#include "net/auth/gate.h"
 #include "net/cluster/index_limits.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
@@ -65,7 +66,7 @@ static void check_lost(const struct cluster_check *e, const struct service_wordi
     finding_say(f.what, "The masters have lost the register of the partition '%s%u', so %s %s are unavailable.", prefix, index,
                 index == 0 ? "all" : "its", words->contents);
     finding_say(f.advice, "Start all volume servers, stop the gateways, and recover it: %s",
-                advice_command("dfs journal rebuild -master %s", e->master->self).text);
+                advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
     finding_say(f.advice, "If that does not find it, restore a backup, or give it up with `dfs journal accept %s%u`.", prefix,
                 index);
     findings_add(e->out, &f);
@@ -81,7 +82,7 @@ static void report_unserved(const struct cluster_check *e, const struct service_
     f.affects_clients = was_stopped;
     if (w->held_count == 0) {
         finding_say(f.what, "%s", words->no_gateway);
-        if (!node_health_advise_on_gateway(e->master, words->gateway, NULL, &f))
+        if (!node_health_advise_on_gateway(e->monitor->topology, words->gateway, NULL, &f))
             finding_say(f.advice, "%s", words->start_advice);
     } else {
         finding_say(f.what, "%s has no holder.", words->subject_of(&w->unheld).text);
@@ -184,12 +185,12 @@ uint64_t check_partitions(const struct cluster_check *e, const struct service_wo
 /* ---- open ports ---- */
 
 /* A server that is known by a loopback address may still listen on others, but only the server itself knows that. */
-static bool is_exposed(const struct master_server *m)
+static bool is_exposed(const struct monitor *monitor)
 {
-    bool exposed = m->gate.o.http_exposed || m->gate.o.grpc_exposed;
+    bool exposed = monitor->gate->o.http_exposed || monitor->gate->o.grpc_exposed;
     struct addr addr;
 
-    for (const struct data_node *n = m->topology.nodes; n != NULL && !exposed; n = n->next)
+    for (const struct data_node *n = monitor->topology->nodes; n != NULL && !exposed; n = n->next)
         exposed = n->up && addr_parse(bytes_str(n->url), &addr) == 0 && !addr_text_is_loopback(addr.host);
     return exposed;
 }
@@ -207,10 +208,10 @@ static const char *harm_of_open_ports(const struct findings *all)
 void check_open_ports(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
-    bool gives_anyone_tokens = e->master->gate.o.http_exposed && gate_allowlist(&e->master->gate)->n == 0;
+    bool gives_anyone_tokens = e->monitor->gate->o.http_exposed && gate_allowlist(e->monitor->gate)->n == 0;
     const char *harm = harm_of_open_ports(e->out);
 
-    if (harm == NULL || !is_exposed(e->master) || (gate_enforces_all_keys() && !gives_anyone_tokens))
+    if (harm == NULL || !is_exposed(e->monitor) || (gate_enforces_all_keys() && !gives_anyone_tokens))
         return;
     finding_say(f.what,
                 "The ports of the masters and volume servers are open to other hosts without %s. They bypass the gateways' access "
@@ -225,11 +226,11 @@ void check_open_ports(const struct cluster_check *e)
 
 /* ---- the page ---- */
 
-const char *partition_row_state(const struct master_server *m, const struct partition_status *p, struct table_row *row,
+const char *partition_row_state(const struct raft_cluster *raft, const struct partition_status *p, struct table_row *row,
                                 char out[VDISK_STATE_MAX])
 {
     const struct journal_report *report = &p->view.report;
-    bool needs_rebuild = fsm_journals_need_rebuild(&raft_cluster_fsm(m->raft)->journals);
+    bool needs_rebuild = fsm_journals_need_rebuild(&raft_cluster_fsm(raft)->journals);
     bool is_stalled = p->is_waiting || (!p->is_held && p->view.reg.holder != 0);
 
     row->severity = needs_rebuild ? SEVERITY_UNREADABLE : is_stalled ? SEVERITY_AT_RISK : SEVERITY_FINE;

@@ -4,7 +4,6 @@
 
 #include "master/health/cluster_findings.h"
 #include "master/journals/partitions.h"
-#include "master/master.h"
 #include "net/health/findings.h"
 #include "net/health/own_daemons.h"
 #include "net/page/table.h"
@@ -46,7 +45,7 @@ void partition_say_others(const struct service_wording *words, uint32_t all, str
 void check_open_ports(const struct cluster_check *e);
 
 /* Sets the severity of a table row, and returns the text of its state, which is static or `out`. */
-const char *partition_row_state(const struct master_server *m, const struct partition_status *p, struct table_row *row,
+const char *partition_row_state(const struct raft_cluster *raft, const struct partition_status *p, struct table_row *row,
                                 char out[VDISK_STATE_MAX]);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "master/base/registers.h"
 #include "master/journals/free_space.h"
-#include "master/master.h"
+#include "master/journals/registry.h"
 #include "master/policy/missing_servers.h"
 #include "net/health/advice.h"
 #include "net/metrics.h"
@@ -26,9 +26,9 @@ struct planned {
 };
 
 /* Sets *out to the next one from the index *cursor on.  Returns false after the last. */
-static bool next_planned(const struct master_server *m, uint32_t *cursor, struct planned *out)
+static bool next_planned(const struct monitor *monitor, uint32_t *cursor, struct planned *out)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(monitor->raft);
     struct journal_view view;
 
     while (*cursor < j->count && (j->all[*cursor].reg.plans.count == 0 || j->all[*cursor].reg.name[0] == '\0'))
@@ -37,7 +37,7 @@ static bool next_planned(const struct master_server *m, uint32_t *cursor, struct
         return false;
     const struct journal_register *reg = &j->all[(*cursor)++].reg;
 
-    registry_view(m, reg, &view);
+    registry_view(monitor->journals, reg, &view);
     *out = (struct planned){.reg = reg, .is_disk = reg->kind == JOURNAL_KIND_DISK};
     out->is_named = out->is_disk || view.report.fs.name[0] != '\0';
     out->kept_bytes = journal_kept_bytes(reg->kind, view.has_report ? &view.report.usage : &view.reg.usage);
@@ -67,8 +67,9 @@ static struct plan_label label_of(const struct planned *p)
 static void advise_listing(const struct cluster_check *e, const struct planned *p, struct finding *f)
 {
     if (p->is_named)
-        finding_say(f->advice, "To list its plans and snapshots: %s",
-                    advice_command("dfs %s info -master %s %s", p->is_disk ? "nbd" : "fs", e->master->self, p->name).text);
+        finding_say(
+            f->advice, "To list its plans and snapshots: %s",
+            advice_command("dfs %s info -master %s %s", p->is_disk ? "nbd" : "fs", e->monitor->self->address, p->name).text);
 }
 
 static void report_missed(const struct cluster_check *e, const struct planned *p, uint32_t others)
@@ -101,7 +102,7 @@ static void check_missed(const struct cluster_check *e)
     struct planned p, oldest = {0};
     uint32_t count = 0;
 
-    for (uint32_t cursor = 0; next_planned(e->master, &cursor, &p);)
+    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);)
         if (plan_summary_overdue_s(&p.reg->plans, e->now_s) >= MISSED_AFTER_S &&
             (count++ == 0 || p.reg->plans.due_s < oldest.reg->plans.due_s))
             oldest = p;
@@ -127,11 +128,11 @@ static void report_space(const struct cluster_check *e, const struct planned *p,
     findings_add(e->out, &f);
 }
 
-static struct collection_room room_of(struct master_server *m, const struct planned *p)
+static struct collection_room room_of(struct monitor *monitor, const struct planned *p)
 {
     if (p->is_disk)
-        return journal_free_space(m, p->reg).data;
-    return policy_room_of(m, p->collection[0] != '\0' ? p->collection : registers_of(m)->fs_collection);
+        return journal_free_space(monitor->journals, p->reg).data;
+    return policy_room_of(monitor->policies, p->collection[0] != '\0' ? p->collection : registers_of(monitor->raft)->fs_collection);
 }
 
 static const char *collection_of(const struct planned *p)
@@ -152,13 +153,13 @@ static void check_space(const struct cluster_check *e)
     struct collection_room room = {0};
     uint64_t all_bytes = 0, room_bytes = 0;
 
-    for (uint32_t cursor = 0; next_planned(e->master, &cursor, &p);)
+    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);)
         all_bytes += p.kept_bytes;
-    for (uint32_t cursor = 0; next_planned(e->master, &cursor, &p);) {
+    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);) {
         if (p.kept_bytes < PLAN_KEPT_BYTES_MIN || p.kept_bytes <= largest.kept_bytes)
             continue;
         if (measured.reg == NULL || !has_same_collection(&p, &measured))
-            room = room_of(e->master, &p);
+            room = room_of(e->monitor, &p);
         measured = p;
         if (room.smallest_disk_bytes != 0 && room.room_bytes <= all_bytes) {
             largest = p;
@@ -171,29 +172,29 @@ static void check_space(const struct cluster_check *e)
 
 void check_plans(const struct cluster_check *e)
 {
-    if (registry_needs_rebuild(e->master))
+    if (registry_needs_rebuild(e->monitor->journals))
         return;
     check_missed(e);
-    if (!missing_servers_are_expected(e->master, NULL))
+    if (!missing_servers_are_expected(e->monitor->policies, NULL))
         check_space(e);
 }
 
 /* ---- metrics ---- */
 
-void plan_metrics(const struct master_server *m, struct text_buffer *out)
+void plan_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
     uint64_t now_s = clock_wall_s();
     struct planned p;
     struct metric_family f;
 
-    if (!master_leads(m) || registers_of(m)->rebuilding || !next_planned(m, &(uint32_t){0}, &p))
+    if (!master_leads(monitor->self) || registers_of(monitor->raft)->rebuilding || !next_planned(monitor, &(uint32_t){0}, &p))
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_snapshot_plan_overdue_seconds",
                       "For how long a plan of a disk or file system has owed a snapshot.");
-    for (uint32_t cursor = 0; next_planned(m, &cursor, &p);)
+    for (uint32_t cursor = 0; next_planned(monitor, &cursor, &p);)
         metric_put(f, LABELS("kind", p.is_disk ? "disk" : "fs", "name", p.name), plan_summary_overdue_s(&p.reg->plans, now_s));
     f = metric_family(out, METRIC_GAUGE, "dfs_snapshot_plan_pinned_bytes",
                       "What the pins of a disk or file system with a plan keep from being freed, for one replica.");
-    for (uint32_t cursor = 0; next_planned(m, &cursor, &p);)
+    for (uint32_t cursor = 0; next_planned(monitor, &cursor, &p);)
         metric_put(f, LABELS("kind", p.is_disk ? "disk" : "fs", "name", p.name), p.kept_bytes);
 }

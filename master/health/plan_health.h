@@ -8,6 +8,6 @@
 /* Reports a missed snapshot, and snapshots that keep more space than is free. */
 void check_plans(const struct cluster_check *e);
 /* Writes nothing on a follower, or in a cluster without plans. */
-void plan_metrics(const struct master_server *m, struct text_buffer *out);
+void plan_metrics(const struct monitor *monitor, struct text_buffer *out);
 
 #endif

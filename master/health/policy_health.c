@@ -3,6 +3,7 @@
 
 #include "master/lookup/lookup.h"
 #include "master/policy/effect.h"
+#include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/repair/cold.h"
 #include "master/topology/collection_totals.h"
@@ -36,22 +37,23 @@ static void report_quota(const struct cluster_check *e, struct affected a, bool 
 
     if (a.first == NULL)
         return;
-    struct advice_command twice = advice_size(2 * max_u64(a.first->quota_bytes, quota_usage(e->master, a.first)));
+    struct advice_command twice = advice_size(2 * max_u64(a.first->quota_bytes, quota_usage(e->monitor->policies, a.first)));
 
     f.affects_clients = is_reached;
     finding_say(f.what, "Collection '%s' has %s its quota: it uses %s of %s%s.", a.first->collection,
-                is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->master, a.first)).text,
+                is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->monitor->policies, a.first)).text,
                 phrase_bytes(a.first->quota_bytes).text, is_reached ? ", and new blobs are rejected" : "");
     say_others(&f, a);
-    finding_say(f.advice, "Delete blobs, or raise the quota: %s",
-                advice_command("dfs collection set -master %s -quota %s %s", e->master->self, twice.text, a.first->collection)
-                    .text);
+    finding_say(
+        f.advice, "Delete blobs, or raise the quota: %s",
+        advice_command("dfs collection set -master %s -quota %s %s", e->monitor->self->address, twice.text, a.first->collection)
+            .text);
     findings_add(e->out, &f);
 }
 
-static struct expiry_overdue overdue_of(struct master_server *m, const struct collection_policy *p)
+static struct expiry_overdue overdue_of(struct policies *policies, const struct collection_policy *p)
 {
-    const struct policy_state *state = policy_sets(p, POLICY_TTL) ? policy_state_of(m, p) : NULL;
+    const struct policy_state *state = policy_sets(p, POLICY_TTL) ? policy_state_of(policies, p) : NULL;
 
     return state != NULL ? state->expiry.overdue : (struct expiry_overdue){0};
 }
@@ -62,7 +64,7 @@ static void report_overdue(const struct cluster_check *e, struct affected a)
 
     if (a.first == NULL)
         return;
-    struct expiry_overdue overdue = overdue_of(e->master, a.first);
+    struct expiry_overdue overdue = overdue_of(e->monitor->policies, a.first);
 
     finding_say(f.what, "Collection '%s' still has %s that its ttl should have deleted.", a.first->collection,
                 phrase_count(overdue.volumes, "volume", "volumes").text);
@@ -73,7 +75,7 @@ static void report_overdue(const struct cluster_check *e, struct affected a)
 
 static void check_derived(const struct cluster_check *e)
 {
-    const struct topology *t = &e->master->topology;
+    const struct topology *t = e->monitor->topology;
     struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
     struct affected lacking = {0};
     const char *first = NULL;
@@ -82,7 +84,7 @@ static void check_derived(const struct cluster_check *e)
         const char *name = t->collections[i]->name;
 
         if (t->collections[i]->usage.files == 0 || !collection_is_derived(name) ||
-            topology_collection_role(t, name) == COLLECTION_USER || policy_find(e->master, name) != NULL)
+            topology_collection_role(t, name) == COLLECTION_USER || policy_find(e->monitor->policies, name) != NULL)
             continue;
         if (lacking.count++ == 0)
             first = name;
@@ -94,27 +96,29 @@ static void check_derived(const struct cluster_check *e)
     finding_say(f.advice, "If it was imported with a user's blobs, its name makes it a collection of the gateways, which can have "
                           "no ttl or quota and cannot be removed.");
     finding_say(f.advice, "Otherwise give it its settings again: %s",
-                advice_command("dfs collection set -master %s -disk TYPE %s", e->master->self, first).text);
+                advice_command("dfs collection set -master %s -disk TYPE %s", e->monitor->self->address, first).text);
     findings_add(e->out, &f);
 }
 
 /* The base's replication alone may have fewer racks or replicas than the collection has now. */
-static void advise_raising(struct master_server *m, const struct collection_policy *p, struct finding *f)
+static void advise_raising(struct monitor *monitor, const struct collection_policy *p, struct finding *f)
 {
     struct policy_change change = {.replaces = POLICY_REPLICATION, .to = *p};
     struct policy_effect effect;
     char why[POLICY_REJECTION_MAX], wanted[4];
 
     change.to.fields = POLICY_REPLICATION;
-    change.to.replication = replication_covering(redundancy_of_new_data(m, p), redundancy_of_base(m, p->collection));
-    policy_effect_of(m, &change, &effect);
-    if (policy_effect_check(m, &effect, why) != 0) {
+    change.to.replication =
+        replication_covering(redundancy_of_new_data(monitor->self, p), redundancy_of_base(monitor->policies, p->collection));
+    policy_effect_of(monitor->policies, &change, &effect);
+    if (policy_effect_check(monitor->policies, &effect, why) != 0) {
         finding_say(f->advice, "It cannot be raised now, because %s.", why);
         return;
     }
     replica_placement_format(change.to.replication, wanted);
-    finding_say(f->advice, "If that is not intended: %s",
-                advice_command("dfs collection set -master %s -replication %s %s", m->self, wanted, p->collection).text);
+    finding_say(
+        f->advice, "If that is not intended: %s",
+        advice_command("dfs collection set -master %s -replication %s %s", monitor->self->address, wanted, p->collection).text);
 }
 
 /* The policies either all name a replication, or none does. */
@@ -127,20 +131,21 @@ static void report_below_base(const struct cluster_check *e, struct affected a)
         return;
     const char *name = a.first->collection;
 
-    replica_placement_format(redundancy_of_new_data(e->master, a.first), own);
-    replica_placement_format(redundancy_of_base(e->master, name), base);
+    replica_placement_format(redundancy_of_new_data(e->monitor->self, a.first), own);
+    replica_placement_format(redundancy_of_base(e->monitor->policies, name), base);
     finding_say(f.what, "Collection '%s' has replication %s by %s, which is weaker than the %s of its base.", name, own,
                 policy_sets(a.first, POLICY_REPLICATION) ? "its policy" : "default", base);
     say_others(&f, a);
-    advise_raising(e->master, a.first, &f);
+    advise_raising(e->monitor, a.first, &f);
     findings_add(e->out, &f);
 }
 
-static bool lacks_cold_disks(const struct master_server *m, const struct collection_policy *p)
+static bool lacks_cold_disks(const struct monitor *monitor, const struct collection_policy *p)
 {
     uint8_t type;
 
-    return policy_sets(p, POLICY_COLD_DISK) && !cold_disk_type(p, &m->topology.disk_types, &type) && !lookup_starting(m);
+    return policy_sets(p, POLICY_COLD_DISK) && !cold_disk_type(p, &monitor->topology->disk_types, &type) &&
+           !lookup_starting(monitor->lookups);
 }
 
 static void report_no_cold_disks(const struct cluster_check *e, struct affected a)
@@ -152,30 +157,31 @@ static void report_no_cold_disks(const struct cluster_check *e, struct affected 
     finding_say(f.what, "No server has the cold disk type '%s' of collection '%s', so its volumes stay where they are.",
                 disk_type_shown(a.first->cold_disk), a.first->collection);
     say_others(&f, a);
-    finding_say(f.advice, "Start a server with such disks, or remove the setting: %s",
-                advice_command("dfs collection set -master %s -coldDisk none %s", e->master->self, a.first->collection).text);
+    finding_say(
+        f.advice, "Start a server with such disks, or remove the setting: %s",
+        advice_command("dfs collection set -master %s -coldDisk none %s", e->monitor->self->address, a.first->collection).text);
     findings_add(e->out, &f);
 }
 
 void check_policies(const struct cluster_check *e)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(e->master->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(e->monitor->raft)->policies;
     struct affected reached = {0}, nearly_reached = {0}, overdue = {0}, no_cold_disks = {0};
     struct affected weaker_by_default = {0}, weaker_by_choice = {0};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct collection_policy *p = &all->all[i];
 
-        if (quota_is_reached(e->master, p))
+        if (quota_is_reached(e->monitor->policies, p))
             add_affected(&reached, p);
-        else if (policy_enforces(e->master, p, POLICY_QUOTA) &&
-                 quota_usage(e->master, p) >= p->quota_bytes - p->quota_bytes / NEARLY_REACHED_PARTS)
+        else if (policy_enforces(e->monitor->topology, p, POLICY_QUOTA) &&
+                 quota_usage(e->monitor->policies, p) >= p->quota_bytes - p->quota_bytes / NEARLY_REACHED_PARTS)
             add_affected(&nearly_reached, p);
-        if (overdue_of(e->master, p).volumes > 0)
+        if (overdue_of(e->monitor->policies, p).volumes > 0)
             add_affected(&overdue, p);
-        if (lacks_cold_disks(e->master, p))
+        if (lacks_cold_disks(e->monitor, p))
             add_affected(&no_cold_disks, p);
-        if (redundancy_is_below_base(e->master, p))
+        if (redundancy_is_below_base(e->monitor->policies, p))
             add_affected(policy_sets(p, POLICY_REPLICATION) ? &weaker_by_choice : &weaker_by_default, p);
     }
     report_quota(e, reached, true);
@@ -187,23 +193,24 @@ void check_policies(const struct cluster_check *e)
     check_derived(e);
 }
 
-static void put_quotas(struct master_server *m, struct metric_family f, bool is_usage)
+static void put_quotas(struct monitor *monitor, struct metric_family f, bool is_usage)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(monitor->raft)->policies;
 
-    for (uint32_t i = 0; i < all->count && master_leads(m); i++) {
+    for (uint32_t i = 0; i < all->count && master_leads(monitor->self); i++) {
         const struct collection_policy *p = &all->all[i];
 
-        if (policy_enforces(m, p, POLICY_QUOTA))
-            metric_put(f, LABELS("collection", p->collection), is_usage ? quota_usage(m, p) : p->quota_bytes);
+        if (policy_enforces(monitor->topology, p, POLICY_QUOTA))
+            metric_put(f, LABELS("collection", p->collection), is_usage ? quota_usage(monitor->policies, p) : p->quota_bytes);
     }
 }
 
-void policy_metrics(struct master_server *m, struct text_buffer *out)
+void policy_metrics(struct monitor *monitor, struct text_buffer *out)
 {
-    put_quotas(m, metric_family(out, METRIC_GAUGE, "dfs_master_collection_quota_bytes", "Quota of each collection that has one."),
+    put_quotas(monitor,
+               metric_family(out, METRIC_GAUGE, "dfs_master_collection_quota_bytes", "Quota of each collection that has one."),
                false);
-    put_quotas(m, metric_family(out, METRIC_GAUGE, "dfs_master_collection_used_bytes", "Usage of that quota."), true);
+    put_quotas(monitor, metric_family(out, METRIC_GAUGE, "dfs_master_collection_used_bytes", "Usage of that quota."), true);
     metric_put_counter(out, "dfs_master_expired_volumes_total", "Volumes that a policy's ttl has deleted.",
-                       m->policies.expiry.deleted);
+                       monitor->policies->expiry.deleted);
 }

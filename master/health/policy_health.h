@@ -8,6 +8,6 @@
  * without a policy, and cold disk types that no server has. */
 void check_policies(const struct cluster_check *e);
 /* Only the leader writes series. */
-void policy_metrics(struct master_server *m, struct text_buffer *out);
+void policy_metrics(struct monitor *monitor, struct text_buffer *out);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "master/coding/coded_volume.h"
 #include "master/health/cluster_findings.h"
+#include "master/policy/policy.h"
 #include "master/repair/claims.h"
 #include "master/sets/node_health.h"
 #include "master/topology/volume_layout.h"
@@ -23,7 +24,7 @@ struct target {
 };
 
 struct trial {
-    struct master_server *master;
+    struct monitor *monitor;
     const struct data_node *lost;
     struct room_claim claim;
     struct target *targets; /* indexed like topology.node_array */
@@ -79,7 +80,7 @@ static bool may_take(struct trial *t, const struct sample *s, struct data_node *
 static double spare_bytes(const struct trial *t, uint32_t index, uint8_t disk_type)
 {
     const struct target *target = &t->targets[index];
-    struct collection_room room = room_of_node(t->master->topology.node_array[index], disk_type, t->claim.keeps_floor);
+    struct collection_room room = room_of_node(t->monitor->topology->node_array[index], disk_type, t->claim.keeps_floor);
     double taken_bytes = disk_type == DISK_TYPE_ANY ? target->all_taken_bytes : target->taken_bytes[disk_type];
 
     if (room.smallest_disk_bytes == 0)
@@ -90,7 +91,7 @@ static double spare_bytes(const struct trial *t, uint32_t index, uint8_t disk_ty
 /* Each target takes a part in proportion to its room.  Returns the bytes that do not fit. */
 static double spread(struct trial *t, const struct sample *s)
 {
-    const struct topology *topology = &t->master->topology;
+    const struct topology *topology = t->monitor->topology;
     uint32_t seen = 0, found = 0;
     double sum = 0;
 
@@ -124,7 +125,8 @@ static double spread_replicas(struct trial *t)
         double share = (double)replica_weight(topo_volume_replica(v, lost)) / sampled_bytes;
         struct sample s = {.volume = v, .disk_type = DISK_TYPE_ANY, .bytes = share * (double)lost->weight_bytes};
 
-        if (v->layout->type_requested || policy_names_disk_type(policy_find(t->master, v->layout->collection), v->layout))
+        if (v->layout->type_requested ||
+            policy_names_disk_type(policy_find(t->monitor->policies, v->layout->collection), v->layout))
             s.disk_type = v->layout->disk_type;
         if (v->replica_count > 1 && v->replica_count == replica_placement_copies(v->layout->placement))
             lacking += spread(t, &s);
@@ -135,7 +137,7 @@ static double spread_replicas(struct trial *t)
 /* The samples stand for equal parts of the directory's shards. */
 static double spread_shards(struct trial *t, uint32_t location, uint32_t samples_max)
 {
-    struct controller *k = t->master->controller;
+    struct controller *k = t->monitor->controller;
     uint32_t count;
     const uint32_t *ids = shard_sets_volumes_at(k, location, &count);
     uint32_t samples = (uint32_t)min_u64(count, samples_max);
@@ -144,7 +146,7 @@ static double spread_shards(struct trial *t, uint32_t location, uint32_t samples
     struct coded_volume v;
 
     for (uint32_t i = 0; i < samples && t->looks < LOOKS_MAX; i++) {
-        if (!coded_volume_get(t->master, ids[i * (count / samples)], &v) || v.current == NULL)
+        if (!coded_volume_get(t->monitor->coding, ids[i * (count / samples)], &v) || v.current == NULL)
             continue;
         struct sample s = {.shard_set = v.current, .disk_type = DISK_TYPE_ANY, .bytes = all_bytes / samples};
 
@@ -153,18 +155,18 @@ static double spread_shards(struct trial *t, uint32_t location, uint32_t samples
     return lacking;
 }
 
-static uint64_t lacking_bytes(struct master_server *m, const struct data_node *lost)
+static uint64_t lacking_bytes(struct monitor *monitor, const struct data_node *lost)
 {
-    struct trial t = {.master = m, .lost = lost, .claim = claims_for(m->repair, COPY_TO_MOVE, 0)};
+    struct trial t = {.monitor = monitor, .lost = lost, .claim = claims_for(monitor->repair, COPY_TO_MOVE, 0)};
 
-    t.targets = calloc(m->topology.node_count, sizeof *t.targets);
+    t.targets = calloc(monitor->topology->node_count, sizeof *t.targets);
     if (t.targets == NULL)
         return 0;
     double lacking = spread_replicas(&t);
 
     t.looks = 0;
-    for (uint32_t dir = 0; lost->up && controller_is_active(m->controller) && dir < lost->uuid_count; dir++) {
-        uint32_t location = controller_location(m->controller, lost, dir);
+    for (uint32_t dir = 0; lost->up && controller_is_active(monitor->controller) && dir < lost->uuid_count; dir++) {
+        uint32_t location = controller_location(monitor->controller, lost, dir);
 
         if (location != 0)
             lacking += spread_shards(&t, location, SAMPLES_MAX / lost->uuid_count + 1);
@@ -190,7 +192,7 @@ static void report(const struct cluster_check *e, const struct data_node *worst,
 
 void check_rebuild_room(const struct cluster_check *e, uint32_t *turn)
 {
-    const struct topology *topology = &e->master->topology;
+    const struct topology *topology = e->monitor->topology;
     const struct data_node *worst = NULL;
     uint32_t count = 0;
 
@@ -200,7 +202,7 @@ void check_rebuild_room(const struct cluster_check *e, uint32_t *turn)
     struct data_node *tried = topology->node_array[*turn];
 
     if (tried->health != NULL)
-        tried->health->unrebuildable_bytes = lacking_bytes(e->master, tried);
+        tried->health->unrebuildable_bytes = lacking_bytes(e->monitor, tried);
     TOPOLOGY_FOREACH_NODE (n, topology) {
         if (!n->up || n->health == NULL || n->health->unrebuildable_bytes == 0)
             continue;

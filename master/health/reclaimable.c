@@ -3,7 +3,7 @@
 
 #include "master/coding/coding.h"
 #include "master/health/s3_health.h"
-#include "master/master.h"
+#include "master/vacuum/vacuum.h"
 #include "net/cluster/vacuum_backoff.h"
 #include "net/health/advice.h"
 
@@ -12,16 +12,16 @@ static uint64_t dead_block_bytes(const struct journal_usage *disks)
     return disks->stored_bytes - min_u64(disks->stored_bytes, disks->live_bytes);
 }
 
-static bool vacuum_is_off(const struct master_server *m)
+static bool vacuum_is_off(const struct monitor *monitor)
 {
-    return m->vacuum_disabled || m->options.vacuum_interval_s == 0;
+    return monitor->vacuums->is_disabled || monitor->self->options.vacuum_interval_s == 0;
 }
 
 static void report_freeable(const struct cluster_check *e)
 {
     const struct capacity *c = &e->out->capacity;
-    const struct coding_stats *coding = coding_stats(e->master->coding);
-    const char *master = e->master->self;
+    const struct coding_stats *coding = coding_stats(e->monitor->coding);
+    const char *master = e->monitor->self->address;
     uint64_t s3_trash_bytes = e->out->s3.totals.trash_bytes, dead_bytes = dead_block_bytes(&e->out->vdisks.total);
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
 
@@ -87,7 +87,7 @@ static void say_s3_retention(const struct cluster_check *e, struct finding *f)
                     phrase_count(s3->pinned, "S3 partition", "S3 partitions").text);
         say_pinned_bytes(f, s3->pinned_bytes);
         finding_say(f->advice, "The next backup releases that space. To list the pins of backups: %s",
-                    advice_command("dfs journal unpin -master %s", e->master->self).text);
+                    advice_command("dfs journal unpin -master %s", e->monitor->self->address).text);
     }
 }
 
@@ -96,15 +96,16 @@ static void say_stopped_vacuums(const struct cluster_check *e, struct finding *f
     const struct data_node *example = NULL;
     uint32_t count = 0;
 
-    if (vacuum_is_off(e->master)) {
+    if (vacuum_is_off(e->monitor)) {
         finding_say(f->what, "Automatic vacuum is switched off, so deleted blobs keep their space.");
-        finding_say(f->advice, e->master->vacuum_disabled ? "Switch it on with `volume.vacuum.enable` in `weed shell`."
-                                                          : "Set -vacuumIntervalSeconds on the masters, and send them SIGHUP.");
+        finding_say(f->advice, e->monitor->vacuums->is_disabled
+                                   ? "Switch it on with `volume.vacuum.enable` in `weed shell`."
+                                   : "Set -vacuumIntervalSeconds on the masters, and send them SIGHUP.");
     }
-    if (e->master->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX)
+    if (e->monitor->self->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX)
         finding_say(f->what, "With -garbageThreshold=%g, deleted blobs keep their space until they are that part of a volume.",
-                    e->master->options.garbage_threshold);
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+                    e->monitor->self->options.garbage_threshold);
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
         if (n->up && n->maintenance && count++ == 0)
             example = n;
     if (example == NULL)
@@ -134,7 +135,7 @@ static void report_retained(const struct cluster_check *e)
         finding_say(f.advice,
                     "Remove the snapshots that you no longer need with `dfs nbd rm`, and what `dfs undo` could restore with "
                     "`dfs purge nbd://NAME`. To list the disks: %s",
-                    advice_command("dfs nbd ls -master %s", e->master->self).text);
+                    advice_command("dfs nbd ls -master %s", e->monitor->self->address).text);
     }
     if (f.what[0] != '\0')
         findings_add(e->out, &f);

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "master/heartbeat/shrunken_volumes.h"
-#include "master/master.h"
 #include "master/sets/node_health.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
@@ -198,7 +197,7 @@ static void check_balance(const struct cluster_check *e)
     } else if (e->stats->advises_balance) {
         finding_say(f.what, "The servers or their disks are unevenly full, and automatic balancing is off.");
         finding_say(f.advice, "To turn it on: %s", advice_command("dfs balance -auto on -master %s", e->stats->master).text);
-    } else if (raft_cluster_fsm(e->master->raft)->balance.mode == BALANCE_MODE_UNSET && e->master->topology.node_count > 1) {
+    } else if (raft_cluster_fsm(e->monitor->raft)->balance.mode == BALANCE_MODE_UNSET && e->monitor->topology->node_count > 1) {
         finding_say(f.what, "Automatic balancing is off, because nobody has turned it on for this cluster.");
         finding_say(f.advice, "To turn it on, or with -auto off to end this note: %s",
                     advice_command("dfs balance -auto on -master %s", e->stats->master).text);
@@ -214,8 +213,8 @@ static void check_expected_back(const struct cluster_check *e)
 
     if (s->volumes == 0)
         return;
-    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(s->url));
-    bool lacks_dir = n != NULL && node_health_may_lack_dir(e->master, n);
+    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(s->url));
+    bool lacks_dir = n != NULL && node_health_may_lack_dir(e->monitor->loop, e->monitor->topology, n);
 
     finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, s->url);
     finding_say(f.what, "%s tombstones and expired blobs until %s%s is back and its replicas are verified.",
@@ -231,10 +230,10 @@ void check_shrunken_replicas(const struct cluster_check *e)
     struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, "");
     struct shrunken_doubts d;
 
-    shrunken_volumes_count_doubts(e->master, &d);
+    shrunken_volumes_count_doubts(e->monitor->heartbeats, &d);
     if (d.count == 0)
         return;
-    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(d.awaited_server));
+    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(d.awaited_server));
 
     finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, d.awaited_server);
     finding_say(f.what, "Volume %u on %s has returned without its latest writes, which an offline replica on %s may still have.",
@@ -246,7 +245,7 @@ void check_shrunken_replicas(const struct cluster_check *e)
         finding_say(f.advice, "Mount or repair its disk. If that is lost, replace it.");
     else
         finding_say(f.advice, "Start that server. If it is permanently lost, and no other machine will take its address: %s",
-                    advice_command("dfs volume drain -master %s %s", e->master->self, d.awaited_server).text);
+                    advice_command("dfs volume drain -master %s %s", e->monitor->self->address, d.awaited_server).text);
     findings_add(e->out, &f);
 }
 

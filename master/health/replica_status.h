@@ -3,13 +3,15 @@
 #ifndef DFS_MASTER_HEALTH_REPLICA_STATUS_H
 #define DFS_MASTER_HEALTH_REPLICA_STATUS_H
 
-#include "master/master.h"
+struct jsonw;
+struct monitor;
+struct text_buffer;
 
 /* Writes the member "Copies" into an open object. */
-void replica_status_json(const struct master_server *m, struct jsonw *w);
+void replica_status_json(const struct monitor *monitor, struct jsonw *w);
 /* Each appends its part. */
-void replica_status_page(const struct master_server *m, struct text_buffer *out);
-void replica_status_metrics(const struct master_server *m, struct text_buffer *out);
+void replica_status_page(const struct monitor *monitor, struct text_buffer *out);
+void replica_status_metrics(const struct monitor *monitor, struct text_buffer *out);
 
 /* Why the leader's planner is not ready. */
 #define REPLICA_STATUS_NOT_READY "The leader is still counting the replicas."

@@ -6,7 +6,7 @@
 
 #include "master/health/health.h"
 #include "master/health/partition_status.h"
-#include "master/master.h"
+#include "master/journals/journals.h"
 #include "net/health/advice.h"
 
 /* ---- the summary ---- */
@@ -108,15 +108,15 @@ void s3_say_uploads(const struct cluster_check *e, struct finding *f)
         finding_say(f->what, "The bucket '%s' has the most, with %s.", bucket, phrase_bytes(totals->upload_bucket_bytes).text);
     }
     finding_say(f->advice, "To abort the uploads that have received no part for a day: %s",
-                advice_command("dfs s3 bucket -master %s abort %s", e->master->self, bucket).text);
+                advice_command("dfs s3 bucket -master %s abort %s", e->monitor->self->address, bucket).text);
 }
 
 /* Twice the present quota, which is known only of the largest buckets. */
-static struct advice_command higher_quota(const struct master_server *m, const char *bucket)
+static struct advice_command higher_quota(const struct journals *journals, const char *bucket)
 {
     struct partition_status p;
 
-    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         const struct s3_largest_buckets *largest = &p.view.report.s3.largest;
 
         for (const struct s3_bucket_usage *b = largest->list; b < largest->list + largest->listed; b++)
@@ -138,8 +138,8 @@ static void report_full_buckets(const struct cluster_check *e)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(totals->full_buckets - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Delete objects, old versions or open uploads, or raise the quota: %s",
-                advice_command("dfs s3 bucket -master %s -quota %s %s", e->master->self,
-                               higher_quota(e->master, totals->full_bucket).text, totals->full_bucket)
+                advice_command("dfs s3 bucket -master %s -quota %s %s", e->monitor->self->address,
+                               higher_quota(e->monitor->journals, totals->full_bucket).text, totals->full_bucket)
                     .text);
     if (strcmp(totals->full_bucket, totals->upload_bucket) == 0)
         s3_say_uploads(e, &f);
@@ -154,7 +154,7 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     if (invalid->count > 1)
         finding_say(f.what, "The same is true of %s.", phrase_count(invalid->count - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Correct the policy, and put it again. This shows what is wrong: %s",
-                advice_command("dfs s3 bucket -master %s %s", e->master->self, invalid->bucket).text);
+                advice_command("dfs s3 bucket -master %s %s", e->monitor->self->address, invalid->bucket).text);
     findings_add(e->out, &f);
 }
 
@@ -166,14 +166,15 @@ static struct advice_command undo_command(const struct cluster_check *e, const s
     snprintf(address, sizeof address, "fs://%.*s", (int)length, b->files);
     snprintf(since, sizeof since, "%" PRIu64, b->undo_since_s);
     if (b->undo_since_s != 0)
-        return advice_command("dfs undo -master %s -since %s %s", e->master->self, since, address);
-    return advice_command("dfs undo -master %s %s", e->master->self, address);
+        return advice_command("dfs undo -master %s -since %s %s", e->monitor->self->address, since, address);
+    return advice_command("dfs undo -master %s %s", e->monitor->self->address, address);
 }
 
 /* Each fault has one command, so that a script which follows the advice does not undo its own work. */
 static void explain_binding(const struct cluster_check *e, const struct s3_broken_bindings *b, struct finding *f)
 {
-    struct advice_command bind = advice_command("dfs s3 bucket -master %s -fs %s %s", e->master->self, b->files, b->bucket);
+    struct advice_command bind =
+        advice_command("dfs s3 bucket -master %s -fs %s %s", e->monitor->self->address, b->files, b->bucket);
 
     switch (b->fault) {
     case S3_BINDING_INCOMPLETE:
@@ -198,12 +199,12 @@ static void explain_binding(const struct cluster_check *e, const struct s3_broke
     case S3_BINDING_NO_GATEWAY:
         finding_say(f->what, "It is bound to '%s', but the cluster has no file systems.", b->files);
         finding_say(f->advice, "Start a gateway with `dfs fs` or `dfs server -fs`, or end the binding: %s",
-                    advice_command("dfs s3 bucket -master %s -fs none %s", e->master->self, b->bucket).text);
+                    advice_command("dfs s3 bucket -master %s -fs none %s", e->monitor->self->address, b->bucket).text);
         break;
     default:
         finding_say(f->what, "It is bound to '%s', which no longer exists.", b->files);
         finding_say(f->advice, "Restore the files from a backup, or end the binding: %s",
-                    advice_command("dfs s3 bucket -master %s -fs none %s", e->master->self, b->bucket).text);
+                    advice_command("dfs s3 bucket -master %s -fs none %s", e->monitor->self->address, b->bucket).text);
     }
 }
 
@@ -226,7 +227,7 @@ static void report_held_events(const struct cluster_check *e, const struct s3_qu
     finding_say(f.what, "This cluster was restored from a backup, so it holds the events for the target '%s'.", q->target);
     finding_say(f.doing, "They stay in their queues until those are full.");
     finding_say(f.advice, "Leave it so in a test. If this cluster replaces the original: %s",
-                advice_command("dfs s3 target -master %s resume", e->master->self).text);
+                advice_command("dfs s3 target -master %s resume", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
@@ -245,7 +246,7 @@ static void report_queues(const struct cluster_check *e)
     finding_say(f.doing, "Queued events are sent again. Events that a full queue, a full store or a missing target has lost are "
                          "reported to the target as dfs:EventsLost.");
     finding_say(f.advice, "Check the webhook and its settings: %s",
-                advice_command("dfs s3 target -master %s list", e->master->self).text);
+                advice_command("dfs s3 target -master %s list", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
@@ -269,7 +270,7 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
     struct s3_invalid_policies invalid = {0};
     struct s3_broken_bindings broken = {0};
 
-    for (uint32_t cursor = 0; partition_status_next(e->master, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(e->monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         add_partition(s, &p);
         worst_partitions_add(&worst, &p);
         if (p.is_held && p.view.report.s3.unprovisioned[0] != '\0')
@@ -285,8 +286,8 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
     }
     if (s->partitions == 0)
         return;
-    memcpy(s->collection, raft_cluster_fsm(e->master->raft)->journals.s3_collection, sizeof s->collection);
-    if (registry_needs_rebuild(e->master))
+    memcpy(s->collection, raft_cluster_fsm(e->monitor->raft)->journals.s3_collection, sizeof s->collection);
+    if (registry_needs_rebuild(e->monitor->journals))
         return;
     s->unheld_since_ms = check_partitions(e, &wording, &worst, before->unheld_since_ms);
     if (s->totals.full_buckets > 0)
@@ -330,12 +331,12 @@ static void put_queue_metrics(const struct s3_summary *s, struct text_buffer *ou
             metric_put(f, LABELS("bucket", q->bucket, "target", q->target, "error", q->error), 1);
 }
 
-void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out)
+void s3_cluster_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct s3_summary *s = &health_findings(m)->s3;
+    const struct s3_summary *s = &health_findings(monitor)->s3;
     struct metric_family f;
 
-    if (!master_leads(m) || s->partitions == 0)
+    if (!master_leads(monitor->self) || s->partitions == 0)
         return;
     metric_put_gauge(out, "dfs_cluster_s3_gateways", "S3 gateways that are running.", s->gateways);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_partitions", "S3 partitions, by whether a gateway holds them.");

@@ -9,7 +9,7 @@
  * previous check.  Only on the leader. */
 void check_s3(const struct cluster_check *e, const struct s3_summary *before);
 /* Appends nothing on a follower, or if the cluster has no partitions. */
-void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out);
+void s3_cluster_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Adds to a finding what open multipart uploads take, if anything, in which bucket, and the command that aborts them. */
 void s3_say_uploads(const struct cluster_check *e, struct finding *f);
 

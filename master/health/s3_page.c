@@ -50,14 +50,14 @@ static void offer_bucket(struct table *table, const struct s3_bucket_usage *buck
     table_offer(table, &row);
 }
 
-void page_table_of_buckets(const struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_buckets(const struct monitor *monitor, const struct view *view, struct table *out)
 {
     struct partition_status p;
 
-    if (health_findings(m)->s3.partitions == 0)
+    if (health_findings(monitor)->s3.partitions == 0)
         return;
     table_init(out, &buckets_spec, view);
-    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         const struct s3_report *report = &p.view.report.s3;
 
         for (uint32_t i = 0; i < report->largest.listed; i++)
@@ -65,7 +65,7 @@ void page_table_of_buckets(const struct master_server *m, const struct view *vie
         if (!report->is_counted || report->largest.listed < report->totals.buckets)
             out->caveat = "There may be more, because gateways report only their largest buckets. `dfs s3 bucket` lists all.";
     }
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         out->caveat = "Only the leader lists buckets.";
 }
 
@@ -112,9 +112,9 @@ static void write_gateways(const struct s3_summary *s, struct text_buffer *out)
     text_printf(out, "</div></section>\n");
 }
 
-void s3_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out)
+void s3_cluster_page(const struct monitor *monitor, const struct view *view, struct text_buffer *out)
 {
-    const struct s3_summary *s = &health_findings(m)->s3;
+    const struct s3_summary *s = &health_findings(monitor)->s3;
     struct partition_status p;
     struct table table;
 
@@ -122,9 +122,9 @@ void s3_cluster_page(const struct master_server *m, const struct view *view, str
         return;
     write_gateways(s, out);
     table_init(&table, &partitions_spec, view);
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         table.caveat = "Only the leader shows the sizes of partitions, waits and ended leases.";
-    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         const struct s3_totals *totals = &p.view.report.s3.totals;
         char state[VDISK_STATE_MAX];
         struct table_row row = {
@@ -138,7 +138,7 @@ void s3_cluster_page(const struct master_server *m, const struct view *view, str
                       {.number = totals->trash_bytes}},
         };
 
-        row.cells[1].text = partition_row_state(m, &p, &row, state);
+        row.cells[1].text = partition_row_state(monitor->raft, &p, &row, state);
         table_offer(&table, &row);
     }
     table_write(&table, out);

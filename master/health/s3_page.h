@@ -4,11 +4,11 @@
 
 #include "net/page/table.h"
 
-struct master_server;
+struct monitor;
 
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */
-void page_table_of_buckets(const struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_buckets(const struct monitor *monitor, const struct view *view, struct table *out);
 /* Appends the sections about gateways and partitions, unless the cluster has no partitions. */
-void s3_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out);
+void s3_cluster_page(const struct monitor *monitor, const struct view *view, struct text_buffer *out);
 
 #endif

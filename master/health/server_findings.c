@@ -4,11 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/base/sequencer.h"
 #include "master/health/absent_dirs.h"
 #include "master/health/faulty_nodes.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/offline_servers.h"
-#include "master/master.h"
+#include "master/lookup/unseen_volumes.h"
 #include "master/sets/node_health.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
@@ -32,14 +33,14 @@ static void report_rejected(const struct cluster_check *e, const struct data_nod
 
 static void report_none_up(const struct cluster_check *e)
 {
-    const struct master_server *m = e->master;
-    bool had_volumes = sequencer_max_volume_id(m->sequencer) > 0;
+    const struct monitor *monitor = e->monitor;
+    bool had_volumes = sequencer_max_volume_id(monitor->sequencer) > 0;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
     f.follows = FAULT_DOWN;
     finding_say(f.what, "No volume server is online: nothing can be read or written.");
     finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
-                advice_command("dfs volume -master %s", m->self_grpc).text);
+                advice_command("dfs volume -master %s", monitor->self->grpc_address).text);
     findings_add(e->out, &f);
 }
 
@@ -54,8 +55,8 @@ static void merge_finding(const struct cluster_check *e, struct finding f)
     if (f.kind == FINDING_STALE && c != NULL &&
         c->with[TRAIT_UNDER_REPLICATED] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
         f.severity = SEVERITY_FINE;
-    if (f.kind == FINDING_JOURNAL_DIR && f.severity == SEVERITY_FINE && master_leads(e->master) &&
-        journals_may_lack_records(e->master)) /* the server was started without a directory that is needed */
+    if (f.kind == FINDING_JOURNAL_DIR && f.severity == SEVERITY_FINE && master_leads(e->monitor->self) &&
+        journals_may_lack_records(e->monitor)) /* the server was started without a directory that is needed */
         f.severity = SEVERITY_UNREADABLE;
     findings_add(e->out, &f);
 }
@@ -91,7 +92,7 @@ static void report_unreachable(const struct cluster_check *e, const struct data_
     }
     finding_say(f.what,
                 "Calls to the volume server %s at its gRPC port %u fail from the master %s: no volume can be created there.",
-                n->url, n->addr.grpc_port, e->master->self);
+                n->url, n->addr.grpc_port, e->monitor->self->address);
     finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);
     finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
     findings_add(e->out, &f);
@@ -102,7 +103,7 @@ static void report_http_unreachable(const struct cluster_check *e, const struct 
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
     finding_say(f.what, "Calls to the volume server %s at its HTTP port fail from the master %s (%s): uploads to it may fail.",
-                n->url, e->master->self, dfs_err_text(n->health->probe.http.rc));
+                n->url, e->monitor->self->address, dfs_err_text(n->health->probe.http.rc));
     finding_say(f.advice, "Open or publish that port, and check the server's -ip, -ip.bind and HTTPS settings.");
     findings_add(e->out, &f);
 }
@@ -111,7 +112,7 @@ static void report_token_rejected(const struct cluster_check *e, const struct da
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
 
-    finding_say(f.what, "The volume server %s rejects the write tokens of the master %s: %s.", n->url, e->master->self,
+    finding_say(f.what, "The volume server %s rejects the write tokens of the master %s: %s.", n->url, e->monitor->self->address,
                 n->health->probe.token_error);
     finding_say(f.advice, "Give both the same jwt.signing.key and send SIGHUP, and check their clocks.");
     findings_add(e->out, &f);
@@ -120,7 +121,8 @@ static void report_token_rejected(const struct cluster_check *e, const struct da
 /* This is a note, because no data is at risk. */
 static void check_speed(const struct cluster_check *e, const struct data_node *n)
 {
-    if (!session_is_slow(n) || node_is_faulty(e->master, n, NULL) || findings_find(e->out, FINDING_SLOW, n->url) != NULL)
+    if (!session_is_slow(n) || node_is_faulty(e->monitor->controller, n, NULL) ||
+        findings_find(e->out, FINDING_SLOW, n->url) != NULL)
         return;
     struct finding f = finding_of(FINDING_SLOW, SEVERITY_FINE, n->url);
 
@@ -142,7 +144,7 @@ static void check_probes(const struct cluster_check *e, const struct data_node *
 
 static void say_emptied_dirs(const struct cluster_check *e, const char *url, struct finding *f)
 {
-    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(url));
+    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(url));
 
     if (n == NULL || !node_health_is_current(n) || n->health->dirs.emptied_count == 0)
         return;
@@ -164,7 +166,7 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
     if (e->stats == NULL)
         finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",
-                    advice_command("dfs cluster repair -now -master %s", e->master->self).text);
+                    advice_command("dfs cluster repair -now -master %s", e->monitor->self->address).text);
     else
         finding_say(f.advice, "If the disk is new, this finding ends when the replicas have been rebuilt.");
     findings_add(e->out, &f);
@@ -172,9 +174,9 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
 
 static void check_unseen_volumes(const struct cluster_check *e)
 {
-    const struct master_server *m = e->master;
-    const struct fsm_location *l = unseen_volumes_next_location(m, NULL);
-    uint32_t unknown = unseen_volumes_count_unknown(m);
+    const struct monitor *monitor = e->monitor;
+    const struct fsm_location *l = unseen_volumes_next_location(monitor->lookups, NULL);
+    uint32_t unknown = unseen_volumes_count_unknown(monitor->lookups);
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, "");
 
     if (l != NULL)
@@ -188,7 +190,7 @@ static void check_unseen_volumes(const struct cluster_check *e)
     finding_say(f.advice, "Start all volume servers with all their disks.");
     if (may_advise_giving_up(e, &f))
         finding_say(f.advice, "If the rest is permanently lost: %s",
-                    advice_command("dfs cluster repair -now -master %s", m->self).text);
+                    advice_command("dfs cluster repair -now -master %s", monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
@@ -200,7 +202,7 @@ static void check_unlisted_dirs(const struct cluster_check *e)
 
     if (findings_find(e->out, FINDING_DIRECTORY_MISSING, "") != NULL)
         severity = SEVERITY_AT_RISK;
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
         if (findings_find(e->out, FINDING_DIRECTORY_MISSING, n->url) == NULL)
             (void)report_unlisted_dirs(e, n->url, severity);
 }
@@ -210,7 +212,7 @@ void check_slots(const struct cluster_check *e)
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
     struct topology_sums sums;
 
-    topology_sums(&e->master->topology, &sums);
+    topology_sums(e->monitor->topology, &sums);
     if (sums.free_slots > 0 || e->out->verdict != SEVERITY_FINE)
         return;
     finding_say(f.what, "No server has a free volume slot: writes will fail when the existing volumes are full.");
@@ -220,36 +222,36 @@ void check_slots(const struct cluster_check *e)
 
 /* ---- all servers ---- */
 
-static bool is_responding(const struct master_server *m, const struct data_node *n)
+static bool is_responding(const struct monitor *monitor, const struct data_node *n)
 {
     bool missed =
-        planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
+        planner_ready(monitor->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
 
-    return (!missed || node_is_faulty_but_heard(m, n)) && node_health_is_heard(m, n);
+    return (!missed || node_is_faulty_but_heard(monitor->controller, n)) && node_health_is_heard(monitor->loop, monitor->self, n);
 }
 
-bool update_presence(struct master_server *m)
+bool update_presence(struct monitor *monitor)
 {
     bool changed = false;
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, monitor->topology) {
         struct node_health *h = node_health_of(n);
 
-        if (h == NULL || is_responding(m, n) == (h->down_s == 0))
+        if (h == NULL || is_responding(monitor, n) == (h->down_s == 0))
             continue;
-        h->down_s = h->down_s == 0 ? loop_wall_s(m->loop) : 0;
+        h->down_s = h->down_s == 0 ? loop_wall_s(monitor->loop) : 0;
         changed = true;
     }
     return changed;
 }
 
 /* Returns the URL of the only offline server on that host, or else the host. */
-static const char *name_offline_server(const struct master_server *m, const char *host)
+static const char *name_offline_server(const struct topology *t, const char *host)
 {
     const char *name = host;
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, t) {
         struct addr at;
 
         if (n->up || addr_parse(bytes_str(n->url), &at) != 0 || strcmp(at.host, host) != 0)
@@ -285,8 +287,8 @@ static void report_step(const struct cluster_check *e, uint64_t step_s)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
 
-    finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.", e->master->self,
-                phrase_span(clock_round_offset_s(step_s)).text);
+    finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.",
+                e->monitor->self->address, phrase_span(clock_round_offset_s(step_s)).text);
     finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or stop the master, remove raft/clock "
                           "from its directory and start it.");
     findings_add(e->out, &f);
@@ -300,20 +302,20 @@ static void report_unconfirmed_clock(const struct cluster_check *e, const char *
     finding_say(f.what, "The clock of %s is %s. The master rejects its proofs of the cluster key.", name,
                 phrase_clock_offset(offset_s).text);
     finding_say(f.what, "That time is %s, by the clock of the master %s, which no server confirms.", phrase_time(e->now_s).text,
-                e->master->self);
+                e->monitor->self->address);
     finding_say(f.advice, "If that time is wrong, correct the master's clock, and otherwise that of %s. Use NTP on both.", name);
     findings_add(e->out, &f);
 }
 
 static void report_listed_clock(const struct cluster_check *e, const struct wrong_clock *clock)
 {
-    const char *server = name_offline_server(e->master, clock->host);
+    const char *server = name_offline_server(e->monitor->topology, clock->host);
     char gateway[ADDR_TEXT_MAX + sizeof "a gateway on "];
 
     if (clock->source == WRONG_CLOCK_OF_GATEWAY) {
         (void)snprintf(gateway, sizeof gateway, "a gateway on %.*s", ADDR_HOST_MAX, clock->host);
         report_clock(e, gateway, clock->host, clock->offset_s, "Nothing expires early by it.");
-    } else if (raft_view(e->master->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
+    } else if (raft_view(e->monitor->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
         report_unconfirmed_clock(e, server, clock->offset_s);
     } else {
         report_clock(e, server, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
@@ -329,27 +331,28 @@ static void check_other_clocks(const struct cluster_check *e)
     uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
     struct addr own = {.host = ""};
 
-    (void)addr_parse(bytes_str(e->master->self), &own);
+    (void)addr_parse(bytes_str(e->monitor->self->address), &own);
     for (uint32_t i = 0; i < count; i++)
         report_listed_clock(e, &clocks[i]);
-    if (raft_view(e->master->raft)->member_count != 1)
+    if (raft_view(e->monitor->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->master->self, own.host, own_offset_s, "It has jumped, and the master does not trust that yet.");
+        report_clock(e, e->monitor->self->address, own.host, own_offset_s,
+                     "It has jumped, and the master does not trust that yet.");
     else if (step_s != 0)
         report_step(e, step_s);
 }
 
 static void check_server(const struct cluster_check *e, const struct data_node *n)
 {
-    uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
+    uint64_t now_ms = loop_now_ms(e->monitor->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
 
     if (n->up)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
         merge_report(e, n);
         check_speed(e, n);
-        if (master_leads(e->master))
+        if (master_leads(e->monitor->self))
             check_probes(e, n);
         if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
             report_directory_lost(e, n->url, SEVERITY_AT_RISK);
@@ -361,13 +364,13 @@ static void check_server(const struct cluster_check *e, const struct data_node *
 
 void check_servers(const struct cluster_check *e)
 {
-    const struct topology *t = &e->master->topology;
+    const struct topology *t = e->monitor->topology;
 
     TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
             check_server(e, n);
     check_offline_servers(e);
-    if (!master_leads(e->master))
+    if (!master_leads(e->monitor->self))
         return;
     check_unseen_volumes(e);
     check_unlisted_dirs(e);

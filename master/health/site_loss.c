@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "master/base/locations.h"
-#include "master/master.h"
 #include "master/policy/loss.h"
+#include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
@@ -61,19 +61,19 @@ struct location_site {
 };
 
 struct site_survey {
-    struct master_server *master;
+    struct monitor *monitor;
     struct site_count counting, shown;
     struct location_site *locations; /* by number - 1; NULL until a count meets a coded volume */
     uint32_t location_count;
 };
 
-int site_survey_new(struct master_server *m, struct site_survey **out)
+int site_survey_new(struct monitor *monitor, struct site_survey **out)
 {
     struct site_survey *s = calloc(1, sizeof *s);
 
     if (s == NULL)
         return DFS_ENOMEM;
-    s->master = m;
+    s->monitor = monitor;
     *out = s;
     return 0;
 }
@@ -156,9 +156,9 @@ static bool has_several_domains(const struct site_count *c)
     return c->levels[LEVEL_SITE].count > 1 || c->levels[LEVEL_RACK].count > 1;
 }
 
-static void add_masters(struct site_count *c, const struct master_server *m)
+static void add_masters(struct site_count *c, const struct monitor *monitor)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(monitor->raft);
     const struct raft_member *end = v->members + v->member_count;
 
     for (const struct raft_member *member = v->members; member < end; member++)
@@ -167,22 +167,22 @@ static void add_masters(struct site_count *c, const struct master_server *m)
     for (const struct raft_member *member = v->members; member < end && has_several_domains(c); member++) {
         c->voters += member->voter;
         if (member->voter && member->up)
-            add_voter(c, &m->topology, member);
+            add_voter(c, monitor->topology, member);
     }
 }
 
 void site_survey_begin(struct site_survey *s)
 {
-    struct master_server *m = s->master;
+    struct monitor *monitor = s->monitor;
     struct site_count *c = &s->counting;
 
     memset(c, 0, sizeof *c);
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         return;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, monitor->topology)
         if (n->health != NULL)
             add_server(c, n);
-    add_masters(c, m);
+    add_masters(c, monitor);
 }
 
 /* ---- volumes ---- */
@@ -206,14 +206,14 @@ static uint8_t only_domain(const struct topo_volume *v, enum level_id id)
 static struct location_site locate(struct site_survey *s, uint32_t number)
 {
     if (s->locations == NULL) {
-        s->location_count = raft_cluster_fsm(s->master->raft)->location_count;
+        s->location_count = raft_cluster_fsm(s->monitor->raft)->location_count;
         s->locations = calloc((size_t)s->location_count + 1, sizeof *s->locations);
     }
     bool is_cached = s->locations != NULL && number >= 1 && number <= s->location_count;
 
     if (is_cached && s->locations[number - 1].is_known)
         return s->locations[number - 1];
-    const struct data_node *n = locations_server(&s->master->grower.plans.locations, number);
+    const struct data_node *n = locations_server(s->monitor->locations, number);
     struct location_site found = {.is_known = true, .is_up = n != NULL};
 
     for (enum level_id id = 0; id < LEVELS; id++)
@@ -231,7 +231,7 @@ static void note_collection(struct domain *d, const struct topo_volume *v)
 
 static void add_shards(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
 {
-    const struct fsm *state = raft_cluster_fsm(s->master->raft);
+    const struct fsm *state = raft_cluster_fsm(s->monitor->raft);
     struct level *l = &s->counting.levels[id];
     uint8_t index_domain = only_domain(v, id); /* the shards are of no use without a replica of the index */
     uint8_t in_domain[1 + DOMAINS_MAX] = {0};
@@ -263,16 +263,17 @@ static bool spans(struct replica_placement rp, enum level_id id)
 }
 
 /* A derived collection with a replication and a disk type of its own may be meant for one data center. */
-static bool is_placed_by_choice(const struct master_server *m, const struct volume_layout *l)
+static bool is_placed_by_choice(const struct policies *policies, const struct volume_layout *l)
 {
-    const struct collection_policy *p = collection_is_derived(l->collection) ? policy_find(m, l->collection) : NULL;
+    const struct collection_policy *p = collection_is_derived(l->collection) ? policy_find(policies, l->collection) : NULL;
 
     return policy_sets(p, POLICY_REPLICATION) && policy_sets(p, POLICY_DISK);
 }
 
-static bool has_own_replication(const struct master_server *m, const struct volume_layout *l)
+static bool has_own_replication(const struct monitor *monitor, const struct volume_layout *l)
 {
-    return policy_sets(policy_find(m, l->collection), POLICY_REPLICATION) && !redundancy_is_shared_journal(m, l->collection);
+    return policy_sets(policy_find(monitor->policies, l->collection), POLICY_REPLICATION) &&
+           !redundancy_is_shared_journal(monitor->topology, l->collection);
 }
 
 static void add_replicas(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
@@ -286,10 +287,10 @@ static void add_replicas(struct site_survey *s, enum level_id id, const struct t
 
     data_share_add(&d->replicated, volume_layout_role(v->layout), files);
     note_collection(d, v);
-    if (spans(v->layout->placement, id) || is_placed_by_choice(s->master, v->layout))
+    if (spans(v->layout->placement, id) || is_placed_by_choice(s->monitor->policies, v->layout))
         return;
     d->has_local_replication = true;
-    if (d->with_policy[0] == '\0' && has_own_replication(s->master, v->layout))
+    if (d->with_policy[0] == '\0' && has_own_replication(s->monitor, v->layout))
         snprintf(d->with_policy, sizeof d->with_policy, "%.*s", (int)sizeof d->with_policy - 1, v->layout->collection);
 }
 
@@ -340,7 +341,7 @@ static void describe_masters(const struct review *r, const struct domain *d, str
 static void advise_on_writes(const struct review *r, const struct stopped_write *w, struct finding *f)
 {
     const struct wording *words = &wordings[r->remedy];
-    const struct disk_types *types = &r->check->master->topology.disk_types;
+    const struct disk_types *types = &r->check->monitor->topology->disk_types;
 
     if (w->left >= min_replicas_required(MIN_REPLICAS_MAJORITY, replica_placement_copies(w->need.placement))) {
         finding_say(f->advice, "To keep writing, set -minReplicas to majority on all masters.");
@@ -362,7 +363,7 @@ static void describe_writes(const struct review *r, const struct domain *d, stru
     if (loss_assess(r->model, &(struct loss){.data_center = d->data_center, .rack = d->rack}, &effect) != 0) {
         finding_say(f->what, "The leader lacks the memory to check whether writes would go on.");
     } else if (effect.count > 0) {
-        loss_effect_report(r->check->master, &effect, &in_finding);
+        loss_effect_report(r->check->monitor->policies, &effect, &in_finding);
         advise_on_writes(r, &effect.writes[0], f);
     }
 }
@@ -379,7 +380,7 @@ static void describe_shards(const struct review *r, const struct domain *d, stru
 static void describe_replicas(const struct review *r, const struct domain *d, struct finding *f)
 {
     const struct cluster_check *e = r->check;
-    const struct master_server *m = e->master;
+    const struct monitor *monitor = e->monitor;
     const struct wording *words = &wordings[r->remedy];
     uint32_t storage_domains = r->remedy == LEVEL_SITE ? r->census.site_count : r->census.count;
     char replication[4];
@@ -391,8 +392,8 @@ static void describe_replicas(const struct review *r, const struct domain *d, st
         finding_say(f->what, "That includes journals, on which whole %s depend.", gateway_data_phrase(e->files, "and").text);
     if (!d->has_local_replication || storage_domains < 2)
         return;
-    if (spans(m->default_placement, r->remedy)) {
-        replica_placement_format(m->default_placement, replication);
+    if (spans(monitor->self->default_placement, r->remedy)) {
+        replica_placement_format(monitor->self->default_placement, replication);
     } else {
         snprintf(replication, sizeof replication, "%s", storage_domains > 2 ? words->across_three : words->across_two);
         finding_say(f->advice, "Set -defaultReplication to %s on all masters.", replication);
@@ -401,8 +402,10 @@ static void describe_replicas(const struct review *r, const struct domain *d, st
         finding_say(f->advice,
                     "Collections whose policy names a replication, such as '%s', need a `dfs collection set` of their own.",
                     d->with_policy);
-    finding_say(f->advice, "To replicate the existing data across %s: %s", words->many,
-                advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, m->self).text);
+    finding_say(
+        f->advice, "To replicate the existing data across %s: %s", words->many,
+        advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, monitor->self->address)
+            .text);
 }
 
 /* Returns false if the cluster would go on without the domain. */
@@ -493,7 +496,7 @@ struct phrase check_site_loss(const struct cluster_check *e, const struct site_s
 
     if (!has_several_domains(&s->shown))
         return redundant;
-    if (loss_model_init(&model, e->master) == 0 && rack_census_take(&e->master->topology, NULL, NULL, &r.census) == 0)
+    if (loss_model_init(&model, e->monitor->policies) == 0 && rack_census_take(e->monitor->topology, NULL, NULL, &r.census) == 0)
         redundant = review_levels(&r);
     rack_census_release(&r.census);
     loss_model_release(&model);

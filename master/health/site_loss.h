@@ -12,7 +12,7 @@
 struct site_survey;
 
 /* The master is borrowed.  DFS_ENOMEM. */
-int site_survey_new(struct master_server *m, struct site_survey **out);
+int site_survey_new(struct monitor *monitor, struct site_survey **out);
 /* NULL is allowed. */
 void site_survey_free(struct site_survey *s);
 

@@ -35,19 +35,19 @@ static void offer(struct ranking *r, const char *prefix, const char *name, uint6
     r->list[at].bytes = bytes;
 }
 
-static void rank_tenants(const struct master_server *m, struct ranking *r)
+static void rank_tenants(const struct monitor *monitor, struct ranking *r)
 {
-    const struct fsm_journals *journals = registers_of(m);
-    const struct topology *t = &m->topology;
+    const struct fsm_journals *journals = registers_of(monitor->raft);
+    const struct topology *t = monitor->topology;
     struct partition_status p;
 
-    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         const struct s3_largest_buckets *largest = &p.view.report.s3.largest;
 
         for (const struct s3_bucket_usage *b = largest->list; b < largest->list + largest->listed; b++)
             offer(r, "s3://", b->name, b->bytes + b->trash_bytes);
     }
-    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_FS, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(monitor->journals, JOURNAL_KIND_FS, &cursor, &p);) {
         const struct fs_report *fs = &p.view.report.fs;
 
         if (fs->name[0] != '\0')
@@ -56,7 +56,7 @@ static void rank_tenants(const struct master_server *m, struct ranking *r)
     for (uint32_t i = 0; i < journals->count; i++) {
         if (journals->all[i].reg.kind != JOURNAL_KIND_DISK || journals->all[i].reg.name[0] == '\0')
             continue;
-        registry_view(m, &journals->all[i].reg, &p.view);
+        registry_view(monitor->journals, &journals->all[i].reg, &p.view);
         offer(r, "nbd://", p.view.reg.name, p.view.reg.usage.stored_bytes + p.view.reg.usage.pinned_bytes);
     }
     for (uint32_t i = 0; i < t->collection_count; i++) {
@@ -73,7 +73,7 @@ static void say_tenants(const struct cluster_check *e, char *text)
     struct ranking r = {0};
     uint32_t count = 0;
 
-    rank_tenants(e->master, &r);
+    rank_tenants(e->monitor, &r);
     for (; count < TENANTS_NAMED && r.list[count].bytes > 0; count++)
         text_printf(&names, "%s%s (%s)", count > 0 ? ", " : "", r.list[count].name, phrase_bytes(r.list[count].bytes).text);
     if (count > 0 && !names.failed)
@@ -101,7 +101,7 @@ static bool is_filled_by_tenants(const struct cluster_check *e)
 {
     const struct capacity *c = &e->out->capacity;
 
-    return topology_usage(&e->master->topology, NULL).disk_bytes >= (c->total_bytes - min_u64(c->total_bytes, c->free_bytes)) / 4;
+    return topology_usage(e->monitor->topology, NULL).disk_bytes >= (c->total_bytes - min_u64(c->total_bytes, c->free_bytes)) / 4;
 }
 
 static bool is_about_a_disk(const struct finding *f)

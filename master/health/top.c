@@ -2,7 +2,8 @@
  * tenant without a gateway, because they see chunks, and no hits in the gateways' caches. */
 #include "master/health/top.h"
 
-#include "master/master.h"
+#include "master/health/monitor.h"
+#include "master/topology/topology.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -146,12 +147,12 @@ static void put_row(const struct top *top, const struct top_row *row, struct jso
     jsonw_object_end(w);
 }
 
-static void put_missing(struct master_server *m, const struct load_sources *sources, struct jsonw *w)
+static void put_missing(struct monitor *monitor, const struct load_sources *sources, struct jsonw *w)
 {
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(monitor->loop);
 
     jsonw_put_array(w, "Missing");
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, monitor->topology) {
         const struct load_source *s = load_sources_find(sources, n->url);
 
         if (!n->up || s == NULL || !load_source_is_current(s, now_ms))
@@ -163,10 +164,10 @@ static void put_missing(struct master_server *m, const struct load_sources *sour
     jsonw_array_end(w);
 }
 
-int top_json(struct master_server *m, const struct load_sources *sources, enum load_view view, struct jsonw *w)
+int top_json(struct monitor *monitor, const struct load_sources *sources, enum load_view view, struct jsonw *w)
 {
     struct top top = {0};
-    int rc = merge(sources, view, loop_now_ms(m->loop), &top);
+    int rc = merge(sources, view, loop_now_ms(monitor->loop), &top);
 
     if (rc == 0) {
         jsonw_object(w);
@@ -175,7 +176,7 @@ int top_json(struct master_server *m, const struct load_sources *sources, enum l
         for (uint32_t i = 0; i < top.count; i++)
             put_row(&top, &top.rows[i], w);
         jsonw_array_end(w);
-        put_missing(m, sources, w);
+        put_missing(monitor, sources, w);
         jsonw_object_end(w);
     }
     free(top.rows);
@@ -200,15 +201,15 @@ static const struct table_spec tenants_spec = {
                 {"Metadata/s", COLUMN_COUNT}},
 };
 
-void page_table_of_tenants(const struct master_server *m, const struct load_sources *sources, const struct view *view,
+void page_table_of_tenants(const struct monitor *monitor, const struct load_sources *sources, const struct view *view,
                            struct table *out)
 {
     struct top top = {0};
 
     table_init(out, &tenants_spec, view);
-    if (merge(sources, LOAD_BY_TENANT, loop_now_ms(m->loop), &top) != 0)
+    if (merge(sources, LOAD_BY_TENANT, loop_now_ms(monitor->loop), &top) != 0)
         out->failed = true;
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         out->caveat = "Only the leader has the reports of the gateways.";
     for (uint32_t i = 0; i < top.count; i++) {
         const struct tenant_counts *c = requests_of(&top.rows[i]);

@@ -6,12 +6,12 @@
 #include "net/page/table.h"
 #include "net/text/jsonw.h"
 
-struct master_server;
+struct monitor;
 
 /* Writes the document of /cluster/top.  DFS_ENOMEM: nothing was written. */
-int top_json(struct master_server *m, const struct load_sources *sources, enum load_view view, struct jsonw *w);
+int top_json(struct monitor *monitor, const struct load_sources *sources, enum load_view view, struct jsonw *w);
 /* Builds the table of tenants.  The caller releases it. */
-void page_table_of_tenants(const struct master_server *m, const struct load_sources *sources, const struct view *view,
+void page_table_of_tenants(const struct monitor *monitor, const struct load_sources *sources, const struct view *view,
                            struct table *out);
 
 #endif

@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 
-#include "master/master.h"
 #include "master/topology/placement.h"
 #include "master/topology/rack_census.h"
 
@@ -43,10 +42,10 @@ static struct server_names name_servers(const struct topology *t, server_filter 
 
 /* ---- placement ---- */
 
-static void report_rack(const struct master_server *m, const struct rack_census *c, const struct rack_tally *r,
+static void report_rack(const struct topology *t, const struct rack_census *c, const struct rack_tally *r,
                         struct replica_placement rp, const struct reporter *s)
 {
-    struct server_names names = name_servers(&m->topology, placement_same_rack, r->example);
+    struct server_names names = name_servers(t, placement_same_rack, r->example);
     uint32_t site_racks = r->site.end - r->site.first;
     char replication[4];
 
@@ -65,19 +64,19 @@ static void report_rack(const struct master_server *m, const struct rack_census 
 }
 
 /* A replication that fits nowhere has a finding of its own. */
-static void report_racks(struct master_server *m, struct rack_census *c, const struct reporter *s)
+static void report_racks(struct monitor *monitor, struct rack_census *c, const struct reporter *s)
 {
     const struct replica_placement *example = NULL;
     struct replications used;
     uint32_t count = 0;
 
-    replications_in_use(&m->topology, m->default_placement, &used);
+    replications_in_use(monitor->topology, monitor->self->default_placement, &used);
     for (const struct replica_placement *rp = used.all; rp < used.all + used.count; rp++)
         if (rack_census_mark_usable(c, *rp) && example == NULL)
             example = rp;
     for (const struct rack_tally *r = c->racks; example != NULL && r < c->racks + c->count; r++)
         if (!r->is_usable && r->online > 0 && count++ < RACKS_SHOWN)
-            report_rack(m, c, r, *example, s);
+            report_rack(monitor->topology, c, r, *example, s);
     if (count > RACKS_SHOWN)
         reportf(s, "The servers of %s can get no data either.", phrase_count(count - RACKS_SHOWN, "more rack", "more racks").text);
 }
@@ -96,18 +95,18 @@ static bool has_no_slot(const struct data_node *n, const struct data_node *examp
     return data_node_takes_data(n) && n->named_all && n->max_volumes == 0 && n->volume_count == 0;
 }
 
-void unused_servers_report(struct master_server *m, const struct reporter *s)
+void unused_servers_report(struct monitor *monitor, const struct reporter *s)
 {
     struct rack_census census = {0};
-    struct server_names names = name_servers(&m->topology, is_in_maintenance, NULL);
+    struct server_names names = name_servers(monitor->topology, is_in_maintenance, NULL);
 
     if (names.text[0] != '\0')
         reportf(s, "%s can get no data until the maintenance mode is ended.", names.text);
-    names = name_servers(&m->topology, has_no_slot, NULL);
+    names = name_servers(monitor->topology, has_no_slot, NULL);
     if (names.text[0] != '\0')
         reportf(s, "%s can get no data for lack of a volume slot. Check -max, and the free space.", names.text);
-    if (rack_census_take(&m->topology, NULL, NULL, &census) == 0 && census.count > 1)
-        report_racks(m, &census, s);
+    if (rack_census_take(monitor->topology, NULL, NULL, &census) == 0 && census.count > 1)
+        report_racks(monitor, &census, s);
     rack_census_release(&census);
 }
 
@@ -122,5 +121,5 @@ static void add_note(void *findings, const char *text)
 void check_unused_servers(const struct cluster_check *e)
 {
     if (e->out->verdict == SEVERITY_FINE)
-        unused_servers_report(e->master, &(struct reporter){e->now_s, add_note, e->out});
+        unused_servers_report(e->monitor, &(struct reporter){e->now_s, add_note, e->out});
 }

@@ -5,7 +5,7 @@
 #include "master/health/cluster_findings.h"
 
 /* Reports a line for each of the first few causes.  Servers that are being drained are left out. */
-void unused_servers_report(struct master_server *m, const struct reporter *s);
+void unused_servers_report(struct monitor *monitor, const struct reporter *s);
 /* Adds each of those lines as a note, unless there is a problem, which may be their cause. */
 void check_unused_servers(const struct cluster_check *e);
 

@@ -9,8 +9,8 @@
 #include "master/health/holder_wait.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/open_findings.h"
+#include "master/journals/journals.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/sets/node_health.h"
 #include "needle/check.h"
 #include "net/cluster/attachment.h"
@@ -19,21 +19,21 @@
 #include "net/sys/clock.h"
 
 /* Sets *out to the next disk from the index *cursor on, including removed disks.  Returns false after the last. */
-static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vdisk_status *out)
+static bool next_disk(const struct monitor *monitor, uint32_t *cursor, struct vdisk_status *out)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(monitor->raft);
     struct journal_view view;
 
     while (*cursor < j->count && j->all[*cursor].reg.kind != JOURNAL_KIND_DISK)
         ++*cursor;
     if (*cursor == j->count)
         return false;
-    registry_view(m, &j->all[(*cursor)++].reg, &view);
+    registry_view(monitor->journals, &j->all[(*cursor)++].reg, &view);
     memcpy(out->name, view.reg.name, sizeof out->name);
     snprintf(out->holder, sizeof out->holder, "%s", view.reg.address[0] != '\0' ? view.reg.address : "an unknown address");
     if (view.reg.holder == 0)
         out->holder[0] = '\0';
-    out->lease_ended = master_leads(m) && view.reg.holder != 0 && view.lease_left_ms == 0;
+    out->lease_ended = master_leads(monitor->self) && view.reg.holder != 0 && view.lease_left_ms == 0;
     out->may_have_clients = out->lease_ended && !view.was_unused;
     out->report = view.report;
     out->report.usage = view.reg.usage;
@@ -48,7 +48,7 @@ static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vd
 
 static void report_rebuild(const struct cluster_check *e)
 {
-    const struct fsm_journals *j = registers_of(e->master);
+    const struct fsm_journals *j = registers_of(e->monitor->raft);
     struct finding f = finding_of(FINDING_VDISK_REBUILD, fsm_journals_enabled(j) ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
     if (j->rebuilding)
@@ -60,17 +60,17 @@ static void report_rebuild(const struct cluster_check *e)
     else
         finding_say(f.what, "The masters' state was lost or restored, so it lacks the virtual disks, buckets and file "
                             "systems that the volumes may hold.");
-    if (!j->rebuilding && e->master->journals.evidence[0] != '\0')
-        finding_say(f.what, "The evidence is that %s.", e->master->journals.evidence);
+    if (!j->rebuilding && e->monitor->journals->registry.evidence[0] != '\0')
+        finding_say(f.what, "The evidence is that %s.", e->monitor->journals->registry.evidence);
     finding_say(f.advice, "%s: %s", j->rebuilding ? "If the rebuild was interrupted" : "When all volume servers are up",
-                advice_command("dfs journal rebuild -master %s", e->master->self).text);
+                advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
 /* Nothing else reports a journal that no gateway is trying to open. */
 static void check_roots(const struct cluster_check *e)
 {
-    const struct fsm_journals *j = registers_of(e->master);
+    const struct fsm_journals *j = registers_of(e->monitor->raft);
     const struct journal_register *example = NULL;
     struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
     uint32_t count = 0;
@@ -78,7 +78,7 @@ static void check_roots(const struct cluster_check *e)
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
 
-        if (reg->name[0] != '\0' && lookup_is_gone(e->master, reg->root.volume_id)) {
+        if (reg->name[0] != '\0' && lookup_is_gone(e->monitor->lookups, reg->root.volume_id)) {
             example = reg;
             count++;
         }
@@ -93,7 +93,7 @@ static void check_roots(const struct cluster_check *e)
     finding_say(f.advice, "Bring the volume back, or restore a backup.");
     if (may_advise_giving_up(e, &f))
         finding_say(f.advice, "To give up all that has lost its root, stop the gateways and run: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
     findings_add(e->out, &f);
 }
 
@@ -113,12 +113,12 @@ static void report_waiting(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-static bool lacks_records(struct master_server *m, const char *name)
+static bool lacks_records(struct monitor *monitor, const char *name)
 {
     struct journal_view view;
 
-    registry_view(m, fsm_journals_find_name(registers_of(m), name), &view);
-    return journal_lost_tail_volume(m, &view) != 0;
+    registry_view(monitor->journals, fsm_journals_find_name(registers_of(monitor->raft), name), &view);
+    return journal_lost_tail_volume(monitor, &view) != 0;
 }
 
 /* The masters cannot tell a gateway that has stopped from one that cannot reach them.  Either way its clients are stalled. */
@@ -126,7 +126,7 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
 {
     struct finding f = finding_of(FINDING_VDISK_LEASE, disk->may_have_clients ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     uint32_t others = e->out->vdisks.lease_ended - 1;
-    bool needs_force = attachment_has_client(&fsm_journals_find_name(registers_of(e->master), disk->name)->attachment);
+    bool needs_force = attachment_has_client(&fsm_journals_find_name(registers_of(e->monitor->raft), disk->name)->attachment);
 
     finding_follows_host(&f, FAULT_NODE, disk->holder);
     finding_say(f.what, "The holder of the virtual disk '%s', %.100s, has stopped or cannot reach the masters.", disk->name,
@@ -136,26 +136,27 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     if (others > 0)
         finding_say(f.what, "The same is true of %s.", phrase_count(others, "other disk", "other disks").text);
     finding_say(f.doing, "Its lease has ended, so any gateway may take the disk over.");
-    if (!node_health_advise_on_gateway(e->master, OWN_NBD, disk->holder, &f))
+    if (!node_health_advise_on_gateway(e->monitor->topology, OWN_NBD, disk->holder, &f))
         finding_say(f.advice, "Start that gateway, or fix its network.");
-    if (!lacks_records(e->master, disk->name)) /* that command would wait for them */
+    if (!lacks_records(e->monitor, disk->name)) /* that command would wait for them */
         finding_say(f.advice, "If no client needs the disk: %s",
-                    needs_force ? advice_command("dfs nbd release -master %s %s -force", e->master->self, disk->name).text
-                                : advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
+                    needs_force ? advice_command("dfs nbd release -master %s %s -force", e->monitor->self->address, disk->name).text
+                                : advice_command("dfs nbd release -master %s %s", e->monitor->self->address, disk->name).text);
     findings_add(e->out, &f);
 }
 
 /* A command that has discarded writes fences the gateway, because its guest may still have them in its caches. */
 static void check_fences(const struct cluster_check *e)
 {
-    const struct fsm_journals *j = registers_of(e->master);
+    const struct fsm_journals *j = registers_of(e->monitor->raft);
 
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
 
         if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0' || attachment_is_active(&reg->attachment))
             continue;
-        const struct gateway_name *g = gateway_list_all_fenced(&e->master->journals.gateways, &reg->attachment, clock_mono_ms());
+        const struct gateway_name *g =
+            gateway_list_all_fenced(&e->monitor->journals->registry.gateways, &reg->attachment, clock_mono_ms());
 
         if (g == NULL)
             continue;
@@ -164,7 +165,7 @@ static void check_fences(const struct cluster_check *e)
         finding_say(f.what, "No running gateway can open the virtual disk '%s', because it was taken from each of them.",
                     reg->name);
         finding_say(f.advice, "Stop the guest that used it, if that still runs, and then lift the fence: %s",
-                    advice_command("dfs nbd migrate -master %s -to %s %s", e->master->self, g->text, reg->name).text);
+                    advice_command("dfs nbd migrate -master %s -to %s %s", e->monitor->self->address, g->text, reg->name).text);
         findings_add(e->out, &f);
     }
 }
@@ -174,13 +175,13 @@ void check_vdisks(const struct cluster_check *e)
     struct vdisk_summary *s = &e->out->vdisks;
     struct vdisk_status disk, first_ended = {0};
 
-    for (uint32_t cursor = 0; next_disk(e->master, &cursor, &disk);) {
+    for (uint32_t cursor = 0; next_disk(e->monitor, &cursor, &disk);) {
         vdisk_summary_add(s, &disk);
         if (disk.name[0] != '\0' && disk.lease_ended &&
             (first_ended.name[0] == '\0' || (disk.may_have_clients && !first_ended.may_have_clients)))
             first_ended = disk;
     }
-    if (registry_needs_rebuild(e->master)) {
+    if (registry_needs_rebuild(e->monitor->journals)) {
         report_rebuild(e);
         return;
     }
@@ -207,13 +208,13 @@ static void put_usage(struct metric_family f, const char *disk, const struct jou
         metric_put(f, disk != NULL ? LABELS("disk", disk, "kind", kinds[i].kind) : LABELS("kind", kinds[i].kind), kinds[i].bytes);
 }
 
-void vdisk_metrics(const struct master_server *m, struct text_buffer *out)
+void vdisk_metrics(const struct monitor *monitor, struct text_buffer *out)
 {
-    const struct vdisk_summary *s = &health_findings(m)->vdisks;
+    const struct vdisk_summary *s = &health_findings(monitor)->vdisks;
     struct vdisk_status disk;
     struct metric_family f;
 
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_vdisks", "Virtual disks, by the state of their lease.");
     metric_put(f, LABELS("state", "held"), s->held);
@@ -223,18 +224,18 @@ void vdisk_metrics(const struct master_server *m, struct text_buffer *out)
     put_usage(metric_family(out, METRIC_GAUGE, "dfs_cluster_vdisk_bytes", "The sizes of all virtual disks, for one replica."), NULL,
               &s->total);
     /* Two registers may have one name while a rebuild replaces them, and a repeated series would spoil the whole scrape. */
-    if (s->count == 0 || registers_of(m)->rebuilding)
+    if (s->count == 0 || registers_of(monitor->raft)->rebuilding)
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_vdisk_bytes", "The sizes of a virtual disk, for one replica.");
-    for (uint32_t cursor = 0; next_disk(m, &cursor, &disk);)
+    for (uint32_t cursor = 0; next_disk(monitor, &cursor, &disk);)
         if (disk.name[0] != '\0')
             put_usage(f, disk.name, &disk.report.usage);
     f = metric_family(out, METRIC_GAUGE, "dfs_vdisk_clients", "Connections to a virtual disk that is held.");
-    for (uint32_t cursor = 0; next_disk(m, &cursor, &disk);)
+    for (uint32_t cursor = 0; next_disk(monitor, &cursor, &disk);)
         if (disk.name[0] != '\0' && disk.holder[0] != '\0' && !disk.lease_ended)
             metric_put(f, LABELS("disk", disk.name, "holder", disk.holder), disk.report.clients);
     f = metric_family(out, METRIC_GAUGE, "dfs_vdisk_waiting_seconds", "How long the oldest stalled request of a disk has waited.");
-    for (uint32_t cursor = 0; next_disk(m, &cursor, &disk);)
+    for (uint32_t cursor = 0; next_disk(monitor, &cursor, &disk);)
         if (disk.name[0] != '\0')
             metric_put(f, LABELS("disk", disk.name), disk.report.waiting_ms / 1000);
 }
@@ -256,20 +257,21 @@ static const struct table_spec vdisks_spec = {
      {"Pins", COLUMN_COUNT}},
 };
 
-void page_table_of_vdisks(const struct master_server *m, const struct view *view, struct table *out)
+void page_table_of_vdisks(const struct monitor *monitor, const struct view *view, struct table *out)
 {
-    bool needs_rebuild = fsm_journals_need_rebuild(registers_of(m));
-    bool has_partitions = registers_of(m)->s3_collection[0] != '\0' || registers_of(m)->fs_collection[0] != '\0';
+    bool needs_rebuild = fsm_journals_need_rebuild(registers_of(monitor->raft));
+    bool has_partitions =
+        registers_of(monitor->raft)->s3_collection[0] != '\0' || registers_of(monitor->raft)->fs_collection[0] != '\0';
     struct vdisk_status disk;
     uint32_t first = 0;
 
     /* A cluster that uses its journals only for partitions gets no empty table. */
-    if (!fsm_journals_enabled(registers_of(m)) || (has_partitions && !next_disk(m, &first, &disk)))
+    if (!fsm_journals_enabled(registers_of(monitor->raft)) || (has_partitions && !next_disk(monitor, &first, &disk)))
         return;
     table_init(out, &vdisks_spec, view);
-    if (!master_leads(m))
+    if (!master_leads(monitor->self))
         out->caveat = "Only the leader shows clients, waits and ended leases, and the sizes since the last checkpoint.";
-    for (uint32_t cursor = 0; next_disk(m, &cursor, &disk);) {
+    for (uint32_t cursor = 0; next_disk(monitor, &cursor, &disk);) {
         const struct journal_usage *usage = &disk.report.usage;
         bool is_stalled = disk.report.waiting_ms != 0 || disk.may_have_clients;
         char state[VDISK_STATE_MAX];

@@ -9,8 +9,8 @@
 /* Fills e->out->vdisks, and reports a needed rebuild, waiting disks, ended leases and single replicas.  Only on the leader. */
 void check_vdisks(const struct cluster_check *e);
 /* Appends nothing on a follower. */
-void vdisk_metrics(const struct master_server *m, struct text_buffer *out);
+void vdisk_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster does not use disks. */
-void page_table_of_vdisks(const struct master_server *m, const struct view *view, struct table *out);
+void page_table_of_vdisks(const struct monitor *monitor, const struct view *view, struct table *out);
 
 #endif

@@ -1,6 +1,5 @@
 /* The note that the nodes of a cluster run different versions. */
 #include "master/health/cluster_findings.h"
-#include "master/master.h"
 
 #define VERSIONS_NAMED 4u
 
@@ -29,16 +28,16 @@ static void say_count(char *text, const char *name, const struct version_count *
                 c->masters + c->servers == 1 ? "runs" : "run", name);
 }
 
-void check_versions(const struct master_server *m, struct findings *out)
+void check_versions(const struct monitor *monitor, struct findings *out)
 {
-    const struct raft_view *view = raft_view(m->raft);
+    const struct raft_view *view = raft_view(monitor->raft);
     struct finding f = finding_of(FINDING_VERSIONS, SEVERITY_FINE, "");
     struct version_counts all = {0};
 
     for (const struct raft_member *member = view->members; member < view->members + view->member_count; member++)
         if (member->up && member->version.release[0] != '\0')
             count_of(&all, &member->version)->masters++;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE(n, monitor->topology)
         if (n->up)
             count_of(&all, &n->version)->servers++;
     if (all.count < 2)

@@ -3,13 +3,15 @@
 
 #include <stdio.h>
 
+#include "master/growth/volume_growth.h"
+#include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
 
 struct survey {
-    struct master_server *master;
+    struct monitor *monitor;
     struct replica_placement need[COLLECTION_FS + 1]; /* by role */
     uint32_t first_default_id;                        /* the oldest volume that has the default replication without a policy */
     enum severity severity;
@@ -25,8 +27,8 @@ static int find_first_default(struct volume_layout *l, void *arg)
     struct survey *s = arg;
 
     if (l->volume_count > 0 && l->least_volume_id < s->first_default_id &&
-        replica_placement_to_byte(l->placement) == replica_placement_to_byte(s->master->default_placement) &&
-        !policy_sets(policy_find(s->master, l->collection), POLICY_REPLICATION))
+        replica_placement_to_byte(l->placement) == replica_placement_to_byte(s->monitor->self->default_placement) &&
+        !policy_sets(policy_find(s->monitor->policies, l->collection), POLICY_REPLICATION))
         s->first_default_id = l->least_volume_id;
     return 0;
 }
@@ -43,9 +45,9 @@ static int survey_layout(struct volume_layout *l, void *arg)
 {
     struct survey *s = arg;
     enum collection_role role = volume_layout_role(l);
-    bool is_shared = redundancy_is_shared_journal(s->master, l->collection);
+    bool is_shared = redundancy_is_shared_journal(s->monitor->topology, l->collection);
     struct replica_placement need = s->need[is_shared ? role : COLLECTION_USER];
-    const struct collection_policy *p = policy_find(s->master, l->collection);
+    const struct collection_policy *p = policy_find(s->monitor->policies, l->collection);
     bool has_policy = policy_sets(p, POLICY_REPLICATION);
 
     if (role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1 &&
@@ -74,21 +76,21 @@ static int survey_layout(struct volume_layout *l, void *arg)
 
 static bool journal_needs_more(const struct survey *s)
 {
-    return s->journal != NULL && !replication_covers(s->master->default_placement, s->need[volume_layout_role(s->journal)]);
+    return s->journal != NULL && !replication_covers(s->monitor->self->default_placement, s->need[volume_layout_role(s->journal)]);
 }
 
 /* Without -replication the command takes the default.  Either way the journals get what they need.  If that is more,
  * the command names no replication: the default would look too low, and theirs would raise all other collections. */
 static struct advice_command raise_command(const struct survey *s)
 {
-    const struct master_server *m = s->master;
-    bool names_default = replica_placement_copies(m->default_placement) > 1 && !journal_needs_more(s);
+    const struct monitor *monitor = s->monitor;
+    bool names_default = replica_placement_copies(monitor->self->default_placement) > 1 && !journal_needs_more(s);
     char replication[4];
 
-    replica_placement_format(m->default_placement, replication);
+    replica_placement_format(monitor->self->default_placement, replication);
     if (!names_default)
-        return advice_command("dfs collection set -all -keepPolicies -master %s", m->self);
-    return advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, m->self);
+        return advice_command("dfs collection set -all -keepPolicies -master %s", monitor->self->address);
+    return advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, monitor->self->address);
 }
 
 static void report_weak(const struct cluster_check *e, const struct survey *s)
@@ -99,7 +101,7 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
 
     if (s->example != NULL) {
         replica_placement_format(s->example->placement, has);
-        replica_placement_format(e->master->default_placement, need);
+        replica_placement_format(e->monitor->self->default_placement, need);
         finding_say(f.what, "The default replication is %s, but %s %s a lower one, such as %s in %s%s%s.", need, data.text,
                     data.is_singular ? "has" : "have", has,
                     s->example->collection[0] != '\0' ? "collection '" : "the default collection", s->example->collection,
@@ -110,12 +112,13 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         replica_placement_format(s->need[volume_layout_role(s->journal)], need);
         finding_say(f.what, "Collection '%s' has volumes with replication %s, and needs %s: whole %s are lost with them.",
                     s->journal->collection, has, need, gateway_data_phrase(e->files, "and").text);
-        const char *dependent = redundancy_journal_need(e->master, volume_layout_role(s->journal), s->journal->placement).derived;
+        const char *dependent =
+            redundancy_journal_need(e->monitor->policies, volume_layout_role(s->journal), s->journal->placement).derived;
 
         if (dependent != NULL)
             finding_say(f.what, "That includes the data in collection '%s', despite its own replication.", dependent);
     }
-    const char *obstacle = auto_raise_obstacle(e->master);
+    const char *obstacle = auto_raise_obstacle(e->monitor->policies);
 
     if (!s->has_unconverted)
         finding_say(f.doing, "The volumes are being converted.");
@@ -129,14 +132,14 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
 }
 
 /* The default if that has several replicas.  Otherwise three replicas, or else two, in a placement that the servers allow. */
-static struct replica_placement suggested_replication(struct master_server *m)
+static struct replica_placement suggested_replication(struct monitor *monitor)
 {
     static const struct replica_placement usual[] = {{0, 0, 2}, {0, 2, 0}, {2, 0, 0}, {0, 0, 1}, {0, 1, 0}, {1, 0, 0}};
 
-    if (replica_placement_copies(m->default_placement) > 1)
-        return m->default_placement;
+    if (replica_placement_copies(monitor->self->default_placement) > 1)
+        return monitor->self->default_placement;
     for (size_t i = 0; i < ARRAY_LEN(usual); i++)
-        if (volume_growth_can_place(&m->grower, usual[i], DISK_TYPE_ANY, &(struct placement_filter){.role = COLLECTION_S3}))
+        if (volume_growth_can_place(monitor->grower, usual[i], DISK_TYPE_ANY, &(struct placement_filter){.role = COLLECTION_S3}))
             return usual[i];
     return (struct replica_placement){0, 0, 1};
 }
@@ -144,13 +147,13 @@ static struct replica_placement suggested_replication(struct master_server *m)
 static void report_single_replicas(const struct cluster_check *e, const struct survey *s)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
-    const char *self = e->master->self;
+    const char *self = e->monitor->self->address;
     char replication[4];
 
-    replica_placement_format(suggested_replication(e->master), replication);
+    replica_placement_format(suggested_replication(e->monitor), replication);
     finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any server that stores it.",
                 gateway_data_phrase(e->files, "or").text);
-    if (replica_placement_copies(e->master->default_placement) == 1)
+    if (replica_placement_copies(e->monitor->self->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
     if (s->single_by_policy != NULL)
         finding_say(
@@ -162,12 +165,12 @@ static void report_single_replicas(const struct cluster_check *e, const struct s
 }
 
 /* Spreads the replicas over more racks or data centers if the servers do not allow the replication as it is. */
-static struct replica_placement placeable(struct master_server *m, struct replica_placement need)
+static struct replica_placement placeable(struct grower *grower, struct replica_placement need)
 {
     const struct placement_filter filter = {.role = COLLECTION_JOURNAL_LOG};
 
     for (struct replica_placement rp = need;;) {
-        if (volume_growth_can_place(&m->grower, rp, DISK_TYPE_ANY, &filter))
+        if (volume_growth_can_place(grower, rp, DISK_TYPE_ANY, &filter))
             return rp;
         if (rp.same_rack > 0) {
             rp.same_rack--;
@@ -181,52 +184,55 @@ static struct replica_placement placeable(struct master_server *m, struct replic
     }
 }
 
-static void advise_raising(struct master_server *m, const char *journal, struct replica_placement need, struct finding *f)
+static void advise_raising(struct monitor *monitor, const char *journal, struct replica_placement need, struct finding *f)
 {
-    struct replica_placement has = redundancy_of_collection(m, journal);
+    struct replica_placement has = redundancy_of_collection(monitor->policies, journal);
     char replication[4];
 
     if (replication_covers(has, need))
         return;
-    replica_placement_format(placeable(m, replication_covering(has, need)), replication);
-    finding_say(f->advice, "To protect '%s' as well: %s", journal,
-                advice_command("dfs collection set -replication %s -master %s %s", replication, m->self, journal).text);
+    replica_placement_format(placeable(monitor->grower, replication_covering(has, need)), replication);
+    finding_say(
+        f->advice, "To protect '%s' as well: %s", journal,
+        advice_command("dfs collection set -replication %s -master %s %s", replication, monitor->self->address, journal).text);
 }
 
 /* This is only a note, because the operator may have chosen the code to save space, and new data has the replication anyway. */
 static void check_journals_against_codes(const struct cluster_check *e)
 {
-    struct master_server *m = e->master;
-    struct journal_need need = redundancy_journal_need(m, COLLECTION_JOURNAL_LOG, (struct replica_placement){0});
-    const char *journal = need.with_code != NULL ? redundancy_weaker_journal(m, COLLECTION_S3, need.coded) : NULL;
+    struct monitor *monitor = e->monitor;
+    struct journal_need need = redundancy_journal_need(monitor->policies, COLLECTION_JOURNAL_LOG, (struct replica_placement){0});
+    const char *journal = need.with_code != NULL ? redundancy_weaker_journal(monitor->policies, COLLECTION_S3, need.coded) : NULL;
     struct finding f = finding_of(FINDING_WEAK_REPLICATION, SEVERITY_FINE, "");
     char has_text[4];
 
     if (journal == NULL)
         return;
-    struct replica_placement has = redundancy_of_collection(m, journal);
+    struct replica_placement has = redundancy_of_collection(monitor->policies, journal);
 
     replica_placement_format(has, has_text);
     finding_say(f.what, "The code of collection '%s' survives more than the journals that hold its names: '%s' has replication %s.",
-                redundancy_journal_need(m, COLLECTION_JOURNAL_LOG, has).with_code, journal, has_text);
-    advise_raising(m, m->topology.gateway_collections.log, need.coded, &f);
-    advise_raising(m, m->topology.gateway_collections.data, need.coded, &f);
+                redundancy_journal_need(monitor->policies, COLLECTION_JOURNAL_LOG, has).with_code, journal, has_text);
+    advise_raising(monitor, monitor->topology->gateway_collections.log, need.coded, &f);
+    advise_raising(monitor, monitor->topology->gateway_collections.data, need.coded, &f);
     findings_add(e->out, &f);
 }
 
 void check_weak_replication(const struct cluster_check *e)
 {
-    struct master_server *m = e->master;
-    struct survey s = {.master = m, .first_default_id = UINT32_MAX};
+    struct monitor *monitor = e->monitor;
+    struct survey s = {.monitor = monitor, .first_default_id = UINT32_MAX};
 
     for (enum collection_role role = COLLECTION_USER; role <= COLLECTION_FS; role++)
         s.need[role] =
-            replication_covering(m->default_placement, redundancy_journal_need(m, role, m->default_placement).replicated);
-    volume_layout_each(&m->topology, find_first_default, &s);
-    volume_layout_each(&m->topology, survey_layout, &s);
+            replication_covering(monitor->self->default_placement,
+                                 redundancy_journal_need(monitor->policies, role, monitor->self->default_placement).replicated);
+    volume_layout_each(monitor->topology, find_first_default, &s);
+    volume_layout_each(monitor->topology, survey_layout, &s);
     if (s.example != NULL || s.journal != NULL)
         report_weak(e, &s);
-    else if (s.has_single_replicas && m->topology.nodes_up >= 2 && (e->files->has_s3 || e->files->has_fs || e->files->has_vdisks))
+    else if (s.has_single_replicas && monitor->topology->nodes_up >= 2 &&
+             (e->files->has_s3 || e->files->has_fs || e->files->has_vdisks))
         report_single_replicas(e, &s);
     else
         check_journals_against_codes(e);

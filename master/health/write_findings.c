@@ -4,8 +4,10 @@
 
 #include <stdio.h>
 
+#include "master/assign/assign.h"
 #include "master/assign/cold_assign.h"
 #include "master/lookup/lookup.h"
+#include "master/policy/policy.h"
 #include "master/policy/spill_limit.h"
 #include "needle/err.h"
 
@@ -14,7 +16,7 @@
 #define IDLE_S (7u * 86400u)
 
 struct dry_run {
-    struct master_server *master;
+    struct monitor *monitor;
     struct volume_layout *default_layout;
     bool allocations_doubtful; /* a server that has failed is asked for a volume now */
     /* Placement is expensive and does not depend on collection or ttl.  The last disk type stands for DISK_TYPE_ANY. */
@@ -30,7 +32,7 @@ static int check_placement(struct dry_run *d, struct replica_placement rp, uint8
     __auto_type v = &d->verdicts[replica_placement_to_byte(rp)][min_u64(disk_type, DISK_TYPES_MAX)];
 
     if (!v->known)
-        v->rc = (int16_t)volume_growth_check(&d->master->grower, rp, disk_type);
+        v->rc = (int16_t)volume_growth_check(d->monitor->grower, rp, disk_type);
     v->known = true;
     return v->rc;
 }
@@ -39,7 +41,7 @@ static int check_placement(struct dry_run *d, struct replica_placement rp, uint8
 static int check_growth(struct dry_run *d, const struct volume_layout *l)
 {
     static const struct placement_filter anywhere;
-    uint64_t now_ms = loop_now_ms(d->master->loop);
+    uint64_t now_ms = loop_now_ms(d->monitor->loop);
     int rc = check_placement(d, l->placement, l->disk_type);
 
     if (volume_growth_is_stuck(l, now_ms))
@@ -61,7 +63,7 @@ static bool takes_writes_on(struct dry_run *d, const struct volume_layout *l, ui
 static bool continues_on_cold_type(struct dry_run *d, struct volume_layout *l)
 {
     struct placement_filter filter = {.role = volume_layout_role(l)};
-    uint8_t type = cold_assign_type(d->master, policy_find(d->master, l->collection), l, &filter);
+    uint8_t type = cold_assign_type(d->monitor->assigner, policy_find(d->monitor->policies, l->collection), l, &filter);
 
     return type != l->disk_type && takes_writes_on(d, l, type);
 }
@@ -74,7 +76,7 @@ static bool falls_back(struct dry_run *d, const struct volume_layout *l)
 
     if (last == DISK_TYPE_HDD || l->type_requested || (l->disk_type != DISK_TYPE_HDD && l->disk_type != DISK_TYPE_ANY))
         return false;
-    struct spill_limit limit = spill_limit_of(d->master, volume_layout_role(l), l->placement);
+    struct spill_limit limit = spill_limit_of(d->monitor->policies, volume_layout_role(l), l->placement);
 
     for (unsigned i = 0; i <= last + 1; i++) {
         uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
@@ -87,15 +89,15 @@ static bool falls_back(struct dry_run *d, const struct volume_layout *l)
 
 static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
 {
-    return l != d->default_layout && l->used_s != 0 && l->used_s + IDLE_S < loop_wall_s(d->master->loop);
+    return l != d->default_layout && l->used_s != 0 && l->used_s + IDLE_S < loop_wall_s(d->monitor->loop);
 }
 
 /* After a restore, the gateways' volumes may have another replication than the default, with which the gateways write now. */
 static bool is_left_by_gateways(const struct dry_run *d, const struct volume_layout *l)
 {
     return topology_collection_role(l->topology, l->collection) != COLLECTION_USER && !l->replication_requested &&
-           replica_placement_to_byte(l->placement) != replica_placement_to_byte(d->master->default_placement) &&
-           !policy_sets(policy_find(d->master, l->collection), POLICY_REPLICATION);
+           replica_placement_to_byte(l->placement) != replica_placement_to_byte(d->monitor->self->default_placement) &&
+           !policy_sets(policy_find(d->monitor->policies, l->collection), POLICY_REPLICATION);
 }
 
 static int check_layout(struct volume_layout *l, void *arg)
@@ -111,12 +113,12 @@ static int check_layout(struct volume_layout *l, void *arg)
     out->pairs.same_rack |= l->placement.same_rack;
     out->pairs.other_racks |= l->placement.other_racks;
     out->pairs.other_data_centers |= l->placement.other_data_centers;
-    if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->master, l) || is_left_by_gateways(d, l))
+    if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->monitor->policies, l) || is_left_by_gateways(d, l))
         return 0;
     rc = check_growth(d, l);
     if (rc == DFS_ENOSPC && (falls_back(d, l) || continues_on_cold_type(d, l)))
         rc = 0;
-    if (rc == 0 && !lookup_starting(d->master))
+    if (rc == 0 && !lookup_starting(d->monitor->lookups))
         return 0;
     if (out->blocked++ == 0 || l == d->default_layout) {
         out->example = l;
@@ -127,33 +129,34 @@ static int check_layout(struct volume_layout *l, void *arg)
     return 0;
 }
 
-void writes_dry_run(struct master_server *m, struct write_dry_run *out)
+void writes_dry_run(struct monitor *monitor, struct write_dry_run *out)
 {
-    struct assign plain = {.master = m};
-    struct dry_run d = {.master = m, .out = out};
+    struct assign plain = {.assigner = monitor->assigner};
+    struct dry_run d = {.monitor = monitor, .out = out};
 
     *out = (struct write_dry_run){0};
     if (assign_layout(&plain, &d.default_layout) != 0)
         d.default_layout = NULL;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE(n, monitor->topology)
         d.allocations_doubtful |= n->pending_volumes > 0 && (n->backoffs != 0 || n->ping_fails);
-    volume_layout_each(&m->topology, check_layout, &d);
+    volume_layout_each(monitor->topology, check_layout, &d);
 }
 
-void writes_retry_growth(struct master_server *m, const struct write_dry_run *check)
+void writes_retry_growth(struct monitor *monitor, const struct write_dry_run *check)
 {
     char reason[REASON_MAX];
 
-    if (check->retry != NULL && !m->draining && !lookup_starting(m) && !volume_growth_active(check->retry) &&
-        volume_growth_may_retry(&m->grower, check->retry))
-        volume_growth_start(&m->grower, &(struct growth_request){.layout = check->retry, .count = 1}, NULL, reason, sizeof reason);
+    if (check->retry != NULL && !monitor->self->draining && !lookup_starting(monitor->lookups) &&
+        !volume_growth_active(check->retry) && volume_growth_may_retry(monitor->grower, check->retry))
+        volume_growth_start(monitor->grower, &(struct growth_request){.layout = check->retry, .count = 1}, NULL, reason,
+                            sizeof reason);
 }
 
 void check_writes(const struct cluster_check *e, const struct write_dry_run *check)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, "");
     const struct volume_layout *l = check->example;
-    const struct disk_types *types = &e->master->topology.disk_types;
+    const struct disk_types *types = &e->monitor->topology->disk_types;
     char replication[4], collection[COLLECTION_NAME_MAX + 32] = "", disk[DISK_TYPE_NAME_MAX + 32] = "", reason[REASON_MAX];
 
     if (check->blocked == 0)
@@ -174,12 +177,12 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         finding_say(f.advice, "Fix what prevents new volumes: %s.",
                     volume_growth_trouble(l)[0] != '\0' ? volume_growth_trouble(l) : "the creation of a volume has not finished");
     } else {
-        volume_growth_explain_check(&e->master->grower, l, reason, sizeof reason);
+        volume_growth_explain_check(e->monitor->grower, l, reason, sizeof reason);
         sentence_trim(reason, sizeof reason);
         finding_say(f.advice, "Fix what prevents new volumes: %s.", reason);
     }
-    if (!policy_sets(policy_find(e->master, l->collection), POLICY_DISK) &&
-        spill_limit_of(e->master, volume_layout_role(l), l->placement).barred_types != 0)
+    if (!policy_sets(policy_find(e->monitor->policies, l->collection), POLICY_DISK) &&
+        spill_limit_of(e->monitor->policies, volume_layout_role(l), l->placement).barred_types != 0)
         finding_say(f.advice, "It keeps off the disk types that the policies of other collections name, unless its own names one.");
     if (check->retry != NULL)
         finding_say(f.doing, "The master retries creating a volume at least once a minute.");

@@ -4,8 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/heartbeat/heartbeat.h"
 #include "master/heartbeat/membership.h"
-#include "master/master.h"
+#include "master/raft/raft_cluster.h"
+#include "master/topology/topology.h"
 #include "net/cluster/uuid.h"
 #include "net/grpc/pb_text.h"
 
@@ -40,12 +42,12 @@ void duplicates_note(struct data_node *n, const MasterPb__Heartbeat *hb)
     }
 }
 
-static struct overlap find_overlap(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb)
+static struct overlap find_overlap(struct topology *t, const struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     struct overlap o = {.owner = NULL};
 
     for (size_t i = 0; i < hb->n_location_uuids && o.count < DATA_NODE_UUIDS_MAX; i++) {
-        struct data_node *owner = topology_uuid_owner(&m->topology, n, bytes_str(hb->location_uuids[i]));
+        struct data_node *owner = topology_uuid_owner(t, n, bytes_str(hb->location_uuids[i]));
 
         if (owner == NULL)
             continue;
@@ -61,7 +63,7 @@ static struct overlap find_overlap(struct master_server *m, const struct data_no
 }
 
 /* `lost`: the other server was compared with this one, and has won. */
-static void reject(struct master_server *m, struct grpc_call *call, struct data_node *n, const char *other, char **uuids,
+static void reject(struct heartbeats *heartbeats, struct grpc_call *call, struct data_node *n, const char *other, char **uuids,
                    size_t count, bool lost)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
@@ -75,19 +77,19 @@ static void reject(struct master_server *m, struct grpc_call *call, struct data_
              other, uuids[0]);
     winner.url = pb_text(other);
     winner.uuid = uuids[0];
-    resp.duplicate_of = lost && master_leads(m) ? &winner : NULL;
+    resp.duplicate_of = lost && master_leads(heartbeats->self) ? &winner : NULL;
     resp.duplicated_uuids = uuids;
     resp.n_duplicated_uuids = count;
     grpc_call_send(call, &resp.base);
-    membership_reject(m, call, n, why);
+    membership_reject(heartbeats->loop, call, n, why);
 }
 
-void duplicates_reject_loser(struct master_server *m, struct data_node *loser, const struct data_node *winner,
+void duplicates_reject_loser(struct heartbeats *heartbeats, struct data_node *loser, const struct data_node *winner,
                              const MasterPb__Heartbeat *hb)
 {
-    struct overlap o = find_overlap(m, winner, hb);
+    struct overlap o = find_overlap(heartbeats->topology, winner, hb);
 
-    reject(m, loser->stream, loser, winner->url, o.uuids, o.count, true);
+    reject(heartbeats, loser->stream, loser, winner->url, o.uuids, o.count, true);
 }
 
 /* Its texts go into the log and the status. */
@@ -99,18 +101,18 @@ static bool is_well_formed(const MasterPb__DuplicateOf *winner)
 }
 
 /* The operator has kept the loser's directory, and has given the winner another one. */
-static bool winner_has_given_up(struct master_server *m, const MasterPb__DuplicateOf *winner)
+static bool winner_has_given_up(struct topology *t, const MasterPb__DuplicateOf *winner)
 {
-    const struct data_node *n = topology_node_at(&m->topology, bytes_str(winner->url));
+    const struct data_node *n = topology_node_at(t, bytes_str(winner->url));
 
     return n != NULL && n->up && find_directory(n, winner->uuid) == NULL;
 }
 
 /* Whether the owner has sent a full heartbeat since the newcomer's last attempt.  Otherwise it is asked for one. */
-static bool owner_has_responded(struct master_server *m, struct data_node *n, const struct data_node *owner)
+static bool owner_has_responded(const struct loop *loop, struct data_node *n, const struct data_node *owner)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(loop);
 
     if (n->contest.owner == owner->number && now_ms < n->contest.asked_ms + CONTEST_MS) {
         if (owner->heartbeat_seq == n->contest.heartbeat_seq)
@@ -125,9 +127,9 @@ static bool owner_has_responded(struct master_server *m, struct data_node *n, co
 }
 
 /* So that all masters choose the same one of two equal directories. */
-static bool log_names(const struct master_server *m, const char *uuid, const struct data_node *n)
+static bool log_names(const struct raft_cluster *raft, const char *uuid, const struct data_node *n)
 {
-    const struct fsm *a = raft_cluster_fsm(m->raft);
+    const struct fsm *a = raft_cluster_fsm(raft);
 
     for (uint32_t i = 0; i < a->location_count; i++)
         if (strcmp(a->locations[i].uuid, uuid) == 0)
@@ -137,19 +139,20 @@ static bool log_names(const struct master_server *m, const char *uuid, const str
 
 /* Positive if the newcomer has more of the unreplicated volumes, which no other server could give back; negative if the owner has.
  * Sizes compare only within one compaction revision. */
-static int compare_unreplicated(struct master_server *m, struct data_node *owner, const MasterPb__Heartbeat *hb)
+static int compare_unreplicated(struct heartbeats *heartbeats, struct data_node *owner, const MasterPb__Heartbeat *hb)
 {
     int lead = 0;
 
     for (size_t i = 0; i < hb->n_volumes; i++) {
         const MasterPb__VolumeInformationMessage *told = hb->volumes[i];
-        struct topo_volume *v = told->replica_placement == 0 ? topology_find(&m->topology, told->id) : NULL;
+        struct topo_volume *v = told->replica_placement == 0 ? topology_find(heartbeats->topology, told->id) : NULL;
         const struct replica *r = v != NULL ? topo_volume_replica(v, owner) : NULL;
         struct set_record set;
 
         if (r != NULL && r->compact_revision == told->compact_revision)
             lead += (told->size > r->size_bytes) - (told->size < r->size_bytes);
-        else if (v == NULL && told->replica_placement == 0 && fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, told->id, &set))
+        else if (v == NULL && told->replica_placement == 0 &&
+                 fsm_sets_find(&raft_cluster_fsm(heartbeats->raft)->sets, told->id, &set))
             lead += !(set.flags & SET_IS_DELETED);
     }
     return lead;
@@ -157,36 +160,37 @@ static int compare_unreplicated(struct master_server *m, struct data_node *owner
 
 /* The newest writes can be equal although one directory has more: a clone has caught up on its replicated volumes, or a clock
  * was set back. */
-static bool newcomer_wins(struct master_server *m, const struct data_node *n, const MasterPb__Heartbeat *hb,
+static bool newcomer_wins(struct heartbeats *heartbeats, const struct data_node *n, const MasterPb__Heartbeat *hb,
                           const struct overlap *o)
 {
     int lead;
 
     if (o->newcomer_ns != o->owner_ns)
         return o->newcomer_ns > o->owner_ns;
-    lead = compare_unreplicated(m, o->owner, hb);
-    return lead != 0 ? lead > 0 : log_names(m, o->uuids[0], n);
+    lead = compare_unreplicated(heartbeats, o->owner, hb);
+    return lead != 0 ? lead > 0 : log_names(heartbeats->raft, o->uuids[0], n);
 }
 
-bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
+bool duplicates_admit(struct heartbeats *heartbeats, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
                       struct data_node **loser)
 {
-    struct overlap o = find_overlap(m, n, hb);
+    struct overlap o = find_overlap(heartbeats->topology, n, hb);
     MasterPb__DuplicateOf *winner = hb->duplicate_of;
     bool compared;
 
     *loser = NULL;
     if (o.owner == NULL) {
-        if (winner == NULL || !is_well_formed(winner) || winner_has_given_up(m, winner))
+        if (winner == NULL || !is_well_formed(winner) || winner_has_given_up(heartbeats->topology, winner))
             return true;
-        reject(m, call, n, winner->url, &winner->uuid, 1, true);
+        reject(heartbeats, call, n, winner->url, &winner->uuid, 1, true);
         return false;
     }
-    compared = winner == NULL && !o.several_owners && o.newcomer_ns != 0 && o.owner_ns != 0 && owner_has_responded(m, n, o.owner);
-    if (compared && newcomer_wins(m, n, hb, &o)) {
+    compared = winner == NULL && !o.several_owners && o.newcomer_ns != 0 && o.owner_ns != 0 &&
+               owner_has_responded(heartbeats->loop, n, o.owner);
+    if (compared && newcomer_wins(heartbeats, n, hb, &o)) {
         *loser = o.owner;
         return true;
     }
-    reject(m, call, n, o.owner->url, o.uuids, o.count, compared || winner != NULL);
+    reject(heartbeats, call, n, o.owner->url, o.uuids, o.count, compared || winner != NULL);
     return false;
 }

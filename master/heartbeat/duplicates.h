@@ -18,14 +18,14 @@
 #include "master/topology/data_node.h"
 #include "net/pb/master.pb-c.h"
 
-struct master_server;
+struct heartbeats;
 
 /* Judges the first heartbeat of a stream.  False: the server was rejected, and the call is finished.  Else *loser is NULL, or the
  * registered server whose place it takes: pass that to duplicates_reject_loser(), and take it down. */
-bool duplicates_admit(struct master_server *m, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
+bool duplicates_admit(struct heartbeats *heartbeats, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb,
                       struct data_node **loser);
 /* Finishes the loser's stream.  hb is the winner's heartbeat. */
-void duplicates_reject_loser(struct master_server *m, struct data_node *loser, const struct data_node *winner,
+void duplicates_reject_loser(struct heartbeats *heartbeats, struct data_node *loser, const struct data_node *winner,
                              const MasterPb__Heartbeat *hb);
 /* Notes the times of the newest writes, with each heartbeat of a registered server. */
 void duplicates_note(struct data_node *n, const MasterPb__Heartbeat *hb);

@@ -4,26 +4,28 @@
  * neither volumes nor has_no_volumes changes nothing.  The stream's end takes the node down at once; so do three missed beats.
  *
  * Every master takes the streams of servers that talk to all masters.  Other servers are sent on to the leader. */
+#include "master/heartbeat/heartbeat.h"
+
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/api/follower_ids.h"
-#include "master/api/grpc_serve.h"
+#include "master/adoption/adoption.h"
 #include "master/assign/assign.h"
 #include "master/base/emptied_volumes.h"
-#include "master/health/health.h"
-#include "master/health/load_sources.h"
-#include "master/health/page.h"
+#include "master/base/grpc_receivers.h"
+#include "master/base/registration_queue.h"
 #include "master/heartbeat/duplicates.h"
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
 #include "master/heartbeat/shrunken_volumes.h"
-#include "master/master.h"
+#include "master/journals/journals.h"
+#include "master/lookup/lookup.h"
 #include "master/repair/repair_nodes.h"
 #include "master/sets/controller.h"
+#include "master/sets/min_replicas_setting.h"
 #include "master/sets/node_health.h"
 #include "master/sets/verdict.h"
 #include "master/topology/disk_report.h"
@@ -78,52 +80,52 @@ static int node_address(const MasterPb__Heartbeat *hb, struct addr *out)
     return 0;
 }
 
-static void count_servers(struct master_server *m)
+static void count_servers(struct heartbeats *heartbeats)
 {
-    uint32_t before = sequencer_servers(m->sequencer);
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint32_t before = sequencer_servers(heartbeats->sequencer);
+    uint64_t now_ms = loop_now_ms(heartbeats->loop);
 
-    if (m->topology.nodes_up >= before || m->draining || !master_leads(m)) {
-        m->fewer_since_ms = 0;
-        if (!m->draining)
-            sequencer_set_servers(m->sequencer, m->topology.nodes_up);
+    if (heartbeats->topology->nodes_up >= before || heartbeats->self->draining || !master_leads(heartbeats->self)) {
+        heartbeats->lookups->fewer_since_ms = 0;
+        if (!heartbeats->self->draining)
+            sequencer_set_servers(heartbeats->sequencer, heartbeats->topology->nodes_up);
         return;
     }
     /* A smaller number is written down only after a good while: servers that restart, or leave because all is being stopped, will
      * be back. */
-    if (m->fewer_since_ms == 0)
-        m->fewer_since_ms = now_ms;
-    if (now_ms - m->fewer_since_ms < MASTER_FORGET_SERVERS_MS)
+    if (heartbeats->lookups->fewer_since_ms == 0)
+        heartbeats->lookups->fewer_since_ms = now_ms;
+    if (now_ms - heartbeats->lookups->fewer_since_ms < MASTER_FORGET_SERVERS_MS)
         return;
-    m->fewer_since_ms = 0;
-    sequencer_set_servers(m->sequencer, m->topology.nodes_up);
+    heartbeats->lookups->fewer_since_ms = 0;
+    sequencer_set_servers(heartbeats->sequencer, heartbeats->topology->nodes_up);
 }
 
-static void node_down(struct master_server *m, struct data_node *n, const char *why)
+static void node_down(struct heartbeats *heartbeats, struct data_node *n, const char *why)
 {
     log_warning("volume server %s is down: %s", n->url, why);
     grpc_call_set_user(n->stream, NULL);
     n->stream = NULL;
     shrunken_volumes_remember(n);
-    topology_node_down(&m->topology, n);
-    controller_server_changed(m->controller, n);
-    health_invalidate(m);
-    count_servers(m);
+    topology_node_down(heartbeats->topology, n);
+    controller_server_changed(heartbeats->controller, n);
+    heartbeats->on_change(heartbeats->arg);
+    count_servers(heartbeats);
 }
 
 /* Whether it is still ours.  hb may be NULL. */
-static bool review(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static bool review(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    if (!membership_review(m, n, hb))
-        node_down(m, n, "it is rejected");
+    if (!membership_review(heartbeats, n, hb))
+        node_down(heartbeats, n, "it is rejected");
     return n->up;
 }
 
-static void take_uuids(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_uuids(struct topology *t, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    topology_set_uuids(t, n, hb->location_uuids, hb->n_location_uuids);
     if (!repair_nodes_follow_uuids(n))
-        topology_set_uuids(&m->topology, n, NULL, 0);
+        topology_set_uuids(t, n, NULL, 0);
     for (struct node_uuid *u = n->uuids; u < n->uuids + n->uuid_count; u++) {
         u->placeholder = hb->n_disks > 0;
         for (size_t i = 0; i < hb->n_disks; i++)
@@ -133,32 +135,32 @@ static void take_uuids(struct master_server *m, struct data_node *n, const Maste
 }
 
 /* A running server adds and releases directories, always with a new uuid in that position.  Returns whether it is still ours. */
-static bool follow_directories(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static bool follow_directories(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool has_news = false;
 
     for (size_t i = 0; hb->n_disks > 0 && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
-        const struct data_node *owner = topology_uuid_owner(&m->topology, NULL, bytes_str(hb->location_uuids[i]));
+        const struct data_node *owner = topology_uuid_owner(heartbeats->topology, NULL, bytes_str(hb->location_uuids[i]));
 
         if (owner != NULL && owner != n) { /* its next stream decides which of the two servers is rejected */
             grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "another server has a data directory that this one has added");
-            node_down(m, n, "it has added a data directory of another server");
+            node_down(heartbeats, n, "it has added a data directory of another server");
             return false;
         }
         has_news |= owner == NULL && strlen(hb->location_uuids[i]) == DATA_NODE_UUID_BYTES;
     }
     if (has_news) {
         log_info("volume server %s has changed its data directories", n->url);
-        take_uuids(m, n, hb);
-        controller_server_changed(m->controller, n);
-        health_invalidate(m);
+        take_uuids(heartbeats->topology, n, hb);
+        controller_server_changed(heartbeats->controller, n);
+        heartbeats->on_change(heartbeats->arg);
     }
-    for (size_t i = 0; master_leads(m) && i < hb->n_released_uuids && i < DATA_NODE_UUIDS_MAX; i++)
-        locations_give_up(&m->grower.plans.locations, hb->released_uuids[i], n->url);
+    for (size_t i = 0; master_leads(heartbeats->self) && i < hb->n_released_uuids && i < DATA_NODE_UUIDS_MAX; i++)
+        locations_give_up(heartbeats->locations, hb->released_uuids[i], n->url);
     return true;
 }
 
-static bool admit_version(struct master_server *m, struct grpc_call *call, struct data_node *n, const struct node_version *version)
+static bool admit_version(const struct loop *loop, struct grpc_call *call, struct data_node *n, const struct node_version *version)
 {
     char why[DATA_NODE_REJECTION_MAX];
 
@@ -166,87 +168,88 @@ static bool admit_version(struct master_server *m, struct grpc_call *call, struc
         return true;
     snprintf(why, sizeof why, "it runs dfs %s, which is too old for this cluster: upgrade it to " PREVIOUS_RELEASE " or later",
              version->release);
-    membership_reject(m, call, n, why);
+    membership_reject(loop, call, n, why);
     return false;
 }
 
 /* The first beat of a stream: who is it? */
-static struct data_node *bind_node(struct master_server *m, struct grpc_call *call, const MasterPb__Heartbeat *hb)
+static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_call *call, const MasterPb__Heartbeat *hb)
 {
     struct data_node *n, *loser;
     struct addr addr;
 
     if (node_address(hb, &addr) != 0) {
-        m->counts[COUNT_BEAT_ERROR]++;
+        heartbeats->self->counts[COUNT_BEAT_ERROR]++;
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "heartbeat without a usable address: ip '%.60s' port %u", hb->ip,
                          hb->port);
         return NULL;
     }
-    if (hb->leadership == NULL && heartbeat_response_redirect(m, call))
+    if (hb->leadership == NULL && heartbeat_response_redirect(heartbeats, call))
         return NULL;
-    if (topology_node(&m->topology, &addr, &n) != 0) {
+    if (topology_node(heartbeats->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many volume servers");
         return NULL;
     }
     struct node_version version = hb->keeps_sets ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
 
-    if (!admit_version(m, call, n, &version) || !duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
+    if (!admit_version(heartbeats->loop, call, n, &version) || !duplicates_admit(heartbeats, call, n, hb, &loser) ||
+        !membership_admit(heartbeats, call, n, hb))
         return NULL;
     if (loser != NULL) {
-        duplicates_reject_loser(m, loser, n, hb);
-        node_down(m, loser, "another server has its data directory");
+        duplicates_reject_loser(heartbeats, loser, n, hb);
+        node_down(heartbeats, loser, "another server has its data directory");
     }
     if (n->stream != NULL && n->stream != call) {
         /* The server came back before its old stream was seen to break. */
         grpc_call_set_user(n->stream, NULL);
         grpc_call_cancel(n->stream);
         shrunken_volumes_remember(n);
-        topology_node_down(&m->topology, n);
+        topology_node_down(heartbeats->topology, n);
     }
-    node_reach(m, n, &addr);
+    node_reach(heartbeats, n, &addr);
     n->stream = call;
-    topology_node_up(&m->topology, n);
-    n->up_ms = loop_now_ms(m->loop);
+    topology_node_up(heartbeats->topology, n);
+    n->up_ms = loop_now_ms(heartbeats->loop);
     n->started_ms = hb->uptime_ms != 0 && hb->uptime_ms < n->up_ms ? n->up_ms - hb->uptime_ms : 0;
     n->uptime_ms = hb->uptime_ms;
     n->has_journal_dir_fault = false;
     n->vacuum = (struct node_vacuum){.itself = false};
     n->fencing_token = master_fencing_token;
-    n->token_arg = m;
+    n->token_arg = heartbeats->self;
     data_node_allocation_worked(n);
     copy_public_url(n, hb->public_url);
     copy_name(n->id, sizeof n->id, hb->id, n->url);
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
-    take_uuids(m, n, hb);
+    take_uuids(heartbeats->topology, n, hb);
     n->version = version;
     n->keeps_sets = hb->keeps_sets;
-    m->journals.were_enabled |= hb->knows_journals;
+    heartbeats->journals->registry.were_enabled |= hb->knows_journals;
     n->named_all = false;
-    controller_server_changed(m->controller, n);
-    health_invalidate(m);
+    controller_server_changed(heartbeats->controller, n);
+    heartbeats->on_change(heartbeats->arg);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
-    heartbeat_response_send(m, n);
-    count_servers(m);
+    heartbeat_response_send(heartbeats, n);
+    count_servers(heartbeats);
     return n;
 }
 
-static void report(struct master_server *m, struct data_node *n, const struct volume_report *r)
+static void report(struct heartbeats *heartbeats, struct data_node *n, const struct volume_report *r)
 {
-    int rc = topology_report(&m->topology, n, r);
+    int rc = topology_report(heartbeats->topology, n, r);
 
     if (rc == 0 || rc == DFS_EEXIST) { /* refused, which was logged: the number is taken all the same */
-        membership_saw_volume(m, n, r->id);
-        if (r->id > sequencer_max_volume_id(m->sequencer) && (n->far_volume_id == 0 || r->id < n->far_volume_id))
+        membership_saw_volume(heartbeats, n, r->id);
+        if (r->id > sequencer_max_volume_id(heartbeats->sequencer) && (n->far_volume_id == 0 || r->id < n->far_volume_id))
             n->far_volume_id = r->id;
         return;
     }
-    m->counts[COUNT_BEAT_ERROR]++;
+    heartbeats->self->counts[COUNT_BEAT_ERROR]++;
     log_warning("volume %u of %s is not registered: %s", r->id, n->url, dfs_err_text(rc));
 }
 
-static void report_full(struct master_server *m, struct data_node *n, const MasterPb__VolumeInformationMessage *v)
+static void report_full(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__VolumeInformationMessage *v)
 {
     struct volume_report r = {
         .id = v->id,
@@ -265,20 +268,20 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .modified_s = v->modified_at_second,
         .last_put_s = v->last_put_second,
         .disk_id = v->disk_id,
-        .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
+        .disk_type = disk_types_add(&heartbeats->topology->disk_types, v->disk_type),
         .late = n->named_all,
         .digest = (uint32_t)heartbeat_digest(v),
     };
 
     if (v->replica_placement > UINT8_MAX || replica_placement_from_byte((uint8_t)v->replica_placement, &r.placement) != 0)
         r.id = 0; /* topology_report() refuses it, and it is counted */
-    report(m, n, &r);
-    shrunken_volumes_compare(m, n, r.id);
+    report(heartbeats, n, &r);
+    shrunken_volumes_compare(heartbeats, n, r.id);
 }
 
-static void report_short(struct master_server *m, struct data_node *n, const MasterPb__VolumeShortInformationMessage *v)
+static void report_short(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__VolumeShortInformationMessage *v)
 {
-    struct topo_volume *known = topology_find(&m->topology, v->id);
+    struct topo_volume *known = topology_find(heartbeats->topology, v->id);
     struct volume_report r = {
         .id = v->id,
         .collection = bytes_str(v->collection),
@@ -288,7 +291,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         .read_only = v->read_only,
         .can_delete = v->read_only_can_delete,
         .disk_id = v->disk_id,
-        .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
+        .disk_type = disk_types_add(&heartbeats->topology->disk_types, v->disk_type),
         .late = n->named_all,
     };
     const struct replica *had = known != NULL ? topo_volume_replica(known, n) : NULL;
@@ -306,15 +309,15 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         r.modified_s = had->modified_s;
         r.last_put_s = topo_volume_work(known).last_put_s;
     }
-    report(m, n, &r);
+    report(heartbeats, n, &r);
 }
 
-static struct node_disks *share_of(struct master_server *m, struct data_node *n, const char *disk_type)
+static struct node_disks *share_of(struct topology *t, struct data_node *n, const char *disk_type)
 {
-    return data_node_share(n, disk_types_add(&m->topology.disk_types, disk_type));
+    return data_node_share(n, disk_types_add(&t->disk_types, disk_type));
 }
 
-static void take_slots(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_slots(struct topology *t, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     n->max_volumes = 0;
     for (uint8_t type = 0; type <= n->last_type; type++)
@@ -323,22 +326,22 @@ static void take_slots(struct master_server *m, struct data_node *n, const Maste
         if (disk_type_is_journal(hb->max_volume_counts[i]->disk_type))
             continue;
         n->max_volumes += hb->max_volume_counts[i]->count;
-        share_of(m, n, hb->max_volume_counts[i]->disk_type)->max_volumes += hb->max_volume_counts[i]->count;
+        share_of(t, n, hb->max_volume_counts[i]->disk_type)->max_volumes += hb->max_volume_counts[i]->count;
     }
 }
 
-static void take_bytes(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_bytes(struct topology *t, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     n->disk_total_bytes = n->disk_free_bytes = 0;
     for (uint8_t type = 0; type <= n->last_type; type++)
         n->by_type[type].total_bytes = n->by_type[type].free_bytes = 0;
     for (size_t i = 0; i < hb->n_disk_total_bytes; i++) {
         n->disk_total_bytes += hb->disk_total_bytes[i]->bytes;
-        share_of(m, n, hb->disk_total_bytes[i]->disk_type)->total_bytes += hb->disk_total_bytes[i]->bytes;
+        share_of(t, n, hb->disk_total_bytes[i]->disk_type)->total_bytes += hb->disk_total_bytes[i]->bytes;
     }
     for (size_t i = 0; i < hb->n_disk_free_bytes; i++) {
         n->disk_free_bytes += hb->disk_free_bytes[i]->bytes;
-        share_of(m, n, hb->disk_free_bytes[i]->disk_type)->free_bytes += hb->disk_free_bytes[i]->bytes;
+        share_of(t, n, hb->disk_free_bytes[i]->disk_type)->free_bytes += hb->disk_free_bytes[i]->bytes;
     }
 }
 
@@ -362,32 +365,32 @@ static void take_journal_dirs(struct data_node *n)
     }
 }
 
-static void take_capacity(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_capacity(struct topology *t, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     if (hb->n_max_volume_counts > 0) {
-        take_slots(m, n, hb);
-        topology_set_loading(&m->topology, n, hb->loading);
+        take_slots(t, n, hb);
+        topology_set_loading(t, n, hb->loading);
         data_node_set_unnamed(n, hb->loading_collections, hb->loading ? hb->n_loading_collections : 0);
         snprintf(n->no_room, sizeof n->no_room, "%s", hb->no_room);
     }
     if (hb->n_disk_total_bytes + hb->n_disk_free_bytes > 0)
-        take_bytes(m, n, hb);
+        take_bytes(t, n, hb);
     if (hb->n_disks > 0 || hb->n_location_uuids > 0) /* SeaweedFS sends only the uuids */
-        data_node_set_disks(n, &m->topology.disk_types, hb->disks, hb->n_disks);
+        data_node_set_disks(n, &t->disk_types, hb->disks, hb->n_disks);
     for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
         for (uint32_t k = 0; k < n->uuid_count; k++) {
             if (strcmp(n->uuids[k].text, hb->location_uuids[i]) != 0)
                 continue;
             n->uuids[k].room_bytes = hb->location_room_bytes[i];
             if (i < hb->n_location_disk_types)
-                n->uuids[k].disk_type = disk_types_add(&m->topology.disk_types, hb->location_disk_types[i]);
+                n->uuids[k].disk_type = disk_types_add(&t->disk_types, hb->location_disk_types[i]);
         }
     }
     take_journal_dirs(n);
 }
 
 /* What SetState told it.  A beat without a state says nothing of it. */
-static void take_state(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_state(struct topology *t, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     if (hb->state == NULL || (hb->state->maintenance != 0) == n->maintenance)
         return;
@@ -395,130 +398,129 @@ static void take_state(struct master_server *m, struct data_node *n, const Maste
     log_info("volume server %s %s", n->url,
              n->maintenance ? "is in maintenance: no new data is placed there" : "accepts new data again");
     for (uint32_t i = 0; i < n->volume_count; i++)
-        volume_layout_update(&m->topology, n->volumes[i]);
+        volume_layout_update(t, n->volumes[i]);
 }
 
-static void take_list(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_list(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    m->counts[COUNT_BEAT_FULL]++;
+    heartbeats->self->counts[COUNT_BEAT_FULL]++;
     n->heartbeat_seq++;
     n->wants_list = false;
     n->far_volume_id = 0;
     for (size_t i = 0; i < hb->n_volumes; i++)
-        report_full(m, n, hb->volumes[i]);
-    topology_full_heartbeat_done(&m->topology, n);
+        report_full(heartbeats, n, hb->volumes[i]);
+    topology_full_heartbeat_done(heartbeats->topology, n);
 }
 
 /* A volume that we refused, dropped or changed by ourselves makes the digests differ.  So it is judged again each pulse, as it is
  * with a server that always sends its list. */
-static void check_list(struct master_server *m, struct data_node *n, uint32_t digest)
+static void check_list(struct sequencer *sequencer, struct data_node *n, uint32_t digest)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
 
-    if (digest == n->digest && !n->wants_list && !sequencer_missed_volume(m->sequencer, n->far_volume_id))
+    if (digest == n->digest && !n->wants_list && !sequencer_missed_volume(sequencer, n->far_volume_id))
         return;
     resp.resend_full_volume_list = true;
     grpc_call_send(n->stream, &resp.base);
 }
 
 /* Not with every list: some come between the pulses. */
-static void decay_ids(const struct master_server *m, struct data_node *n)
+static void decay_ids(const struct master_node *self, struct data_node *n)
 {
-    if (n->last_heartbeat_ms - n->decayed_ms < (uint64_t)m->options.pulse_s * 500)
+    if (n->last_heartbeat_ms - n->decayed_ms < (uint64_t)self->options.pulse_s * 500)
         return;
     n->decayed_ms = n->last_heartbeat_ms;
     topology_decay(n);
 }
 
 /* A server ignores the masters that a follower names while it has a leader, so it may not know ours when it loses its own. */
-static void help_to_leader(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void help_to_leader(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool has_lost_it = hb->ip[0] == '\0' && hb->leadership != NULL && hb->leadership->leader[0] == '\0';
 
-    if (has_lost_it && !master_leads(m) && m->leader[0] != '\0')
-        heartbeat_response_send(m, n);
+    if (has_lost_it && !master_leads(heartbeats->self) && heartbeats->self->leader[0] != '\0')
+        heartbeat_response_send(heartbeats, n);
 }
 
-static void take_legacy_shards(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_legacy_shards(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool was_ready = n->adopts_shards, changed = legacy_shards_take(n, hb);
 
     if (n->legacy_shards != NULL && (changed || !was_ready))
-        membership_saw_volume(m, n, n->legacy_shards->v[n->legacy_shards->count - 1].volume_id);
-    m->adoption.is_due |= changed || (n->legacy_shards != NULL && was_ready != n->adopts_shards);
+        membership_saw_volume(heartbeats, n, n->legacy_shards->v[n->legacy_shards->count - 1].volume_id);
+    heartbeats->adoption->is_due |= changed || (n->legacy_shards != NULL && was_ready != n->adopts_shards);
 }
 
-static void take_heartbeat(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_heartbeat(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     bool full = hb->n_volumes > 0 || hb->has_no_volumes;
 
-    n->last_heartbeat_ms = loop_now_ms(m->loop);
-    take_capacity(m, n, hb);
-    take_state(m, n, hb);
-    take_legacy_shards(m, n, hb);
+    n->last_heartbeat_ms = loop_now_ms(heartbeats->loop);
+    take_capacity(heartbeats->topology, n, hb);
+    take_state(heartbeats->topology, n, hb);
+    take_legacy_shards(heartbeats, n, hb);
     duplicates_note(n, hb);
     if (hb->max_file_key != 0) {
-        sequencer_saw_key(m->sequencer, hb->max_file_key);
-        follower_ids_saw_key(m, n, hb->max_file_key);
+        sequencer_saw_key(heartbeats->sequencer, hb->max_file_key);
+        heartbeats->on_key(heartbeats->arg, n, hb->max_file_key);
     }
     if (full || hb->stands_for_list)
-        membership_note(m, n, hb);
+        membership_note(heartbeats, n, hb);
     for (size_t i = 0; i < hb->n_deleted_volumes; i++)
-        emptied_volumes_note_deletion(m, n, hb->deleted_volumes[i]->id);
+        emptied_volumes_note_deletion(heartbeats->emptied, n, hb->deleted_volumes[i]->id);
     if (full)
-        take_list(m, n, hb);
+        take_list(heartbeats, n, hb);
     if (hb->n_new_volumes + hb->n_deleted_volumes + hb->n_changed_volumes > 0)
-        m->counts[COUNT_BEAT_DELTA]++;
+        heartbeats->self->counts[COUNT_BEAT_DELTA]++;
     for (size_t i = 0; i < hb->n_changed_volumes; i++)
-        report_full(m, n, hb->changed_volumes[i]);
+        report_full(heartbeats, n, hb->changed_volumes[i]);
     for (size_t i = 0; i < hb->n_new_volumes; i++)
-        report_short(m, n, hb->new_volumes[i]);
+        report_short(heartbeats, n, hb->new_volumes[i]);
     for (size_t i = 0; i < hb->n_deleted_volumes; i++)
-        topology_forget(&m->topology, n, hb->deleted_volumes[i]->id);
+        topology_forget(heartbeats->topology, n, hb->deleted_volumes[i]->id);
     if (full || hb->stands_for_list)
-        decay_ids(m, n);
+        decay_ids(heartbeats->self, n);
     if (hb->stands_for_list)
-        check_list(m, n, hb->list_digest);
+        check_list(heartbeats->sequencer, n, hb->list_digest);
     n->named_all |= (full || hb->stands_for_list) && !n->loading;
-    min_replicas_update(m);
-    membership_announce(m, n);
-    help_to_leader(m, n, hb);
-    vacuum_policy_heartbeat(m, n, hb);
-    assign_retry(m);
+    min_replicas_update(heartbeats->min_replicas);
+    membership_announce(heartbeats, n);
+    help_to_leader(heartbeats, n, hb);
+    vacuum_policy_heartbeat(heartbeats->vacuums, n, hb);
+    assign_retry(heartbeats->assigner);
 }
 
-static void take_health_report(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+static void take_health_report(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     if (hb->health_check.len > FINDINGS_JSON_MAX)
         return;
     json_t *report = json_loadb((const char *)hb->health_check.data, hb->health_check.len, 0, NULL);
-    struct traffic served = node_health_take(n, report, hb->peer_list, m->loop);
+    struct traffic served = node_health_take(n, report, hb->peer_list, heartbeats->loop);
 
-    verdict_note_health_report(m, n);
-    master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
-    load_sources_take_server(health_load(m), n->url, report, loop_now_ms(m->loop));
+    verdict_note_health_report(heartbeats->raft, n);
+    heartbeats->on_report(heartbeats->arg, n, report, &served);
     json_decref(report);
 }
 
 static void take_message(struct grpc_call *call, struct bytes message)
 {
-    struct master_server *m = master_of_call(call);
+    struct heartbeats *heartbeats = grpc_receivers_of(call)->heartbeats;
     struct data_node *n = grpc_call_user(call);
     MasterPb__Heartbeat *hb = (MasterPb__Heartbeat *)grpc_unpack(&master_pb__heartbeat__descriptor, message);
 
-    m->counts[COUNT_BEAT]++;
+    heartbeats->self->counts[COUNT_BEAT]++;
     if (hb == NULL) {
-        m->counts[COUNT_BEAT_ERROR]++;
+        heartbeats->self->counts[COUNT_BEAT_ERROR]++;
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the message is not a valid heartbeat");
         return;
     }
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
-        n = bind_node(m, call, hb);
+        n = bind_node(heartbeats, call, hb);
     if (n != NULL && hb->health_check.len > 0)
-        take_health_report(m, n, hb);
-    else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb))
-        take_heartbeat(m, n, hb);
+        take_health_report(heartbeats, n, hb);
+    else if (n != NULL && review(heartbeats, n, hb) && follow_directories(heartbeats, n, hb))
+        take_heartbeat(heartbeats, n, hb);
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 
@@ -527,7 +529,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     if (grpc_call_user(call) != NULL)
         take_message(call, message);
     else
-        registration_queue_add(&master_of_call(call)->registration_queue, call, message, take_message);
+        registration_queue_add(grpc_receivers_of(call)->heartbeats->registration_queue, call, message, take_message);
 }
 
 static void on_half_close(struct grpc_call *call)
@@ -546,9 +548,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     (void)status;
     (void)message;
     if (n == NULL)
-        registration_queue_forget(&master_of_call(call)->registration_queue, call);
+        registration_queue_forget(grpc_receivers_of(call)->heartbeats->registration_queue, call);
     else if (n->stream == call)
-        node_down(master_of_call(call), n, "its heartbeat stream has ended");
+        node_down(grpc_receivers_of(call)->heartbeats, n, "its heartbeat stream has ended");
 }
 
 const struct grpc_call_ops heartbeat_ops = {
@@ -558,67 +560,68 @@ const struct grpc_call_ops heartbeat_ops = {
 };
 
 /* When this process itself stood still (suspended, starved), beats wait unread in the sockets: the time does not count. */
-static void discount_own_pause(struct master_server *m, uint64_t now_ms)
+static void discount_own_pause(struct heartbeats *heartbeats, uint64_t now_ms)
 {
-    uint64_t since_ms = now_ms - m->swept_ms;
+    uint64_t since_ms = now_ms - heartbeats->swept_ms;
 
-    m->swept_ms = now_ms;
+    heartbeats->swept_ms = now_ms;
     if (since_ms < 2 * MASTER_SWEEP_MS)
         return;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
         if (n->up)
             n->last_heartbeat_ms += since_ms - MASTER_SWEEP_MS;
 }
 
-void heartbeat_tell_news(struct master_server *m)
+void heartbeat_tell_news(struct heartbeats *heartbeats)
 {
-    uint32_t digest = heartbeat_response_digest(m);
+    uint32_t digest = heartbeat_response_digest(heartbeats);
 
-    for (struct data_node *n = m->topology.nodes; digest != m->greeted && n != NULL; n = n->next)
-        if (n->stream != NULL && review(m, n, NULL))
-            heartbeat_response_send(m, n);
-    m->greeted = digest;
+    for (struct data_node *n = heartbeats->topology->nodes; digest != heartbeats->greeted && n != NULL; n = n->next)
+        if (n->stream != NULL && review(heartbeats, n, NULL))
+            heartbeat_response_send(heartbeats, n);
+    heartbeats->greeted = digest;
 }
 
-void heartbeat_take_over(struct master_server *m)
+void heartbeat_take_over(struct heartbeats *heartbeats)
 {
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        if (n->stream != NULL && review(m, n, NULL))
+    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
+        if (n->stream != NULL && review(heartbeats, n, NULL))
             data_node_allocation_worked(n); /* it may have refused us when we were deposed */
-    membership_take_over(m);
-    count_servers(m);
+    membership_take_over(heartbeats);
+    count_servers(heartbeats);
 }
 
-static void send_to_other_masters(struct master_server *m, struct data_node *n, uint64_t now_ms)
+static void send_to_other_masters(struct heartbeats *heartbeats, struct data_node *n, uint64_t now_ms)
 {
-    if (n->stream == NULL || n->claim.to_all || now_ms < m->led_ms + LEADERLESS_MS || now_ms < n->up_ms + LEADERLESS_MS)
+    if (n->stream == NULL || n->claim.to_all || now_ms < heartbeats->led_ms + LEADERLESS_MS || now_ms < n->up_ms + LEADERLESS_MS)
         return;
     grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "this master is not the leader: try the others");
-    node_down(m, n, "it only talks to the leader, and was told to try the other masters");
+    node_down(heartbeats, n, "it only talks to the leader, and was told to try the other masters");
 }
 
-void heartbeat_sweep(struct master_server *m)
+void heartbeat_sweep(struct heartbeats *heartbeats)
 {
-    uint64_t now_ms = loop_now_ms(m->loop), limit_ms = (uint64_t)m->options.pulse_s * 1000 * MISSED_BEATS_MAX;
+    uint64_t now_ms = loop_now_ms(heartbeats->loop),
+             limit_ms = (uint64_t)heartbeats->self->options.pulse_s * 1000 * MISSED_BEATS_MAX;
 
-    discount_own_pause(m, now_ms);
-    heartbeat_tell_news(m); /* the log may have named the collections of journals */
-    count_servers(m);
-    membership_settle(m, now_ms);
-    if (master_leads(m))
-        m->led_ms = now_ms;
+    discount_own_pause(heartbeats, now_ms);
+    heartbeat_tell_news(heartbeats); /* the log may have named the collections of journals */
+    count_servers(heartbeats);
+    membership_settle(heartbeats, now_ms);
+    if (master_leads(heartbeats->self))
+        heartbeats->led_ms = now_ms;
     else
-        membership_expect(m);
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        membership_expect(heartbeats);
+    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology) {
         struct grpc_call *stream = n->stream;
 
-        if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
-            membership_announce(m, n);
-        send_to_other_masters(m, n, now_ms);
-        shrunken_volumes_sweep(m, n);
+        if (heartbeats->topology->nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
+            membership_announce(heartbeats, n);
+        send_to_other_masters(heartbeats, n, now_ms);
+        shrunken_volumes_sweep(heartbeats, n);
         if (!n->up || stream == NULL || now_ms <= n->last_heartbeat_ms + limit_ms)
             continue;
-        node_down(m, n, "three heartbeats are missing");
+        node_down(heartbeats, n, "three heartbeats are missing");
         grpc_call_cancel(stream);
     }
 }

@@ -7,18 +7,15 @@
 #include <stdint.h>
 
 #include "master/topology/data_node.h"
-#include "net/cluster/fencing_token.h"
 
-struct master_server;
+struct heartbeats;
 
 /* Sends one to a server with a stream.  Once n->told_cluster is set, the leader adds what its directories must store
  * (membership.h). */
-void heartbeat_response_send(struct master_server *m, struct data_node *n);
+void heartbeat_response_send(struct heartbeats *heartbeats, struct data_node *n);
 /* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
-bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call);
+bool heartbeat_response_redirect(struct heartbeats *heartbeats, struct grpc_call *call);
 /* Changes when all servers need a new response. */
-uint32_t heartbeat_response_digest(const struct master_server *m);
-/* A data_node_token_fn; arg is the master. */
-int master_fencing_token(const void *arg, struct fencing_token *out);
+uint32_t heartbeat_response_digest(const struct heartbeats *heartbeats);
 
 #endif

@@ -9,14 +9,14 @@
 
 #include "master/topology/data_node.h"
 
-struct master_server;
+struct heartbeats;
 
 /* The time between two lookups of a name. */
 #define NODE_REACH_RETRY_MS 5000u
 
 /* The server has a new heartbeat stream and says where it is.  Calls to the address that it had before end here. */
-void node_reach(struct master_server *m, struct data_node *n, const struct addr *addr);
+void node_reach(struct heartbeats *heartbeats, struct data_node *n, const struct addr *addr);
 /* Starts the lookups that are due. */
-void node_reach_sweep(struct master_server *m);
+void node_reach_sweep(struct heartbeats *heartbeats);
 
 #endif

@@ -3,7 +3,8 @@
 
 #include <stdio.h>
 
-#include "master/master.h"
+#include "master/heartbeat/heartbeat.h"
+#include "master/raft/raft_cluster.h"
 #include "master/sets/node_health.h"
 #include "master/sets/verdict.h"
 #include "master/topology/placement.h"
@@ -62,7 +63,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
     }
 }
 
-static void ping(struct master_server *m, struct data_node *n)
+static void ping(struct heartbeats *heartbeats, struct data_node *n)
 {
     VolumeServerPb__PingRequest request = VOLUME_SERVER_PB__PING_REQUEST__INIT;
     struct node_probe *p = &n->health->probe;
@@ -79,7 +80,8 @@ static void ping(struct master_server *m, struct data_node *n)
     if (n->ping_fails && n->channel != NULL && grpc_channel_is_idle(n->channel))
         data_node_hang_up(n);
     p->discard = false;
-    rc = master_leads(m) ? data_node_leader_channel(n, m->loop, &channel) : data_node_channel(n, m->loop, &channel);
+    rc = master_leads(heartbeats->self) ? data_node_leader_channel(n, heartbeats->loop, &channel)
+                                        : data_node_channel(n, heartbeats->loop, &channel);
     if (rc == 0)
         rc = grpc_unary(channel, "/volume_server_pb.VolumeServer/Ping", &request.base, &volume_server_pb__ping_response__descriptor,
                         PING_DEADLINE_MS, on_ping, n);
@@ -110,23 +112,23 @@ static void on_http_response(void *arg, struct http_call *call, int rc, int stat
 }
 
 /* The connection is not kept: it would count against the server's limits, and would outlast a new firewall rule. */
-static void probe_http(struct master_server *m, struct data_node *n)
+static void probe_http(struct heartbeats *heartbeats, struct data_node *n)
 {
     static const struct http_call_ops ops = {.on_done = on_http_response};
     struct http_call_request request = {.addr = &n->reach, .method = HTTP_GET, .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
                                         .headers = BYTES_LIT("Connection: close\r\n"), .deadline_ms = PING_DEADLINE_MS,
                                         .ops = &ops, .arg = n};
     struct node_probe *p = &n->health->probe;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(heartbeats->loop);
 
-    if (m->topology.nodes_up > HTTP_PROBE_NODES_MAX) {
+    if (heartbeats->topology->nodes_up > HTTP_PROBE_NODES_MAX) {
         p->http.rc = 0;
         p->http.done = true;
         p->http.passes_unheard = 0;
     } else if (n->reachable && !p->http.running && now_ms >= p->http.due_ms) {
         p->http.due_ms = now_ms + HTTP_PROBE_EVERY_MS;
         p->http.discard = false;
-        p->http.running = http_call_start(m->client, &request, NULL) == 0;
+        p->http.running = http_call_start(heartbeats->client, &request, NULL) == 0;
     }
 }
 
@@ -140,12 +142,12 @@ static bool may_share_volumes(struct replica_placement pairs, const struct data_
 }
 
 /* The id also changes when a peer restarts, so that an earlier result is not taken for the new process. */
-static void send_peers(struct master_server *m, const struct probes *all, struct data_node *n)
+static void send_peers(struct heartbeats *heartbeats, const struct probes *all, struct data_node *n)
 {
     MasterPb__HeartbeatResponse response = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    const struct topology *t = &m->topology;
+    const struct topology *t = heartbeats->topology;
     char *peers[PEER_PROBES_MAX];
-    uint64_t hash = m->leader_epoch;
+    uint64_t hash = heartbeats->self->leader_epoch;
 
     for (uint32_t i = 1; i < t->node_count && i <= PEER_CANDIDATES && response.n_peers < PEER_PROBES_MAX; i++) {
         struct data_node *peer = t->node_array[(n->number - 1 + i) % t->node_count];
@@ -165,13 +167,13 @@ static void send_peers(struct master_server *m, const struct probes *all, struct
 
 /* ---- all ---- */
 
-static void probe_node(struct master_server *m, const struct probes *all, struct data_node *n)
+static void probe_node(struct heartbeats *heartbeats, const struct probes *all, struct data_node *n)
 {
     struct node_probe *p = &n->health->probe;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(heartbeats->loop);
 
-    if (p->leader_epoch != m->leader_epoch || p->up_ms != n->up_ms) {
-        *p = (struct node_probe){.leader_epoch = m->leader_epoch,
+    if (p->leader_epoch != heartbeats->self->leader_epoch || p->up_ms != n->up_ms) {
+        *p = (struct node_probe){.leader_epoch = heartbeats->self->leader_epoch,
                                  .up_ms = n->up_ms,
                                  .running = p->running,
                                  .discard = true,
@@ -180,67 +182,67 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
     }
     if (!n->up) { /* a server that can open no connection still responds; one that has ended is left alone */
         if (p->http.rc == 0)
-            probe_http(m, n);
+            probe_http(heartbeats, n);
         return;
     }
-    if (master_leads(m) && (now_ms >= p->due_ms || !probes_are_current(all, n)))
-        send_peers(m, all, n);
+    if (master_leads(heartbeats->self) && (now_ms >= p->due_ms || !probes_are_current(all, n)))
+        send_peers(heartbeats, all, n);
     if (p->implements_ping)
-        probe_http(m, n);
+        probe_http(heartbeats, n);
     if (now_ms < p->due_ms || p->running || (!n->reachable && n->looking_up))
         return;
     p->due_ms = now_ms + PING_EVERY_MS;
-    ping(m, n);
+    ping(heartbeats, n);
 }
 
 /* The results are dropped with the leadership, so a fault ends only when pings pass. */
-static bool is_blocked_from(const struct master_server *m, const struct probes *all, const struct data_node *n)
+static bool is_blocked_from(const struct heartbeats *heartbeats, const struct probes *all, const struct data_node *n)
 {
     const struct node_probe *p = &n->health->probe;
 
     if (all->blocked_from[0] != '\0')
         return p->is_lost || (!p->responded && p->failures == 0);
-    return master_leads(m) && p->leader_epoch == m->leader_epoch && n->ping_fails && p->is_lost && p->http.done &&
-           p->http.failures == 0 && m->topology.nodes_up <= HTTP_PROBE_NODES_MAX;
+    return master_leads(heartbeats->self) && p->leader_epoch == heartbeats->self->leader_epoch && n->ping_fails && p->is_lost &&
+           p->http.done && p->http.failures == 0 && heartbeats->topology->nodes_up <= HTTP_PROBE_NODES_MAX;
 }
 
-static void review_own_path(const struct master_server *m, struct probes *all)
+static void review_own_path(const struct heartbeats *heartbeats, struct probes *all)
 {
     const struct data_node *example = NULL;
     uint32_t heard = 0, blocked = 0;
 
-    if (!master_leads(m) && all->blocked_from[0] == '\0')
+    if (!master_leads(heartbeats->self) && all->blocked_from[0] == '\0')
         return;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, heartbeats->topology) {
         if (!n->up || n->health == NULL || node_health_is_unresponsive(n))
             continue;
         heard++;
-        if (!is_blocked_from(m, all, n))
+        if (!is_blocked_from(heartbeats, all, n))
             continue;
         blocked++;
         example = n;
     }
-    if (blocked < 2 || 2 * blocked <= heard || raft_view(m->raft)->member_count == 1)
+    if (blocked < 2 || 2 * blocked <= heard || raft_view(heartbeats->raft)->member_count == 1)
         all->blocked_from[0] = '\0';
-    else if (all->blocked_from[0] == '\0' && !verdict_hears_of_blocked_master(m))
+    else if (all->blocked_from[0] == '\0' && !verdict_hears_of_blocked_master(heartbeats->topology))
         addr_join(bytes_str(example->addr.host), example->addr.grpc_port, all->blocked_from);
 }
 
-void probes_begin_run(const struct master_server *m, struct probes *p)
+void probes_begin_run(const struct heartbeats *heartbeats, struct probes *p)
 {
-    review_own_path(m, p);
-    p->left = (uint32_t)min_u64(m->topology.node_count, NODES_PER_RUN);
+    review_own_path(heartbeats, p);
+    p->left = (uint32_t)min_u64(heartbeats->topology->node_count, NODES_PER_RUN);
 }
 
-bool probes_step(struct master_server *m, struct probes *p)
+bool probes_step(struct heartbeats *heartbeats, struct probes *p)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = heartbeats->topology;
 
     for (uint32_t i = 0; i < NODES_PER_STEP && p->left > 0; i++, p->left--) {
         struct data_node *n = t->node_array[p->cursor++ % t->node_count];
 
-        if ((n->up || (n->away && n->keeps_sets && master_leads(m))) && node_health_of(n) != NULL)
-            probe_node(m, p, n);
+        if ((n->up || (n->away && n->keeps_sets && master_leads(heartbeats->self))) && node_health_of(n) != NULL)
+            probe_node(heartbeats, p, n);
     }
     return p->left > 0;
 }

@@ -11,7 +11,7 @@
 #include "master/topology/data_node.h"
 #include "needle/replica_placement.h"
 
-struct master_server;
+struct heartbeats;
 
 /* Zeroed, it is ready for use. */
 struct probes {
@@ -23,10 +23,10 @@ struct probes {
 };
 
 /* Updates blocked_from, and begins a run over a bounded number of servers. */
-void probes_begin_run(const struct master_server *m, struct probes *p);
+void probes_begin_run(const struct heartbeats *heartbeats, struct probes *p);
 /* Starts the due probes of the run's next few servers.  Returns whether more remain.  Only on the leader, or on a
  * master that is blocked. */
-bool probes_step(struct master_server *m, struct probes *p);
+bool probes_step(struct heartbeats *heartbeats, struct probes *p);
 /* Whether all probes of the server, which is up and has a node_health, have a result for the current epoch. */
 bool probes_are_current(const struct probes *p, const struct data_node *n);
 

@@ -4,7 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "master/master.h"
+#include "master/heartbeat/heartbeat.h"
+#include "master/raft/raft_cluster.h"
 #include "master/sets/node_health.h"
 #include "master/topology/disk_report.h"
 #include "needle/crc.h"
@@ -107,19 +108,19 @@ struct member {
 };
 
 /* Returns their number, which is 0 if they are not known. */
-static uint32_t list_members(struct master_server *m, struct data_node *n, struct topo_volume *v,
+static uint32_t list_members(struct heartbeats *heartbeats, struct data_node *n, struct topo_volume *v,
                              struct member out[FSM_MEMBERS_MAX])
 {
-    const struct fsm *fsm = raft_cluster_fsm(m->raft);
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
     struct set_record set;
 
     if (!fsm_sets_find(&fsm->sets, v->id, &set)) {
         out[0] = (struct member){n, 0, true};
-        return replica_placement_copies(topo_volume_replica(v, n)->placement) == 1 || m->topology.node_count == 1;
+        return replica_placement_copies(topo_volume_replica(v, n)->placement) == 1 || heartbeats->topology->node_count == 1;
     }
     for (uint32_t i = 0; i < set.count; i++) {
         uint32_t location = set.members[i].location;
-        struct data_node *node = topology_node_at(&m->topology, bytes_str(fsm->locations[location - 1].server));
+        struct data_node *node = topology_node_at(heartbeats->topology, bytes_str(fsm->locations[location - 1].server));
 
         out[i] = (struct member){node, location, set.members[i].role == ROLE_FULL};
     }
@@ -172,10 +173,10 @@ static enum prospect prospect_of(struct member member, struct topo_volume *v, co
 }
 
 /* The server's replica has shrunk.  Its row stays while a replica that may have the rest is offline. */
-static void judge(struct master_server *m, struct data_node *n, struct topo_volume *v, struct former_replica *shrunken)
+static void judge(struct heartbeats *heartbeats, struct data_node *n, struct topo_volume *v, struct former_replica *shrunken)
 {
     struct member members[FSM_MEMBERS_MAX];
-    uint32_t count = list_members(m, n, v, members);
+    uint32_t count = list_members(heartbeats, n, v, members);
     enum prospect best = NO_MORE;
     uint64_t awaited = 0;
     bool is_member = false;
@@ -191,7 +192,7 @@ static void judge(struct master_server *m, struct data_node *n, struct topo_volu
         }
     }
     /* An awaited replica may have returned, handed over the rest and retired, before it has reported to a follower. */
-    bool may_have_missed_it = best == NO_MORE && shrunken->awaited != 0 && !master_leads(m);
+    bool may_have_missed_it = best == NO_MORE && shrunken->awaited != 0 && !master_leads(heartbeats->self);
 
     shrunken->awaited = awaited;
     if (!is_member || best == HAS_REST || may_have_missed_it) {
@@ -204,21 +205,21 @@ static void judge(struct master_server *m, struct data_node *n, struct topo_volu
 }
 
 /* A replica that has returned may be retired before the next sweep. */
-static void judge_waiting_replicas(struct master_server *m, struct topo_volume *v)
+static void judge_waiting_replicas(struct heartbeats *heartbeats, struct topo_volume *v)
 {
     for (uint32_t i = 0; i < v->replica_count; i++) {
         struct former_replica *row = id_table_find(&v->replicas[i].node->former_replicas, v->id);
 
         if (row != NULL && row->has_shrunk)
-            judge(m, v->replicas[i].node, v, row);
+            judge(heartbeats, v->replicas[i].node, v, row);
     }
 }
 
-void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint32_t volume_id)
+void shrunken_volumes_compare(struct heartbeats *heartbeats, struct data_node *n, uint32_t volume_id)
 {
     struct former_replica *was = id_table_find(&n->former_replicas, volume_id);
     bool has_returned = was != NULL ? !was->has_shrunk : !n->named_all;
-    struct topo_volume *v = has_returned ? topology_find(&m->topology, volume_id) : NULL;
+    struct topo_volume *v = has_returned ? topology_find(heartbeats->topology, volume_id) : NULL;
     const struct replica *r = v != NULL ? topo_volume_replica(v, n) : NULL;
 
     if (r == NULL)
@@ -229,36 +230,36 @@ void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint
         was->has_shrunk = is_comparable(v, r) && has_shrunk(was, &now);
         was->returned = now.known;
         if (was->has_shrunk)
-            judge(m, n, v, was);
+            judge(heartbeats, n, v, was);
         else
             id_table_remove(&n->former_replicas, volume_id);
     }
-    judge_waiting_replicas(m, v);
+    judge_waiting_replicas(heartbeats, v);
 }
 
-void shrunken_volumes_sweep(struct master_server *m, struct data_node *n)
+void shrunken_volumes_sweep(struct heartbeats *heartbeats, struct data_node *n)
 {
     struct former_replica *was;
 
     for (uint32_t id = 0; n->up && n->named_all && (was = id_table_next(&n->former_replicas, id)) != NULL;) {
         id = was->volume_id;
-        struct topo_volume *v = topology_find(&m->topology, id);
+        struct topo_volume *v = topology_find(heartbeats->topology, id);
 
         if (v != NULL && topo_volume_replica(v, n) != NULL) {
             if (was->has_shrunk)
-                judge(m, n, v, was);
-        } else if (!node_health_may_lack_dir(m, n)) {
+                judge(heartbeats, n, v, was);
+        } else if (!node_health_may_lack_dir(heartbeats->loop, heartbeats->topology, n)) {
             id_table_remove(&n->former_replicas, id);
         }
     }
 }
 
-void shrunken_volumes_count_doubts(const struct master_server *m, struct shrunken_doubts *out)
+void shrunken_volumes_count_doubts(const struct heartbeats *heartbeats, struct shrunken_doubts *out)
 {
-    const struct fsm *fsm = raft_cluster_fsm(m->raft);
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
 
     *out = (struct shrunken_doubts){0};
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, heartbeats->topology) {
         const struct former_replica *was;
 
         for (uint32_t id = 0; n->up && n->named_all && (was = id_table_next(&n->former_replicas, id)) != NULL;) {

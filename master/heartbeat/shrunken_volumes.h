@@ -10,14 +10,14 @@
 #include <stdint.h>
 
 struct data_node;
-struct master_server;
+struct heartbeats;
 
 /* Remembers the server's replicas, as far as there is memory.  Call it before the topology forgets them. */
 void shrunken_volumes_remember(struct data_node *n);
 /* Call it when the topology has taken a report with the numbers of that replica. */
-void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint32_t volume_id);
+void shrunken_volumes_compare(struct heartbeats *heartbeats, struct data_node *n, uint32_t volume_id);
 /* Judges the server's replicas that wait for others to return, and forgets those that it no longer has.  Call it periodically. */
-void shrunken_volumes_sweep(struct master_server *m, struct data_node *n);
+void shrunken_volumes_sweep(struct heartbeats *heartbeats, struct data_node *n);
 
 /* The shrunken replicas that are in use while another one, which may have the rest, is offline. */
 struct shrunken_doubts {
@@ -27,6 +27,6 @@ struct shrunken_doubts {
 };
 
 /* Counts them on the servers that are up, as of their last judgment. */
-void shrunken_volumes_count_doubts(const struct master_server *m, struct shrunken_doubts *out);
+void shrunken_volumes_count_doubts(const struct heartbeats *heartbeats, struct shrunken_doubts *out);
 
 #endif

@@ -7,7 +7,7 @@
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 
 struct collection_page {
     struct collection_walk walk;
@@ -33,7 +33,7 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
                                         [COLLECTION_JOURNAL_DATA] = "journal-data",
                                         [COLLECTION_S3] = "s3",
                                         [COLLECTION_FS] = "fs"};
-    struct coding_counts coded = coding_counts_of(p->master->coding, e->hash);
+    struct coding_counts coded = coding_counts_of(p->inventory->coding, e->hash);
     struct jsonw *w = &p->w;
 
     list_page_add(p);
@@ -49,13 +49,13 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
         jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes + coded.shard_bytes);
     }
     if (e->name != NULL)
-        put_room(w, policy_room_of(p->master, e->name));
+        put_room(w, policy_room_of(p->inventory->policies, e->name));
     jsonw_put_array(w, "Replications");
     for (uint32_t i = 0; i < e->replication_count; i++)
         jsonw_string(w, bytes_str(e->replications[i]));
     jsonw_array_end(w);
     if (e->policy != NULL)
-        policy_json(p->master, e->policy, w);
+        policy_json(p->inventory->policies, e->policy, w);
     if (policy_sets(e->policy, POLICY_REPLICATION | POLICY_DISK))
         conversion_progress_json(&e->conversion, w);
     if (coded.volumes + coded.unsettled > 0)
@@ -80,9 +80,9 @@ static void begin(struct list_page *p)
 
 static void reject_unknown(struct list_page *p, struct bytes name)
 {
-    if (lookup_may_miss(p->master))
+    if (lookup_may_miss(p->inventory->lookups))
         list_page_fail(p, 503, "collection '%.*s': " LOOKUP_STARTING, BYTES_SHOWN(name, 100));
-    else if (lookup_lacks_directory(p->master))
+    else if (lookup_lacks_directory(p->inventory->lookups))
         list_page_fail(p, 503, "collection '%.*s' may be in a data directory that is offline: see `dfs status`",
                        BYTES_SHOWN(name, 100));
     else
@@ -94,7 +94,7 @@ static bool step(struct list_page *p)
     struct collection_page *c = p->walk;
     struct collection_entry e;
 
-    switch (collection_walk_step(&c->walk, p->master, &e)) {
+    switch (collection_walk_step(&c->walk, p->inventory, &e)) {
     case WALK_BUSY:
         return false;
     case WALK_ENTRY:

@@ -5,8 +5,10 @@
 #include <stdlib.h>
 
 #include "master/coding/coding.h"
+#include "master/inventory/inventory.h"
 #include "master/inventory/volume_severity.h"
 #include "master/lookup/collections.h"
+#include "master/policy/quota.h"
 #include "master/repair/planner.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
@@ -116,58 +118,59 @@ static bool offer_next_volumes(struct collection_walk *w, struct topology *t)
 }
 
 /* A volume also has a set without being reported while it is created, and for a while after its ttl has expired. */
-static uint32_t count_offline(const struct master_server *m, const struct collection_entry *e)
+static uint32_t count_offline(const struct inventory *inventory, const struct collection_entry *e)
 {
-    uint32_t logged = fsm_sets_count(&raft_cluster_fsm(m->raft)->sets, e->hash);
+    uint32_t logged = fsm_sets_count(&raft_cluster_fsm(inventory->raft)->sets, e->hash);
 
-    if (planner_ready(m->repair) && m->topology.nodes_away == 0 && m->repair->repair_stats.with[TRAIT_UNAVAILABLE] == 0)
+    if (planner_ready(inventory->repair) && inventory->topology->nodes_away == 0 &&
+        inventory->repair->repair_stats.with[TRAIT_UNAVAILABLE] == 0)
         return 0;
     return logged - (uint32_t)min_u64(logged, e->usage.volumes);
 }
 
 /* Returns false for a name that was only requested, or whose collection is gone. */
-static bool describe(struct master_server *m, const struct found_collection *c, struct collection_entry *e)
+static bool describe(struct inventory *inventory, const struct found_collection *c, struct collection_entry *e)
 {
-    const struct collection_totals *totals = c->has_name ? collection_totals_find(&m->topology, c->name) : NULL;
-    const struct fsm *fsm = raft_cluster_fsm(m->raft);
+    const struct collection_totals *totals = c->has_name ? collection_totals_find(inventory->topology, c->name) : NULL;
+    const struct fsm *fsm = raft_cluster_fsm(inventory->raft);
 
     *e = (struct collection_entry){
         .hash = c->hash,
         .name = c->has_name ? c->name : NULL,
-        .role = topology_collection_role(&m->topology, c->name),
+        .role = topology_collection_role(inventory->topology, c->name),
         .replication_count = c->replication_count,
         .policy = fsm_policies_find(&fsm->policies, c->hash),
     };
     memcpy(e->replications, c->replications, sizeof e->replications);
     if (totals != NULL)
         e->usage = totals->usage;
-    e->offline_volumes = count_offline(m, e);
+    e->offline_volumes = count_offline(inventory, e);
     e->live_bytes = e->usage.bytes - min_u64(e->usage.bytes, e->usage.volumes * SUPERBLOCK_BYTES);
     if (e->offline_volumes > 0 || c->has_unreadable)
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_PARTLY_UNAVAILABLE : 1u << COLLECTION_UNAVAILABLE;
     else
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_OK : 1u << COLLECTION_EMPTY;
-    if (c->has_under_replicated || coding_counts_of(m->coding, c->hash).degraded > 0)
+    if (c->has_under_replicated || coding_counts_of(inventory->coding, c->hash).degraded > 0)
         e->states |= 1u << COLLECTION_UNDER_REPLICATED;
     if (e->policy == NULL)
         return e->states != 1u << COLLECTION_EMPTY;
     if (policy_sets(e->policy, POLICY_REPLICATION | POLICY_DISK))
-        e->conversion = conversion_progress(m->repair, e->hash);
+        e->conversion = conversion_progress(inventory->repair, e->hash);
     if (e->conversion.volumes > 0)
         e->states |= 1u << COLLECTION_CONVERTING;
-    if (quota_is_reached(m, e->policy))
+    if (quota_is_reached(inventory->policies, e->policy))
         e->states |= 1u << COLLECTION_OVER_QUOTA;
     return true;
 }
 
-static enum walk_result visit(struct collection_walk *w, struct master_server *m, struct collection_entry *out)
+static enum walk_result visit(struct collection_walk *w, struct inventory *inventory, struct collection_entry *out)
 {
     const struct found_collection *c;
 
     if (w->found.failed)
         return WALK_OUT_OF_MEMORY;
     if (w->cursor < w->found.count)
-        return describe(m, w->found.rows[w->cursor++], out) ? WALK_ENTRY : WALK_BUSY;
+        return describe(inventory, w->found.rows[w->cursor++], out) ? WALK_ENTRY : WALK_BUSY;
     if (!w->found.has_more)
         return WALK_DONE;
     c = w->found.rows[w->found.count - 1];
@@ -178,14 +181,14 @@ static enum walk_result visit(struct collection_walk *w, struct master_server *m
     return WALK_BUSY;
 }
 
-enum walk_result collection_walk_step(struct collection_walk *w, struct master_server *m, struct collection_entry *out)
+enum walk_result collection_walk_step(struct collection_walk *w, struct inventory *inventory, struct collection_entry *out)
 {
-    const struct fsm *fsm = raft_cluster_fsm(m->raft);
+    const struct fsm *fsm = raft_cluster_fsm(inventory->raft);
     bool has_more = false;
 
     switch (w->phase) {
     case PHASE_LAYOUTS:
-        for (struct volume_layout *l = m->topology.layouts[w->cursor]; l != NULL; l = l->next)
+        for (struct volume_layout *l = inventory->topology->layouts[w->cursor]; l != NULL; l = l->next)
             offer_layout(w, l);
         has_more = ++w->cursor < TOPOLOGY_LAYOUT_BUCKETS;
         break;
@@ -196,10 +199,10 @@ enum walk_result collection_walk_step(struct collection_walk *w, struct master_s
         has_more = offer_next_of_sets(w, &fsm->sets);
         break;
     case PHASE_VOLUMES:
-        has_more = offer_next_volumes(w, &m->topology);
+        has_more = offer_next_volumes(w, inventory->topology);
         break;
     case PHASE_VISIT:
-        return visit(w, m, out);
+        return visit(w, inventory, out);
     }
     if (!has_more) {
         w->phase++;

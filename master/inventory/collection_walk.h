@@ -8,10 +8,10 @@
 #include "master/repair/conversion_progress.h"
 #include "master/topology/topology.h"
 
+struct inventory;
+
 /* Of further replications among the volumes of one collection, none is named. */
 #define COLLECTION_REPLICATIONS_MAX 8u
-
-struct master_server;
 
 /* A collection is in one of the first four states, and in any of the others. */
 enum collection_state {
@@ -48,7 +48,7 @@ enum walk_result { WALK_BUSY, WALK_ENTRY, WALK_DONE, WALK_OUT_OF_MEMORY };
 /* Prepares to visit the collections whose hashes are in first..last. */
 void collection_walk_init(struct collection_walk *w, uint64_t first, uint64_t last);
 /* Does less than a millisecond of work.  *out is set with WALK_ENTRY. */
-enum walk_result collection_walk_step(struct collection_walk *w, struct master_server *m, struct collection_entry *out);
+enum walk_result collection_walk_step(struct collection_walk *w, struct inventory *inventory, struct collection_entry *out);
 /* Zeroed memory is allowed. */
 void collection_walk_release(struct collection_walk *w);
 

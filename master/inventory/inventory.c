@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "master/inventory/list_page.h"
-#include "master/master.h"
 #include "needle/err.h"
+#include "net/http/http_server.h"
 #include "net/sys/clock.h"
 
 /* It is allocated in the memory of its HTTP request. */
@@ -13,13 +13,6 @@ struct list_request {
     struct http_req *http;
     struct list_page page;
     STAILQ_ENTRY(list_request) entry;
-};
-
-struct inventory {
-    struct master_server *master;
-    struct loop_timer timer;
-    STAILQ_HEAD(, list_request) queue;
-    uint32_t count;
 };
 
 static void respond(struct list_request *q)
@@ -87,7 +80,7 @@ void inventory_serve(struct inventory *inv, const struct list_kind *kind, struct
         return;
     }
     q->http = r;
-    q->page = (struct list_page){.master = inv->master, .kind = kind, .params = params, .walk = walk};
+    q->page = (struct list_page){.inventory = inv, .kind = kind, .params = params, .walk = walk};
     list_page_begin(&q->page);
     http_req_hold(r);
     STAILQ_INSERT_TAIL(&inv->queue, q, entry);
@@ -95,23 +88,14 @@ void inventory_serve(struct inventory *inv, const struct list_kind *kind, struct
         loop_timer_set(&inv->timer, 0);
 }
 
-int inventory_new(struct master_server *m, struct inventory **out)
+void inventory_init(struct inventory *inv)
 {
-    struct inventory *inv = calloc(1, sizeof *inv);
-
-    if (inv == NULL)
-        return DFS_ENOMEM;
-    inv->master = m;
     STAILQ_INIT(&inv->queue);
-    loop_timer_init(&inv->timer, m->loop, on_timer, inv);
-    *out = inv;
-    return 0;
+    loop_timer_init(&inv->timer, inv->loop, on_timer, inv);
 }
 
 void inventory_stop(struct inventory *inv)
 {
-    if (inv == NULL)
-        return;
     while (inv->count > 0) {
         list_page_fail(&STAILQ_FIRST(&inv->queue)->page, 503, "this master is stopping");
         finish_first(inv);
@@ -119,10 +103,7 @@ void inventory_stop(struct inventory *inv)
     loop_timer_cancel(&inv->timer);
 }
 
-void inventory_free(struct inventory *inv)
+void inventory_release(struct inventory *inv)
 {
-    if (inv == NULL)
-        return;
     loop_timer_release(&inv->timer);
-    free(inv);
 }

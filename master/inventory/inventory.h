@@ -6,6 +6,9 @@
 #ifndef DFS_MASTER_INVENTORY_INVENTORY_H
 #define DFS_MASTER_INVENTORY_INVENTORY_H
 
+#include <sys/queue.h>
+
+#include "master/inventory/list_page.h"
 #include "net/http/http_util.h"
 
 #define INVENTORY_SLICE_NS 150000u
@@ -13,18 +16,37 @@
 #define INVENTORY_REQUESTS_MAX 64u
 
 struct http_req;
-struct inventory;
 struct list_kind;
-struct master_server;
 
 extern const struct list_kind inventory_nodes, inventory_disks, inventory_volumes, inventory_collections;
 
-/* DFS_ENOMEM. */
-int inventory_new(struct master_server *m, struct inventory **out);
-/* Rejects the unfinished requests; call it before the HTTP servers are freed.  NULL is allowed. */
+/* The owner sets the first group of fields, and zeroes the rest. */
+struct inventory {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+    struct sequencer *sequencer;
+    struct locations *locations;
+    struct controller *controller;
+    struct lookups *lookups;
+    struct policies *policies;
+    struct repair *repair;
+    struct coding *coding;
+    /* The findings of the cluster, valid for the current step of the loop. */
+    const struct findings *(*findings)(void *arg);
+    void *arg;
+
+    struct loop_timer timer;
+    STAILQ_HEAD(, list_request) queue;
+    uint32_t count;
+};
+
+/* Call it when `inv` has its parts. */
+void inventory_init(struct inventory *inv);
+/* Rejects the unfinished requests; call it before the HTTP servers are freed. */
 void inventory_stop(struct inventory *inv);
-/* NULL is allowed. */
-void inventory_free(struct inventory *inv);
+void inventory_release(struct inventory *inv);
 /* Responds to r with one page, at once or later.  params is borrowed until the request is closed. */
 void inventory_serve(struct inventory *inv, const struct list_kind *kind, struct http_req *r, const struct http_params *params);
 

@@ -4,8 +4,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "master/inventory/inventory.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/repair/planner.h"
 
 void list_page_fail(struct list_page *p, int status, const char *fmt, ...)
@@ -58,18 +58,19 @@ static void read_states(struct list_page *p)
     }
 }
 
-static bool has_server(const struct master_server *m, struct placement_filter f)
+static bool has_server(const struct topology *t, struct placement_filter f)
 {
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
+    TOPOLOGY_FOREACH_NODE(n, t)
         if (placement_filter_match(&f, n))
             return true;
     return false;
 }
 
 /* A server that went down before this master started is known only to the planner. */
-static bool knows_node(struct master_server *m, struct bytes name)
+static bool knows_node(struct inventory *inventory, struct bytes name)
 {
-    return topology_find_node(&m->topology, name) != NULL || repair_nodes_find(&m->repair->repair_nodes, name.p) != NULL;
+    return topology_find_node(inventory->topology, name) != NULL ||
+           repair_nodes_find(&inventory->repair->repair_nodes, name.p) != NULL;
 }
 
 /* A mistyped name must not look like an empty list. */
@@ -77,11 +78,11 @@ static void check_names(struct list_page *p)
 {
     const struct placement_filter *f = &p->where;
 
-    if (f->data_center.n != 0 && !has_server(p->master, (struct placement_filter){.data_center = f->data_center}))
+    if (f->data_center.n != 0 && !has_server(p->inventory->topology, (struct placement_filter){.data_center = f->data_center}))
         list_page_fail(p, 404, "no volume server is in data center '%.*s'", BYTES_SHOWN(f->data_center, 100));
-    if (f->rack.n != 0 && !has_server(p->master, (struct placement_filter){.rack = f->rack}))
+    if (f->rack.n != 0 && !has_server(p->inventory->topology, (struct placement_filter){.rack = f->rack}))
         list_page_fail(p, 404, "no volume server is in rack '%.*s'", BYTES_SHOWN(f->rack, 100));
-    if (f->data_node.n != 0 && !knows_node(p->master, f->data_node))
+    if (f->data_node.n != 0 && !knows_node(p->inventory, f->data_node))
         list_page_fail(p, 404, "no volume server is named '%.*s'; `dfs node ls` lists them", BYTES_SHOWN(f->data_node, 100));
 }
 
@@ -96,14 +97,14 @@ void list_page_begin(struct list_page *p)
     jsonw_put_array(&p->w, p->kind->array);
     p->where = (struct placement_filter){.data_center = http_params_get(p->params, "dataCenter"),
                                          .rack = http_params_get(p->params, "rack"),
-                                         .data_node = topology_resolve_name(&p->master->topology, node, p->node)};
+                                         .data_node = topology_resolve_name(p->inventory->topology, node, p->node)};
     if (http_params_get(p->params, "after").n == 0)
         check_names(p);
     read_states(p);
     p->disk_type = DISK_TYPE_ANY;
     if (bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
         p->disk_type = DISK_TYPE_JOURNAL;
-    else if (disk.n != 0 && !disk_types_find(&p->master->topology.disk_types, disk, &p->disk_type))
+    else if (disk.n != 0 && !disk_types_find(&p->inventory->topology->disk_types, disk, &p->disk_type))
         list_page_fail(p, 404, "no volume server has a disk of type '%.*s'", BYTES_SHOWN(disk, 100));
     if (http_params_u64(p->params, "limit", LIST_PAGE_ENTRIES, &limit) != 0 || limit == 0)
         list_page_fail(p, 400, "limit must be a number above 0");
@@ -152,13 +153,13 @@ void list_page_put_states(struct list_page *p, uint32_t states)
 
 static const char *why_incomplete(const struct list_page *p)
 {
-    const struct master_server *m = p->master;
+    const struct inventory *inventory = p->inventory;
 
-    if (!master_leads(m))
+    if (!master_leads(inventory->self))
         return "no leader has responded, so the list shows only what one master knows";
-    if (lookup_may_miss(m) || !planner_ready(m->repair))
+    if (lookup_may_miss(inventory->lookups) || !planner_ready(inventory->repair))
         return "the leader or a volume server has just started, so the list may be incomplete";
-    if (p->kind->is_of_volumes && lookup_lacks_directory(m))
+    if (p->kind->is_of_volumes && lookup_lacks_directory(inventory->lookups))
         return "a volume server is down or lacks a data directory, and the volumes there are missing from the list";
     return NULL;
 }
@@ -170,7 +171,7 @@ void list_page_end(struct list_page *p)
     jsonw_array_end(&p->w);
     if (p->next[0] != '\0')
         jsonw_put_str(&p->w, "Next", p->next);
-    if (!master_leads(p->master))
+    if (!master_leads(p->inventory->self))
         jsonw_put_bool(&p->w, "Local", true);
     if (warning != NULL)
         jsonw_put_str(&p->w, "Warning", warning);

@@ -13,7 +13,7 @@
 #define LIST_ERROR_MAX  512u
 
 struct list_page {
-    struct master_server *master;
+    struct inventory *inventory;
     const struct list_kind *kind;
     const struct http_params *params;
     struct placement_filter where; /* the parameters dataCenter, rack and node */
@@ -43,7 +43,8 @@ struct list_kind {
     void (*release)(struct list_page *p);
 };
 
-/* Reads the shared parameters and calls kind->begin().  The caller has set master, kind, params and walk, and zeroed the rest. */
+/* Reads the shared parameters and calls kind->begin().  The caller has set inventory, kind, params and walk, and zeroed the rest.
+ */
 void list_page_begin(struct list_page *p);
 /* Closes the document. */
 void list_page_end(struct list_page *p);

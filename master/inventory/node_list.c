@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/base/sequencer.h"
 #include "master/coding/coding.h"
-#include "master/health/health.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/selection.h"
@@ -48,23 +48,23 @@ static void offer(struct list_page *p, const char *url, const struct data_node *
 }
 
 /* Whether a server that has never registered with this master is missed.  The log also has servers that were given up long ago. */
-static bool is_missed(struct master_server *m, const struct fsm_location *location)
+static bool is_missed(struct inventory *inventory, const struct fsm_location *location)
 {
     const struct repair_node *d;
 
-    if (location->use == LOCATION_REPLACED || topology_node_at(&m->topology, bytes_str(location->server)) != NULL)
+    if (location->use == LOCATION_REPLACED || topology_node_at(inventory->topology, bytes_str(location->server)) != NULL)
         return false;
-    if (!controller_is_active(m->controller))
-        return location->use == LOCATION_IN_USE && m->topology.nodes_up < sequencer_servers(m->sequencer);
-    d = repair_nodes_find(&m->repair->repair_nodes, location->server);
+    if (!controller_is_active(inventory->controller))
+        return location->use == LOCATION_IN_USE && inventory->topology->nodes_up < sequencer_servers(inventory->sequencer);
+    d = repair_nodes_find(&inventory->repair->repair_nodes, location->server);
     return d != NULL && d->last.absent > 0;
 }
 
 /* put() gets NULL for a server that is known only from the log. */
 static bool step_walk(struct list_page *p, void (*put)(struct list_page *p, const char *url, const struct data_node *n))
 {
-    const struct fsm *fsm = raft_cluster_fsm(p->master->raft);
-    struct topology *t = &p->master->topology;
+    const struct fsm *fsm = raft_cluster_fsm(p->inventory->raft);
+    struct topology *t = p->inventory->topology;
     struct server_walk *w = p->walk;
 
     if (w->written == 0 && w->node < t->node_count) {
@@ -74,7 +74,7 @@ static bool step_walk(struct list_page *p, void (*put)(struct list_page *p, cons
     } else if (w->written == 0 && w->location < fsm->location_count) {
         const struct fsm_location *location = &fsm->locations[w->location++];
 
-        if (is_missed(p->master, location))
+        if (is_missed(p->inventory, location))
             offer(p, location->server, NULL);
     } else if (w->urls.failed) {
         list_page_fail(p, 503, "out of memory");
@@ -130,7 +130,7 @@ static int order_members(const void *a, const void *b)
 
 static void begin_nodes(struct list_page *p)
 {
-    const struct raft_view *v = raft_view(p->master->raft);
+    const struct raft_view *v = raft_view(p->inventory->raft);
     const struct raft_member *members[RAFT_MEMBERS_MAX];
     struct server_walk *w = p->walk;
 
@@ -166,7 +166,7 @@ static void put_space(struct jsonw *w, const struct data_node *n)
 
 static void put_server(struct list_page *p, const char *url, const struct data_node *n)
 {
-    struct state_row state = state_of_server(p->master, health_findings(p->master), n);
+    struct state_row state = state_of_server(p->inventory, p->inventory->findings(p->inventory->arg), n);
     struct jsonw *w = &p->w;
 
     if ((state.states & p->states) == 0)
@@ -185,7 +185,7 @@ static void put_server(struct list_page *p, const char *url, const struct data_n
     if (n != NULL && n->disk_count + n->uuid_count > 0)
         jsonw_put_u64(w, "Disks", n->disk_count > 0 ? n->disk_count : n->uuid_count);
     if (n != NULL && n->up) {
-        struct shard_usage shards = coding_shard_usage(p->master->coding, n, DIR_NONE);
+        struct shard_usage shards = coding_shard_usage(p->inventory->coding, n, DIR_NONE);
 
         jsonw_put_u64(w, "Volumes", n->volume_count);
         put_shards(w, shards);
@@ -216,7 +216,7 @@ static void put_latency(struct jsonw *w, const char *name, enum disk_latency lat
 /* d->path is NULL for a server that reports only the uuids of its directories. */
 static void put_disk(struct list_page *p, const struct data_node *n, const struct disk_report *d)
 {
-    uint32_t states = state_of_disk(p->master, health_findings(p->master), n, d).states;
+    uint32_t states = state_of_disk(p->inventory, p->inventory->findings(p->inventory->arg), n, d).states;
     struct jsonw *w = &p->w;
 
     if ((states & p->states) == 0 || (p->disk_type != DISK_TYPE_ANY && d->disk_type != p->disk_type))
@@ -228,9 +228,9 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
     list_page_put_states(p, states);
     if (d->path != NULL) {
         jsonw_put_str(w, "Path", d->path);
-        jsonw_put_str(w, "DiskType", disk_types_shown(&p->master->topology.disk_types, d->disk_type));
+        jsonw_put_str(w, "DiskType", disk_types_shown(&p->inventory->topology->disk_types, d->disk_type));
         jsonw_put_u64(w, "Volumes", d->volumes);
-        put_shards(w, coding_shard_usage(p->master->coding, n, d->number));
+        put_shards(w, coding_shard_usage(p->inventory->coding, n, d->number));
         jsonw_put_u64(w, "FreeSlots", d->free_slots);
         jsonw_put_u64(w, "TotalBytes", d->total_bytes);
         jsonw_put_u64(w, "FreeBytes", d->free_bytes);

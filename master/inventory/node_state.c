@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/base/locations.h"
+#include "master/inventory/inventory.h"
 #include "master/repair/disk_drain.h"
 #include "master/sets/node_health.h"
 #include "master/sets/verdict.h"
@@ -56,15 +58,16 @@ static const char *worst_problem(const struct findings *all, const struct data_n
     return all->faulty_nodes > 0 && all->left_out == 0 ? NULL : node_health_problem(n);
 }
 
-static uint32_t states_of_server(const struct master_server *m, const struct data_node *n)
+static uint32_t states_of_server(const struct inventory *inventory, const struct data_node *n)
 {
     uint32_t states;
 
-    if (!n->up && data_node_is_rejected(n, loop_now_ms(m->loop)))
+    if (!n->up && data_node_is_rejected(n, loop_now_ms(inventory->loop)))
         states = STATE_BIT(NODE_REJECTED);
     else if (!n->up)
-        states = STATE_BIT(node_is_faulty(m, n, NULL) ? NODE_UNRESPONSIVE : NODE_DOWN);
-    else if (n->loading && node_health_is_heard(m, n)) /* the last health check may date from before its start */
+        states = STATE_BIT(node_is_faulty(inventory->controller, n, NULL) ? NODE_UNRESPONSIVE : NODE_DOWN);
+    else if (n->loading &&
+             node_health_is_heard(inventory->loop, inventory->self, n)) /* the last health check may date from before its start */
         states = STATE_BIT(NODE_STARTING);
     else
         states = STATE_BIT(n->loading || node_health_is_unresponsive(n) ? NODE_UNRESPONSIVE : NODE_UP);
@@ -73,14 +76,14 @@ static uint32_t states_of_server(const struct master_server *m, const struct dat
     if (n->draining) {
         uint32_t left = n->volume_count + (n->repair_node != NULL ? n->repair_node->last.to_drain + n->repair_node->shards : 0);
 
-        states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(m->repair) ? NODE_DRAINING : NODE_DRAINED);
+        states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(inventory->repair) ? NODE_DRAINING : NODE_DRAINED);
     }
     return states;
 }
 
-static const char *words_of_server(const struct master_server *m, const struct data_node *n, const struct finding *worst)
+static const char *words_of_server(const struct loop *loop, const struct data_node *n, const struct finding *worst)
 {
-    if (data_node_is_rejected(n, loop_now_ms(m->loop)))
+    if (data_node_is_rejected(n, loop_now_ms(loop)))
         return "rejected and not in use; see /dir/status";
     if (!n->up && (worst == NULL || !worst->is_faulty_node))
         return "down";
@@ -89,13 +92,13 @@ static const char *words_of_server(const struct master_server *m, const struct d
     return n->draining ? "being drained" : n->maintenance ? "in maintenance" : n->loading ? "starting" : "up";
 }
 
-struct state_row state_of_server(const struct master_server *m, const struct findings *all, const struct data_node *n)
+struct state_row state_of_server(const struct inventory *inventory, const struct findings *all, const struct data_node *n)
 {
     if (n == NULL)
         return (struct state_row){.states = STATE_BIT(NODE_DOWN), .severity = SEVERITY_AT_RISK, .words = "down"};
     const struct finding *worst = worst_finding(all, n);
-    const char *words = words_of_server(m, n, worst);
-    struct state_row row = {.states = states_of_server(m, n), .problem = worst_problem(all, n), .is_measured = n->up};
+    const char *words = words_of_server(inventory->loop, n, worst);
+    struct state_row row = {.states = states_of_server(inventory, n), .problem = worst_problem(all, n), .is_measured = n->up};
 
     if (worst != NULL)
         row.severity = worst->severity;
@@ -111,27 +114,27 @@ struct state_row state_of_server(const struct master_server *m, const struct fin
 
 /* ---- disks ---- */
 
-static bool is_draining(struct master_server *m, const struct data_node *n, const char *uuid)
+static bool is_draining(struct inventory *inventory, const struct data_node *n, const char *uuid)
 {
-    uint32_t number = master_leads(m) && uuid[0] != '\0' ? locations_find(&m->grower.plans.locations, uuid, n->url) : 0;
-    const struct fsm_location *location = number != 0 ? &raft_cluster_fsm(m->raft)->locations[number - 1] : NULL;
+    uint32_t number = master_leads(inventory->self) && uuid[0] != '\0' ? locations_find(inventory->locations, uuid, n->url) : 0;
+    const struct fsm_location *location = number != 0 ? &raft_cluster_fsm(inventory->raft)->locations[number - 1] : NULL;
 
     return location != NULL && (fsm_location_server_drains(location) || fsm_location_disk_drains(location));
 }
 
-static uint32_t states_of_disk(struct master_server *m, const struct data_node *n, const struct disk_report *d)
+static uint32_t states_of_disk(struct inventory *inventory, const struct data_node *n, const struct disk_report *d)
 {
     uint32_t states = STATE_BIT(n->up ? (unsigned)d->state : DISK_DOWN);
 
-    if (is_draining(m, n, d->uuid)) {
+    if (is_draining(inventory, n, d->uuid)) {
         bool is_empty = d->path != NULL ? d->volumes == 0 && d->state != DISK_REPORT_LOADING : n->volume_count == 0;
 
         if (d->number < n->uuid_count && n->uuids[d->number].draining && n->repair_node != NULL) {
-            struct stats_server left = disk_drain_left(m->repair, n->repair_node, d->number);
+            struct stats_server left = disk_drain_left(inventory->repair, n->repair_node, d->number);
 
             is_empty = stats_server_is_drained(&left);
         } else if (n->repair_node != NULL && d->number < n->uuid_count) {
-            is_empty &= n->repair_node->dirs[d->number].shards == 0 && planner_knows_shards(m->repair);
+            is_empty &= n->repair_node->dirs[d->number].shards == 0 && planner_knows_shards(inventory->repair);
         }
         states |= STATE_BIT(is_empty ? DISK_DRAINED : DISK_DRAINING);
     }
@@ -149,15 +152,15 @@ static bool is_filling_up(const struct data_node *n, const struct disk_report *d
     return false;
 }
 
-struct state_row state_of_disk(struct master_server *m, const struct findings *all, const struct data_node *n,
+struct state_row state_of_disk(struct inventory *inventory, const struct findings *all, const struct data_node *n,
                                const struct disk_report *d)
 {
     bool works = d->state == DISK_REPORT_OK || d->state == DISK_REPORT_LOADING;
-    struct state_row row = {.states = states_of_disk(m, n, d), .severity = works ? SEVERITY_FINE : SEVERITY_AT_RISK};
+    struct state_row row = {.states = states_of_disk(inventory, n, d), .severity = works ? SEVERITY_FINE : SEVERITY_AT_RISK};
     const char *words = disk_state_names[d->state];
 
     if (!n->up || node_health_is_unresponsive(n)) {
-        struct state_row server = state_of_server(m, all, n);
+        struct state_row server = state_of_server(inventory, all, n);
 
         row.severity = server.severity;
         memcpy(row.words, server.words, sizeof row.words);

@@ -6,7 +6,7 @@
 #include "net/health/findings.h"
 
 struct data_node;
-struct master_server;
+struct inventory;
 
 #define STATE_BIT(state) (1u << (state))
 #define STATE_WORDS_MAX  128u
@@ -40,9 +40,9 @@ struct state_row {
 
 /* `all` is the list of the cluster.  n is NULL for a server that is known only from the log.  A server's complaints about a faulty
  * node do not count. */
-struct state_row state_of_server(const struct master_server *m, const struct findings *all, const struct data_node *n);
+struct state_row state_of_server(const struct inventory *inventory, const struct findings *all, const struct data_node *n);
 /* d->path is NULL for a server that reports only the uuids of its directories. */
-struct state_row state_of_disk(struct master_server *m, const struct findings *all, const struct data_node *n,
+struct state_row state_of_disk(struct inventory *inventory, const struct findings *all, const struct data_node *n,
                                const struct disk_report *d);
 
 /* Whether the finding is the consequence of a verdict, or a verdict with a known cause.  It then says nothing new of its server. */

@@ -115,18 +115,18 @@ static uint32_t states_of_traits(unsigned traits)
 }
 
 /* Returns false, with e unchanged, if the volume has no set or is not expected to exist. */
-static bool describe_from_set(struct master_server *m, struct volume_entry *e, const struct work_item *item)
+static bool describe_from_set(struct inventory *inventory, struct volume_entry *e, const struct work_item *item)
 {
     struct condition v;
 
-    if (!planner_look(m->repair, e->id, &v) || v.set_view.being_made || set_view_has_expired(&v.set_view))
+    if (!planner_look(inventory->repair, e->id, &v) || v.set_view.being_made || set_view_has_expired(&v.set_view))
         return false;
     e->collection_hash = v.set_view.collection;
     if (e->volume == NULL)
         e->placement = v.rp;
     e->count = e->serving = 0;
     FOREACH_REPLICA (c, &v.set_view) {
-        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
+        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(inventory->topology, bytes_str(c->url));
 
         add_replica(e, (struct replica_entry){c->url, n, c->replica, member_state(c)});
     }
@@ -165,25 +165,26 @@ static enum volume_state access_of(const struct topology *t, struct volume_entry
 }
 
 /* Returns false if there is no such volume.  The replica set is slower to read, and adds nothing about a healthy volume. */
-static bool describe(struct master_server *m, const struct topo_volume *v, uint32_t id, struct volume_entry *e)
+static bool describe(struct inventory *inventory, const struct topo_volume *v, uint32_t id, struct volume_entry *e)
 {
-    bool has_sets = v != NULL ? planner_ready(m->repair) : controller_is_active(m->controller);
-    const struct work_item *item = has_sets ? id_table_find(&m->repair->work_items, id) : NULL;
+    bool has_sets = v != NULL ? planner_ready(inventory->repair) : controller_is_active(inventory->controller);
+    const struct work_item *item = has_sets ? id_table_find(&inventory->repair->work_items, id) : NULL;
 
     e->id = id;
     e->volume = v;
     e->states = 0;
     e->not_writable = NULL;
     if (v == NULL) {
-        if (!has_sets || id_table_find(&raft_cluster_fsm(m->raft)->sets.rows, id) == NULL || !describe_from_set(m, e, item))
+        if (!has_sets || id_table_find(&raft_cluster_fsm(inventory->raft)->sets.rows, id) == NULL ||
+            !describe_from_set(inventory, e, item))
             return false;
     } else {
         e->placement = v->layout->placement;
         describe_from_heartbeats(e);
         if (has_sets && (item != NULL || e->serving != e->count || e->count != replica_placement_copies(e->placement)))
-            describe_from_set(m, e, item);
+            describe_from_set(inventory, e, item);
     }
-    e->states |= STATE_BIT(access_of(&m->topology, e));
+    e->states |= STATE_BIT(access_of(inventory->topology, e));
     if (v != NULL && v->coded)
         e->states |= STATE_BIT(CODED);
     if (e->serving > 0 && e->serving < replica_placement_copies(e->placement))
@@ -236,13 +237,13 @@ static void put_collection(struct list_page *p, const struct volume_entry *e)
 
     if (e->volume != NULL)
         jsonw_put_str(&p->w, "Collection", e->volume->layout->collection);
-    else if ((name = w->by_collection ? w->collection : collection_name_of(p->master, e->collection_hash)) != NULL)
+    else if ((name = w->by_collection ? w->collection : collection_name_of(p->inventory->lookups, e->collection_hash)) != NULL)
         jsonw_put_str(&p->w, "Collection", name);
 }
 
 static void put_code(struct list_page *p, uint32_t volume_id)
 {
-    const struct fsm *state = raft_cluster_fsm(p->master->raft);
+    const struct fsm *state = raft_cluster_fsm(p->inventory->raft);
     struct shard_record current;
     struct set_record set;
 
@@ -267,7 +268,7 @@ static void put_volume(struct list_page *p, const struct volume_entry *e)
     if ((e->states & STATE_BIT(CODED)) != 0)
         put_code(p, e->id);
     if (e->volume != NULL)
-        put_contents(w, &p->master->topology, e->volume);
+        put_contents(w, p->inventory->topology, e->volume);
     jsonw_put_array(w, "Replicas");
     for (const struct replica_entry *r = e->replicas; r < e->replicas + e->count; r++) {
         jsonw_object(w);
@@ -321,9 +322,9 @@ static uint32_t lesser_id(uint32_t a, uint32_t b)
 
 /* Returns the next id to examine, or 0 at the end.  The topology is a hash table, so consecutive ids are tried.  A gap that is as
  * long as the table has shown every bucket, and so the id at which the gap ends. */
-static uint32_t next_id(const struct master_server *m, struct volume_walk *w)
+static uint32_t next_id(const struct inventory *inventory, struct volume_walk *w)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = inventory->topology;
     uint32_t id = w->after + 1, least;
     const uint32_t *logged;
 
@@ -339,7 +340,7 @@ static uint32_t next_id(const struct master_server *m, struct volume_walk *w)
         w->gap_end = lesser_id(w->gap_end, least);
         if (id <= t->greatest_id && ++w->gap_length < t->bucket_count)
             return id;
-        logged = id_table_next(&raft_cluster_fsm(m->raft)->sets.rows, w->after);
+        logged = id_table_next(&raft_cluster_fsm(inventory->raft)->sets.rows, w->after);
         id = lesser_id(w->gap_end, logged != NULL ? *logged : 0);
         if (id != w->gap_end)
             return id; /* the gap goes on behind it */
@@ -351,7 +352,7 @@ static uint32_t next_id(const struct master_server *m, struct volume_walk *w)
 static bool step(struct list_page *p)
 {
     struct volume_walk *w = p->walk;
-    uint32_t id = next_id(p->master, w);
+    uint32_t id = next_id(p->inventory, w);
     const struct topo_volume *v;
     struct volume_entry e;
 
@@ -362,10 +363,10 @@ static bool step(struct list_page *p)
         return true;
     }
     w->after = id;
-    v = topology_find(&p->master->topology, id);
+    v = topology_find(p->inventory->topology, id);
     if (v != NULL && w->by_collection && strcmp(v->layout->collection, w->collection) != 0)
         return false;
-    if (describe(p->master, v, id, &e) && matches(p, &e))
+    if (describe(p->inventory, v, id, &e) && matches(p, &e))
         put_volume(p, &e);
     return false;
 }

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "master/base/registers.h"
-#include "master/master.h"
+#include "master/journals/journals.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
@@ -85,7 +85,7 @@ static int explain(struct journal_call *call, const struct journal_register *reg
 static const struct journal_register *find_namesake(const struct journal_call *call, const struct journal_register *reg,
                                                     const struct gateway_name *g)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
 
     for (const struct fsm_journal *other = j->all; other < j->all + j->count; other++) {
         const struct attachment_fence *fence = attachment_find_fence(&other->reg.attachment, g);
@@ -190,7 +190,7 @@ void attachments_note_clients(struct journal_call *call, const struct journal_re
         strcmp(name_of_address(reg->address).text, a->gateway.text) == 0)
         role = ROLE_ATTACHED;
     bool is_source = attachment_is_shared(a) && role == ROLE_ATTACHED, is_client = attachment_has_client(a) && role != ROLE_NONE;
-    struct lease *lease = is_source || is_client ? registry_lease(call->master, reg) : NULL;
+    struct lease *lease = is_source || is_client ? registry_lease(call->journals, reg) : NULL;
 
     if (lease != NULL && is_source)
         lease->source_until_ms = clock_mono_ms() + SOURCE_MS;
@@ -211,7 +211,7 @@ static int name_target(struct journal_call *call, const struct journal_register 
         (attachment_has_client(a) || attachment_find_fence(a, g) != NULL || find_namesake(call, reg, g) != NULL))
         return 0;
     if (!attachment_has_client(a))
-        return gateway_list_find(&call->master->journals.gateways, text, a, clock_mono_ms(), g, call->response.error);
+        return gateway_list_find(&call->journals->registry.gateways, text, a, clock_mono_ms(), g, call->response.error);
     snprintf(call->response.error, sizeof call->response.error, "it is attached to the host %s, so -to needs %s", a->gateway.text,
              name_is_direct_client(&a->gateway) ? "the target's address, with _ for each colon"
                                                 : "what `hostname` prints on the target");
@@ -222,7 +222,7 @@ static int name_target(struct journal_call *call, const struct journal_register 
 static int check_cancel(struct journal_call *call, const struct journal_register *reg)
 {
     const struct attachment *a = &reg->attachment;
-    const struct lease *lease = registry_lease(call->master, reg);
+    const struct lease *lease = registry_lease(call->journals, reg);
 
     if (!attachment_is_shared(a) || call->request.force || (lease != NULL && clock_mono_ms() < lease->source_until_ms))
         return 0;
@@ -270,7 +270,7 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
         change->attachment.serial++;
         return 0;
     }
-    if (request->attachment == ATTACHMENT_RETURN && (lease = registry_lease(call->master, reg)) != NULL)
+    if (request->attachment == ATTACHMENT_RETURN && (lease = registry_lease(call->journals, reg)) != NULL)
         lease->reserved_until_ms = 0; /* it was for the gateway that returns the disk, and would only delay a failover */
     *change = (struct journal_register){.id = reg->id, .epoch = reg->epoch, .attachment = a};
     call->attachment = a;
@@ -290,7 +290,7 @@ bool attachments_show_effect(const struct journal_call *call, const struct journ
 /* A client may have been silent only because it had no gateway. */
 static void await_client(struct journal_call *call, const struct journal_register *reg, uint64_t now_ms)
 {
-    struct lease *lease = registry_lease(call->master, reg);
+    struct lease *lease = registry_lease(call->journals, reg);
 
     if (lease != NULL)
         lease->client_until_ms = max_u64(lease->client_until_ms, now_ms + RETURN_MS);
@@ -298,16 +298,16 @@ static void await_client(struct journal_call *call, const struct journal_registe
 
 void attachments_announce(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
     const struct gateway_name *g = &call->request.gateway;
     uint64_t now_ms = clock_mono_ms();
-    bool has_returned = gateway_list_add(&call->master->journals.gateways, &call->request, now_ms);
+    bool has_returned = gateway_list_add(&call->journals->registry.gateways, &call->request, now_ms);
 
     for (const struct fsm_journal *disk = j->all; disk < j->all + j->count; disk++) {
         const struct attachment *a = &disk->reg.attachment;
         bool is_migrating = a->has_arrived && attachment_role(a, g) == ROLE_ATTACHED; /* it may be without the lease for long */
         bool has_started = call->request.force && a->gateway.id == g->id;
-        struct lease *lease = has_started || is_migrating ? registry_lease(call->master, &disk->reg) : NULL;
+        struct lease *lease = has_started || is_migrating ? registry_lease(call->journals, &disk->reg) : NULL;
 
         if (has_returned && attachment_has_client(a))
             await_client(call, &disk->reg, now_ms);
@@ -322,7 +322,7 @@ void attachments_announce(struct journal_call *call)
 void attachments_note_release(struct journal_call *call, const struct journal_register *reg)
 {
     bool is_attached = reg != NULL && attachment_is_active(&reg->attachment) && is_gateway(reg->address);
-    struct lease *lease = is_attached ? registry_lease(call->master, reg) : NULL;
+    struct lease *lease = is_attached ? registry_lease(call->journals, reg) : NULL;
 
     if (lease != NULL)
         lease->reserved_until_ms = max_u64(lease->reserved_until_ms, clock_mono_ms() + RESTART_MS);

@@ -7,19 +7,20 @@
 #include <stdio.h>
 
 #include "master/base/registers.h"
-#include "master/health/health.h"
 #include "master/journals/attachments.h"
 #include "master/journals/free_space.h"
+#include "master/journals/journals.h"
 #include "master/journals/lease.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "master/policy/collection_names.h"
 #include "master/policy/derived.h"
+#include "master/policy/policy_room.h"
 #include "master/raft/members.h"
 #include "master/sets/verdict.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
+#include "net/http/http_util.h"
 #include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -37,8 +38,8 @@ static const struct journal_register *register_of(const struct journal_call *cal
 {
     const struct journal_register *named = &call->request.reg;
 
-    return named->id != 0 ? fsm_journals_find(registers_of(call->master), named->id)
-                          : fsm_journals_find_name(registers_of(call->master), named->name);
+    return named->id != 0 ? fsm_journals_find(registers_of(call->journals->raft), named->id)
+                          : fsm_journals_find_name(registers_of(call->journals->raft), named->name);
 }
 
 __attribute__((format(printf, 3, 4))) static int fail(struct journal_call *call, int rc, const char *fmt, ...)
@@ -53,7 +54,7 @@ __attribute__((format(printf, 3, 4))) static int fail(struct journal_call *call,
 
 static void finish(struct journal_call *call, int rc)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
     const struct journal_register *reg = call->request.op != REGISTER_LIST ? register_of(call) : NULL;
     struct journal_message *response = &call->response;
     struct journal_view view;
@@ -61,7 +62,7 @@ static void finish(struct journal_call *call, int rc)
     if (rc == DFS_EEXIST)
         reg = fsm_journals_find_name(j, call->request.reg.name);
     if (reg != NULL && rc != DFS_EUNAVAILABLE) {
-        registry_view(call->master, reg, &view);
+        registry_view(call->journals, reg, &view);
         response->reg = view.reg;
         response->report = view.report;
         response->lease_left_ms = max_u64(response->lease_left_ms, view.lease_left_ms);
@@ -71,9 +72,9 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
     response->is_new_cluster = PREVIOUS_RELEASE_IS_NEW_CLUSTER;
-    response->space = journal_free_space(call->master, &response->reg);
+    response->space = journal_free_space(call->journals, &response->reg);
     response->rooms = call->request.rooms;
-    journal_measure_rooms(call->master, &response->reg, &response->rooms);
+    journal_measure_rooms(call->journals, &response->reg, &response->rooms);
     response->rc = rc;
     if (rc == 0)
         response->error[0] = '\0';
@@ -92,7 +93,7 @@ static void on_barrier(struct sequencer_waiter *w, int rc)
         finish(call, fail(call, DFS_EUNAVAILABLE, "the masters cannot write their Raft log: %s", dfs_err_text(rc)));
         return;
     }
-    lease = reg != NULL && call->takes_proposed != 0 ? registry_lease(call->master, reg) : NULL;
+    lease = reg != NULL && call->takes_proposed != 0 ? registry_lease(call->journals, reg) : NULL;
     if (lease != NULL)
         lease_settle_takes(lease, call->takes_proposed);
     call->synced = true;
@@ -104,7 +105,7 @@ static void on_barrier(struct sequencer_waiter *w, int rc)
 static int await_barrier(struct journal_call *call)
 {
     call->barrier.fn = on_barrier;
-    sequencer_wait(call->master->sequencer, &call->barrier);
+    sequencer_wait(call->journals->sequencer, &call->barrier);
     return WAITING;
 }
 
@@ -112,7 +113,7 @@ static int await_barrier(struct journal_call *call)
  * this held a second ago. */
 static bool is_current(const struct journal_call *call)
 {
-    const struct raft_cluster *raft = call->master->raft;
+    const struct raft_cluster *raft = call->journals->raft;
     enum register_op op = call->request.op;
     bool is_read = op == REGISTER_GET || op == REGISTER_LIST || op == REGISTER_LIST_KEYS;
     bool needs_no_barrier = raft_view(raft)->member_count == 1 || (is_read && call->request.is_poll);
@@ -129,16 +130,16 @@ static void on_committed(void *arg, int rc, const char *why)
         return;
     }
     if (call->request.op == REGISTER_REBUILD_BEGIN || call->request.op == REGISTER_REBUILD_END)
-        health_invalidate(call->master);
+        call->journals->on_rebuild(call->journals->arg);
     if (call->request.op == REGISTER_ENABLE || call->request.op == REGISTER_REBUILD_END)
-        heartbeat_tell_news(call->master); /* the names leave for the volume servers before the caller can write */
+        call->journals->on_names(call->journals->arg); /* they leave for the volume servers before the caller can write */
     call->synced = call->proposed = true;
     evaluate(call);
 }
 
 static int await_entry(struct journal_call *call, const struct entry *e)
 {
-    int rc = call->proposed ? DFS_ESTALE : raft_cluster_propose(call->master->raft, e, on_committed, call);
+    int rc = call->proposed ? DFS_ESTALE : raft_cluster_propose(call->journals->raft, e, on_committed, call);
 
     return rc == 0 ? WAITING : fail(call, DFS_EUNAVAILABLE, "the change was not made: %s", dfs_err_text(rc));
 }
@@ -151,9 +152,9 @@ static int await_commit(struct journal_call *call, const struct journal_change *
 /* `why` is the error if the leader does not become ready in time. */
 static int await_poll(struct journal_call *call, const char *why)
 {
-    struct journal_calls *calls = &call->master->journal_calls;
+    struct journal_calls *calls = &call->journals->calls;
 
-    if (clock_mono_ms() >= call->give_up_ms || call->master->draining)
+    if (clock_mono_ms() >= call->give_up_ms || call->journals->self->draining)
         return fail(call, DFS_EUNAVAILABLE, "%s", why);
     if (LIST_EMPTY(&calls->polling))
         loop_timer_set(&calls->timer, POLL_MS);
@@ -163,10 +164,10 @@ static int await_poll(struct journal_call *call, const char *why)
 
 static void on_poll(void *arg)
 {
-    struct master_server *m = arg;
-    struct journal_call *call = LIST_FIRST(&m->journal_calls.polling), *next;
+    struct journals *journals = arg;
+    struct journal_call *call = LIST_FIRST(&journals->calls.polling), *next;
 
-    LIST_INIT(&m->journal_calls.polling);
+    LIST_INIT(&journals->calls.polling);
     for (; call != NULL; call = next) {
         next = LIST_NEXT(call, polling);
         evaluate(call);
@@ -185,7 +186,7 @@ static int reject(struct journal_call *call, int rc)
     switch (rc) {
     case DFS_ELOADING:
         return fail(call, rc,
-                    registers_of(call->master)->rebuilding
+                    registers_of(call->journals->raft)->rebuilding
                         ? "the masters' list of disks and partitions is being rebuilt; if that was interrupted, run "
                           "`dfs journal rebuild` again"
                         : "the masters' state was lost or is outdated, so their list of disks and partitions must be "
@@ -226,7 +227,7 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
 
 static int make_change(struct journal_call *call, const struct journal_change *change)
 {
-    int rc = fsm_journals_check(registers_of(call->master), change);
+    int rc = fsm_journals_check(registers_of(call->journals->raft), change);
 
     if (rc == DFS_EAGAIN)
         return await_commit(call, change);
@@ -247,9 +248,9 @@ static int run_change(struct journal_call *call, enum journal_action action)
 /* Returns 0 unless the cluster has no file systems yet, and still runs a volume server of SeaweedFS. */
 static int reject_nodes_without_file_systems(struct journal_call *call)
 {
-    if (registers_of(call->master)->fs_collection[0] != '\0')
+    if (registers_of(call->journals->raft)->fs_collection[0] != '\0')
         return 0;
-    TOPOLOGY_FOREACH_NODE (n, &call->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, call->journals->topology)
         if (n->up && !n->keeps_sets)
             return fail(call, DFS_EUNSUPPORTED,
                         "the volume server %.100s runs SeaweedFS, which has no file systems: upgrade all volume servers first", n->url);
@@ -260,7 +261,7 @@ static int reject_nodes_without_file_systems(struct journal_call *call)
  * or "fs". */
 static bool needs_content_name(const struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
     enum journal_kind kind = call->request.reg.kind;
 
     return call->request.op == REGISTER_ENABLE && journal_kind_is_map(kind) &&
@@ -271,13 +272,13 @@ static bool needs_content_name(const struct journal_call *call)
  * the log knows and that is offline, or NULL. */
 static const char *server_that_may_have_journals(const struct journal_call *call)
 {
-    struct master_server *m = call->master;
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    struct journals *journals = call->journals;
+    const struct fsm *state = raft_cluster_fsm(journals->raft);
 
-    if (fsm_journals_enabled(&state->journals) || state->journals.searched || !sequencer_is_unconfirmed(m->sequencer))
+    if (fsm_journals_enabled(&state->journals) || state->journals.searched || !sequencer_is_unconfirmed(journals->sequencer))
         return NULL;
     for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
-        const struct data_node *n = topology_node_at(&m->topology, bytes_str(l->server));
+        const struct data_node *n = topology_node_at(journals->topology, bytes_str(l->server));
 
         if (l->use == LOCATION_IN_USE && (n == NULL || !n->up))
             return l->server;
@@ -288,13 +289,13 @@ static const char *server_that_may_have_journals(const struct journal_call *call
 /* Proposes the change that enables journals.  The names are the caller's, the earlier ones for a rebuild, or new ones. */
 static int enable(struct journal_call *call, enum journal_action action)
 {
-    struct master_server *m = call->master;
+    struct journals *journals = call->journals;
     struct journal_collections names = call->request.collections;
     struct journal_change change = {.action = action};
     const char *offline = action == JOURNAL_ENABLE ? server_that_may_have_journals(call) : NULL;
     bool is_for_fs = call->request.reg.kind == JOURNAL_KIND_FS;
 
-    if (lookup_may_miss(m))
+    if (lookup_may_miss(journals->lookups))
         return await_poll(call, "not all volume servers have reported their volumes yet: try again");
     if (offline != NULL)
         return fail(call, DFS_EUNAVAILABLE,
@@ -304,19 +305,20 @@ static int enable(struct journal_call *call, enum journal_action action)
     if (is_for_fs && reject_nodes_without_file_systems(call) != 0)
         return DFS_EUNSUPPORTED;
     if (action == JOURNAL_ENABLE)
-        collection_names_choose(m, &names);
+        collection_names_choose(journals->policies, &names);
     else if (names.log[0] == '\0')
-        collection_names_find(m, &names);
+        collection_names_find(journals->policies, &names);
     memcpy(change.log_collection, names.log, sizeof change.log_collection);
     memcpy(change.data_collection, names.data, sizeof change.data_collection);
     if (needs_content_name(call))
-        collection_names_choose_content(m, is_for_fs ? "fs" : "s3", is_for_fs ? change.fs_collection : change.s3_collection);
+        collection_names_choose_content(journals->policies, is_for_fs ? "fs" : "s3",
+                                        is_for_fs ? change.fs_collection : change.s3_collection);
     return make_change(call, &change);
 }
 
 static int run_enable(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
 
     if (!fsm_journals_enabled(j) || needs_content_name(call))
         return enable(call, JOURNAL_ENABLE);
@@ -343,12 +345,12 @@ static int run_rebuild_put(struct journal_call *call)
 
 static int run_rebuild_begin(struct journal_call *call)
 {
-    bool enabled = fsm_journals_enabled(registers_of(call->master));
+    bool enabled = fsm_journals_enabled(registers_of(call->journals->raft));
     int rc = enabled ? run_change(call, JOURNAL_REBUILD_BEGIN) : enable(call, JOURNAL_REBUILD_BEGIN);
 
     if (rc != 0)
         return rc;
-    call->response.lease_left_ms = registry_longest_lease_ms(call->master, call->request.force);
+    call->response.lease_left_ms = registry_longest_lease_ms(call->journals, call->request.force);
     if (call->response.lease_left_ms == 0)
         return 0;
     return fail(call, DFS_EBUSY, "a gateway may hold a lease for another %" PRIu64 " s",
@@ -371,7 +373,7 @@ static bool holder_is_ahead(const struct journal_call *call)
 /* Returns 0 unless the call of a holder shows that the registers are outdated. */
 static int check_holder(struct journal_call *call)
 {
-    if (!fsm_journals_enabled(registers_of(call->master)))
+    if (!fsm_journals_enabled(registers_of(call->journals->raft)))
         return reject(call, DFS_ELOADING);
     if (!holder_is_ahead(call))
         return 0;
@@ -380,7 +382,7 @@ static int check_holder(struct journal_call *call)
 
         snprintf(evidence, sizeof evidence, "a gateway knows a later state of its journal '%.100s' than the masters do",
                  register_of(call)->name);
-        registry_doubt(call->master, evidence);
+        registry_doubt(call->journals, evidence);
     }
     return reject(call, DFS_ELOADING);
 }
@@ -392,14 +394,14 @@ static int out_of_memory(struct journal_call *call)
 
 static int grant_lease(struct journal_call *call, const struct journal_register *reg, struct lease *lease)
 {
-    struct master_server *m = call->master;
+    struct journals *journals = call->journals;
     uint64_t now_ms = clock_mono_ms(); /* the loop's time may be from before the holder sent the call */
-    int rc = lease_renew(lease, reg, raft_cluster_is_confirmed(m->raft), now_ms);
+    int rc = lease_renew(lease, reg, raft_cluster_is_confirmed(journals->raft), now_ms);
 
     if (rc == DFS_EAGAIN)
         return await_poll(call, "a majority of the masters has not confirmed this leader: try again");
     if (rc == 0) {
-        m->journals.renewed_ms = now_ms;
+        journals->registry.renewed_ms = now_ms;
         return 0;
     }
     if (!call->synced && lease->takes_settled < lease->takes_proposed) {
@@ -414,11 +416,11 @@ static int reject_if_excluded(struct journal_call *call, const struct journal_re
 {
     struct verdict v;
 
-    if (verdict_admits_holder(call->master, reg->kind, address, call->request.report.common.gateways,
+    if (verdict_admits_holder(call->journals->controller, reg->kind, address, call->request.report.common.gateways,
                               call->response.excluded_gateways))
         return 0;
     return fail(call, DFS_EBUSY, "the node of this gateway is excluded, because %s",
-                verdict_on_gateway(call->master, address, &v) ? v.evidence : "it was faulty a moment ago");
+                verdict_on_gateway(call->journals->controller, address, &v) ? v.evidence : "it was faulty a moment ago");
 }
 
 static int run_renew(struct journal_call *call)
@@ -433,14 +435,14 @@ static int run_renew(struct journal_call *call)
         return reject(call, DFS_ESTALE);
     if (reject_if_excluded(call, reg, reg->address) != 0)
         return DFS_EBUSY;
-    lease = registry_lease(call->master, reg);
+    lease = registry_lease(call->journals, reg);
     if (lease == NULL)
         return out_of_memory(call);
     rc = grant_lease(call, reg, lease);
     if (rc != 0)
         return rc;
     attachments_note_clients(call, reg);
-    verdict_list_excluded_servers(call->master, call->response.excluded_servers);
+    verdict_list_excluded_servers(call->journals->controller, call->response.excluded_servers);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
     lease->report_version = reg->version;
@@ -453,7 +455,7 @@ static int run_take(struct journal_call *call)
     struct journal_change change = change_of(call, JOURNAL_TAKE);
     const struct journal_register *reg = register_of(call);
     struct lease *lease;
-    int rc = fsm_journals_check(registers_of(call->master), &change);
+    int rc = fsm_journals_check(registers_of(call->journals->raft), &change);
 
     if (!call->synced) /* the volume servers may have shown that the log is outdated */
         return await_barrier(call);
@@ -461,7 +463,7 @@ static int run_take(struct journal_call *call)
         return reject(call, rc);
     if (reject_if_excluded(call, reg, change.reg.address) != 0)
         return DFS_EBUSY;
-    lease = registry_lease(call->master, reg);
+    lease = registry_lease(call->journals, reg);
     if (lease == NULL)
         return out_of_memory(call);
     attachments_note_clients(call, reg); /* also after the commit, which gives a new client its role */
@@ -529,7 +531,7 @@ static int run_request(struct journal_call *call)
 
     if (reg == NULL)
         return reject(call, DFS_ENOTFOUND);
-    lease = registry_lease(call->master, reg);
+    lease = registry_lease(call->journals, reg);
     if (lease != NULL && reg->holder != 0)
         lease_add_request(lease, &call->request.requests[0], clock_mono_ms());
     return 0;
@@ -543,14 +545,14 @@ static int run_get(struct journal_call *call)
     if (register_of(call) == NULL && strcmp(call->request.reg.name, "fs/0") == 0 && reject_nodes_without_file_systems(call) != 0)
         return DFS_EUNSUPPORTED;
     if (register_of(call) == NULL) /* a rebuild may yet find it */
-        return reject(call, registers_of(call->master)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
+        return reject(call, registers_of(call->journals->raft)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
     attachments_note_clients(call, register_of(call));
     return is_current(call) ? 0 : await_barrier(call);
 }
 
 static int run_list(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call->master);
+    const struct fsm_journals *j = registers_of(call->journals->raft);
     struct journal_message *response = &call->response;
     uint64_t after = call->request.reg.id;
     struct journal_view view;
@@ -560,7 +562,7 @@ static int run_list(struct journal_call *call)
     for (uint32_t i = fsm_journals_position(j, after); i < j->count && response->page_count < REGISTER_PAGE_MAX; i++) {
         if (j->all[i].reg.id == after)
             continue;
-        registry_view(call->master, &j->all[i].reg, &view);
+        registry_view(call->journals, &j->all[i].reg, &view);
         response->page[response->page_count++] = view.reg;
     }
     return 0;
@@ -568,10 +570,10 @@ static int run_list(struct journal_call *call)
 
 static int run_reclaim(struct journal_call *call)
 {
-    const char *base = registers_of(call->master)->fs_collection;
+    const char *base = registers_of(call->journals->raft)->fs_collection;
     const char *named = call->request.collection;
 
-    policy_room_reclaim(call->master, collection_has_base(named, base) ? named : base, call->request.wanted_bytes);
+    policy_room_reclaim(call->journals->policies, collection_has_base(named, base) ? named : base, call->request.wanted_bytes);
     return 0;
 }
 
@@ -579,7 +581,7 @@ static int run_reclaim(struct journal_call *call)
 static int run_choose(struct journal_call *call)
 {
     enum collection_role role = collection_role_for(call->request.reg.kind);
-    int rc = derived_check_choice(call->master, role, call->request.collection, call->response.error,
+    int rc = derived_check_choice(call->journals->policies, role, call->request.collection, call->response.error,
                                   sizeof call->response.error);
 
     return rc == 0 || is_current(call) ? rc : await_barrier(call);
@@ -589,7 +591,7 @@ static int run_choose(struct journal_call *call)
 
 static const struct disk_keys *keys_of(const struct journal_call *call)
 {
-    return &raft_cluster_fsm(call->master->raft)->disk_keys;
+    return &raft_cluster_fsm(call->journals->raft)->disk_keys;
 }
 
 static int change_key(struct journal_call *call, enum entry_op op)
@@ -612,7 +614,7 @@ static int run_list_keys(struct journal_call *call)
     if (!is_current(call))
         return await_barrier(call);
     call->response.keys_version = keys->version;
-    gateway_list_addresses(&call->master->journals.gateways, clock_mono_ms(), call->response.nbd_gateways);
+    gateway_list_addresses(&call->journals->registry.gateways, clock_mono_ms(), call->response.nbd_gateways);
     if (at < keys->count && call->request.keys_version != keys->version) {
         call->response.keys = &keys->all[at];
         call->response.key_count = (uint32_t)min_u64(keys->count - at, REGISTER_KEYS_PAGE_MAX);
@@ -694,14 +696,15 @@ static const char *missing_parameter(const struct journal_message *request)
 /* Only the volume servers can show that the Raft log is outdated, or that an empty one has lost journals. */
 static bool awaits_volume_servers(const struct journal_call *call)
 {
-    const struct master_server *m = call->master;
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct journals *journals = call->journals;
+    const struct fsm *state = raft_cluster_fsm(journals->raft);
 
     if (call->request.op == REGISTER_RENEW)
         return false;
-    if (m->topology.nodes_up == 0 && lookup_starting(m))
+    if (journals->topology->nodes_up == 0 && lookup_starting(journals->lookups))
         return true;
-    return !fsm_journals_enabled(&state->journals) && sequencer_is_unconfirmed(m->sequencer) && lookup_may_miss(m);
+    return !fsm_journals_enabled(&state->journals) && sequencer_is_unconfirmed(journals->sequencer) &&
+           lookup_may_miss(journals->lookups);
 }
 
 static bool works_during_rebuild(const struct journal_call *call)
@@ -709,7 +712,7 @@ static bool works_during_rebuild(const struct journal_call *call)
     enum register_op op = call->request.op;
 
     if (op == REGISTER_GET || op == REGISTER_LIST)
-        return registers_of(call->master)->rebuilding;
+        return registers_of(call->journals->raft)->rebuilding;
     if (op == REGISTER_ADD_KEY || op == REGISTER_REMOVE_KEY || op == REGISTER_LIST_KEYS)
         return true;
     return op == REGISTER_REBUILD_BEGIN || op == REGISTER_REBUILD_PUT || op == REGISTER_REBUILD_END;
@@ -717,9 +720,9 @@ static bool works_during_rebuild(const struct journal_call *call)
 
 static int step(struct journal_call *call)
 {
-    struct master_server *m = call->master;
+    struct journals *journals = call->journals;
 
-    if (!master_leads(m) || m->draining)
+    if (!master_leads(journals->self) || journals->self->draining)
         return fail(call, DFS_EUNAVAILABLE, "this master is no longer the leader, or is stopping");
     if (call->request.op == REGISTER_ANNOUNCE) {
         attachments_announce(call);
@@ -728,7 +731,7 @@ static int step(struct journal_call *call)
     }
     if (awaits_volume_servers(call))
         return await_poll(call, "the master has just started, and waits for the volume servers: try again");
-    if (!works_during_rebuild(call) && registry_needs_rebuild(m))
+    if (!works_during_rebuild(call) && registry_needs_rebuild(journals))
         return reject(call, DFS_ELOADING);
     switch (call->request.op) {
     case REGISTER_ENABLE:
@@ -787,12 +790,12 @@ static void evaluate(struct journal_call *call)
         finish(call, rc);
 }
 
-void journal_call_run(struct master_server *m, struct journal_call *call)
+void journal_call_run(struct journals *journals, struct journal_call *call)
 {
     const char *missing = missing_parameter(&call->request);
 
     CHECK(call->request.op != REGISTER_LIST || call->response.page != NULL);
-    call->master = m;
+    call->journals = journals;
     call->give_up_ms = clock_mono_ms() + PATIENCE_MS;
     if (missing == NULL) {
         evaluate(call);
@@ -802,14 +805,14 @@ void journal_call_run(struct master_server *m, struct journal_call *call)
     call->done(call);
 }
 
-void journal_calls_init(struct master_server *m)
+void journal_calls_init(struct journals *journals)
 {
-    loop_timer_init(&m->journal_calls.timer, m->loop, on_poll, m);
+    loop_timer_init(&journals->calls.timer, journals->loop, on_poll, journals);
 }
 
-void journal_calls_stop(struct master_server *m)
+void journal_calls_stop(struct journals *journals)
 {
-    CHECK(m->draining);
-    on_poll(m);
-    loop_timer_release(&m->journal_calls.timer);
+    CHECK(journals->self->draining);
+    on_poll(journals);
+    loop_timer_release(&journals->calls.timer);
 }

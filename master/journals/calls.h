@@ -11,7 +11,7 @@
 #include "net/cluster/journal_message.h"
 #include "net/sys/loop.h"
 
-struct master_server;
+struct journals;
 
 /* The caller owns it, zeroes it, and sets the first fields.  It must stay valid until done(). */
 struct journal_call {
@@ -22,7 +22,7 @@ struct journal_call {
     void *arg;
 
     /* private */
-    struct master_server *master;
+    struct journals *journals;
     uint64_t give_up_ms;
     bool synced, proposed;   /* an entry was committed after the call arrived; that entry was the call's own change */
     uint64_t takes_proposed; /* of the journal's lease, when the barrier was requested */
@@ -31,18 +31,18 @@ struct journal_call {
     LIST_ENTRY(journal_call) polling;
 };
 
-/* The calls that wait for the leader to become ready; embedded in the master. */
+/* The calls that wait for the leader to become ready; embedded in struct journals. */
 struct journal_calls {
     LIST_HEAD(, journal_call) polling;
     struct loop_timer timer;
 };
 
-/* Call it once, when m->loop is set. */
-void journal_calls_init(struct master_server *m);
-/* Ends the calls that still wait.  Call it after sequencer_stop() and raft_cluster_stop(); m->journal_calls may be zeroed. */
-void journal_calls_stop(struct master_server *m);
+/* Call it once, when `journals` has its parts. */
+void journal_calls_init(struct journals *journals);
+/* Ends the calls that still wait.  Call it after sequencer_stop() and raft_cluster_stop(). */
+void journal_calls_stop(struct journals *journals);
 
 /* Checks the request, carries it out and calls done().  The wait ends at the latest when this master stops being the leader. */
-void journal_call_run(struct master_server *m, struct journal_call *call);
+void journal_call_run(struct journals *journals, struct journal_call *call);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "master/master.h"
+#include "master/journals/journals.h"
 #include "master/topology/collection_totals.h"
 
 /* Cleaners leave about this share of the live bytes dead, even while a drain waits for them. */
@@ -31,12 +31,12 @@ static void count_journal(struct tally *t, const struct journal_view *view)
 }
 
 /* Only the bytes, of the base and of the collections that are derived from it. */
-static struct topo_usage usage_of(const struct master_server *m, const char *base)
+static struct topo_usage usage_of(const struct topology *t, const char *base)
 {
     struct topo_usage sum = {0};
 
-    for (uint32_t i = 0; i < m->topology.collection_count; i++) {
-        const struct collection_totals *totals = m->topology.collections[i];
+    for (uint32_t i = 0; i < t->collection_count; i++) {
+        const struct collection_totals *totals = t->collections[i];
 
         if (!collection_has_base(totals->name, base))
             continue;
@@ -53,20 +53,20 @@ static double in_all_replicas(struct topo_usage usage, double dead_bytes)
     return fmin(share, 1) * (double)usage.all_bytes;
 }
 
-double journals_dead_share(struct master_server *m)
+double journals_dead_share(struct journals *journals)
 {
-    const struct fsm_journals *journals = &raft_cluster_fsm(m->raft)->journals;
-    struct topo_usage fs = usage_of(m, journals->fs_collection);
+    const struct fsm_journals *registers = &raft_cluster_fsm(journals->raft)->journals;
+    struct topo_usage fs = usage_of(journals->topology, registers->fs_collection);
     struct tally t = {0};
     struct journal_view view;
 
-    for (uint32_t i = 0; i < journals->count; i++) {
-        registry_view(m, &journals->all[i].reg, &view);
+    for (uint32_t i = 0; i < registers->count; i++) {
+        registry_view(journals, &registers->all[i].reg, &view);
         count_journal(&t, &view);
     }
-    double bytes = in_all_replicas(usage_of(m, journals->data_collection), t.disk_dead_bytes);
+    double bytes = in_all_replicas(usage_of(journals->topology, registers->data_collection), t.disk_dead_bytes);
 
-    bytes += in_all_replicas(usage_of(m, journals->s3_collection), t.s3_trash_bytes);
+    bytes += in_all_replicas(usage_of(journals->topology, registers->s3_collection), t.s3_trash_bytes);
     bytes += in_all_replicas(fs, (double)fs.bytes - (1 + LEFT_SHARE) * t.fs_live_bytes);
-    return fmin(bytes / ((double)topology_usage(&m->topology, NULL).all_bytes + 1), 1);
+    return fmin(bytes / ((double)topology_usage(journals->topology, NULL).all_bytes + 1), 1);
 }

@@ -4,13 +4,13 @@
 
 #include "net/cluster/journal_message.h"
 
-struct master_server;
+struct journals;
 
 /* The room of each collection of the gateways, for that journal or, if *reg is zeroed, for any.  The derived collection of a
  * disk stands for the data collection.
  * Zeroed while that is unknown.  The master's loop. */
-struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg);
+struct journal_space journal_free_space(struct journals *journals, const struct journal_register *reg);
 /* Sets the room of each collection that *rooms names, likewise. */
-void journal_measure_rooms(struct master_server *m, const struct journal_register *reg, struct named_rooms *rooms);
+void journal_measure_rooms(struct journals *journals, const struct journal_register *reg, struct named_rooms *rooms);
 
 #endif

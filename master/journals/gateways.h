@@ -5,6 +5,8 @@
 
 #include "net/cluster/journal_message.h"
 
+struct listed_gateway;
+
 /* Zeroed, it is empty.  The owner frees `v`. */
 struct gateway_list {
     struct listed_gateway {

@@ -2,19 +2,19 @@
 #include "master/journals/open_failures.h"
 
 #include "master/base/registers.h"
-#include "master/master.h"
+#include "master/journals/journals.h"
 #include "net/sys/clock.h"
 
 /* Longer than an attempt of a gateway, which waits for an unavailable volume. */
 #define UNREPEATED_MS 90000u
 
-void open_failures_note(struct master_server *m, const struct journal_message *report, uint64_t cause)
+void open_failures_note(struct journals *journals, const struct journal_message *report, uint64_t cause)
 {
-    const struct journal_register *reg = fsm_journals_find(registers_of(m), report->reg.id);
+    const struct journal_register *reg = fsm_journals_find(registers_of(journals->raft), report->reg.id);
 
-    if (!master_leads(m) || reg == NULL || !register_has_root(reg, &report->reg.root))
+    if (!master_leads(journals->self) || reg == NULL || !register_has_root(reg, &report->reg.root))
         return;
-    struct lease *lease = registry_lease(m, reg);
+    struct lease *lease = registry_lease(journals, reg);
 
     if (lease == NULL)
         return;
@@ -42,15 +42,15 @@ static bool still_holds(const struct lease *lease, const struct journal_register
     return f->epoch == reg->epoch && !is_held && is_recent;
 }
 
-bool open_failures_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out)
+bool open_failures_next(const struct journals *journals, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out)
 {
-    while (*cursor < m->journals.lease_count) {
-        const struct lease *lease = &m->journals.leases[*cursor];
+    while (*cursor < journals->registry.lease_count) {
+        const struct lease *lease = &journals->registry.leases[*cursor];
 
         ++*cursor;
         if (lease->failure.cause == OPEN_FAILURE_NONE)
             continue;
-        const struct journal_register *reg = fsm_journals_find(registers_of(m), lease->journal_id);
+        const struct journal_register *reg = fsm_journals_find(registers_of(journals->raft), lease->journal_id);
 
         if (reg != NULL && reg->kind == kind && reg->name[0] != '\0' && still_holds(lease, reg)) {
             *out = (struct failed_journal){reg, &lease->failure};

@@ -6,10 +6,10 @@
 #include "master/journals/lease.h"
 #include "net/cluster/journal_message.h"
 
-struct master_server;
+struct journals;
 
 /* Keeps a report, unless the register has changed since the sender read it, or memory is short.  `cause` is as it was sent. */
-void open_failures_note(struct master_server *m, const struct journal_message *report, uint64_t cause);
+void open_failures_note(struct journals *journals, const struct journal_message *report, uint64_t cause);
 
 /* Both pointers are valid for the current step of the loop. */
 struct failed_journal {
@@ -19,6 +19,6 @@ struct failed_journal {
 
 /* Sets *out to the next journal of that kind that still cannot be opened, from *cursor on, which begins at 0.  Returns false after
  * the last. */
-bool open_failures_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out);
+bool open_failures_next(const struct journals *journals, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out);
 
 #endif

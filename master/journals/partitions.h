@@ -5,6 +5,8 @@
 
 #include "master/journals/registry.h"
 
+struct journals;
+
 struct partition_status {
     uint32_t index;
     bool is_held, is_waiting;
@@ -14,6 +16,6 @@ struct partition_status {
 /* What the names of the journals of that kind begin with.  Static. */
 const char *partition_prefix(enum journal_kind kind);
 /* Sets *out to the next partition of that kind from the register *cursor on.  Returns false after the last. */
-bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out);
+bool partition_status_next(const struct journals *journals, enum journal_kind kind, uint32_t *cursor, struct partition_status *out);
 
 #endif

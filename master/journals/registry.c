@@ -4,17 +4,17 @@
 #include <stdio.h>
 
 #include "master/base/registers.h"
+#include "master/journals/journals.h"
 #include "master/journals/lease.h"
-#include "master/master.h"
 #include "master/policy/collection_names.h"
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
-void registry_lead(struct master_server *m)
+void registry_lead(struct journals *journals)
 {
-    m->journals.inherited_ms = clock_mono_ms() + RAFT_CONFIRMED_MS;
+    journals->registry.inherited_ms = clock_mono_ms() + RAFT_CONFIRMED_MS;
 }
 
 void registry_release(struct journal_registry *r)
@@ -37,39 +37,39 @@ static void on_marked(void *arg, int rc, const char *why)
     r->doubted &= rc != 0;
 }
 
-void registry_sweep(struct master_server *m)
+void registry_sweep(struct journals *journals)
 {
-    struct journal_registry *r = &m->journals;
+    struct journal_registry *r = &journals->registry;
     struct entry mark = {.op = ENTRY_JOURNAL_CHANGE, .journal_change.action = JOURNAL_MARK_STALE};
 
     if (r->doubted && !r->marking)
-        r->marking = raft_cluster_propose(m->raft, &mark, on_marked, r) == 0;
+        r->marking = raft_cluster_propose(journals->raft, &mark, on_marked, r) == 0;
 }
 
-void registry_doubt(struct master_server *m, const char *evidence)
+void registry_doubt(struct journals *journals, const char *evidence)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(journals->raft);
     bool has_state = fsm_journals_enabled(j) || j->searched || j->rebuilding;
 
-    if (!has_state || m->journals.doubted)
+    if (!has_state || journals->registry.doubted)
         return;
     if (fsm_journals_enabled(j))
         log_warning("%s, so the masters' state is outdated: the gateways wait until `dfs journal rebuild` has run", evidence);
-    snprintf(m->journals.evidence, sizeof m->journals.evidence, "%s", evidence);
-    m->journals.doubted = true;
-    registry_sweep(m);
+    snprintf(journals->registry.evidence, sizeof journals->registry.evidence, "%s", evidence);
+    journals->registry.doubted = true;
+    registry_sweep(journals);
 }
 
-bool registry_needs_rebuild(struct master_server *m)
+bool registry_needs_rebuild(struct journals *journals)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm *state = raft_cluster_fsm(journals->raft);
     struct journal_collections found;
 
     if (fsm_journals_enabled(&state->journals))
-        return m->journals.doubted || fsm_journals_need_rebuild(&state->journals);
+        return journals->registry.doubted || fsm_journals_need_rebuild(&state->journals);
     /* A log that has seen the whole life of its cluster knows that such a collection is a user's. */
-    return sequencer_is_unconfirmed(m->sequencer) && !state->journals.searched &&
-           (m->journals.were_enabled || collection_names_find(m, &found));
+    return sequencer_is_unconfirmed(journals->sequencer) && !state->journals.searched &&
+           (journals->registry.were_enabled || collection_names_find(journals->policies, &found));
 }
 
 /* ---- leases ---- */
@@ -86,13 +86,13 @@ static struct lease *find_lease(const struct journal_registry *r, uint64_t journ
     return at < r->lease_count && r->leases[at].journal_id == journal_id ? &r->leases[at] : NULL;
 }
 
-static void drop_leases_of_removed_journals(struct master_server *m)
+static void drop_leases_of_removed_journals(struct journals *journals)
 {
-    struct journal_registry *r = &m->journals;
+    struct journal_registry *r = &journals->registry;
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < r->lease_count; i++) {
-        if (fsm_journals_find(registers_of(m), r->leases[i].journal_id) != NULL)
+        if (fsm_journals_find(registers_of(journals->raft), r->leases[i].journal_id) != NULL)
             r->leases[kept++] = r->leases[i];
         else
             lease_release(&r->leases[i]);
@@ -100,16 +100,16 @@ static void drop_leases_of_removed_journals(struct master_server *m)
     r->lease_count = kept;
 }
 
-struct lease *registry_lease(struct master_server *m, const struct journal_register *reg)
+struct lease *registry_lease(struct journals *journals, const struct journal_register *reg)
 {
-    struct journal_registry *r = &m->journals;
+    struct journal_registry *r = &journals->registry;
     struct lease *l = find_lease(r, reg->id);
 
     if (l != NULL && l->epoch == reg->epoch)
         return l;
     if (l == NULL) {
-        if (r->lease_count >= registers_of(m)->count)
-            drop_leases_of_removed_journals(m);
+        if (r->lease_count >= registers_of(journals->raft)->count)
+            drop_leases_of_removed_journals(journals);
         if (!ARRAY_RESERVE(r->leases, r->lease_cap, r->lease_count + 1))
             return NULL;
         uint32_t at = lease_position(r, reg->id);
@@ -121,13 +121,13 @@ struct lease *registry_lease(struct master_server *m, const struct journal_regis
     return l;
 }
 
-void registry_view(const struct master_server *m, const struct journal_register *reg, struct journal_view *out)
+void registry_view(const struct journals *journals, const struct journal_register *reg, struct journal_view *out)
 {
-    const struct lease *l = find_lease(&m->journals, reg->id);
+    const struct lease *l = find_lease(&journals->registry, reg->id);
     struct lease inherited = {0};
 
     if (l == NULL || l->epoch != reg->epoch) {
-        lease_reset(&inherited, reg, m->journals.inherited_ms);
+        lease_reset(&inherited, reg, journals->registry.inherited_ms);
         l = &inherited;
     }
     *out = (struct journal_view){.reg = *reg, .lease_left_ms = lease_left_ms(l, reg, clock_mono_ms())};
@@ -141,12 +141,12 @@ void registry_view(const struct master_server *m, const struct journal_register 
         out->report = l->report;
 }
 
-uint64_t registry_longest_lease_ms(const struct master_server *m, bool trust_registers)
+uint64_t registry_longest_lease_ms(const struct journals *journals, bool trust_registers)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm *state = raft_cluster_fsm(journals->raft);
     const struct fsm_journals *j = &state->journals;
     uint64_t now_ms = clock_mono_ms(), longest_ms = 0;
-    uint64_t unknown_until_ms = max_u64(m->journals.inherited_ms, m->journals.renewed_ms) + JOURNAL_LEASE_MAX_MS;
+    uint64_t unknown_until_ms = max_u64(journals->registry.inherited_ms, journals->registry.renewed_ms) + JOURNAL_LEASE_MAX_MS;
     bool never_had_journals = j->tentative && !state->ids.unconfirmed;
 
     if (j->stale && !never_had_journals && !trust_registers && now_ms < unknown_until_ms)
@@ -154,7 +154,7 @@ uint64_t registry_longest_lease_ms(const struct master_server *m, bool trust_reg
     for (uint32_t i = 0; i < j->count; i++) {
         struct journal_view view;
 
-        registry_view(m, &j->all[i].reg, &view);
+        registry_view(journals, &j->all[i].reg, &view);
         longest_ms = max_u64(longest_ms, view.lease_left_ms);
     }
     return longest_ms;

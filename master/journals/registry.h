@@ -13,10 +13,10 @@
 /* A shorter wait, such as one for a silent volume server, is part of normal operation and is not shown. */
 #define JOURNAL_WAIT_SHOWN_MS 3000u
 
+struct journals;
 struct lease;
-struct master_server;
 
-/* Embedded in the master; zeroed, it is empty. */
+/* Embedded in struct journals; zeroed, it is empty. */
 struct journal_registry {
     struct lease *leases; /* by ascending journal id; only those that a call has needed */
     uint32_t lease_count, lease_cap;
@@ -30,20 +30,20 @@ struct journal_registry {
 };
 
 /* This master has become the leader, or has ceased to be. */
-void registry_lead(struct master_server *m);
+void registry_lead(struct journals *journals);
 void registry_release(struct journal_registry *r);
 
 /* A server or a holder knows of a state that is newer than the Raft log.  `evidence` is a clause that names it,
  * for the log and the status. */
-void registry_doubt(struct master_server *m, const char *evidence);
+void registry_doubt(struct journals *journals, const char *evidence);
 /* Repeats the work of registry_doubt() if the Raft log did not take its entry.  Call it periodically. */
-void registry_sweep(struct master_server *m);
+void registry_sweep(struct journals *journals);
 /* Whether journal calls are rejected until `dfs journal rebuild` has run.  That includes a log that does not know of journals,
  * while volumes exist that may hold some. */
-bool registry_needs_rebuild(struct master_server *m);
+bool registry_needs_rebuild(struct journals *journals);
 
 /* The lease of a register of the Raft log, valid until this function is called again.  NULL if out of memory. */
-struct lease *registry_lease(struct master_server *m, const struct journal_register *reg);
+struct lease *registry_lease(struct journals *journals, const struct journal_register *reg);
 
 /* A journal as calls and the status show it. */
 struct journal_view {
@@ -53,10 +53,10 @@ struct journal_view {
     bool has_report;
     bool was_unused; /* the holder's last report to this leader counted no clients */
 };
-void registry_view(const struct master_server *m, const struct journal_register *reg, struct journal_view *out);
+void registry_view(const struct journals *journals, const struct journal_register *reg, struct journal_view *out);
 
 /* How long a rebuild must wait until no holder believes in a lease.  Outdated registers do not show all leases, so the longest
  * possible one is assumed for them, unless `trust_registers` is set. */
-uint64_t registry_longest_lease_ms(const struct master_server *m, bool trust_registers);
+uint64_t registry_longest_lease_ms(const struct journals *journals, bool trust_registers);
 
 #endif

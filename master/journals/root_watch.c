@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "master/base/registers.h"
+#include "master/journals/journals.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -30,7 +30,7 @@ struct watched_root {
 };
 
 struct root_watch {
-    struct master_server *master;
+    struct journals *journals;
     tail_volumes_fn *decode;
     struct watched_root *roots; /* by ascending journal id */
     uint32_t count, cap;
@@ -73,7 +73,7 @@ static void drop_removed_journals(struct root_watch *w)
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < w->count; i++) {
-        if (fsm_journals_find(registers_of(w->master), w->roots[i].journal_id) != NULL)
+        if (fsm_journals_find(registers_of(w->journals->raft), w->roots[i].journal_id) != NULL)
             w->roots[kept++] = w->roots[i];
         else
             free(w->roots[i].volumes);
@@ -91,7 +91,7 @@ static struct watched_root *find_or_add_root(struct root_watch *w, const struct 
     if (r != NULL) {
         free(r->volumes);
     } else {
-        if (w->count >= registers_of(w->master)->count)
+        if (w->count >= registers_of(w->journals->raft)->count)
             drop_removed_journals(w);
         if (!ARRAY_RESERVE(w->roots, w->cap, w->count + 1))
             return NULL;
@@ -104,9 +104,9 @@ static struct watched_root *find_or_add_root(struct root_watch *w, const struct 
     return r;
 }
 
-struct root_facts root_watch_facts(const struct master_server *m, const struct journal_register *reg)
+struct root_facts root_watch_facts(const struct journals *journals, const struct journal_register *reg)
 {
-    const struct watched_root *r = find_root(m->roots, reg);
+    const struct watched_root *r = find_root(journals->roots, reg);
 
     if (r == NULL)
         return (struct root_facts){.state = ROOT_UNREAD};
@@ -125,41 +125,43 @@ static bool has_ssd_volumes(const struct data_node *n)
     return n->up && data_node_disks(n, DISK_TYPE_JOURNAL).volume_count > 0;
 }
 
-bool master_server_has_ssd_volumes(const struct master_server *m)
+bool root_watch_has_ssd_volumes(const struct topology *t)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (has_ssd_volumes(n))
             return true;
     return false;
 }
 
-static bool is_active(const struct master_server *m)
+static bool is_active(const struct journals *journals)
 {
-    if (m->roots->decode == NULL || !master_leads(m) || m->draining || fsm_journals_need_rebuild(registers_of(m)))
+    if (journals->roots->decode == NULL || !master_leads(journals->self) || journals->self->draining ||
+        fsm_journals_need_rebuild(registers_of(journals->raft)))
         return false;
-    return m->topology.volume_count < sequencer_max_volume_id(m->sequencer) || master_server_has_ssd_volumes(m);
+    return journals->topology->volume_count < sequencer_max_volume_id(journals->sequencer) ||
+           root_watch_has_ssd_volumes(journals->topology);
 }
 
-static bool is_needed(const struct master_server *m, const struct journal_register *reg)
+static bool is_needed(const struct journals *journals, const struct journal_register *reg)
 {
     struct journal_view view;
 
-    if (reg->name[0] == '\0' || root_watch_facts(m, reg).state == ROOT_KNOWN)
+    if (reg->name[0] == '\0' || root_watch_facts(journals, reg).state == ROOT_KNOWN)
         return false;
-    if (root_watch_is_flushing(m))
+    if (root_watch_is_flushing(journals))
         return true;
-    registry_view(m, reg, &view);
+    registry_view(journals, reg, &view);
     return !journal_view_is_served(&view);
 }
 
-bool root_watch_is_behind(const struct master_server *m)
+bool root_watch_is_behind(const struct journals *journals)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(journals->raft);
 
-    if (!is_active(m))
+    if (!is_active(journals))
         return false;
     for (uint32_t i = 0; i < j->count; i++)
-        if (is_needed(m, &j->all[i].reg))
+        if (is_needed(journals, &j->all[i].reg))
             return true;
     return false;
 }
@@ -204,7 +206,7 @@ static void on_read(struct object_op *op, int rc)
 /* Each attempt asks another replica. */
 static bool start_read(struct root_watch *w, const struct watched_root *r)
 {
-    const struct topo_volume *v = topology_find(&w->master->topology, r->fid.volume_id);
+    const struct topo_volume *v = topology_find(w->journals->topology, r->fid.volume_id);
 
     if (v == NULL || topo_volume_named(v) == 0)
         return false;
@@ -213,7 +215,7 @@ static bool start_read(struct root_watch *w, const struct watched_root *r)
     if (!n->reachable)
         return false;
     w->server = n->reach;
-    w->client = (struct object_client){.loop = w->master->loop, .timeout_ms = READ_TIMEOUT_MS, .http = w->master->client};
+    w->client = (struct object_client){.loop = w->journals->loop, .timeout_ms = READ_TIMEOUT_MS, .http = w->journals->client};
     w->op.req = (struct object_request){.kind = OBJECT_READ,
                                         .fid = r->fid,
                                         .addr = &w->server,
@@ -227,18 +229,18 @@ static bool start_read(struct root_watch *w, const struct watched_root *r)
 }
 
 /* The journals take turns, so that one whose root changes often does not keep the others waiting. */
-void root_watch_step(struct master_server *m)
+void root_watch_step(struct journals *journals)
 {
-    struct root_watch *w = m->roots;
-    const struct fsm_journals *j = registers_of(m);
+    struct root_watch *w = journals->roots;
+    const struct fsm_journals *j = registers_of(journals->raft);
 
-    if (w->is_reading || !is_active(m))
+    if (w->is_reading || !is_active(journals))
         return;
     uint32_t last = fsm_journals_position(j, w->journal_id);
 
     for (uint32_t i = 1; i <= j->count; i++) {
         const struct journal_register *reg = &j->all[(last + i) % j->count].reg;
-        struct watched_root *r = is_needed(m, reg) ? find_or_add_root(w, reg) : NULL;
+        struct watched_root *r = is_needed(journals, reg) ? find_or_add_root(w, reg) : NULL;
 
         if (r == NULL || clock_mono_ms() < r->retry_ms)
             continue;
@@ -248,17 +250,17 @@ void root_watch_step(struct master_server *m)
     }
 }
 
-static void on_next_read(void *master)
+static void on_next_read(void *journals)
 {
-    root_watch_step(master);
+    root_watch_step(journals);
 }
 
 /* ---- emptying the journal directories ---- */
 
-static bool may_have_tail_on_ssd(struct master_server *m, const struct root_facts *root)
+static bool may_have_tail_on_ssd(struct topology *t, const struct root_facts *root)
 {
     for (uint32_t i = 0; i < root->tail_volume_count; i++) {
-        const struct topo_volume *v = topology_find(&m->topology, root->tail_volumes[i]);
+        const struct topo_volume *v = topology_find(t, root->tail_volumes[i]);
 
         for (uint32_t k = 0; v != NULL && k < v->replica_count; k++)
             if (v->replicas[k].disk_type == DISK_TYPE_JOURNAL)
@@ -267,30 +269,30 @@ static bool may_have_tail_on_ssd(struct master_server *m, const struct root_fact
     return root->state != ROOT_KNOWN;
 }
 
-void master_server_request_flush(struct master_server *m)
+void root_watch_request_flush(struct journals *journals)
 {
-    m->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
-    m->roots->last_request_ms = clock_mono_ms();
+    journals->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
+    journals->roots->last_request_ms = clock_mono_ms();
 }
 
-void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out)
+void root_watch_flush_ssds(struct journals *journals, struct ssd_tails *out)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(journals->raft);
     struct journal_view view;
 
     *out = (struct ssd_tails){0};
-    master_server_request_flush(m);
-    if (!master_server_has_ssd_volumes(m))
+    root_watch_request_flush(journals);
+    if (!root_watch_has_ssd_volumes(journals->topology))
         return;
-    root_watch_step(m);
+    root_watch_step(journals);
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
-        struct root_facts root = root_watch_facts(m, reg);
+        struct root_facts root = root_watch_facts(journals, reg);
 
-        if (reg->name[0] == '\0' || !may_have_tail_on_ssd(m, &root))
+        if (reg->name[0] == '\0' || !may_have_tail_on_ssd(journals->topology, &root))
             continue;
-        registry_view(m, reg, &view);
-        if (is_active(m) && (view.lease_left_ms != 0 || root.state == ROOT_UNREAD))
+        registry_view(journals, reg, &view);
+        if (is_active(journals) && (view.lease_left_ms != 0 || root.state == ROOT_UNREAD))
             out->moving++;
         else
             out->stranded++;
@@ -306,9 +308,9 @@ static bool lists_volume(const struct watched_root *r, uint32_t volume_id)
     return false;
 }
 
-static enum tail_use tail_use_of(struct master_server *m, const struct journal_register *reg, uint32_t volume_id)
+static enum tail_use tail_use_of(struct journals *journals, const struct journal_register *reg, uint32_t volume_id)
 {
-    const struct watched_root *r = find_root(m->roots, reg);
+    const struct watched_root *r = find_root(journals->roots, reg);
     struct journal_view view;
 
     if (r == NULL || (r->state != ROOT_KNOWN && r->failures < READ_ATTEMPTS))
@@ -317,20 +319,20 @@ static enum tail_use tail_use_of(struct master_server *m, const struct journal_r
         return TAIL_NEEDED;
     if (!lists_volume(r, volume_id))
         return TAIL_UNUSED;
-    registry_view(m, reg, &view);
+    registry_view(journals, reg, &view);
     return journal_view_is_served(&view) ? TAIL_PENDING : TAIL_NEEDED;
 }
 
-enum tail_use master_server_tail_use(struct master_server *m, uint32_t volume_id)
+enum tail_use root_watch_tail_use(struct journals *journals, uint32_t volume_id)
 {
-    const struct fsm_journals *j = registers_of(m);
+    const struct fsm_journals *j = registers_of(journals->raft);
     enum tail_use most = TAIL_UNUSED;
 
-    if (!is_active(m) || registry_needs_rebuild(m))
+    if (!is_active(journals) || registry_needs_rebuild(journals))
         return TAIL_NEEDED;
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
-        enum tail_use use = reg->name[0] != '\0' ? tail_use_of(m, reg, volume_id) : TAIL_UNUSED;
+        enum tail_use use = reg->name[0] != '\0' ? tail_use_of(journals, reg, volume_id) : TAIL_UNUSED;
 
         if (use > most)
             most = use;
@@ -338,17 +340,17 @@ enum tail_use master_server_tail_use(struct master_server *m, uint32_t volume_id
     return most;
 }
 
-bool root_watch_is_flushing(const struct master_server *m)
+bool root_watch_is_flushing(const struct journals *journals)
 {
-    return clock_mono_ms() < m->roots->flush_until_ms && !root_watch_is_stop_over(m);
+    return clock_mono_ms() < journals->roots->flush_until_ms && !root_watch_is_stop_over(journals);
 }
 
-bool root_watch_is_stop_over(const struct master_server *m)
+bool root_watch_is_stop_over(const struct journals *journals)
 {
-    if (!master_leads(m))
+    if (!master_leads(journals->self))
         return false;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (n->started_ms > m->roots->last_request_ms && n->avoided == NULL && has_ssd_volumes(n))
+    TOPOLOGY_FOREACH_NODE (n, journals->topology)
+        if (n->started_ms > journals->roots->last_request_ms && n->avoided == NULL && has_ssd_volumes(n))
             return true;
     return false;
 }
@@ -360,33 +362,33 @@ static bool has_just_asked_for_flush(const struct raft_member *member)
     return member->leaving && (member->up || clock_wall_s() - member->down_since_s <= FLUSH_MS / 1000);
 }
 
-void root_watch_lead(struct master_server *m)
+void root_watch_lead(struct journals *journals)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(journals->raft);
 
-    m->roots->last_request_ms = clock_mono_ms();
+    journals->roots->last_request_ms = clock_mono_ms();
     for (uint32_t i = 0; i < v->member_count; i++)
         if (has_just_asked_for_flush(&v->members[i]))
-            master_server_request_flush(m);
+            root_watch_request_flush(journals);
 }
 
 /* ---- lifecycle ---- */
 
-int root_watch_new(struct master_server *m)
+int root_watch_new(struct journals *journals)
 {
     struct root_watch *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return DFS_ENOMEM;
-    w->master = m;
-    loop_timer_init(&w->next_read, m->loop, on_next_read, m);
-    m->roots = w;
+    w->journals = journals;
+    loop_timer_init(&w->next_read, journals->loop, on_next_read, journals);
+    journals->roots = w;
     return 0;
 }
 
-void master_server_set_root_decoder(struct master_server *m, tail_volumes_fn *decode)
+void root_watch_set_decoder(struct journals *journals, tail_volumes_fn *decode)
 {
-    m->roots->decode = decode;
+    journals->roots->decode = decode;
 }
 
 void root_watch_stop(struct root_watch *w)

@@ -9,11 +9,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/journals/journal_roots.h"
+#include "needle/bytes.h"
 #include "net/cluster/journal_register.h"
 
+#define SSD_FLUSH_ROUTE "/journal/flush"
+
 struct journal_view;
+struct journals;
 struct root_watch;
+struct topology;
 
 enum root_state {
     ROOT_UNREAD,
@@ -29,19 +33,25 @@ struct root_facts {
     uint32_t tail_volume_count;
 };
 
-/* Sets m->roots.  DFS_ENOMEM. */
-int root_watch_new(struct master_server *m);
-/* Cancels the read in progress, before m->client is freed.  This and the next accept NULL. */
+/* Sets *volumes to the distinct volumes in which a root lists ids for records.  The caller frees it.  `needle` may have any
+ * content.  Returns 0 or an error.  The format of roots belongs to the gateways, so the process supplies this. */
+typedef int tail_volumes_fn(struct bytes needle, uint32_t **volumes, uint32_t *count);
+
+/* Sets journals->roots.  DFS_ENOMEM. */
+int root_watch_new(struct journals *journals);
+/* Without this call the master reads no roots.  Call it before the master's loop runs. */
+void root_watch_set_decoder(struct journals *journals, tail_volumes_fn *decode);
+/* Cancels the read in progress, before journals->client is freed.  This and the next accept NULL. */
 void root_watch_stop(struct root_watch *w);
 /* Frees it, after the HTTP servers. */
 void root_watch_free(struct root_watch *w);
 /* Starts the next read if one is due.  Call it periodically, also on a follower. */
-void root_watch_step(struct master_server *m);
+void root_watch_step(struct journals *journals);
 
 /* What is known of the register's present root. */
-struct root_facts root_watch_facts(const struct master_server *m, const struct journal_register *reg);
+struct root_facts root_watch_facts(const struct journals *journals, const struct journal_register *reg);
 /* Whether a root that the status needs has not been read yet. */
-bool root_watch_is_behind(const struct master_server *m);
+bool root_watch_is_behind(const struct journals *journals);
 /* Whether the journal's holder reports to this leader, and has read the tail.  It then needs none of the tail's volumes. */
 bool journal_view_is_served(const struct journal_view *view);
 
@@ -53,14 +63,29 @@ struct ssd_tails {
 };
 
 /* Tells all holders, for the next few seconds, to move their records to the data directories, and counts those that remain. */
-void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out);
+void root_watch_flush_ssds(struct journals *journals, struct ssd_tails *out);
 /* Whether that request is in force. */
-bool root_watch_is_flushing(const struct master_server *m);
+bool root_watch_is_flushing(const struct journals *journals);
 /* Whether a server with volumes in a journal directory has started since the last such request.  That ends the request, because
  * the server will make its own when it stops. */
-bool root_watch_is_stop_over(const struct master_server *m);
+bool root_watch_is_stop_over(const struct journals *journals);
 /* Call it when this master becomes the leader.  The former leader may have received a request until now.  If a master is
  * stopping, its request stays in force. */
-void root_watch_lead(struct master_server *m);
+void root_watch_lead(struct journals *journals);
+
+/* Whether an online volume server has volumes in a journal directory (-journalDir). */
+bool root_watch_has_ssd_volumes(const struct topology *t);
+
+/* How the journals depend on a volume that holds only the records of tails. */
+enum tail_use {
+    TAIL_UNUSED,  /* no root lists it */
+    TAIL_PENDING, /* a root has yet to be read, or a holder has yet to drop its range there */
+    TAIL_NEEDED,  /* a journal cannot be opened without it, or that cannot be ruled out */
+};
+
+/* Decides that from the roots that the leader has read. */
+enum tail_use root_watch_tail_use(struct journals *journals, uint32_t volume_id);
+/* For the next few seconds, the leader reads all roots, and the holders drop their ranges in the journal directories. */
+void root_watch_request_flush(struct journals *journals);
 
 #endif

@@ -1,11 +1,13 @@
 /* Lookups. */
 #include "master/lookup/lookup.h"
 
-#include "master/master.h"
+#include "master/base/registration_queue.h"
+#include "master/base/sequencer.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/legacy_shards.h"
+#include "master/topology/volume_layout.h"
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "net/grpc/grpc.h"
@@ -25,95 +27,96 @@ struct bytes lookup_volume_part(struct bytes text)
     return bytes_of(text.p, n);
 }
 
-size_t lookup_issue_token(struct master_server *m, const struct token_grant *grant, char out[JWT_TEXT_MAX])
+size_t lookup_issue_token(struct topology *t, const struct token_grant *grant, char out[JWT_TEXT_MAX])
 {
     const struct topo_volume *v = NULL;
     uint32_t id;
 
     out[0] = '\0';
     if (tokens_needed(grant->use) && volume_id_parse(lookup_volume_part(grant->file), &id) == 0)
-        v = topology_find(&m->topology, id);
+        v = topology_find(t, id);
     return v != NULL && collection_holds_journals(volume_layout_role(v->layout)) ? 0 : token_issue(grant, out);
 }
 
-bool lookup_starting(const struct master_server *m)
+bool lookup_starting(const struct lookups *lookups)
 {
-    uint64_t up_ms = loop_now_ms(m->loop) - m->start_ms;
+    uint64_t up_ms = loop_now_ms(lookups->loop) - lookups->warm_up_since_ms;
 
-    return up_ms < MASTER_WARM_UP_MS && (m->topology.nodes_up == 0 || m->topology.nodes_up < m->servers_before);
+    return up_ms < MASTER_WARM_UP_MS && (lookups->topology->nodes_up == 0 || lookups->topology->nodes_up < lookups->servers_before);
 }
 
-bool lookup_may_miss(const struct master_server *m)
+bool lookup_may_miss(const struct lookups *lookups)
 {
-    return !master_leads(m) || lookup_starting(m) || m->topology.nodes_loading > 0 || m->registration_queue.bytes > 0;
+    return !master_leads(lookups->self) || lookup_starting(lookups) || lookups->topology->nodes_loading > 0 ||
+           lookups->registration_queue->bytes > 0;
 }
 
-bool lookup_lacks_directory(const struct master_server *m)
+bool lookup_lacks_directory(const struct lookups *lookups)
 {
-    const struct fsm *a = raft_cluster_fsm(m->raft);
+    const struct fsm *a = raft_cluster_fsm(lookups->raft);
 
-    if (unseen_volumes_next_location(m, NULL) != NULL || unseen_volumes_count_unknown(m) > 0)
+    if (unseen_volumes_next_location(lookups, NULL) != NULL || unseen_volumes_count_unknown(lookups) > 0)
         return true;
     /* The ids come from the state file, which names no directories. */
-    return a->may_lack_sets && sequencer_max_volume_id(m->sequencer) > 0 && a->location_count == 0 &&
-           m->topology.nodes_up == 0;
+    return a->may_lack_sets && sequencer_max_volume_id(lookups->sequencer) > 0 && a->location_count == 0 &&
+           lookups->topology->nodes_up == 0;
 }
 
-bool lookup_may_exist_without_set(const struct master_server *m, uint32_t volume_id)
+bool lookup_may_exist_without_set(const struct lookups *lookups, uint32_t volume_id)
 {
-    for (const struct replica_note *c = soft_state_first(m->controller, volume_id); c != NULL; c = c->next)
+    for (const struct replica_note *c = soft_state_first(lookups->controller, volume_id); c != NULL; c = c->next)
         if (c->report.state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN)
             return true;
-    return volume_id <= sequencer_max_volume_id(m->sequencer) && lookup_lacks_directory(m);
+    return volume_id <= sequencer_max_volume_id(lookups->sequencer) && lookup_lacks_directory(lookups);
 }
 
 /* Only the leader can tell that from a loss. */
-static bool has_expired(const struct master_server *m, uint32_t volume_id)
+static bool has_expired(struct controller *k, uint32_t volume_id)
 {
     struct set_view s;
 
-    return controller_is_active(m->controller) && set_view_get(m->controller, volume_id, &s) && set_view_has_expired(&s);
+    return controller_is_active(k) && set_view_get(k, volume_id, &s) && set_view_has_expired(&s);
 }
 
 /* Of a volume that nobody serves. */
-static int why_not_served(const struct master_server *m, uint32_t volume_id, struct bytes collection)
+static int why_not_served(const struct lookups *lookups, uint32_t volume_id, struct bytes collection)
 {
     char name[COLLECTION_NAME_MAX + 1];
     struct set_record set;
 
-    if (lookup_may_miss(m))
+    if (lookup_may_miss(lookups))
         return DFS_EAGAIN;
-    if (!fsm_sets_find(&raft_cluster_fsm(m->raft)->sets, volume_id, &set))
-        return lookup_may_exist_without_set(m, volume_id) ? DFS_EUNAVAILABLE : DFS_ENOTFOUND;
+    if (!fsm_sets_find(&raft_cluster_fsm(lookups->raft)->sets, volume_id, &set))
+        return lookup_may_exist_without_set(lookups, volume_id) ? DFS_EUNAVAILABLE : DFS_ENOTFOUND;
     if (set.flags & SET_IS_DELETED)
         return DFS_ENOTFOUND;
     if (collection.n != 0 && (collection_name_text(collection, name) != 0 || fsm_collection_hash(name) != set.collection))
         return DFS_ENOTFOUND;
-    return has_expired(m, volume_id) ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
+    return has_expired(lookups->controller, volume_id) ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
 }
 
-static struct topo_volume *find_served(struct master_server *m, uint32_t volume_id)
+static struct topo_volume *find_served(struct topology *t, uint32_t volume_id)
 {
-    struct topo_volume *v = topology_find(&m->topology, volume_id);
+    struct topo_volume *v = topology_find(t, volume_id);
 
     return v != NULL && topo_volume_named(v) > 0 ? v : NULL;
 }
 
-bool lookup_is_gone(struct master_server *m, uint32_t volume_id)
+bool lookup_is_gone(struct lookups *lookups, uint32_t volume_id)
 {
-    return volume_id <= sequencer_max_volume_id(m->sequencer) && topology_find(&m->topology, volume_id) == NULL &&
-           why_not_served(m, volume_id, BYTES_NONE) == DFS_ENOTFOUND;
+    return volume_id <= sequencer_max_volume_id(lookups->sequencer) && topology_find(lookups->topology, volume_id) == NULL &&
+           why_not_served(lookups, volume_id, BYTES_NONE) == DFS_ENOTFOUND;
 }
 
 /* 0, or DFS_EUNAVAILABLE if none of the holders serves the shards now, or DFS_ENOTFOUND. */
-static int find_holders(struct master_server *m, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
+static int find_holders(struct lookups *lookups, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
 {
     int rc = DFS_ENOTFOUND;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, lookups->topology) {
         const struct legacy_holding *h = n->legacy_shards != NULL ? legacy_shards_find(n, volume_id) : NULL;
 
-        if (h == NULL || h->shards == 0 || fsm_supersedes(raft_cluster_fsm(m->raft), volume_id, h->encoded_ns) ||
+        if (h == NULL || h->shards == 0 || fsm_supersedes(raft_cluster_fsm(lookups->raft), volume_id, h->encoded_ns) ||
             (collection.n != 0 && !collection_name_is(collection, h->collection)))
             continue;
         rc = DFS_EUNAVAILABLE;
@@ -124,15 +127,15 @@ static int find_holders(struct master_server *m, uint32_t volume_id, struct byte
 }
 
 /* Tells the servers that are still opening their volumes that a client waits for this one.  The hint may be dropped. */
-static void request_volume(struct master_server *m, uint32_t volume_id)
+static void request_volume(struct lookups *lookups, uint32_t volume_id)
 {
     MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    uint64_t now_s = loop_now_ms(m->loop) / 1000;
+    uint64_t now_s = loop_now_ms(lookups->loop) / 1000;
 
-    if (m->topology.nodes_loading == 0)
+    if (lookups->topology->nodes_loading == 0)
         return;
     resp.requested_volume_id = volume_id;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, lookups->topology) {
         if (!n->up || !n->loading || n->stream == NULL)
             continue;
         if (n->load_requests_s != now_s)
@@ -143,49 +146,49 @@ static void request_volume(struct master_server *m, uint32_t volume_id)
     }
 }
 
-int lookup_volume(struct master_server *m, struct bytes text, struct bytes collection, uint32_t *volume_id,
+int lookup_volume(struct lookups *lookups, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct lookup_servers *out)
 {
     struct topo_volume *v;
 
-    m->counts[COUNT_LOOKUP]++;
+    lookups->self->counts[COUNT_LOOKUP]++;
     if (volume_id_parse(lookup_volume_part(text), volume_id) != 0) {
-        m->counts[COUNT_LOOKUP_FAILED]++;
+        lookups->self->counts[COUNT_LOOKUP_FAILED]++;
         return DFS_EINVAL;
     }
-    v = find_served(m, *volume_id);
+    v = find_served(lookups->topology, *volume_id);
     out->count = 0;
     out->volume = v;
     if (v == NULL || topo_volume_named(v) < replica_placement_copies(v->layout->placement))
-        request_volume(m, *volume_id);
-    int of_holders = v == NULL ? find_holders(m, *volume_id, collection, out) : DFS_ENOTFOUND;
+        request_volume(lookups, *volume_id);
+    int of_holders = v == NULL ? find_holders(lookups, *volume_id, collection, out) : DFS_ENOTFOUND;
     if (of_holders != DFS_ENOTFOUND) {
-        m->counts[COUNT_LOOKUP_FAILED] += of_holders != 0;
+        lookups->self->counts[COUNT_LOOKUP_FAILED] += of_holders != 0;
         return of_holders;
     }
     if (v == NULL || (collection.n != 0 && !collection_name_is(collection, v->layout->collection))) {
-        m->counts[COUNT_LOOKUP_FAILED]++;
-        return v == NULL ? why_not_served(m, *volume_id, collection) : DFS_ENOTFOUND;
+        lookups->self->counts[COUNT_LOOKUP_FAILED]++;
+        return v == NULL ? why_not_served(lookups, *volume_id, collection) : DFS_ENOTFOUND;
     }
     for (; out->count < topo_volume_named(v) && out->count < LOOKUP_SERVERS_MAX; out->count++)
         out->v[out->count] = v->replicas[out->count].node;
     return 0;
 }
 
-enum handled_by lookup_handled_by(struct master_server *m, struct bytes text)
+enum handled_by lookup_handled_by(struct lookups *lookups, struct bytes text)
 {
     const struct topo_volume *v;
     uint32_t id;
 
-    if (master_leads(m) || volume_id_parse(lookup_volume_part(text), &id) != 0)
+    if (master_leads(lookups->self) || volume_id_parse(lookup_volume_part(text), &id) != 0)
         return BY_ANY;
-    v = find_served(m, id);
+    v = find_served(lookups->topology, id);
     if (v == NULL)
         return BY_LEADER_FIRST;
     return topo_volume_named(v) < replica_placement_copies(v->layout->placement) ? BY_LEADER_IF_ANY : BY_ANY;
 }
 
-const char *lookup_why_unsure(const struct master_server *m, char out[RELAY_WHY_MAX])
+const char *lookup_why_unsure(const struct lookups *lookups, char out[RELAY_WHY_MAX])
 {
-    return master_leads(m) ? LOOKUP_STARTING : relay_why_not(m->relay, out);
+    return master_leads(lookups->self) ? LOOKUP_STARTING : relay_why_not(lookups->relay, out);
 }

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 struct fsm_location;
-struct master_server;
+struct lookups;
 
 /* Zeroed, it has proposed nothing. */
 struct unseen_volumes {
@@ -25,18 +25,18 @@ struct unseen_volumes {
 };
 
 /* The log is lost or outdated: sets fsm.may_lack_sets. */
-void unseen_volumes_suspect(struct master_server *m);
+void unseen_volumes_suspect(struct lookups *lookups);
 /* Clears that flag when it can, and counts the directories.  Call it about every MASTER_SWEEP_MS, also on a follower. */
-void unseen_volumes_sweep(struct master_server *m);
+void unseen_volumes_sweep(struct lookups *lookups);
 /* This master is no longer the leader. */
-void unseen_volumes_follow(struct master_server *m);
+void unseen_volumes_follow(struct lookups *lookups);
 
 /* The next offline directory after that one that may hold unknown volumes; NULL gives the first, and is returned after the last.
  * Valid until the next entry is applied. */
-const struct fsm_location *unseen_volumes_next_location(const struct master_server *m, const struct fsm_location *after);
+const struct fsm_location *unseen_volumes_next_location(const struct lookups *lookups, const struct fsm_location *after);
 /* How many more directories the cluster had, by the number that the servers have stored, than have reported or been given up. */
-uint32_t unseen_volumes_count_unknown(const struct master_server *m);
+uint32_t unseen_volumes_count_unknown(const struct lookups *lookups);
 /* Proposes to stop waiting for the missing directories; returns how many there are. */
-uint32_t unseen_volumes_give_up(struct master_server *m);
+uint32_t unseen_volumes_give_up(struct lookups *lookups);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "master/lookup/lookup.h"
+#include "master/policy/policy.h"
 #include "master/policy/raise.h"
 #include "net/sys/log.h"
 
@@ -17,9 +18,9 @@ static void skip_step(struct auto_raise *r, const char *why)
 
 static void on_committed(void *arg, int rc, const char *why)
 {
-    struct master_server *m = arg;
-    struct auto_raise *r = &m->policies.raise;
-    const struct collection_policy *p = &m->policies.raise_commit.change.to;
+    struct policies *policies = arg;
+    struct auto_raise *r = &policies->raise;
+    const struct collection_policy *p = &policies->raise_commit.change.to;
     char replication[4];
 
     r->is_committing = false;
@@ -32,71 +33,74 @@ static void on_committed(void *arg, int rc, const char *why)
 }
 
 /* The plan also evens out the two journal collections above the default, which would undo what an operator has just lowered. */
-static bool is_needed(struct master_server *m, const struct raise_step *step)
+static bool is_needed(struct policies *policies, const struct raise_step *step)
 {
-    const struct collection_policy *p = policy_find(m, step->collection);
+    const struct collection_policy *p = policy_find(policies, step->collection);
 
     if (step->has_policy)
         return false;
     if (policy_sets(p, POLICY_REPLICATION))
-        return !replication_covers(p->replication, m->default_placement);
-    if (!redundancy_is_shared_journal(m, step->collection) || replication_covers(m->default_placement, step->replication))
+        return !replication_covers(p->replication, policies->self->default_placement);
+    if (!redundancy_is_shared_journal(policies->topology, step->collection) ||
+        replication_covers(policies->self->default_placement, step->replication))
         return true;
-    return !replication_covers(redundancy_of_collection(m, step->collection), m->default_placement);
+    return !replication_covers(redundancy_of_collection(policies, step->collection), policies->self->default_placement);
 }
 
 /* Makes the checks of a request without -force. */
-static void take_step(struct master_server *m, const struct raise_step *step)
+static void take_step(struct policies *policies, const struct raise_step *step)
 {
-    struct auto_raise *r = &m->policies.raise;
-    struct policy_commit *commit = &m->policies.raise_commit;
+    struct auto_raise *r = &policies->raise;
+    struct policy_commit *commit = &policies->raise_commit;
     struct policy_effect effect;
     char why[POLICY_REJECTION_MAX];
 
-    *commit = (struct policy_commit){.done = on_committed, .arg = m};
+    *commit = (struct policy_commit){.done = on_committed, .arg = policies};
     commit->change.replaces = POLICY_REPLICATION;
     commit->change.to.fields = POLICY_REPLICATION;
     commit->change.to.replication = step->replication;
     snprintf(commit->change.to.collection, sizeof commit->change.to.collection, "%s", step->collection);
-    policy_effect_of(m, &commit->change, &effect);
-    if (policy_effect_check(m, &effect, why) != 0 || policy_effect_needs_force(&effect, why) || policy_commit(m, commit, why) != 0)
+    policy_effect_of(policies, &commit->change, &effect);
+    if (policy_effect_check(policies, &effect, why) != 0 || policy_effect_needs_force(&effect, why) ||
+        policy_commit(policies, commit, why) != 0)
         skip_step(r, why);
     else
         r->is_committing = true;
 }
 
 /* Returns false at the end of a pass. */
-static bool take_next_step(struct master_server *m)
+static bool take_next_step(struct policies *policies)
 {
     uint32_t count, skipped = 0;
     struct raise_step *steps;
     const struct raise_step *next = NULL;
 
-    if (raise_plan(m, m->default_placement, true, &steps, &count) != 0)
+    if (raise_plan(policies, policies->self->default_placement, true, &steps, &count) != 0)
         return false;
     for (uint32_t i = 0; i < count && next == NULL; i++)
-        if (is_needed(m, &steps[i]) && skipped++ == m->policies.raise.rejected)
+        if (is_needed(policies, &steps[i]) && skipped++ == policies->raise.rejected)
             next = &steps[i];
     bool has_step = next != NULL;
 
     if (has_step)
-        take_step(m, next);
+        take_step(policies, next);
     free(steps);
     return has_step;
 }
 
-void auto_raise_sweep(struct master_server *m)
+void auto_raise_sweep(struct policies *policies)
 {
-    struct auto_raise *r = &m->policies.raise;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    struct auto_raise *r = &policies->raise;
+    uint64_t now_ms = loop_now_ms(policies->loop);
 
-    if (!m->options.raises_replication || replica_placement_copies(m->default_placement) == 1)
+    if (!policies->self->options.raises_replication || replica_placement_copies(policies->self->default_placement) == 1)
         return;
-    if (r->is_committing || now_ms < r->due_ms || !master_leads(m) || m->draining || lookup_may_miss(m))
+    if (r->is_committing || now_ms < r->due_ms || !master_leads(policies->self) || policies->self->draining ||
+        lookup_may_miss(policies->lookups))
         return;
-    if (raise_offline_volumes(m) > 0)
+    if (raise_offline_volumes(policies) > 0)
         skip_step(r, "the replication of offline volumes is unknown, and a policy might lower it");
-    else if (take_next_step(m))
+    else if (take_next_step(policies))
         return;
     if (r->rejected == 0)
         r->obstacle[0] = '\0';
@@ -104,7 +108,7 @@ void auto_raise_sweep(struct master_server *m)
     r->due_ms = now_ms + AUTO_RAISE_PAUSE_MS;
 }
 
-const char *auto_raise_obstacle(const struct master_server *m)
+const char *auto_raise_obstacle(const struct policies *policies)
 {
-    return m->options.raises_replication ? m->policies.raise.obstacle : NULL;
+    return policies->self->options.raises_replication ? policies->raise.obstacle : NULL;
 }

@@ -7,6 +7,8 @@
 
 #include "master/policy/effect.h"
 
+struct policies;
+
 /* A plan sorts all layouts, so it is not made in every sweep while there is nothing that can be done. */
 #define AUTO_RAISE_PAUSE_MS 5000u
 
@@ -19,8 +21,8 @@ struct auto_raise {
 };
 
 /* Sets at most one policy.  Call it every MASTER_SWEEP_MS. */
-void auto_raise_sweep(struct master_server *m);
+void auto_raise_sweep(struct policies *policies);
 /* NULL without the option.  Otherwise why a collection has to wait, as a clause, or "".  Valid for the current step of the loop. */
-const char *auto_raise_obstacle(const struct master_server *m);
+const char *auto_raise_obstacle(const struct policies *policies);
 
 #endif

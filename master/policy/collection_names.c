@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "master/lookup/collections.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "needle/err.h"
 #include "net/text/ascii.h"
 
@@ -13,7 +13,7 @@
 #define DATA_NAME "dfs-data"
 
 struct search {
-    struct master_server *master;
+    struct policies *policies;
     uint64_t highest_log, highest_data; /* 0: there is none */
 };
 
@@ -46,63 +46,63 @@ static int note_layout(struct volume_layout *l, void *arg)
     struct search *s = arg;
     uint64_t log = number_of(l->collection, LOG_NAME), data = number_of(l->collection, DATA_NAME);
 
-    if ((log != 0 || data != 0) && collection_layout_exists(s->master, l)) {
+    if ((log != 0 || data != 0) && collection_layout_exists(s->policies->lookups, l)) {
         s->highest_log = max_u64(s->highest_log, log);
         s->highest_data = max_u64(s->highest_data, data);
     }
     return 0;
 }
 
-static struct search search_layouts(struct master_server *m)
+static struct search search_layouts(struct policies *policies)
 {
-    struct search s = {.master = m};
+    struct search s = {.policies = policies};
 
-    volume_layout_each(&m->topology, note_layout, &s);
+    volume_layout_each(policies->topology, note_layout, &s);
     return s;
 }
 
 /* The Raft log also knows the volumes of servers that have been down since this master started. */
-static bool has_replica_sets(const struct master_server *m, const char *name)
+static bool has_replica_sets(const struct raft_cluster *raft, const char *name)
 {
-    return fsm_sets_in_collection(&raft_cluster_fsm(m->raft)->sets, fsm_collection_hash(name)) != 0;
+    return fsm_sets_in_collection(&raft_cluster_fsm(raft)->sets, fsm_collection_hash(name)) != 0;
 }
 
-void collection_names_choose(struct master_server *m, struct journal_collections *out)
+void collection_names_choose(struct policies *policies, struct journal_collections *out)
 {
-    struct search s = search_layouts(m);
+    struct search s = search_layouts(policies);
     uint64_t number = max_u64(s.highest_log, s.highest_data);
 
     do
         name_pair(++number, out);
-    while (has_replica_sets(m, out->log) || has_replica_sets(m, out->data));
+    while (has_replica_sets(policies->raft, out->log) || has_replica_sets(policies->raft, out->data));
 }
 
-static bool is_in_use(struct master_server *m, const char *name)
+static bool is_in_use(struct policies *policies, const char *name)
 {
     char text[COLLECTION_NAME_MAX + 1];
 
-    return collection_find(m, bytes_str(name), text) == 0 || has_replica_sets(m, name);
+    return collection_find(policies->lookups, bytes_str(name), text) == 0 || has_replica_sets(policies->raft, name);
 }
 
-void collection_names_choose_content(struct master_server *m, const char *service, char out[JOURNAL_NAME_MAX])
+void collection_names_choose_content(struct policies *policies, const char *service, char out[JOURNAL_NAME_MAX])
 {
     snprintf(out, JOURNAL_NAME_MAX, "%s", service);
-    for (uint64_t number = 1; is_in_use(m, out); number++)
+    for (uint64_t number = 1; is_in_use(policies, out); number++)
         if (number == 1)
             snprintf(out, JOURNAL_NAME_MAX, "dfs-%s", service);
         else
             snprintf(out, JOURNAL_NAME_MAX, "dfs-%s-%" PRIu64, service, number);
 }
 
-bool collection_names_find(struct master_server *m, struct journal_collections *out)
+bool collection_names_find(struct policies *policies, struct journal_collections *out)
 {
-    uint64_t number = search_layouts(m).highest_log;
+    uint64_t number = search_layouts(policies).highest_log;
 
     for (uint64_t next = number + 1;; next++) {
         name_pair(next, out);
-        if (has_replica_sets(m, out->log))
+        if (has_replica_sets(policies->raft, out->log))
             number = next;
-        else if (!has_replica_sets(m, out->data))
+        else if (!has_replica_sets(policies->raft, out->data))
             break;
     }
     name_pair(number, out);

@@ -9,15 +9,15 @@
 
 #include "net/cluster/journal_message.h"
 
-struct master_server;
+struct policies;
 
 /* Sets *out to two names that have no volumes.  Call it only when every volume server has reported its volumes. */
-void collection_names_choose(struct master_server *m, struct journal_collections *out);
+void collection_names_choose(struct policies *policies, struct journal_collections *out);
 /* Sets *out to the pair with the highest N whose log collection has volumes, online or not.  If there is none, it returns false
  * and sets the first pair. */
-bool collection_names_find(struct master_server *m, struct journal_collections *out);
+bool collection_names_find(struct policies *policies, struct journal_collections *out);
 /* Names the content collection of a service: for "s3", the first of s3, dfs-s3, dfs-s3-2, ... that has no volumes, under the
  * condition of collection_names_choose().  No search could tell it from a user's, so the roots of the partitions keep the name. */
-void collection_names_choose_content(struct master_server *m, const char *service, char out[JOURNAL_NAME_MAX]);
+void collection_names_choose_content(struct policies *policies, const char *service, char out[JOURNAL_NAME_MAX]);
 
 #endif

@@ -5,18 +5,19 @@
 
 #include "net/cluster/derived_collection.h"
 
-struct master_server;
+struct policies;
+struct topology;
 
 /* The collection's role.  A derived collection of a service that has not been used yet has the role that it will get then. */
-enum collection_role derived_expected_role(struct master_server *m, const char *collection);
+enum collection_role derived_expected_role(struct policies *policies, const char *collection);
 
 /* Whether a collection with an '@' in its name, and without a policy, may get one.  Returns 0, or writes the cause and returns
  * DFS_EINVAL (the name) or DFS_ENOSPC (DERIVED_COLLECTIONS_MAX). */
-int derived_check_new(struct master_server *m, const char *collection, char *why, size_t why_cap);
+int derived_check_new(struct policies *policies, const char *collection, char *why, size_t why_cap);
 /* Whether a user may name the collection for data of that role: it is the base, or is derived from it and has a policy.  Returns 0,
  * or writes a message with the valid names and returns DFS_ENOTFOUND. */
-int derived_check_choice(struct master_server *m, enum collection_role role, const char *collection, char *why, size_t why_cap);
+int derived_check_choice(struct policies *policies, enum collection_role role, const char *collection, char *why, size_t why_cap);
 /* Whether an assign may create the first volume of this derived collection. */
-bool derived_takes_assigns(const struct master_server *m, const char *collection);
+bool derived_takes_assigns(const struct topology *t, const char *collection);
 
 #endif

@@ -3,8 +3,9 @@
 
 #include <stdio.h>
 
-#include "master/master.h"
+#include "master/growth/volume_growth.h"
 #include "master/policy/derived.h"
+#include "master/policy/policy.h"
 #include "master/policy/settings.h"
 #include "master/topology/collection_totals.h"
 #include "needle/err.h"
@@ -12,17 +13,17 @@
 #define PLACEMENT_FIELDS (POLICY_REPLICATION | POLICY_DISK)
 
 struct walk {
-    struct master_server *master;
+    struct policies *policies;
     struct policy_effect *effect;
     const struct collection_totals *totals;
     uint8_t disk_type; /* of the new policy; DISK_TYPE_ANY if it names none */
 };
 
 /* Returns false if no server has reported the policy's disk type. */
-static bool find_disk_type(const struct master_server *m, const struct collection_policy *p, uint8_t *out)
+static bool find_disk_type(const struct topology *t, const struct collection_policy *p, uint8_t *out)
 {
     *out = DISK_TYPE_ANY;
-    return !policy_sets(p, POLICY_DISK) || disk_types_find(&m->topology.disk_types, bytes_str(p->disk), out);
+    return !policy_sets(p, POLICY_DISK) || disk_types_find(&t->disk_types, bytes_str(p->disk), out);
 }
 
 /* ---- computing ---- */
@@ -53,10 +54,10 @@ static void count_expiry(struct topo_volume *v, void *arg)
     struct policy_effect *e = w->effect;
     uint64_t ttl_s = (uint64_t)ttl_minutes(e->after.ttl) * 60;
 
-    if (v->layout->totals != w->totals || !policy_shortens(w->master, &e->after, v->layout->ttl))
+    if (v->layout->totals != w->totals || !policy_shortens(w->policies->topology, &e->after, v->layout->ttl))
         return;
     const struct replica *r = &v->replicas[0];
-    uint64_t files = replica_live_files(r), now_s = loop_wall_s(w->master->loop);
+    uint64_t files = replica_live_files(r), now_s = loop_wall_s(w->policies->loop);
     uint64_t expiry_s = min_u64(expiry_last_write_s(v), now_s) + ttl_s;
 
     if (expiry_s <= now_s) {
@@ -69,11 +70,12 @@ static void count_expiry(struct topo_volume *v, void *arg)
     }
 }
 
-void policy_effect_of(struct master_server *m, const struct policy_change *change, struct policy_effect *out)
+void policy_effect_of(struct policies *policies, const struct policy_change *change, struct policy_effect *out)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-    const struct collection_policy *before = policy_find(m, change->to.collection);
-    struct walk w = {.master = m, .effect = out, .totals = collection_totals_find(&m->topology, change->to.collection)};
+    const struct fsm *state = raft_cluster_fsm(policies->raft);
+    const struct collection_policy *before = policy_find(policies, change->to.collection);
+    struct walk w = {
+        .policies = policies, .effect = out, .totals = collection_totals_find(policies->topology, change->to.collection)};
     struct topo_usage usage = w.totals != NULL ? w.totals->usage : (struct topo_usage){0};
 
     *out = (struct policy_effect){.after = fsm_policies_preview(&state->policies, change)};
@@ -82,17 +84,17 @@ void policy_effect_of(struct master_server *m, const struct policy_change *chang
     out->changed = policy_differences(&out->before, &out->after);
     out->offline_volumes = max_u64(fsm_sets_count(&state->sets, out->after.hash), usage.volumes) - usage.volumes;
     out->exists = usage.volumes + out->offline_volumes > 0;
-    out->used_bytes = policy_enforces(m, before, POLICY_QUOTA) ? quota_usage(m, before) : usage.bytes;
-    if (policy_sets(&out->after, PLACEMENT_FIELDS) && find_disk_type(m, &out->after, &w.disk_type)) {
-        volume_layout_each(&m->topology, count_conversion, &w);
-        TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    out->used_bytes = policy_enforces(policies->topology, before, POLICY_QUOTA) ? quota_usage(policies, before) : usage.bytes;
+    if (policy_sets(&out->after, PLACEMENT_FIELDS) && find_disk_type(policies->topology, &out->after, &w.disk_type)) {
+        volume_layout_each(policies->topology, count_conversion, &w);
+        TOPOLOGY_FOREACH_NODE(n, policies->topology) {
             uint64_t slots = data_node_free_slots_on(n, w.disk_type);
 
             out->free_slots += slots;
             out->free_bytes += slots > 0 ? room_of_node(n, w.disk_type, false).usable_bytes : 0;
         }
     }
-    for (uint32_t cursor = 0; (out->changed & POLICY_TTL) && topology_scan(&m->topology, &cursor, count_expiry, &w);)
+    for (uint32_t cursor = 0; (out->changed & POLICY_TTL) && topology_scan(policies->topology, &cursor, count_expiry, &w);)
         continue;
 }
 
@@ -121,23 +123,24 @@ static int reject_disk_type(const struct disk_types *types, const char *name, ch
     return DFS_ENOSPC;
 }
 
-static int check_placement(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+static int check_placement(struct policies *policies, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
 {
     struct policy_effect wanted = *e;
-    struct walk w = {.master = m, .effect = &wanted, .totals = collection_totals_find(&m->topology, e->after.collection)};
+    struct walk w = {
+        .policies = policies, .effect = &wanted, .totals = collection_totals_find(policies->topology, e->after.collection)};
     struct placement_filter filter = {0};
     char replication[4], missing[POLICY_REJECTION_MAX - 140];
 
     if (!policy_sets(&e->after, POLICY_REPLICATION))
-        wanted.after.replication = m->default_placement;
-    if (!find_disk_type(m, &e->after, &w.disk_type))
-        return reject_disk_type(&m->topology.disk_types, e->after.disk, why);
-    filter.role = derived_expected_role(m, e->after.collection);
-    if (volume_growth_can_place(&m->grower, wanted.after.replication, w.disk_type, &filter) ||
-        volume_layout_each(&m->topology, proves_placement, &w) != 0)
+        wanted.after.replication = policies->self->default_placement;
+    if (!find_disk_type(policies->topology, &e->after, &w.disk_type))
+        return reject_disk_type(&policies->topology->disk_types, e->after.disk, why);
+    filter.role = derived_expected_role(policies, e->after.collection);
+    if (volume_growth_can_place(policies->grower, wanted.after.replication, w.disk_type, &filter) ||
+        volume_layout_each(policies->topology, proves_placement, &w) != 0)
         return 0;
     replica_placement_format(wanted.after.replication, replication);
-    volume_growth_explain(&m->grower, wanted.after.replication, w.disk_type, &filter, missing, sizeof missing);
+    volume_growth_explain(policies->grower, wanted.after.replication, w.disk_type, &filter, missing, sizeof missing);
     snprintf(why, POLICY_REJECTION_MAX, "the cluster cannot store replication %s%s%s: %s", replication,
              policy_sets(&e->after, POLICY_DISK) ? " on " : "",
              policy_sets(&e->after, POLICY_DISK) ? disk_type_shown(e->after.disk) : "", missing);
@@ -145,12 +148,12 @@ static int check_placement(struct master_server *m, const struct policy_effect *
 }
 
 /* The cold type must be able to hold the same replication. */
-static int check_cold_placement(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+static int check_cold_placement(struct policies *policies, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
 {
     struct policy_effect cold = *e;
 
     memcpy(cold.after.disk, e->after.cold_disk, sizeof cold.after.disk);
-    return check_placement(m, &cold, why);
+    return check_placement(policies, &cold, why);
 }
 
 /* Why no collection of that role can have the policy's cold settings, as a static text; or NULL. */
@@ -167,19 +170,19 @@ static const char *why_not_cold(const struct collection_policy *p, enum collecti
     return strcmp(p->disk, p->cold_disk) == 0 ? "-coldDisk must differ from -disk" : NULL;
 }
 
-int policy_effect_check(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+int policy_effect_check(struct policies *policies, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
 {
     const char *name = e->after.collection;
     uint32_t newly_set = e->changed & e->after.fields;
     unsigned replicas = replica_placement_copies(e->after.replication);
 
-    if ((newly_set & (POLICY_TTL | POLICY_QUOTA)) && derived_expected_role(m, name) != COLLECTION_USER) {
+    if ((newly_set & (POLICY_TTL | POLICY_QUOTA)) && derived_expected_role(policies, name) != COLLECTION_USER) {
         snprintf(why, POLICY_REJECTION_MAX, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have %s", name,
                  (newly_set & POLICY_TTL) ? "a ttl: use a bucket's lifecycle rules"
                                           : "a quota: a disk is limited by its size, and a bucket by `dfs s3 bucket -quota`");
         return DFS_EINVAL;
     }
-    const char *cold_fault = why_not_cold(&e->after, derived_expected_role(m, name));
+    const char *cold_fault = why_not_cold(&e->after, derived_expected_role(policies, name));
 
     if (cold_fault != NULL && (e->changed & (POLICY_DISK | POLICY_COLD)) != 0) {
         snprintf(why, POLICY_REJECTION_MAX, "%s", cold_fault);
@@ -189,14 +192,14 @@ int policy_effect_check(struct master_server *m, const struct policy_effect *e, 
         snprintf(why, POLICY_REJECTION_MAX, "replication asks for %u replicas: the maximum is %d", replicas, GROWTH_REPLICAS_MAX);
         return DFS_EINVAL;
     }
-    if (e->before.fields == 0 && e->after.fields != 0 && raft_cluster_fsm(m->raft)->policies.count == FSM_POLICIES_MAX) {
+    if (e->before.fields == 0 && e->after.fields != 0 && raft_cluster_fsm(policies->raft)->policies.count == FSM_POLICIES_MAX) {
         snprintf(why, POLICY_REJECTION_MAX, "the cluster has %u policies, which is the limit", FSM_POLICIES_MAX);
         return DFS_ENOSPC;
     }
-    int rc = (newly_set & PLACEMENT_FIELDS) ? check_placement(m, e, why) : 0;
+    int rc = (newly_set & PLACEMENT_FIELDS) ? check_placement(policies, e, why) : 0;
 
     if (rc == 0 && policy_sets(&e->after, POLICY_COLD_DISK) && (newly_set & (POLICY_REPLICATION | POLICY_COLD_DISK)) != 0)
-        rc = check_cold_placement(m, e, why);
+        rc = check_cold_placement(policies, e, why);
     return rc;
 }
 
@@ -264,15 +267,13 @@ static void describe_settings(const struct policy_effect *e, bool is_applied, co
         reportf(s, "Collection '%s' %s the policy: %s.", p->collection, has, text);
 }
 
-static void describe_conversion(const struct master_server *m, const struct policy_effect *e, const char *will,
-                                const struct reporter *s)
+static void describe_conversion(const struct topology *t, const struct policy_effect *e, const char *will, const struct reporter *s)
 {
     if (e->changed & e->before.fields & ~e->after.fields & PLACEMENT_FIELDS)
         reportf(s, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
     if (!starts_conversion(e))
         return;
-    if (collection_holds_journals(topology_collection_role(&m->topology, e->after.collection)) &&
-        !collection_is_derived(e->after.collection))
+    if (collection_holds_journals(topology_collection_role(t, e->after.collection)) && !collection_is_derived(e->after.collection))
         reportf(s, "The policy applies to all virtual disks and partitions, whatever replication they were created with.");
     if (e->convert_volumes > 0)
         reportf(s, "%s with %s %s be converted in the background.", phrase_count(e->convert_volumes, "volume", "volumes").text,
@@ -315,7 +316,7 @@ static void describe_expiry(const struct policy_effect *e, const char *will, con
                 phrase_count(e->expiring_files, "existing file", "existing files").text, will, phrase_time(e->next_expiry_s).text);
 }
 
-void policy_effect_describe(const struct master_server *m, const struct policy_effect *e, bool is_applied, const struct reporter *s)
+void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied, const struct reporter *s)
 {
     const char *will = is_applied ? "will" : "would";
     bool is_new = !e->exists && e->before.fields == 0;
@@ -330,7 +331,7 @@ void policy_effect_describe(const struct master_server *m, const struct policy_e
                 e->after.collection);
     if (is_derived && e->before.fields != 0 && e->after.fields == 0)
         reportf(s, "Whatever names this collection goes on writing to it, and its new volumes get the defaults.");
-    describe_conversion(m, e, will, s);
+    describe_conversion(t, e, will, s);
     describe_cold(e, will, s);
     describe_expiry(e, will, s);
     if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)

@@ -7,7 +7,8 @@
 #include "master/raft/fsm_policies.h"
 #include "net/text/reporter.h"
 
-struct master_server;
+struct policies;
+struct topology;
 
 #define POLICY_REJECTION_MAX 700u
 
@@ -28,14 +29,13 @@ struct policy_effect {
 };
 
 /* Compares the change with the committed policy, and with the volumes as they are now. */
-void policy_effect_of(struct master_server *m, const struct policy_change *change, struct policy_effect *out);
+void policy_effect_of(struct policies *policies, const struct policy_change *change, struct policy_effect *out);
 /* Returns 0, or writes the cause and returns DFS_EINVAL (no collection can have this policy) or DFS_ENOSPC (this cluster cannot
  * meet it). */
-int policy_effect_check(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX]);
+int policy_effect_check(struct policies *policies, const struct policy_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Whether the change deletes files now, or needs more space than is free.  If so, it writes which. */
 bool policy_effect_needs_force(const struct policy_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Reports the new policy and its consequences, as a fact or as a dry run. */
-void policy_effect_describe(const struct master_server *m, const struct policy_effect *e, bool is_applied,
-                            const struct reporter *s);
+void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied, const struct reporter *s);
 
 #endif

@@ -6,8 +6,9 @@
 
 #include "master/base/emptied_volumes.h"
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/sets/controller.h"
+#include "master/topology/volume_layout.h"
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/cluster/file_version.h"
@@ -24,15 +25,15 @@
 #define CALL_TIMEOUT_MS 60000u
 
 struct expire_call {
-    struct master_server *master;
+    struct policies *policies;
     const struct data_node *node;
 };
 
 static const struct job_kind expiry_kind = {.name = "expiry"};
 
-static const struct collection_policy *policy_by_hash(const struct master_server *m, uint64_t hash)
+static const struct collection_policy *policy_by_hash(const struct raft_cluster *raft, uint64_t hash)
 {
-    return fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, hash);
+    return fsm_policies_find(&raft_cluster_fsm(raft)->policies, hash);
 }
 
 static uint64_t ttl_s(const struct collection_policy *p)
@@ -52,22 +53,22 @@ uint64_t expiry_last_write_s(const struct topo_volume *v)
 }
 
 /* A volume has expired if its last write was before the returned time, which is 0 while nothing may expire. */
-static uint64_t cutoff_s(struct master_server *m, const struct collection_policy *p)
+static uint64_t cutoff_s(struct policies *policies, const struct collection_policy *p)
 {
-    const struct policy_state *state = policy_state_of(m, p);
+    const struct policy_state *state = policy_state_of(policies, p);
 
     if (state == NULL || ttl_to_u32(state->expiry.ttl) != ttl_to_u32(p->ttl) ||
-        loop_now_ms(m->loop) < state->expiry.since_ms + SETTLE_MS)
+        loop_now_ms(policies->loop) < state->expiry.since_ms + SETTLE_MS)
         return 0;
     uint64_t now_s = cluster_clock_expiry_for_ns(ttl_s(p) * NS_PER_S) / NS_PER_S;
 
     return now_s - min_u64(now_s, ttl_s(p));
 }
 
-static bool has_expired(struct master_server *m, const struct collection_policy *p, const struct topo_volume *v)
+static bool has_expired(struct policies *policies, const struct collection_policy *p, const struct topo_volume *v)
 {
-    return v != NULL && policy_shortens(m, p, v->layout->ttl) && strcmp(v->layout->collection, p->collection) == 0 &&
-           expiry_last_write_s(v) < cutoff_s(m, p);
+    return v != NULL && policy_shortens(policies->topology, p, v->layout->ttl) &&
+           strcmp(v->layout->collection, p->collection) == 0 && expiry_last_write_s(v) < cutoff_s(policies, p);
 }
 
 /* Such a replica may be able to catch up only with the space that the expiry frees. */
@@ -99,11 +100,11 @@ static bool knows_all_replicas(const struct set_view *s, char why[EXPIRY_WHY_MAX
     return false;
 }
 
-static void count_overdue(struct master_server *m, const char *why)
+static void count_overdue(struct policies *policies, const char *why)
 {
-    const struct expiry *x = &m->policies.expiry;
-    const struct collection_policy *p = policy_by_hash(m, x->collection);
-    struct policy_state *state = p != NULL ? policy_state_of(m, p) : NULL;
+    const struct expiry *x = &policies->expiry;
+    const struct collection_policy *p = policy_by_hash(policies->raft, x->collection);
+    struct policy_state *state = p != NULL ? policy_state_of(policies, p) : NULL;
 
     if (state != NULL && state->expiry.counting.volumes++ == 0)
         snprintf(state->expiry.counting.why, EXPIRY_WHY_MAX, "Volume %u is kept because %.280s.", x->volume_id, why);
@@ -111,39 +112,39 @@ static void count_overdue(struct master_server *m, const char *why)
 
 /* ---- calling the servers ---- */
 
-static bool call_replicas(struct master_server *m, bool deletes);
+static bool call_replicas(struct policies *policies, bool deletes);
 
-static void end_volume(struct master_server *m)
+static void end_volume(struct policies *policies)
 {
-    struct expiry *x = &m->policies.expiry;
+    struct expiry *x = &policies->expiry;
 
     if (x->why[0] != '\0')
-        count_overdue(m, x->why);
+        count_overdue(policies, x->why);
     job_end(&x->job, 0, "");
     if (x->is_in_pass)
         loop_timer_set(&x->timer, 0);
 }
 
-static void on_all_responded(struct master_server *m)
+static void on_all_responded(struct policies *policies)
 {
-    struct expiry *x = &m->policies.expiry;
+    struct expiry *x = &policies->expiry;
 
     x->met_rejection |= x->why[0] != '\0';
     if (x->why[0] == '\0' && x->is_deleting) {
         log_info("volume %u is deleted: its last write is older than the ttl of its collection", x->volume_id);
         x->deleted++;
-        (void)emptied_volumes_record(m, x->volume_id, NULL, NULL);
-    } else if (x->why[0] == '\0' && call_replicas(m, true)) {
+        (void)emptied_volumes_record(policies->emptied, x->volume_id, NULL, NULL);
+    } else if (x->why[0] == '\0' && call_replicas(policies, true)) {
         return;
     }
-    end_volume(m);
+    end_volume(policies);
 }
 
 static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct expire_call *c = arg;
-    struct master_server *m = c->master;
-    struct expiry *x = &m->policies.expiry;
+    struct policies *policies = c->policies;
+    struct expiry *x = &policies->expiry;
 
     (void)response;
     if (status == GRPC_UNIMPLEMENTED)
@@ -152,17 +153,17 @@ static void on_response(void *arg, enum grpc_status status, struct bytes message
         snprintf(x->why, sizeof x->why, "%.100s does not delete it: %.*s", c->node->url, BYTES_SHOWN(message, 150));
     free(c);
     if (--x->calls == 0)
-        on_all_responded(m);
+        on_all_responded(policies);
 }
 
-static int call_replica(struct master_server *m, struct data_node *n, const DfsPb__ExpireRequest *request)
+static int call_replica(struct policies *policies, struct data_node *n, const DfsPb__ExpireRequest *request)
 {
     struct expire_call *c = malloc(sizeof *c);
 
     if (c == NULL)
         return DFS_ENOMEM;
-    *c = (struct expire_call){m, n};
-    int rc = data_node_call(n, m->loop, TRASH_SERVICE "Expire", &request->base, &dfs_pb__trash_response__descriptor,
+    *c = (struct expire_call){policies, n};
+    int rc = data_node_call(n, policies->loop, TRASH_SERVICE "Expire", &request->base, &dfs_pb__trash_response__descriptor,
                             CALL_TIMEOUT_MS, on_response, c);
     if (rc != 0)
         free(c);
@@ -170,25 +171,25 @@ static int call_replica(struct master_server *m, struct data_node *n, const DfsP
 }
 
 /* Checks all conditions against the current state, and then calls every replica.  Returns whether a response is to come. */
-static bool call_replicas(struct master_server *m, bool deletes)
+static bool call_replicas(struct policies *policies, bool deletes)
 {
-    struct expiry *x = &m->policies.expiry;
-    const struct collection_policy *p = policy_by_hash(m, x->collection);
+    struct expiry *x = &policies->expiry;
+    const struct collection_policy *p = policy_by_hash(policies->raft, x->collection);
     DfsPb__ExpireRequest request = DFS_PB__EXPIRE_REQUEST__INIT;
     struct set_view s;
 
-    if (m->draining || !controller_is_active(m->controller) || !raft_cluster_is_confirmed(m->raft) || lookup_may_miss(m) ||
-        !set_view_get(m->controller, x->volume_id, &s) || s.set.generation != x->generation || !has_expired(m, p, s.volume) ||
-        !knows_all_replicas(&s, x->why))
+    if (policies->self->draining || !controller_is_active(policies->controller) || !raft_cluster_is_confirmed(policies->raft) ||
+        lookup_may_miss(policies->lookups) || !set_view_get(policies->controller, x->volume_id, &s) ||
+        s.set.generation != x->generation || !has_expired(policies, p, s.volume) || !knows_all_replicas(&s, x->why))
         return false;
     request.volume_id = x->volume_id;
     request.collection = s.volume->layout->collection;
     request.ttl_s = ttl_s(p);
-    request.cutoff_s = cutoff_s(m, p);
+    request.cutoff_s = cutoff_s(policies, p);
     request.apply = x->is_deleting = deletes;
     FOREACH_REPLICA (c, &s) {
         request.is_stale = c->role != ROLE_FULL;
-        int rc = call_replica(m, c->node, &request);
+        int rc = call_replica(policies, c->node, &request);
 
         x->calls += rc == 0;
         if (rc != 0)
@@ -200,77 +201,79 @@ static bool call_replicas(struct master_server *m, bool deletes)
 /* ---- passes ---- */
 
 /* Returns whether the pass is suspended until end_volume(). */
-static bool visit(struct master_server *m, const struct set_record *set)
+static bool visit(struct policies *policies, const struct set_record *set)
 {
-    struct expiry *x = &m->policies.expiry;
-    const struct collection_policy *p = policy_by_hash(m, set->collection);
-    struct topo_volume *v = policy_sets(p, POLICY_TTL) ? topology_find(&m->topology, set->volume_id) : NULL;
+    struct expiry *x = &policies->expiry;
+    const struct collection_policy *p = policy_by_hash(policies->raft, set->collection);
+    struct topo_volume *v = policy_sets(p, POLICY_TTL) ? topology_find(policies->topology, set->volume_id) : NULL;
 
     x->volume_id = set->volume_id;
-    if ((set->flags & SET_IS_DELETED) || !has_expired(m, p, v) || job_begin(&m->jobs, &x->job, &expiry_kind, NULL) != 0)
+    if ((set->flags & SET_IS_DELETED) || !has_expired(policies, p, v) ||
+        job_begin(policies->jobs, &x->job, &expiry_kind, NULL) != 0)
         return false;
     x->collection = set->collection;
     x->generation = set->generation;
     x->why[0] = '\0';
-    if (job_take(&x->job, v) != 0 || !call_replicas(m, false))
-        end_volume(m);
+    if (job_take(&x->job, v) != 0 || !call_replicas(policies, false))
+        end_volume(policies);
     return true;
 }
 
-static void end_pass(struct master_server *m)
+static void end_pass(struct policies *policies)
 {
-    struct expiry *x = &m->policies.expiry;
+    struct expiry *x = &policies->expiry;
 
-    for (uint32_t i = 0; i < m->policies.count; i++) {
-        struct expiry_state *state = &m->policies.states[i].expiry;
+    for (uint32_t i = 0; i < policies->count; i++) {
+        struct expiry_state *state = &policies->states[i].expiry;
 
         state->overdue = state->counting;
         state->counting.volumes = 0;
     }
     x->is_in_pass = false;
-    x->next_pass_ms = loop_now_ms(m->loop) + (x->met_rejection ? PASS_PAUSE_AFTER_REJECTION_MS : PASS_PAUSE_MS);
+    x->next_pass_ms = loop_now_ms(policies->loop) + (x->met_rejection ? PASS_PAUSE_AFTER_REJECTION_MS : PASS_PAUSE_MS);
 }
 
 static void on_step(void *arg)
 {
-    struct master_server *m = arg;
-    struct expiry *x = &m->policies.expiry;
+    struct policies *policies = arg;
+    struct expiry *x = &policies->expiry;
     struct set_record set;
 
     for (uint32_t i = 0; i < SETS_PER_STEP; i++) {
-        if (!master_leads(m) || !fsm_sets_next(&raft_cluster_fsm(m->raft)->sets, x->volume_id, &set)) {
-            end_pass(m);
+        if (!master_leads(policies->self) || !fsm_sets_next(&raft_cluster_fsm(policies->raft)->sets, x->volume_id, &set)) {
+            end_pass(policies);
             return;
         }
-        if (visit(m, &set))
+        if (visit(policies, &set))
             return;
     }
     loop_timer_set(&x->timer, STEP_PAUSE_MS);
 }
 
-static void follow_ttl(const struct master_server *m, const struct collection_policy *p, struct expiry_state *state)
+static void follow_ttl(const struct loop *loop, const struct collection_policy *p, struct expiry_state *state)
 {
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(loop);
 
     if (ttl_to_u32(state->ttl) != ttl_to_u32(p->ttl))
         state->since_ms = now_ms;
     state->ttl = p->ttl;
 }
 
-void expiry_sweep(struct master_server *m)
+void expiry_sweep(struct policies *policies)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
-    struct expiry *x = &m->policies.expiry;
+    const struct fsm_policies *all = &raft_cluster_fsm(policies->raft)->policies;
+    struct expiry *x = &policies->expiry;
     bool has_ttl = false;
 
     for (uint32_t i = 0; i < all->count; i++) {
-        struct policy_state *state = policy_enforces(m, &all->all[i], POLICY_TTL) ? policy_state_of(m, &all->all[i]) : NULL;
+        struct policy_state *state =
+            policy_enforces(policies->topology, &all->all[i], POLICY_TTL) ? policy_state_of(policies, &all->all[i]) : NULL;
 
         if (state != NULL)
-            follow_ttl(m, &all->all[i], &state->expiry);
+            follow_ttl(policies->loop, &all->all[i], &state->expiry);
         has_ttl |= state != NULL;
     }
-    if (!has_ttl || x->is_in_pass || loop_now_ms(m->loop) < x->next_pass_ms)
+    if (!has_ttl || x->is_in_pass || loop_now_ms(policies->loop) < x->next_pass_ms)
         return;
     x->is_in_pass = true;
     x->met_rejection = false;
@@ -278,13 +281,13 @@ void expiry_sweep(struct master_server *m)
     loop_timer_set(&x->timer, 0);
 }
 
-void expiry_init(struct master_server *m)
+void expiry_init(struct policies *policies)
 {
-    loop_timer_init(&m->policies.expiry.timer, m->loop, on_step, m);
+    loop_timer_init(&policies->expiry.timer, policies->loop, on_step, policies);
 }
 
-void expiry_stop(struct master_server *m)
+void expiry_stop(struct policies *policies)
 {
-    m->policies.expiry.is_in_pass = false;
-    loop_timer_release(&m->policies.expiry.timer);
+    policies->expiry.is_in_pass = false;
+    loop_timer_release(&policies->expiry.timer);
 }

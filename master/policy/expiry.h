@@ -7,7 +7,7 @@
 #include "master/base/job.h"
 #include "master/raft/fsm_policies.h"
 
-struct master_server;
+struct policies;
 
 #define EXPIRY_WHY_MAX 320u
 
@@ -41,11 +41,11 @@ struct expiry {
 };
 
 /* No pass runs yet. */
-void expiry_init(struct master_server *m);
+void expiry_init(struct policies *policies);
 /* On the leader: starts a pass when one is due. */
-void expiry_sweep(struct master_server *m);
+void expiry_sweep(struct policies *policies);
 /* Ends the pass.  Calls that are in flight still complete. */
-void expiry_stop(struct master_server *m);
+void expiry_stop(struct policies *policies);
 
 /* The wall clock time of the volume's last write or delete, by the reports of its replicas; UINT64_MAX if one reports none. */
 uint64_t expiry_last_write_s(const struct topo_volume *v);

@@ -5,7 +5,7 @@
 
 #include "net/pb/master.pb-c.h"
 
-struct master_server;
+struct policies;
 
 /* Zeroed, it is empty, as it always is on a follower. */
 struct policy_limits {
@@ -15,7 +15,7 @@ struct policy_limits {
 };
 
 /* Makes the list follow the policies and the usage.  If out of memory it keeps the old list until the next call. */
-void policy_limits_update(struct master_server *m, struct policy_limits *l);
+void policy_limits_update(struct policies *policies, struct policy_limits *l);
 /* It is zeroed again. */
 void policy_limits_release(struct policy_limits *l);
 

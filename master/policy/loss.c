@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/master.h"
+#include "master/growth/volume_growth.h"
+#include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/policy/tiers.h"
 #include "master/topology/collection_totals.h"
@@ -22,12 +23,12 @@ static int census_of(struct loss_model *model, uint8_t disk_type, const struct r
     struct rack_census *c = &model->censuses[min_u64(disk_type, DISK_TYPES_MAX)];
 
     *out = c;
-    return c->racks != NULL ? 0 : rack_census_take_on(&model->master->topology, disk_type, NULL, NULL, c);
+    return c->racks != NULL ? 0 : rack_census_take_on(model->policies->topology, disk_type, NULL, NULL, c);
 }
 
-static uint32_t required_for(const struct master_server *m, struct replica_placement rp)
+static uint32_t required_for(const struct raft_cluster *raft, struct replica_placement rp)
 {
-    return min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, replica_placement_copies(rp));
+    return min_replicas_required(raft_cluster_fsm(raft)->min_replicas, replica_placement_copies(rp));
 }
 
 /* ---- the needs ---- */
@@ -48,31 +49,31 @@ static int add_need(struct loss_model *model, struct write_need need)
 }
 
 /* What is left of a short hot type is soon used up, because no volume can move away while the cold type lacks servers. */
-static bool depends_on_cold_type(struct master_server *m, const struct collection_policy *p, struct replica_placement rp,
+static bool depends_on_cold_type(struct policies *policies, const struct collection_policy *p, struct replica_placement rp,
                                  uint8_t hot_type)
 {
-    struct cold_pressure pressure = cold_pressure_of(m, p);
+    struct cold_pressure pressure = cold_pressure_of(policies, p);
 
     return pressure.lacking_bytes > 0 || pressure.lacking_volumes > 0 ||
-           volume_growth_check(&m->grower, rp, hot_type) == DFS_ENOSPC;
+           volume_growth_check(policies->grower, rp, hot_type) == DFS_ENOSPC;
 }
 
 /* As in an assign, the policy replaces what the clients ask for, and its cold type takes the volumes that the hot one cannot. */
 static int add_collection(struct loss_model *model, const char *collection, struct replica_placement rp, uint8_t disk_type)
 {
-    struct master_server *m = model->master;
-    const struct collection_policy *p = policy_find(m, collection);
+    struct policies *policies = model->policies;
+    const struct collection_policy *p = policy_find(policies, collection);
 
     if (policy_sets(p, POLICY_REPLICATION))
         rp = p->replication;
-    if (policy_sets(p, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &disk_type))
+    if (policy_sets(p, POLICY_DISK) && !disk_types_find(&policies->topology->disk_types, bytes_str(p->disk), &disk_type))
         disk_type = DISK_TYPE_ANY;
-    struct write_need need = {rp, disk_type, collection, redundancy_is_shared_journal(m, collection)};
+    struct write_need need = {rp, disk_type, collection, redundancy_is_shared_journal(policies->topology, collection)};
     int rc = add_need(model, need);
 
-    if (rc != 0 || !cold_disk_type(p, &m->topology.disk_types, &need.disk_type))
+    if (rc != 0 || !cold_disk_type(p, &policies->topology->disk_types, &need.disk_type))
         return rc;
-    return depends_on_cold_type(m, p, rp, disk_type) ? add_need(model, need) : 0;
+    return depends_on_cold_type(policies, p, rp, disk_type) ? add_need(model, need) : 0;
 }
 
 /* The type that the layout's clients ask for, or DISK_TYPE_ANY.  They may have asked only an earlier leader, so volumes on
@@ -90,7 +91,7 @@ static int find_requested_type(struct loss_model *model, const struct volume_lay
     }
     int rc = census_of(model, DISK_TYPE_HDD, &hdds);
 
-    if (rc == 0 && rack_census_fit(hdds, l->placement, (struct rack_range){0}) >= required_for(model->master, l->placement))
+    if (rc == 0 && rack_census_fit(hdds, l->placement, (struct rack_range){0}) >= required_for(model->policies->raft, l->placement))
         *out = l->disk_type;
     return rc;
 }
@@ -99,9 +100,10 @@ static int find_requested_type(struct loss_model *model, const struct volume_lay
 static int add_layout(struct volume_layout *l, void *arg)
 {
     struct loss_model *model = arg;
-    const struct master_server *m = model->master;
-    bool is_new = l->volume_count > 0 && l->used_s + UNREPORTED_S >= loop_wall_s(m->loop);
-    struct replica_placement rp = collection_holds_content(volume_layout_role(l)) ? m->default_placement : l->placement;
+    const struct policies *policies = model->policies;
+    bool is_new = l->volume_count > 0 && l->used_s + UNREPORTED_S >= loop_wall_s(policies->loop);
+    struct replica_placement rp =
+        collection_holds_content(volume_layout_role(l)) ? policies->self->default_placement : l->placement;
     uint8_t disk_type;
 
     if (l->usage.files == 0 && !is_new)
@@ -114,7 +116,7 @@ static int add_layout(struct volume_layout *l, void *arg)
 /* A tenant may not have written yet.  The layouts show what the clients of a user's collection ask for once it has files. */
 static int add_policy(struct loss_model *model, const struct collection_policy *p)
 {
-    const struct topology *t = &model->master->topology;
+    const struct topology *t = model->policies->topology;
     const struct collection_totals *totals = collection_totals_find(t, p->collection);
     bool has_files = totals != NULL && totals->usage.files > 0;
 
@@ -122,20 +124,20 @@ static int add_policy(struct loss_model *model, const struct collection_policy *
         return 0;
     if (has_files && topology_collection_role(t, p->collection) == COLLECTION_USER)
         return 0;
-    return add_collection(model, p->collection, model->master->default_placement, DISK_TYPE_ANY);
+    return add_collection(model, p->collection, model->policies->self->default_placement, DISK_TYPE_ANY);
 }
 
-int loss_model_init(struct loss_model *model, struct master_server *m)
+int loss_model_init(struct loss_model *model, struct policies *policies)
 {
-    const struct fsm_policies *policies = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *stored = &raft_cluster_fsm(policies->raft)->policies;
 
-    *model = (struct loss_model){.master = m};
-    int rc = add_need(model, (struct write_need){.placement = m->default_placement, .disk_type = DISK_TYPE_ANY});
+    *model = (struct loss_model){.policies = policies};
+    int rc = add_need(model, (struct write_need){.placement = policies->self->default_placement, .disk_type = DISK_TYPE_ANY});
 
     if (rc == 0)
-        rc = volume_layout_each(&m->topology, add_layout, model);
-    for (uint32_t i = 0; rc == 0 && i < policies->count; i++)
-        rc = add_policy(model, &policies->all[i]);
+        rc = volume_layout_each(policies->topology, add_layout, model);
+    for (uint32_t i = 0; rc == 0 && i < stored->count; i++)
+        rc = add_policy(model, &stored->all[i]);
     return rc;
 }
 
@@ -209,7 +211,7 @@ static enum rack_presence presence_after(const struct data_node *n, enum rack_pr
 
 static int fit_without_servers(struct loss_model *model, const struct loss *loss, const struct write_need *need, struct fits *out)
 {
-    const struct topology *topology = &model->master->topology;
+    const struct topology *topology = model->policies->topology;
     struct trial t = {.loss = loss, .disk_type = need->disk_type};
     struct rack_census before = {0}, after = {0};
     int rc = rack_census_take_on(topology, need->disk_type, presence_before, &t, &before);
@@ -231,7 +233,7 @@ int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_e
     struct loss_effect effect = {0};
 
     for (const struct write_need *need = model->needs; need < model->needs + model->count; need++) {
-        uint32_t required = required_for(model->master, need->placement);
+        uint32_t required = required_for(model->policies->raft, need->placement);
         struct fits fits = {0};
         int rc =
             loss->includes != NULL ? fit_without_servers(model, loss, need, &fits) : fit_without_domain(model, loss, need, &fits);
@@ -251,25 +253,25 @@ int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_e
 
 /* ---- the description ---- */
 
-static void report_write(const struct master_server *m, const struct stopped_write *w, const struct reporter *s)
+static void report_write(const struct policies *policies, const struct stopped_write *w, const struct reporter *s)
 {
     const char *collection = w->need.collection;
     char replication[4], disk[DISK_TYPE_NAME_MAX + 32] = "", example[COLLECTION_NAME_MAX + 32] = "";
 
     replica_placement_format(w->need.placement, replication);
     if (w->need.disk_type != DISK_TYPE_ANY)
-        snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(&m->topology.disk_types, w->need.disk_type));
+        snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(&policies->topology->disk_types, w->need.disk_type));
     if (collection != NULL && collection[0] != '\0')
         snprintf(example, sizeof example, ", as to collection '%s',", collection);
     reportf(s, "Writes with replication %s%s%s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
-            replication, disk, example, min_replicas_name(raft_cluster_fsm(m->raft)->min_replicas),
+            replication, disk, example, min_replicas_name(raft_cluster_fsm(policies->raft)->min_replicas),
             phrase_count(w->required, "replica", "replicas").text, w->left);
 }
 
-void loss_effect_report(const struct master_server *m, const struct loss_effect *e, const struct reporter *s)
+void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *s)
 {
     for (uint32_t i = 0; i < e->count && i < LOSS_WRITES_MAX; i++)
-        report_write(m, &e->writes[i], s);
+        report_write(policies, &e->writes[i], s);
     if (e->count > LOSS_WRITES_MAX)
         reportf(s, "The same applies to %s of replication and disk type.",
                 phrase_count(e->count - LOSS_WRITES_MAX, "more combination", "more combinations").text);

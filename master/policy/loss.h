@@ -9,9 +9,9 @@
 #include "master/topology/rack_census.h"
 #include "net/text/reporter.h"
 
-#define LOSS_WRITES_MAX 4u
+struct policies;
 
-struct master_server;
+#define LOSS_WRITES_MAX 4u
 
 /* Whether the server would be left without its disks of that type, which may be DISK_TYPE_ANY. */
 typedef bool loss_includes_fn(const struct data_node *n, uint8_t disk_type, const void *arg);
@@ -46,20 +46,20 @@ struct loss_effect {
 
 /* The needs of a cluster, and the servers that can meet them.  Private. */
 struct loss_model {
-    struct master_server *master;
+    struct policies *policies;
     struct write_need *needs;
     uint32_t count, cap;
     struct rack_census censuses[DISK_TYPES_MAX + 1]; /* by disk type, taken on demand; the last is for DISK_TYPE_ANY */
 };
 
 /* Walks all layouts and policies.  DFS_ENOMEM.  The model must be released in either case. */
-int loss_model_init(struct loss_model *model, struct master_server *m);
+int loss_model_init(struct loss_model *model, struct policies *policies);
 void loss_model_release(struct loss_model *model);
 
 /* The default replication comes first in the result.  A whole rack or data center costs a walk over the racks for each
  * need, and any other loss also a sort of the servers.  DFS_ENOMEM. */
 int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_effect *out);
 /* Reports which writes would stop, in a sentence for each need. */
-void loss_effect_report(const struct master_server *m, const struct loss_effect *e, const struct reporter *s);
+void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *s);
 
 #endif

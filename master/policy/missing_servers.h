@@ -4,12 +4,12 @@
 
 #include <stdbool.h>
 
-struct master_server;
+struct policies;
 
 /* Whether servers were lost recently, so that slots and volumes may return. */
-bool missing_servers_were_lost(const struct master_server *m);
+bool missing_servers_were_lost(const struct policies *policies);
 /* Whether volume servers are missing that should soon be back, so that a lack of space or slots may pass.  Only those
  * count that could store the collection, unless it is NULL. */
-bool missing_servers_are_expected(const struct master_server *m, const char *collection);
+bool missing_servers_are_expected(const struct policies *policies, const char *collection);
 
 #endif

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "master/lookup/collections.h"
-#include "master/master.h"
 #include "master/policy/settings.h"
 #include "master/topology/collection_totals.h"
 #include "needle/array.h"
@@ -13,42 +12,42 @@
 
 /* ---- what a policy says ---- */
 
-const struct collection_policy *policy_find(const struct master_server *m, const char *collection)
+const struct collection_policy *policy_find(const struct policies *policies, const char *collection)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(policies->raft)->policies;
 
     if (all->count == 0)
         return NULL;
-    struct collection_totals *totals = collection_totals_find(&m->topology, collection); /* cheaper than hashing */
+    struct collection_totals *totals = collection_totals_find(policies->topology, collection); /* cheaper than hashing */
 
     return fsm_policies_find(all, totals != NULL ? collection_totals_hash(totals) : fsm_collection_hash(collection));
 }
 
-bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field)
+bool policy_enforces(const struct topology *t, const struct collection_policy *p, enum policy_field field)
 {
     if (!policy_sets(p, field))
         return false;
     if (field == POLICY_CODE)
-        return p->code.k == 0 || !collection_holds_journals(topology_collection_role(&m->topology, p->collection));
-    return (field & (POLICY_TTL | POLICY_QUOTA)) == 0 || topology_collection_role(&m->topology, p->collection) == COLLECTION_USER;
+        return p->code.k == 0 || !collection_holds_journals(topology_collection_role(t, p->collection));
+    return (field & (POLICY_TTL | POLICY_QUOTA)) == 0 || topology_collection_role(t, p->collection) == COLLECTION_USER;
 }
 
-bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl)
+bool policy_shortens(const struct topology *t, const struct collection_policy *p, struct ttl ttl)
 {
-    return policy_enforces(m, p, POLICY_TTL) && (ttl_is_none(ttl) || ttl_minutes(ttl) > ttl_minutes(p->ttl));
+    return policy_enforces(t, p, POLICY_TTL) && (ttl_is_none(ttl) || ttl_minutes(ttl) > ttl_minutes(p->ttl));
 }
 
-bool policy_admits(const struct master_server *m, const struct volume_layout *l)
+bool policy_admits(const struct policies *policies, const struct volume_layout *l)
 {
-    const struct collection_policy *p = policy_find(m, l->collection);
+    const struct collection_policy *p = policy_find(policies, l->collection);
     uint8_t type;
 
     if (policy_sets(p, POLICY_REPLICATION) && replica_placement_to_byte(p->replication) != replica_placement_to_byte(l->placement))
         return false;
     if (policy_sets(p, POLICY_DISK) &&
-        !(disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &type) && type == l->disk_type))
+        !(disk_types_find(&policies->topology->disk_types, bytes_str(p->disk), &type) && type == l->disk_type))
         return false;
-    return !policy_shortens(m, p, l->ttl);
+    return !policy_shortens(policies->topology, p, l->ttl);
 }
 
 bool policy_names_disk_type(const struct collection_policy *p, const struct volume_layout *l)
@@ -70,47 +69,45 @@ static void put_code(const struct code_policy *code, struct jsonw *w)
     jsonw_put_u64(w, "QuietSeconds", code->quiet_s);
 }
 
-static void put_settings(const struct master_server *m, const struct collection_policy *p, uint32_t which, struct jsonw *w)
+static void put_settings(const struct topology *t, const struct collection_policy *p, uint32_t which, struct jsonw *w)
 {
     for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
-        if ((s->bit & which) != 0 && policy_enforces(m, p, s->bit))
+        if ((s->bit & which) != 0 && policy_enforces(t, p, s->bit))
             field_put(w, &s->field, p);
 }
 
-void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w)
+void policy_json(struct policies *policies, const struct collection_policy *p, struct jsonw *w)
 {
     jsonw_put_object(w, "Policy");
-    put_settings(m, p, POLICY_SETTINGS & ~POLICY_QUOTA, w);
-    if (policy_enforces(m, p, POLICY_CODE))
+    put_settings(policies->topology, p, POLICY_SETTINGS & ~POLICY_QUOTA, w);
+    if (policy_enforces(policies->topology, p, POLICY_CODE))
         put_code(&p->code, w);
-    put_settings(m, p, POLICY_QUOTA, w);
-    if (policy_enforces(m, p, POLICY_QUOTA))
-        jsonw_put_u64(w, "UsedBytes", quota_usage(m, p));
+    put_settings(policies->topology, p, POLICY_QUOTA, w);
+    if (policy_enforces(policies->topology, p, POLICY_QUOTA))
+        jsonw_put_u64(w, "UsedBytes", quota_usage(policies, p));
     jsonw_object_end(w);
 }
 
 /* ---- the leader's state ---- */
 
-struct policy_state *policy_state_of(struct master_server *m, const struct collection_policy *p)
+struct policy_state *policy_state_of(struct policies *all, const struct collection_policy *p)
 {
-    struct policies *all = &m->policies;
     uint32_t at = lower_bound_u64(all->states, sizeof *all->states, all->count, p->hash);
 
     if (at < all->count && all->states[at].hash == p->hash)
         return &all->states[at];
-    if (!master_leads(m) || !ARRAY_RESERVE(all->states, all->cap, all->count + 1))
+    if (!master_leads(all->self) || !ARRAY_RESERVE(all->states, all->cap, all->count + 1))
         return NULL;
     ARRAY_INSERT(all->states, all->count, at, (struct policy_state){.hash = p->hash});
     return &all->states[at];
 }
 
-static void drop_outdated_states(struct master_server *m)
+static void drop_outdated_states(struct policies *all)
 {
-    struct policies *all = &m->policies;
     uint32_t kept = 0;
 
-    for (uint32_t i = 0; i < all->count && master_leads(m); i++) {
-        const struct collection_policy *p = fsm_policies_find(&raft_cluster_fsm(m->raft)->policies, all->states[i].hash);
+    for (uint32_t i = 0; i < all->count && master_leads(all->self); i++) {
+        const struct collection_policy *p = fsm_policies_find(&raft_cluster_fsm(all->raft)->policies, all->states[i].hash);
 
         if (!policy_sets(p, POLICY_QUOTA))
             all->states[i].quota = (struct quota_state){0};
@@ -124,10 +121,10 @@ static void drop_outdated_states(struct master_server *m)
 
 /* ---- commits ---- */
 
-int policy_commit(struct master_server *m, const struct policy_commit *c, char why[RAFT_TEXT_MAX])
+int policy_commit(struct policies *policies, const struct policy_commit *c, char why[RAFT_TEXT_MAX])
 {
     struct entry e = {.op = ENTRY_POLICY, .policy_change = c->change};
-    int rc = m->draining ? DFS_ECANCELLED : raft_cluster_propose(m->raft, &e, c->done, c->arg);
+    int rc = policies->self->draining ? DFS_ECANCELLED : raft_cluster_propose(policies->raft, &e, c->done, c->arg);
 
     snprintf(why, RAFT_TEXT_MAX, "%s", rc == DFS_ECANCELLED ? "the master is stopping" : dfs_err_text(rc));
     return rc;
@@ -135,29 +132,29 @@ int policy_commit(struct master_server *m, const struct policy_commit *c, char w
 
 /* ---- the master's calls ---- */
 
-void policies_init(struct master_server *m)
+void policies_init(struct policies *policies)
 {
-    expiry_init(m);
+    expiry_init(policies);
 }
 
-void policies_update(struct master_server *m)
+void policies_update(struct policies *policies)
 {
-    drop_outdated_states(m);
-    policy_limits_update(m, &m->policies.limits);
+    drop_outdated_states(policies);
+    policy_limits_update(policies, &policies->limits);
 }
 
-void policies_sweep(struct master_server *m)
+void policies_sweep(struct policies *policies)
 {
-    policies_update(m);
-    if (!master_leads(m) || m->draining)
+    policies_update(policies);
+    if (!master_leads(policies->self) || policies->self->draining)
         return;
-    quota_sweep(m);
-    expiry_sweep(m);
+    quota_sweep(policies);
+    expiry_sweep(policies);
 }
 
-void policies_stop(struct master_server *m)
+void policies_stop(struct policies *policies)
 {
-    expiry_stop(m);
+    expiry_stop(policies);
 }
 
 void policies_release(struct policies *p)

@@ -4,28 +4,28 @@
 #include <math.h>
 
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/policy/spill_limit.h"
 #include "master/policy/tiers.h"
 
 /* Without a type that a server has, assigns use one type after the other, or fail for another reason than space. */
-static struct room_query query_for(const struct master_server *m, const char *collection, struct replica_placement rp)
+static struct room_query query_for(const struct policies *policies, const char *collection, struct replica_placement rp)
 {
-    const struct collection_policy *policy = policy_find(m, collection);
-    uint64_t now_ms = loop_now_ms(m->loop);
+    const struct collection_policy *policy = policy_find(policies, collection);
+    uint64_t now_ms = loop_now_ms(policies->loop);
     uint8_t type;
     struct room_query q = {
         .placement = rp,
         .disk_type = DISK_TYPE_ANY,
-        .role = topology_collection_role(&m->topology, collection),
-        .min_replicas = raft_cluster_fsm(m->raft)->min_replicas,
+        .role = topology_collection_role(policies->topology, collection),
+        .min_replicas = raft_cluster_fsm(policies->raft)->min_replicas,
         .heard_since_ms = now_ms - min_u64(now_ms, MASTER_FORGET_SERVERS_MS),
         .obeys_spill_limit = !policy_sets(policy, POLICY_DISK),
     };
 
     if (policy_sets(policy, POLICY_REPLICATION))
         q.placement = policy->replication;
-    if (policy_sets(policy, POLICY_DISK) && disk_types_find(&m->topology.disk_types, bytes_str(policy->disk), &type))
+    if (policy_sets(policy, POLICY_DISK) && disk_types_find(&policies->topology->disk_types, bytes_str(policy->disk), &type))
         q.disk_type = type;
     return q;
 }
@@ -37,35 +37,35 @@ static bool is_same(const struct room_query *a, const struct room_query *b)
            a->min_replicas == b->min_replicas;
 }
 
-void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited)
+void policy_room_note_awaited(struct policies *policies, const struct awaited_room *awaited)
 {
-    m->policies.rooms.awaited = *awaited;
+    policies->rooms.awaited = *awaited;
 }
 
 /* Room on servers that cannot take the waiting volumes is of no use to them, so they lack at least their own weight. */
-static uint64_t awaited_bytes(const struct master_server *m, uint8_t disk_type, struct collection_room room)
+static uint64_t awaited_bytes(const struct policies *policies, uint8_t disk_type, struct collection_room room)
 {
-    double clients_bytes = (double)room.capacity_bytes * m->options.client_room_percent / 100;
+    double clients_bytes = (double)room.capacity_bytes * policies->self->options.client_room_percent / 100;
     double bytes = 0;
 
     for (uint8_t type = 0; type < DISK_TYPES_MAX; type++)
         if (disk_type_suits(type, disk_type))
-            bytes += m->policies.rooms.awaited.bytes[type];
+            bytes += policies->rooms.awaited.bytes[type];
     if (bytes > 0)
         bytes += fmax(clients_bytes, (double)room.room_bytes);
     return (uint64_t)fmin(bytes, (double)room.capacity_bytes);
 }
 
 /* A server whose replicas are being rebuilt adds nothing to what can be written.  It still counts for the trash. */
-static struct collection_room measure_room(const struct master_server *m, struct room_query q, uint64_t now_ms)
+static struct collection_room measure_room(const struct policies *policies, struct room_query q, uint64_t now_ms)
 {
-    struct collection_room room = room_of_placement(&m->topology, &q);
-    uint64_t lost_before_ms = now_ms - min_u64(now_ms, m->options.repair_delay_ms);
+    struct collection_room room = room_of_placement(policies->topology, &q);
+    uint64_t lost_before_ms = now_ms - min_u64(now_ms, policies->self->options.repair_delay_ms);
 
-    if (m->topology.nodes_away == 0 || lost_before_ms <= q.heard_since_ms)
+    if (policies->topology->nodes_away == 0 || lost_before_ms <= q.heard_since_ms)
         return room;
     q.heard_since_ms = lost_before_ms;
-    struct collection_room remaining = room_of_placement(&m->topology, &q);
+    struct collection_room remaining = room_of_placement(policies->topology, &q);
 
     room.usable_bytes = min_u64(room.usable_bytes, remaining.usable_bytes);
     room.free_bytes = min_u64(room.free_bytes, remaining.free_bytes);
@@ -73,15 +73,15 @@ static struct collection_room measure_room(const struct master_server *m, struct
 }
 
 /* The sum over the types that are not barred.  They may share file systems, so it is at most the room of `all` types. */
-static struct collection_room room_within(const struct master_server *m, struct room_query q, struct spill_limit limit,
+static struct collection_room room_within(const struct policies *policies, struct room_query q, struct spill_limit limit,
                                           struct collection_room all, uint64_t now_ms)
 {
     struct collection_room sum = {0};
 
-    for (q.disk_type = 0; q.disk_type <= m->topology.disk_types.last; q.disk_type++) {
+    for (q.disk_type = 0; q.disk_type <= policies->topology->disk_types.last; q.disk_type++) {
         if (spill_limit_bars(limit, q.disk_type))
             continue;
-        struct collection_room room = measure_room(m, q, now_ms);
+        struct collection_room room = measure_room(policies, q, now_ms);
 
         sum.free_bytes = min_u64(sum.free_bytes + room.free_bytes, all.free_bytes);
         sum.room_bytes = min_u64(sum.room_bytes + room.room_bytes, all.room_bytes);
@@ -94,10 +94,10 @@ static struct collection_room room_within(const struct master_server *m, struct 
     return sum;
 }
 
-static struct collection_room room_for(struct master_server *m, struct room_query q)
+static struct collection_room room_for(struct policies *policies, struct room_query q)
 {
-    struct policy_room *kept = m->policies.rooms.kept, *oldest = kept;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    struct policy_room *kept = policies->rooms.kept, *oldest = kept;
+    uint64_t now_ms = loop_now_ms(policies->loop);
 
     for (struct policy_room *r = kept; r < kept + POLICY_ROOMS_KEPT; r++) {
         if (now_ms < r->until_ms && is_same(&r->query, &q))
@@ -105,24 +105,24 @@ static struct collection_room room_for(struct master_server *m, struct room_quer
         if (r->until_ms < oldest->until_ms)
             oldest = r;
     }
-    if (lookup_starting(m))
+    if (lookup_starting(policies->lookups))
         return (struct collection_room){0};
-    struct spill_limit limit = q.obeys_spill_limit ? spill_limit_of(m, q.role, q.placement) : (struct spill_limit){0};
-    struct collection_room room = measure_room(m, q, now_ms);
+    struct spill_limit limit = q.obeys_spill_limit ? spill_limit_of(policies, q.role, q.placement) : (struct spill_limit){0};
+    struct collection_room room = measure_room(policies, q, now_ms);
 
     if (limit.barred_types != 0)
-        room = room_within(m, q, limit, room, now_ms);
-    room.awaited_bytes = awaited_bytes(m, limit.barred_types != 0 ? limit.home_type : q.disk_type, room);
-    *oldest = (struct policy_room){q, room, now_ms + m->topology.node_count};
+        room = room_within(policies, q, limit, room, now_ms);
+    room.awaited_bytes = awaited_bytes(policies, limit.barred_types != 0 ? limit.home_type : q.disk_type, room);
+    *oldest = (struct policy_room){q, room, now_ms + policies->topology->node_count};
     return oldest->room;
 }
 
-struct collection_room policy_room_for_tables(struct master_server *m, const char *collection, struct replica_placement rp)
+struct collection_room policy_room_for_tables(struct policies *policies, const char *collection, struct replica_placement rp)
 {
-    struct room_query q = query_for(m, collection, rp);
+    struct room_query q = query_for(policies, collection, rp);
 
     q.obeys_spill_limit = false;
-    return room_for(m, q);
+    return room_for(policies, q);
 }
 
 /* Two types may share a file system, which counts once in the room of all types. */
@@ -133,17 +133,17 @@ static uint64_t sum_within(uint64_t hot_bytes, uint64_t cold_bytes, uint64_t all
 
 /* Volumes move from the hot type to make room there, but not back.  So the hot type's room is of no use to a repair
  * on the cold one.  Cleaners use the reserve of one type only. */
-static struct collection_room tiered_room(struct master_server *m, struct room_query q, uint8_t cold_type)
+static struct collection_room tiered_room(struct policies *policies, struct room_query q, uint8_t cold_type)
 {
-    struct collection_room hot = room_for(m, q);
+    struct collection_room hot = room_for(policies, q);
 
     q.disk_type = cold_type;
-    struct collection_room cold = room_for(m, q);
+    struct collection_room cold = room_for(policies, q);
 
     if (hot.smallest_disk_bytes == 0 || cold.smallest_disk_bytes == 0)
         return hot;
     q.disk_type = DISK_TYPE_ANY;
-    struct collection_room all = room_for(m, q);
+    struct collection_room all = room_for(policies, q);
 
     return (struct collection_room){
         .free_bytes = sum_within(hot.free_bytes, cold.free_bytes, all.free_bytes),
@@ -156,16 +156,16 @@ static struct collection_room tiered_room(struct master_server *m, struct room_q
     };
 }
 
-struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp)
+struct collection_room policy_room_with(struct policies *policies, const char *collection, struct replica_placement rp)
 {
-    const struct collection_policy *policy = policy_find(m, collection);
-    struct room_query q = query_for(m, collection, rp);
+    const struct collection_policy *policy = policy_find(policies, collection);
+    struct room_query q = query_for(policies, collection, rp);
     uint8_t cold_type;
-    bool is_tiered = cold_disk_type(policy, &m->topology.disk_types, &cold_type);
-    struct collection_room room = is_tiered ? tiered_room(m, q, cold_type) : room_for(m, q);
+    bool is_tiered = cold_disk_type(policy, &policies->topology->disk_types, &cold_type);
+    struct collection_room room = is_tiered ? tiered_room(policies, q, cold_type) : room_for(policies, q);
 
-    if (policy_enforces(m, policy, POLICY_QUOTA)) {
-        uint64_t left_bytes = policy->quota_bytes - min_u64(policy->quota_bytes, quota_usage(m, policy));
+    if (policy_enforces(policies->topology, policy, POLICY_QUOTA)) {
+        uint64_t left_bytes = policy->quota_bytes - min_u64(policy->quota_bytes, quota_usage(policies, policy));
 
         room.usable_bytes = min_u64(room.usable_bytes, left_bytes);
         room.free_bytes = min_u64(room.free_bytes, left_bytes);
@@ -173,41 +173,41 @@ struct collection_room policy_room_with(struct master_server *m, const char *col
     return room;
 }
 
-struct collection_room policy_room_of(struct master_server *m, const char *collection)
+struct collection_room policy_room_of(struct policies *policies, const char *collection)
 {
-    return policy_room_with(m, collection, m->default_placement);
+    return policy_room_with(policies, collection, policies->self->default_placement);
 }
 
-struct space_state policy_room_of_hot_type(struct master_server *m, const char *collection)
+struct space_state policy_room_of_hot_type(struct policies *policies, const char *collection)
 {
-    struct room_query q = query_for(m, collection, m->default_placement);
+    struct room_query q = query_for(policies, collection, policies->self->default_placement);
 
     if (q.disk_type == DISK_TYPE_ANY)
         return (struct space_state){0};
     q.ignores_slots = true;
     q.min_replicas = MIN_REPLICAS_ALL; /* otherwise the room would rise when a small server becomes full */
-    struct collection_room room = room_for(m, q);
+    struct collection_room room = room_for(policies, q);
 
     return (struct space_state){
         .room_bytes = room.usable_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
 }
 
-bool policy_room_includes(const struct master_server *m, const char *collection, const struct data_node *n)
+bool policy_room_includes(const struct policies *policies, const char *collection, const struct data_node *n)
 {
-    uint8_t type = query_for(m, collection, m->default_placement).disk_type;
+    uint8_t type = query_for(policies, collection, policies->self->default_placement).disk_type;
 
     if (type == DISK_TYPE_ANY || room_of_node(n, type, false).smallest_disk_bytes != 0)
         return true;
-    if (!cold_disk_type(policy_find(m, collection), &m->topology.disk_types, &type))
+    if (!cold_disk_type(policy_find(policies, collection), &policies->topology->disk_types, &type))
         return false;
     return room_of_node(n, type, false).smallest_disk_bytes != 0;
 }
 
-void policy_room_reclaim(struct master_server *m, const char *collection, uint64_t bytes)
+void policy_room_reclaim(struct policies *policies, const char *collection, uint64_t bytes)
 {
-    struct room_query q = query_for(m, collection, m->default_placement);
+    struct room_query q = query_for(policies, collection, policies->self->default_placement);
 
-    room_request_for_clone(&m->topology, &q, bytes, loop_now_ms(m->loop));
-    if (cold_disk_type(policy_find(m, collection), &m->topology.disk_types, &q.disk_type))
-        room_request_for_clone(&m->topology, &q, bytes, loop_now_ms(m->loop));
+    room_request_for_clone(policies->topology, &q, bytes, loop_now_ms(policies->loop));
+    if (cold_disk_type(policy_find(policies, collection), &policies->topology->disk_types, &q.disk_type))
+        room_request_for_clone(policies->topology, &q, bytes, loop_now_ms(policies->loop));
 }

@@ -2,7 +2,7 @@
 #include "master/policy/quota.h"
 
 #include "master/lookup/lookup.h"
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/topology/collection_totals.h"
 
 /* The usage is recorded again when it has changed by the quota divided by this. */
@@ -31,35 +31,36 @@ uint64_t quota_estimate(struct quota_state *q, const struct quota_sample *s, uin
     return q->used_bytes;
 }
 
-uint64_t quota_usage(struct master_server *m, const struct collection_policy *p)
+uint64_t quota_usage(struct policies *policies, const struct collection_policy *p)
 {
-    const struct collection_totals *totals = collection_totals_find(&m->topology, p->collection);
-    struct policy_state *state = policy_state_of(m, p);
+    const struct collection_totals *totals = collection_totals_find(policies->topology, p->collection);
+    struct policy_state *state = policy_state_of(policies, p);
     struct quota_sample s = {
-        .now_ms = loop_now_ms(m->loop),
+        .now_ms = loop_now_ms(policies->loop),
         .online_bytes = totals != NULL ? totals->usage.bytes : 0,
         .online_volumes = totals != NULL ? (uint32_t)totals->usage.volumes : 0,
-        .volumes = fsm_sets_count(&raft_cluster_fsm(m->raft)->sets, p->hash),
-        .servers_up = m->topology.nodes_up,
-        .is_incomplete = master_leads(m) && (lookup_starting(m) || m->topology.nodes_loading > 0),
-        .interval_ms = (m->options.pulse_s + 1) * 1000,
+        .volumes = fsm_sets_count(&raft_cluster_fsm(policies->raft)->sets, p->hash),
+        .servers_up = policies->topology->nodes_up,
+        .is_incomplete =
+            master_leads(policies->self) && (lookup_starting(policies->lookups) || policies->topology->nodes_loading > 0),
+        .interval_ms = (policies->self->options.pulse_s + 1) * 1000,
     };
 
     return quota_estimate(state != NULL ? &state->quota : &(struct quota_state){0}, &s, p->usage_bytes);
 }
 
-bool quota_is_reached(struct master_server *m, const struct collection_policy *p)
+bool quota_is_reached(struct policies *policies, const struct collection_policy *p)
 {
-    return policy_enforces(m, p, POLICY_QUOTA) && quota_usage(m, p) >= p->quota_bytes;
+    return policy_enforces(policies->topology, p, POLICY_QUOTA) && quota_usage(policies, p) >= p->quota_bytes;
 }
 
 static void on_recorded(void *arg, int rc, const char *why)
 {
-    struct master_server *m = arg;
+    struct policies *policies = arg;
 
     (void)rc; /* the next sweep tries again */
     (void)why;
-    m->policies.usage_entries--;
+    policies->usage_entries--;
 }
 
 static bool needs_recording(const struct collection_policy *p, uint64_t used_bytes)
@@ -69,23 +70,23 @@ static bool needs_recording(const struct collection_policy *p, uint64_t used_byt
     return change > p->quota_bytes / RECORD_STEPS || (used_bytes >= p->quota_bytes) != (p->usage_bytes >= p->quota_bytes);
 }
 
-void quota_sweep(struct master_server *m)
+void quota_sweep(struct policies *policies)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
-    bool may_record = m->policies.usage_entries == 0;
+    const struct fsm_policies *all = &raft_cluster_fsm(policies->raft)->policies;
+    bool may_record = policies->usage_entries == 0;
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct collection_policy *p = &all->all[i];
 
-        if (!policy_enforces(m, p, POLICY_QUOTA))
+        if (!policy_enforces(policies->topology, p, POLICY_QUOTA))
             continue;
-        uint64_t used_bytes = quota_usage(m, p);
+        uint64_t used_bytes = quota_usage(policies, p);
 
         if (!may_record || !needs_recording(p, used_bytes))
             continue;
         struct entry e = {.op = ENTRY_POLICY, .policy_change = {POLICY_USAGE, {.fields = POLICY_USAGE, .usage_bytes = used_bytes}}};
 
         memcpy(e.policy_change.to.collection, p->collection, sizeof p->collection);
-        m->policies.usage_entries += raft_cluster_propose(m->raft, &e, on_recorded, m) == 0;
+        policies->usage_entries += raft_cluster_propose(policies->raft, &e, on_recorded, policies) == 0;
     }
 }

@@ -5,7 +5,7 @@
 
 #include "master/raft/fsm_policies.h"
 
-struct master_server;
+struct policies;
 
 /* What the leader observes of a collection at one moment. */
 struct quota_sample {
@@ -32,10 +32,10 @@ struct quota_state {
 uint64_t quota_estimate(struct quota_state *q, const struct quota_sample *s, uint64_t recorded_bytes);
 
 /* The usage in bytes.  p is a committed policy with a quota.  A follower knows it only approximately. */
-uint64_t quota_usage(struct master_server *m, const struct collection_policy *p);
+uint64_t quota_usage(struct policies *policies, const struct collection_policy *p);
 /* Whether the collection accepts no new files.  p may be NULL. */
-bool quota_is_reached(struct master_server *m, const struct collection_policy *p);
+bool quota_is_reached(struct policies *policies, const struct collection_policy *p);
 /* On the leader: records in the Raft log each usage that has changed considerably. */
-void quota_sweep(struct master_server *m);
+void quota_sweep(struct policies *policies);
 
 #endif

@@ -3,11 +3,12 @@
 
 #include <stdlib.h>
 
+#include "master/policy/policy.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
 
 struct plan {
-    struct master_server *master;
+    struct policies *policies;
     struct replica_placement least;
     const struct volume_layout **layouts; /* that have volumes; those of a collection are adjacent */
     uint32_t layout_count;
@@ -33,7 +34,7 @@ static int compare_collections(const void *a, const void *b)
 /* Counts the volumes of the collection among the layouts from..to-1, and adds its step if something is left to do. */
 static void add_step(struct plan *p, const char *collection, struct replica_placement goal, uint32_t from, uint32_t to)
 {
-    const struct collection_policy *policy = policy_find(p->master, collection);
+    const struct collection_policy *policy = policy_find(p->policies, collection);
     struct raise_step s = {.collection = collection, .replication = goal};
     uint64_t wants = replica_placement_copies(goal);
 
@@ -74,7 +75,7 @@ static void include_policy(struct range *r, const struct collection_policy *poli
 static struct replica_placement plan_collection(struct plan *p, const char *collection, bool keeps_policies, uint32_t from,
                                                 uint32_t to)
 {
-    const struct collection_policy *policy = policy_find(p->master, collection);
+    const struct collection_policy *policy = policy_find(p->policies, collection);
     struct range r = {.need = p->least, .goal = p->least};
 
     include_policy(&r, policy);
@@ -96,15 +97,15 @@ static struct replica_placement plan_collection(struct plan *p, const char *coll
  * even if one of them has no volume yet. */
 static void plan_journals(struct plan *p, struct replica_placement need)
 {
-    struct gateway_collections names = p->master->topology.gateway_collections;
+    struct gateway_collections names = p->policies->topology->gateway_collections;
     struct range r = {.need = need, .goal = need};
 
     if (names.log == NULL || names.log[0] == '\0')
         return;
-    include_policy(&r, policy_find(p->master, names.log));
-    include_policy(&r, policy_find(p->master, names.data));
+    include_policy(&r, policy_find(p->policies, names.log));
+    include_policy(&r, policy_find(p->policies, names.data));
     for (uint32_t i = 0; i < p->layout_count; i++)
-        if (redundancy_is_shared_journal(p->master, p->layouts[i]->collection))
+        if (redundancy_is_shared_journal(p->policies->topology, p->layouts[i]->collection))
             include(&r, p->layouts[i]->placement);
     if (!r.is_below && !r.has_policy)
         return;
@@ -114,9 +115,9 @@ static void plan_journals(struct plan *p, struct replica_placement need)
 
 static void plan_all(struct plan *p, bool keeps_policies)
 {
-    const struct topology *t = &p->master->topology;
-    const struct fsm_policies *policies = &raft_cluster_fsm(p->master->raft)->policies;
-    struct journal_need dependents = redundancy_journal_need(p->master, COLLECTION_JOURNAL_LOG, p->least);
+    const struct topology *t = p->policies->topology;
+    const struct fsm_policies *policies = &raft_cluster_fsm(p->policies->raft)->policies;
+    struct journal_need dependents = redundancy_journal_need(p->policies, COLLECTION_JOURNAL_LOG, p->least);
     struct replica_placement need = replication_covering(p->least, dependents.replicated);
 
     for (uint32_t from = 0, to = 0; from < p->layout_count; from = to) {
@@ -124,7 +125,7 @@ static void plan_all(struct plan *p, bool keeps_policies)
 
         while (to < p->layout_count && p->layouts[to]->totals == l->totals)
             to++;
-        if (redundancy_is_shared_journal(p->master, l->collection))
+        if (redundancy_is_shared_journal(p->policies->topology, l->collection))
             continue;
         struct replica_placement goal = plan_collection(p, l->collection, keeps_policies, from, to);
 
@@ -135,27 +136,27 @@ static void plan_all(struct plan *p, bool keeps_policies)
         const char *collection = policies->all[i].collection;
         const struct collection_totals *totals = collection_totals_find(t, collection);
 
-        if ((totals == NULL || totals->usage.volumes == 0) && !redundancy_is_shared_journal(p->master, collection))
+        if ((totals == NULL || totals->usage.volumes == 0) && !redundancy_is_shared_journal(p->policies->topology, collection))
             plan_collection(p, collection, keeps_policies, 0, 0);
     }
     plan_journals(p, need);
 }
 
-int raise_plan(struct master_server *m, struct replica_placement least, bool keeps_policies, struct raise_step **out,
+int raise_plan(struct policies *policies, struct replica_placement least, bool keeps_policies, struct raise_step **out,
                uint32_t *count)
 {
-    struct plan p = {.master = m, .least = least};
+    struct plan p = {.policies = policies, .least = least};
 
-    volume_layout_each(&m->topology, collect_layout, &p);
+    volume_layout_each(policies->topology, collect_layout, &p);
     p.layouts = calloc(p.layout_count + 1, sizeof *p.layouts);
-    p.steps = calloc(p.layout_count + raft_cluster_fsm(m->raft)->policies.count + 2, sizeof *p.steps);
+    p.steps = calloc(p.layout_count + raft_cluster_fsm(policies->raft)->policies.count + 2, sizeof *p.steps);
     if (p.layouts == NULL || p.steps == NULL) {
         free(p.steps);
         free(p.layouts);
         return DFS_ENOMEM;
     }
     p.layout_count = 0;
-    volume_layout_each(&m->topology, collect_layout, &p);
+    volume_layout_each(policies->topology, collect_layout, &p);
     qsort(p.layouts, p.layout_count, sizeof *p.layouts, compare_collections);
     plan_all(&p, keeps_policies);
     free(p.layouts);
@@ -164,12 +165,12 @@ int raise_plan(struct master_server *m, struct replica_placement least, bool kee
     return 0;
 }
 
-uint64_t raise_offline_volumes(const struct master_server *m)
+uint64_t raise_offline_volumes(const struct policies *policies)
 {
-    const struct fsm_sets *sets = &raft_cluster_fsm(m->raft)->sets;
+    const struct fsm_sets *sets = &raft_cluster_fsm(policies->raft)->sets;
     uint64_t recorded = 0;
 
     for (uint32_t i = 0; i < sets->collection_count; i++)
         recorded += sets->collections[i].count;
-    return recorded - min_u64(recorded, m->topology.volume_count);
+    return recorded - min_u64(recorded, policies->topology->volume_count);
 }

@@ -5,9 +5,10 @@
 #ifndef DFS_MASTER_POLICY_RAISE_H
 #define DFS_MASTER_POLICY_RAISE_H
 
-#include "master/master.h"
 #include "master/policy/redundancy.h"
 #include "master/topology/collection_totals.h"
+
+struct policies;
 
 struct raise_step {
     const char *collection;               /* valid for the current step of the loop */
@@ -19,10 +20,10 @@ struct raise_step {
 
 /* Lists the collections that need a policy, or are still being converted to it.  keeps_policies leaves out those whose policy
  * names a lower replication, except for the journals.  The caller frees *out.  DFS_ENOMEM. */
-int raise_plan(struct master_server *m, struct replica_placement least, bool keeps_policies, struct raise_step **out,
+int raise_plan(struct policies *policies, struct replica_placement least, bool keeps_policies, struct raise_step **out,
                uint32_t *count);
 
 /* The number of volumes that have no replica online, and whose replication is therefore unknown. */
-uint64_t raise_offline_volumes(const struct master_server *m);
+uint64_t raise_offline_volumes(const struct policies *policies);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "master/master.h"
+#include "master/policy/policy.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
@@ -31,23 +31,23 @@ struct replica_placement replication_covering(struct replica_placement a, struct
 
 /* ---- one collection ---- */
 
-struct replica_placement redundancy_of_new_data(const struct master_server *m, const struct collection_policy *p)
+struct replica_placement redundancy_of_new_data(const struct master_node *self, const struct collection_policy *p)
 {
-    return policy_sets(p, POLICY_REPLICATION) ? p->replication : m->default_placement;
+    return policy_sets(p, POLICY_REPLICATION) ? p->replication : self->default_placement;
 }
 
-struct replica_placement redundancy_of_base(const struct master_server *m, const char *collection)
+struct replica_placement redundancy_of_base(const struct policies *policies, const char *collection)
 {
     char base[COLLECTION_NAME_MAX + 1];
 
     snprintf(base, sizeof base, "%.*s", (int)strcspn(collection, "@"), collection);
-    return redundancy_of_new_data(m, policy_find(m, base));
+    return redundancy_of_new_data(policies->self, policy_find(policies, base));
 }
 
-bool redundancy_is_below_base(const struct master_server *m, const struct collection_policy *p)
+bool redundancy_is_below_base(const struct policies *policies, const struct collection_policy *p)
 {
     return collection_is_derived(p->collection) &&
-           !replication_covers(redundancy_of_new_data(m, p), redundancy_of_base(m, p->collection));
+           !replication_covers(redundancy_of_new_data(policies->self, p), redundancy_of_base(policies, p->collection));
 }
 
 struct replica_placement redundancy_of_code(const struct collection_policy *p)
@@ -77,16 +77,16 @@ static int keep_weakest(struct volume_layout *l, void *arg)
 }
 
 /* The weakest volume counts, because disks may differ in their replication. */
-struct replica_placement redundancy_of_collection(struct master_server *m, const char *collection)
+struct replica_placement redundancy_of_collection(struct policies *policies, const char *collection)
 {
     if (collection == NULL || collection[0] == '\0')
         return (struct replica_placement){0};
-    const struct collection_policy *p = policy_find(m, collection);
-    struct weakest w = {.totals = collection_totals_find(&m->topology, collection)};
+    const struct collection_policy *p = policy_find(policies, collection);
+    struct weakest w = {.totals = collection_totals_find(policies->topology, collection)};
 
     if (policy_sets(p, POLICY_REPLICATION))
         return p->replication;
-    volume_layout_each(&m->topology, keep_weakest, &w);
+    volume_layout_each(policies->topology, keep_weakest, &w);
     return w.layout != NULL ? w.layout->placement : (struct replica_placement){0};
 }
 
@@ -100,38 +100,39 @@ static bool depends_on(enum collection_role own, enum collection_role role)
                                          : own == COLLECTION_JOURNAL_DATA && role == COLLECTION_JOURNAL_LOG;
 }
 
-static bool has_files(const struct master_server *m, const char *collection)
+static bool has_files(const struct topology *t, const char *collection)
 {
-    const struct collection_totals *totals = collection != NULL ? collection_totals_find(&m->topology, collection) : NULL;
+    const struct collection_totals *totals = collection != NULL ? collection_totals_find(t, collection) : NULL;
 
     return totals != NULL && totals->usage.files > 0;
 }
 
-bool redundancy_is_shared_journal(const struct master_server *m, const char *collection)
+bool redundancy_is_shared_journal(const struct topology *t, const char *collection)
 {
-    return collection_holds_journals(topology_collection_role(&m->topology, collection)) && !collection_is_derived(collection);
+    return collection_holds_journals(topology_collection_role(t, collection)) && !collection_is_derived(collection);
 }
 
-const char *redundancy_weaker_journal(struct master_server *m, enum collection_role role, struct replica_placement has)
+const char *redundancy_weaker_journal(struct policies *policies, enum collection_role role, struct replica_placement has)
 {
-    const char *names[] = {m->topology.gateway_collections.log, m->topology.gateway_collections.data};
+    const char *names[] = {policies->topology->gateway_collections.log, policies->topology->gateway_collections.data};
 
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (!has_files(m, names[i]) || !depends_on(role, topology_collection_role(&m->topology, names[i])))
+        if (!has_files(policies->topology, names[i]) || !depends_on(role, topology_collection_role(policies->topology, names[i])))
             continue;
-        if (!replication_covers(redundancy_of_collection(m, names[i]), has))
+        if (!replication_covers(redundancy_of_collection(policies, names[i]), has))
             return names[i];
     }
     return NULL;
 }
 
-static void add_dependent(struct master_server *m, const char *collection, struct replica_placement has, struct journal_need *need)
+static void add_dependent(struct policies *policies, const char *collection, struct replica_placement has,
+                          struct journal_need *need)
 {
-    struct replica_placement replicated = redundancy_of_collection(m, collection);
+    struct replica_placement replicated = redundancy_of_collection(policies, collection);
     struct replica_placement coded = {0};
 
-    if (has_files(m, collection))
-        coded = redundancy_of_code(policy_find(m, collection));
+    if (has_files(policies->topology, collection))
+        coded = redundancy_of_code(policy_find(policies, collection));
     need->replicated = replication_covering(need->replicated, replicated);
     need->coded = replication_covering(need->coded, coded);
     if (need->derived == NULL && collection_is_derived(collection) && !replication_covers(has, replicated))
@@ -141,9 +142,9 @@ static void add_dependent(struct master_server *m, const char *collection, struc
 }
 
 /* The policy of a base counts even without files, because the smallest objects and files are only in the journals. */
-struct journal_need redundancy_journal_need(struct master_server *m, enum collection_role role, struct replica_placement has)
+struct journal_need redundancy_journal_need(struct policies *policies, enum collection_role role, struct replica_placement has)
 {
-    const struct topology *t = &m->topology;
+    const struct topology *t = policies->topology;
     const char *bases[] = {t->gateway_collections.s3, t->gateway_collections.fs, t->gateway_collections.data};
     struct journal_need need = {0};
 
@@ -151,10 +152,10 @@ struct journal_need redundancy_journal_need(struct master_server *m, enum collec
         const struct collection_totals *c = t->collections[i];
 
         if (c->usage.files > 0 && collection_is_derived(c->name) && depends_on(topology_collection_role(t, c->name), role))
-            add_dependent(m, c->name, has, &need);
+            add_dependent(policies, c->name, has, &need);
     }
     for (size_t i = 0; i < ARRAY_LEN(bases); i++)
         if (bases[i] != NULL && depends_on(topology_collection_role(t, bases[i]), role))
-            add_dependent(m, bases[i], has, &need);
+            add_dependent(policies, bases[i], has, &need);
     return need;
 }

@@ -7,7 +7,7 @@
 #include "needle/replica_placement.h"
 #include "net/cluster/collection_role.h"
 
-struct master_server;
+struct policies;
 
 /* Zeroed, it bars nothing. */
 struct spill_limit {
@@ -17,7 +17,7 @@ struct spill_limit {
 
 /* The content of buckets, file systems and disks keeps off the types other than hdd that any policy names, as long as the
  * servers of another type are there to take it.  Walks the policies, and sorts the servers if they name such a type. */
-struct spill_limit spill_limit_of(struct master_server *m, enum collection_role role, struct replica_placement rp);
+struct spill_limit spill_limit_of(struct policies *policies, enum collection_role role, struct replica_placement rp);
 
 /* The type may be DISK_TYPE_ANY, because a mixed volume could lie on the barred disks. */
 static inline bool spill_limit_bars(struct spill_limit limit, uint8_t disk_type)

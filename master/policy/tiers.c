@@ -1,7 +1,7 @@
 /* The hot type is short below the target of the policy for space, or with less than a tenth of its slots. */
 #include "master/policy/tiers.h"
 
-#include "master/master.h"
+#include "master/policy/policy.h"
 
 #define FREE_SLOTS_DIVISOR 10u
 
@@ -33,15 +33,15 @@ static void count_slots(const struct topology *t, uint8_t disk_type, uint64_t co
     out->has_spare_slots = needed_slots + copies <= slots;
 }
 
-struct cold_pressure cold_pressure_of(struct master_server *m, const struct collection_policy *p)
+struct cold_pressure cold_pressure_of(struct policies *policies, const struct collection_policy *p)
 {
-    struct replica_placement rp = policy_sets(p, POLICY_REPLICATION) ? p->replication : m->default_placement;
-    struct cold_pressure pressure = {.space = policy_room_of_hot_type(m, p->collection)};
+    struct replica_placement rp = policy_sets(p, POLICY_REPLICATION) ? p->replication : policies->self->default_placement;
+    struct cold_pressure pressure = {.space = policy_room_of_hot_type(policies, p->collection)};
     uint64_t wanted_bytes = max_u64(space_target_bytes(pressure.space), pressure.space.awaited_bytes);
     uint8_t disk_type;
 
     pressure.lacking_bytes = excess(wanted_bytes, pressure.space.room_bytes);
-    if (disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &disk_type))
-        count_slots(&m->topology, disk_type, replica_placement_copies(rp), &pressure);
+    if (disk_types_find(&policies->topology->disk_types, bytes_str(p->disk), &disk_type))
+        count_slots(policies->topology, disk_type, replica_placement_copies(rp), &pressure);
     return pressure;
 }

@@ -7,7 +7,7 @@
 #include "master/topology/disk_types.h"
 #include "net/cluster/space_policy.h"
 
-struct master_server;
+struct policies;
 
 /* What the hot type of a collection has and lacks.  Zeroed, nothing is known, and no volume moves because of it. */
 struct cold_pressure {
@@ -20,6 +20,6 @@ struct cold_pressure {
 /* Stores the cold disk type of the policy, which may be NULL.  Returns false if it has none, or one that no server has reported. */
 bool cold_disk_type(const struct collection_policy *p, const struct disk_types *types, uint8_t *out);
 /* The present state of the hot type of a policy that has a cold one. */
-struct cold_pressure cold_pressure_of(struct master_server *m, const struct collection_policy *p);
+struct cold_pressure cold_pressure_of(struct policies *policies, const struct collection_policy *p);
 
 #endif

@@ -21,7 +21,7 @@
 #include "master/raft/fsm_journals.h"
 #include "master/raft/fsm_policies.h"
 #include "master/raft/fsm_sets.h"
-#include "master/raft/shards/fsm_shards.h"
+#include "master/raft/fsm_shards.h"
 #include "net/addr.h"
 #include "net/cluster/disk_keys.h"
 #include "net/cluster/min_replicas.h"

@@ -20,8 +20,8 @@ static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 /* A gateway that takes a journal over cannot tell a record that the volume has lost from one that was never written. */
 static void say_gateway_risk(struct repair *r, const struct condition *v, const struct reporter *s)
 {
-    const char *name = collection_name_of(r->master, v->set_view.collection);
-    enum collection_role role = name != NULL ? topology_collection_role(&r->master->topology, name) : COLLECTION_USER;
+    const char *name = collection_name_of(r->deps.lookups, v->set_view.collection);
+    enum collection_role role = name != NULL ? topology_collection_role(r->deps.topology, name) : COLLECTION_USER;
 
     if (role == COLLECTION_S3)
         reportf(s, "The volume holds the content of S3 objects. Afterwards, run `dfs s3 check` to see which objects are affected.");
@@ -68,7 +68,7 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
         say_gateway_risk(r, v, s);
         return 0;
     }
-    rc = controller_write_off(r->master->controller, id);
+    rc = controller_write_off(r->deps.controller, id);
     if (rc == 0)
         planner_note(r, (struct event){EVENT_WRITTEN_OFF, v->set_view.replicas[0].url, id, 1, NULL});
     return say_proposed(rc, id, s);
@@ -105,7 +105,7 @@ static int accept_loss(struct repair *r, const struct condition *v, const struct
         say_gateway_risk(r, v, s);
         return 0;
     }
-    controller_accept_loss(r->master->controller, id, copy->location);
+    controller_accept_loss(r->deps.controller, id, copy->location);
     reportf(s, "%s has not confirmed the change to volume %u yet: try again.", copy->url, id);
     return DFS_EAGAIN;
 }
@@ -136,26 +136,26 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         return DFS_EDENIED;
     }
     if (apply)
-        return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
+        return say_proposed(controller_accept(r->deps.controller, set->volume_id, copy->location), set->volume_id, s);
     say_offline_servers(v, url, s);
     say_risk(v, copy, s);
     say_gateway_risk(r, v, s);
     return 0;
 }
 
-bool journal_dirs_have_fault(const struct master_server *m)
+bool journal_dirs_have_fault(const struct topology *t)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (n->up && n->has_journal_dir_fault)
             return true;
     return false;
 }
 
 /* An operator stops a server to repair its SSD, so its last report holds until it returns or is drained. */
-static bool has_member_that_left_with_fault(struct master_server *m, const struct condition *v)
+static bool has_member_that_left_with_fault(struct topology *t, const struct condition *v)
 {
     FOREACH_REPLICA (c, &v->set_view) {
-        const struct data_node *n = topology_node_at(&m->topology, bytes_str(c->url));
+        const struct data_node *n = topology_node_at(t, bytes_str(c->url));
 
         if (c->role != ROLE_OUTSIDE && !c->draining && n != NULL && !n->up && n->has_journal_dir_fault)
             return true;
@@ -163,22 +163,22 @@ static bool has_member_that_left_with_fault(struct master_server *m, const struc
     return false;
 }
 
-bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition *v)
+bool faulty_journal_dir_may_hold(struct repair *r, const struct condition *v)
 {
-    const char *log = raft_cluster_fsm(m->raft)->journals.log_collection;
+    const char *log = raft_cluster_fsm(r->deps.raft)->journals.log_collection;
     bool is_log_volume = log[0] != '\0' && v->set_view.collection == fsm_collection_hash(log);
 
     if (!is_log_volume || (v->traits & TRAIT(UNAVAILABLE)) == 0)
         return false;
-    return journal_dirs_have_fault(m) || has_member_that_left_with_fault(m, v);
+    return journal_dirs_have_fault(r->deps.topology) || has_member_that_left_with_fault(r->deps.topology, v);
 }
 
-const char *accept_starting_server(struct master_server *m, const struct condition *v)
+const char *accept_starting_server(struct repair *r, const struct condition *v)
 {
     FOREACH_REPLICA (c, &v->set_view) {
-        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
+        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(r->deps.topology, bytes_str(c->url));
 
-        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && node_health_is_starting(m, n))
+        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && node_health_is_starting(r->deps.loop, n))
             return c->url;
     }
     return NULL;
@@ -193,13 +193,13 @@ int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool a
         reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
         return none && apply ? 0 : DFS_ENOTFOUND;
     }
-    const char *starting = accept_starting_server(r->master, &v);
+    const char *starting = accept_starting_server(r, &v);
 
     if (starting != NULL) {
         reportf(s, "%s is starting, and may have a replica of volume %u: try again.", starting, volume_id);
         return DFS_EAGAIN;
     }
-    if (faulty_journal_dir_may_hold(r->master, &v)) {
+    if (faulty_journal_dir_may_hold(r, &v)) {
         reportf(s, JOURNAL_DIR_FAULT_ADVICE);
         return DFS_EDENIED;
     }

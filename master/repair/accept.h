@@ -15,14 +15,14 @@
 
 /* Whether an online volume server reports that its journal directory is full, out of service or no longer set.  It needs no
  * planner. */
-bool journal_dirs_have_fault(const struct master_server *m);
+bool journal_dirs_have_fault(const struct topology *t);
 /* Whether the volume is unavailable and could be in such a directory, so that it must not be given up.  That includes the directory
  * of a member that went offline with the fault. */
-bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition *v);
+bool faulty_journal_dir_may_hold(struct repair *r, const struct condition *v);
 
 /* The URL of such a server that has a member, or NULL.  Until it has reported, nothing of the volume may be given up.  Valid as
  * long as the view. */
-const char *accept_starting_server(struct master_server *m, const struct condition *v);
+const char *accept_starting_server(struct repair *r, const struct condition *v);
 
 /* Without `apply`, reports what may be missing or reappear afterwards.  With it, returns DFS_EAGAIN until the change is
  * committed, and must be called again.  DFS_ENOTFOUND, DFS_EDENIED, DFS_ENOSPC, DFS_ENOMEM.  Every result is also reported to s. */

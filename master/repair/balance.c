@@ -277,7 +277,7 @@ const struct data_node *balance_find_newcomer(struct repair *r)
 {
     const struct data_node *found = NULL;
 
-    TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, r->deps.topology)
         if (repair_nodes_of(&r->repair_nodes, n) != NULL && n->keeps_sets && data_node_takes_data(n) &&
             !takes_part(n->repair_node))
             found = n;
@@ -287,7 +287,7 @@ const struct data_node *balance_find_newcomer(struct repair *r)
 /* A disk whose drain was cancelled has no room until the next round and its server's next heartbeat. */
 static const struct data_node *find_returning_disk(struct repair *r)
 {
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology) {
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology) {
         for (uint32_t i = 0; i < n->uuid_count && data_node_takes_data(n); i++) {
             const struct disk_report *disk = data_node_disk(n, i);
             bool seems_draining = n->uuids[i].draining || (disk != NULL && disk->draining);
@@ -306,12 +306,12 @@ void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out)
 
     *out = (struct balance_plan){.least_share = 1, .unready = balance_find_newcomer(r)};
     out->returning = find_returning_disk(r);
-    for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++) {
+    for (; p.disk_type <= r->deps.topology->disk_types.last; p.disk_type++) {
         rest.disk_type = p.disk_type;
         if (!plan_servers(&p, true)) /* the placement may keep servers from the mean, as in racks of different sizes */
             plan_servers(&rest, false);
     }
-    for (; disks.disk_type <= r->master->topology.disk_types.last; disks.disk_type++)
+    for (; disks.disk_type <= r->deps.topology->disk_types.last; disks.disk_type++)
         plan_disks(&disks);
     out->looks = p.looks + rest.looks + disks.looks;
     out->cut_short = out->count == BALANCE_MOVES_MAX || max_u64(p.looks, max_u64(rest.looks, disks.looks)) >= LOOKS_MAX;

@@ -32,7 +32,7 @@
 
 static const struct fsm_balance *stored(const struct repair *r)
 {
-    return &raft_cluster_fsm(r->master->raft)->balance;
+    return &raft_cluster_fsm(r->deps.raft)->balance;
 }
 
 /* A single server has no planner at work until it first moves a replica. */
@@ -64,7 +64,7 @@ bool balancer_keeps(const struct repair *r, const struct planned_move *m)
 int balancer_save(struct repair *r, raft_done_fn *done, void *arg)
 {
     r->balancer.save_again_ms = planner_now_ms(r) + PROPOSE_AGAIN_MS;
-    return raft_cluster_propose(r->master->raft, &ENTRY_BALANCE(BALANCE_FIELD_RUN, r->balancer.run), done, arg);
+    return raft_cluster_propose(r->deps.raft, &ENTRY_BALANCE(BALANCE_FIELD_RUN, r->balancer.run), done, arg);
 }
 
 /* ---- pauses ---- */
@@ -72,7 +72,7 @@ int balancer_save(struct repair *r, raft_done_fn *done, void *arg)
 /* A blocked repair does not count: it may need the room that a balance makes. */
 static bool is_repairing(const struct repair *r)
 {
-    return r->repair_stats.due_repairs > 0 || r->shards->is_repairing(r->master->coding);
+    return r->repair_stats.due_repairs > 0 || r->shards->is_repairing(r->coding);
 }
 
 static bool has_server_in_maintenance(const struct repair *r)
@@ -80,9 +80,9 @@ static bool has_server_in_maintenance(const struct repair *r)
     struct planned_stop stop;
     uint32_t cursor = 0;
 
-    if (planned_stops_next(r->master, &cursor, &stop))
+    if (planned_stops_next(r->deps.stops, &cursor, &stop))
         return true;
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         if (n->up && n->maintenance && !n->draining)
             return true;
     return false;
@@ -117,7 +117,7 @@ static void drop_plan(struct repair *r)
     if (b->has_plan)
         planner_wake(r);
     b->has_plan = b->is_even = b->moves_shards = false;
-    r->shards->set(r->master->coding, false);
+    r->shards->set(r->coding, false);
 }
 
 static void update_pause(struct repair *r)
@@ -133,7 +133,7 @@ static void update_pause(struct repair *r)
         b->review_ms = b->uneven_ms = 0;
         drop_plan(r);
     }
-    bool is_calm = now_ms - b->disturbed_ms >= r->master->options.balance_delay_ms;
+    bool is_calm = now_ms - b->disturbed_ms >= r->deps.self->options.balance_delay_ms;
 
     if (b->pause == NULL && b->run == BALANCE_RUN_AUTOMATIC && !is_calm)
         b->pause = "it waits for -balanceDelay";
@@ -191,7 +191,7 @@ static void take_plan(struct repair *r, const struct balance_plan *p)
 static bool may_plan(struct repair *r)
 {
     const uint32_t *with = r->repair_stats.with;
-    uint64_t heartbeat_ms = r->master->options.pulse_s * 1000ull + HEARTBEAT_SLACK_MS;
+    uint64_t heartbeat_ms = r->deps.self->options.pulse_s * 1000ull + HEARTBEAT_SLACK_MS;
     uint64_t idle_ms = planner_now_ms(r) - r->balancer.busy_ms;
     uint32_t changes = with[TRAIT_BACKFILLING] + with[TRAIT_CHANGING] + with[TRAIT_UNVERIFIED];
 
@@ -218,7 +218,7 @@ static void plan_again(struct repair *r)
 static void move_shards(struct repair *r)
 {
     if (!r->balancer.moves_shards)
-        r->shards->set(r->master->coding, true);
+        r->shards->set(r->coding, true);
     r->balancer.moves_shards = true;
 }
 
@@ -227,7 +227,7 @@ static void continue_run(struct repair *r, bool has_moves)
     move_shards(r);
     if (!r->balancer.is_even && !has_moves && may_plan(r))
         plan_again(r);
-    if (r->balancer.is_even && !r->shards->is_on(r->master->coding))
+    if (r->balancer.is_even && !r->shards->is_on(r->coding))
         end_run(r, BALANCE_RUN_NONE);
 }
 
@@ -236,7 +236,7 @@ static void continue_run(struct repair *r, bool has_moves)
 static double least_gain_bytes(const struct repair *r)
 {
     const struct repair_nodes *ds = &r->repair_nodes;
-    double bytes = GAIN_VOLUMES * (double)r->master->options.volume_size_limit_bytes, largest_bytes = 0;
+    double bytes = GAIN_VOLUMES * (double)r->deps.self->options.volume_size_limit_bytes, largest_bytes = 0;
 
     for (uint32_t i = 0; i < ds->count; i++)
         if (repair_node_is_open(ds->all[i]))
@@ -247,11 +247,11 @@ static double least_gain_bytes(const struct repair *r)
 static void review(struct repair *r)
 {
     struct balancer *b = &r->balancer;
-    uint64_t now_ms = planner_now_ms(r), delay_ms = r->master->options.balance_delay_ms;
+    uint64_t now_ms = planner_now_ms(r), delay_ms = r->deps.self->options.balance_delay_ms;
     struct balance_plan plan;
 
     balance_plan(r, true, &plan);
-    struct shard_trial shards = r->shards->try_plan(r->master->coding);
+    struct shard_trial shards = r->shards->try_plan(r->coding);
     double bytes = (double)(plan.least_share < START_SHARE ? plan.bytes : 0) + (double)shards.bytes;
     double gains = bytes / least_gain_bytes(r);
 
@@ -277,7 +277,7 @@ static bool is_review_due(struct repair *r)
 {
     if (stored(r)->mode == BALANCE_MODE_OFF || r->balancer.pause != NULL || planner_now_ms(r) < r->balancer.review_ms)
         return false;
-    return may_plan(r) && r->shards->can_plan(r->master->coding);
+    return may_plan(r) && r->shards->can_plan(r->coding);
 }
 
 /* ---- for the planner and the operator ---- */
@@ -316,7 +316,7 @@ void balancer_request(struct repair *r, const struct balance_plan *plan)
 {
     struct balancer *b = &r->balancer;
 
-    if (plan != NULL && plan->count == 0 && raft_cluster_fsm(r->master->raft)->shards.count == 0) {
+    if (plan != NULL && plan->count == 0 && raft_cluster_fsm(r->deps.raft)->shards.count == 0) {
         set_run(r, BALANCE_RUN_NONE);
         b->failures = 0;
         return;
@@ -374,7 +374,7 @@ void balancer_say_run(const struct repair *r, const struct reporter *s)
 
 void balancer_say_mode(const struct repair *r, const struct reporter *s)
 {
-    const char *master = r->master->self;
+    const char *master = r->deps.self->address;
 
     if (balancer_is_automatic(r))
         reportf(s, "Automatic balancing is on.");

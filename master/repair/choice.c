@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/policy/policy.h"
 #include "master/repair/transfers.h"
 #include "master/sets/shard_sets.h"
 
@@ -319,7 +320,7 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     }
     if (other_type > 0)
         snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
-                 disk_types_shown(&r->master->topology.disk_types, disk_type));
+                 disk_types_shown(&r->deps.topology->disk_types, disk_type));
     others = closed + legacy + full + old + elsewhere + other_type + failed;
     describe_rule(v, rule, sizeof rule);
     reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,

@@ -13,7 +13,7 @@
 
 static bool has_gateways(const struct repair *r)
 {
-    return raft_cluster_fsm(r->master->raft)->journals.log_collection[0] != '\0';
+    return raft_cluster_fsm(r->deps.raft)->journals.log_collection[0] != '\0';
 }
 
 static struct disk_headroom headroom_of(const struct repair *r, const struct data_node *n)
@@ -34,8 +34,8 @@ void claims_review(struct repair *r)
 {
     struct disk_headroom first = {0}, second = {0};
 
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology) {
-        if (second.share >= r->master->options.client_room_percent / 100) /* more would change no claim */
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology) {
+        if (second.share >= r->deps.self->options.client_room_percent / 100) /* more would change no claim */
             break;
         if (!n->up)
             continue;
@@ -66,7 +66,7 @@ static double share_after_repair(const struct repair *r, double usual_share, uin
 
 struct room_claim claims_for(const struct repair *r, enum copy_purpose purpose, uint64_t bytes)
 {
-    double share = r->master->options.client_room_percent / 100;
+    double share = r->deps.self->options.client_room_percent / 100;
 
     if (purpose == COPY_TO_RESCUE || share <= 0)
         return (struct room_claim){.bytes = bytes};

@@ -1,7 +1,7 @@
 /* Derives a volume's traits, and whether a replica may be retired, from its set_view. */
 #include "master/repair/condition.h"
 
-#include "master/master.h"
+#include "master/raft/fsm_policies.h"
 #include "master/repair/repair_stats.h"
 #include "master/topology/volume_layout.h"
 

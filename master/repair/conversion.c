@@ -14,7 +14,7 @@
 
 static const struct collection_policy *policy_of(const struct repair *r, const struct condition *v)
 {
-    return fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, v->set_view.collection);
+    return fsm_policies_find(&raft_cluster_fsm(r->deps.raft)->policies, v->set_view.collection);
 }
 
 /* DISK_TYPE_ANY if the policy names no type, or one that no server has reported. */
@@ -29,7 +29,7 @@ static uint8_t type_of(const struct collection_policy *p, const struct disk_type
 
 bool conversion_disk_type(const struct repair *r, const struct condition *v, uint8_t *out)
 {
-    uint8_t type = type_of(policy_of(r, v), &r->master->topology.disk_types, v);
+    uint8_t type = type_of(policy_of(r, v), &r->deps.topology->disk_types, v);
 
     if (type != DISK_TYPE_ANY)
         *out = type;
@@ -138,7 +138,7 @@ static bool stays_converting(const struct repair *r, const struct work_item *c, 
 
     if (reconfigure_is_pending(r, &c->reconfiguration, v))
         return true;
-    if (conversion_stage(p, &r->master->topology.disk_types, v) != CONVERTING_NOTHING)
+    if (conversion_stage(p, &r->deps.topology->disk_types, v) != CONVERTING_NOTHING)
         return c->traits != 0 || !found_by_scan ||
                (c->converting && (c->conversion_waits || r->conversions.active < CONVERSIONS_ACTIVE_MAX));
     if ((c->traits & NEEDS_REPAIR) != 0) /* its layout may differ until it is repaired, and the progress must say why */
@@ -208,7 +208,7 @@ static bool has_failed(const struct work_item *c)
 static void note_outcome(struct repair *r, struct work_item *c, const struct condition *v, const struct stats_examples *said)
 {
     bool failing = has_failed(c);
-    enum conversion_wait wait = r->master->topology.nodes_away > 0 ? CONVERSION_SERVER_DOWN : CONVERSION_NO_ROOM;
+    enum conversion_wait wait = r->deps.topology->nodes_away > 0 ? CONVERSION_SERVER_DOWN : CONVERSION_NO_ROOM;
 
     if (said->count == 0)
         note_repair(r, c, v);
@@ -261,7 +261,7 @@ unsigned conversion_step(struct repair *r, struct work_item *c, const struct con
     struct condition aim;
     unsigned outcome;
 
-    conversion_aim(policy_of(r, v), &r->master->topology.disk_types, v, &aim);
+    conversion_aim(policy_of(r, v), &r->deps.topology->disk_types, v, &aim);
     if (!v->brought && (v->traits & NEEDS_REPAIR) == 0) /* no replica is missing that the repair delay could wait for */
         c->held_ms = 0;
     if (aim.converting != CONVERTING_SETTING)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/lookup/collections.h"
+#include "master/policy/policy.h"
 #include "master/policy/settings.h"
 #include "master/repair/cold.h"
 #include "master/repair/planner.h"
@@ -70,7 +71,7 @@ bool conversions_is_cold(const struct repair *r, const struct collection_policy 
         return false;
     const struct conversion *c = find(&r->conversions, p->hash);
 
-    return cold_includes(p, c != NULL ? &c->surveyed.oldest : NULL, v, loop_wall_s(r->master->loop));
+    return cold_includes(p, c != NULL ? &c->surveyed.oldest : NULL, v, loop_wall_s(r->deps.loop));
 }
 
 /* For a volume whose layout does not differ. */
@@ -78,7 +79,7 @@ static bool must_change_type(const struct repair *r, const struct collection_pol
 {
     uint8_t cold_type;
 
-    return cold_disk_type(p, &r->master->topology.disk_types, &cold_type) &&
+    return cold_disk_type(p, &r->deps.topology->disk_types, &cold_type) &&
            conversions_is_cold(r, p, v) != (v->layout->disk_type == cold_type);
 }
 
@@ -102,7 +103,7 @@ static void begin_survey(const struct repair *r, struct conversion *c)
 {
     c->surveying = (struct cold_survey){.is_whole = policy_sets(&c->policy, POLICY_COLD_DISK)};
     if (c->surveying.is_whole)
-        c->surveying.oldest.pressure = cold_pressure_of(r->master, &c->policy);
+        c->surveying.oldest.pressure = cold_pressure_of(r->deps.policies, &c->policy);
 }
 
 static void end_survey(struct conversion *c)
@@ -116,7 +117,7 @@ static void end_survey(struct conversion *c)
 /* Continues the survey, and adds the result of the last whole one to the round's counts. */
 static void survey_cold(struct repair *r)
 {
-    const struct fsm_sets *sets = &raft_cluster_fsm(r->master->raft)->sets;
+    const struct fsm_sets *sets = &raft_cluster_fsm(r->deps.raft)->sets;
     struct conversions *all = &r->conversions;
     struct set_record set;
     bool is_needed = false, has_ended = false;
@@ -131,7 +132,7 @@ static void survey_cold(struct repair *r)
         all->cold_cursor = has_ended ? 0 : set.volume_id;
         struct conversion *c = has_ended ? NULL : find(all, set.collection);
         bool is_surveyed = c != NULL && c->surveying.is_whole;
-        const struct topo_volume *v = is_surveyed ? topology_find(&r->master->topology, set.volume_id) : NULL;
+        const struct topo_volume *v = is_surveyed ? topology_find(r->deps.topology, set.volume_id) : NULL;
 
         if (v != NULL)
             survey_volume(r, c, v);
@@ -242,7 +243,7 @@ static bool any_left(const struct conversions *all)
 /* Queues up to `room` volumes.  It continues where it stopped, so volumes that cannot be converted do not hold up the others. */
 static void scan(struct repair *r, uint32_t room)
 {
-    const struct fsm_sets *sets = &raft_cluster_fsm(r->master->raft)->sets;
+    const struct fsm_sets *sets = &raft_cluster_fsm(r->deps.raft)->sets;
     struct conversions *all = &r->conversions;
     struct set_record set;
 
@@ -258,7 +259,7 @@ static void scan(struct repair *r, uint32_t room)
         }
         all->cursor = set.volume_id;
         c = find(all, set.collection);
-        v = c != NULL && c->now.volumes > 0 ? topology_find(&r->master->topology, set.volume_id) : NULL;
+        v = c != NULL && c->now.volumes > 0 ? topology_find(r->deps.topology, set.volume_id) : NULL;
         if (v == NULL || !conversions_volume_differs(r, &c->policy, v))
             continue;
         item = id_table_get(&r->work_items, set.volume_id, sizeof *item);
@@ -274,9 +275,9 @@ void conversions_begin_round(struct repair *r)
 {
     struct conversions *all = &r->conversions;
 
-    follow_policies(all, &raft_cluster_fsm(r->master->raft)->policies);
+    follow_policies(all, &raft_cluster_fsm(r->deps.raft)->policies);
     if (all->count > 0) {
-        (void)volume_layout_each(&r->master->topology, count_layout, all);
+        (void)volume_layout_each(r->deps.topology, count_layout, all);
         survey_cold(r);
     }
     if (any_left(all))
@@ -332,7 +333,7 @@ void conversions_end_round(struct repair *r)
 
 struct conversion_progress conversion_progress(const struct repair *r, uint64_t collection_hash)
 {
-    const struct collection_policy *p = fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, collection_hash);
+    const struct collection_policy *p = fsm_policies_find(&raft_cluster_fsm(r->deps.raft)->policies, collection_hash);
     const struct conversion *c = find(&r->conversions, collection_hash);
 
     if (!policy_sets(p, POLICY_REPLICATION | POLICY_DISK))

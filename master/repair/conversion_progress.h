@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 #define DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 
-#include "master/master.h"
 #include "master/topology/volume_layout.h"
 #include "net/metrics.h"
 #include "net/text/jsonw.h"
@@ -14,6 +13,7 @@
 /* The volumes that are converted at a time.  transfers.h limits how many of them are copying. */
 #define CONVERSIONS_ACTIVE_MAX 256u
 
+struct collection_policy;
 struct repair;
 
 /* Why a volume is not being converted.  Of several reasons in one collection, the last in this order is reported. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/base/locations.h"
 #include "master/lookup/collections.h"
 #include "master/repair/accept.h"
 #include "master/repair/balancer.h"
@@ -49,7 +50,7 @@ bool count_begin(struct repair *r)
     const char *host = NULL;
     bool changed = false;
 
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         repair_nodes_of(&r->repair_nodes, n);
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
         struct repair_node *d = walk_to(&r->repair_nodes, i);
@@ -218,11 +219,11 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     uint32_t id = v->set_view.set.volume_id;
     const char *fate = "which does not serve it", *remedy = "write the volume off";
     const char *unless = "Put its files back, and restart that server. If they are permanently lost";
-    const char *starting = accept_starting_server(r->master, v);
-    const char *collection = collection_name_of(r->master, v->set_view.collection);
+    const char *starting = accept_starting_server(r, v);
+    const char *collection = collection_name_of(r->deps.lookups, v->set_view.collection);
     char of_collection[100] = "";
 
-    if (faulty_journal_dir_may_hold(r->master, v)) {
+    if (faulty_journal_dir_may_hold(r, v)) {
         advise_fixing_journal_dir(&r->round.repair_stats.unavailable);
         return;
     }
@@ -230,14 +231,14 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         reportf(&s, "Volume %u may be on %s, which is starting. Wait until it has reported its volumes.", id, starting);
         return;
     }
-    if (lost_tails_may_resolve(r->master, v)) {
+    if (lost_tails_may_resolve(r, v)) {
         reportf(&s,
                 "Volume %u was in journal directories that are now empty. It is written off as soon as no journal needs it. Wait, "
                 "or follow the advice about journals.",
                 id);
         return;
     }
-    if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))
+    if (say_choice(v, r->deps.self->address, &s) || say_any_will_do(v, r->deps.self->address, &s))
         return;
     FOREACH_REPLICA (c, &v->set_view) {
         if (c->role == ROLE_FULL)
@@ -265,10 +266,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start "
                 "the volume server on the restored directory. If the volume will not be restored, write it off: %s",
-                id, of_collection, advice_to_accept(id, "none", r->master->self).text);
+                id, of_collection, advice_to_accept(id, "none", r->deps.self->address).text);
     else
         reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
-                advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
+                advice_to_accept(id, old != NULL ? old->url : "none", r->deps.self->address).text);
 }
 
 /* Neither server knows of the other, so neither forwards.  A replica from VolumeCopy is part of a move, and soon the only one. */
@@ -287,7 +288,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u has a second replica on %s: reads from it return old blobs, and blobs written to it cannot be found. To "
                 "quarantine it: %s",
-                id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
+                id, other->url, advice_to_accept(id, listed->url, r->deps.self->address).text);
 }
 
 /* Returns how many of its records were replaced. */
@@ -492,13 +493,13 @@ static void record_absence(struct repair *r, struct repair_node *d)
     if (d->now.absent > 0 && !d->now.heard && !d->told.away && !is_reporting_again(r, d)) {
         planner_note(r, (struct event){EVENT_DOWN, d->url, 0, d->now.absent, NULL});
         d->told.away = true;
-        d->told.went_s = loop_wall_s(r->master->loop) - (planner_now_ms(r) - d->went_ms) / 1000;
+        d->told.went_s = loop_wall_s(r->deps.loop) - (planner_now_ms(r) - d->went_ms) / 1000;
     } else if (d->now.heard && d->told.away) {
         planner_note(r, (struct event){EVENT_BACK, d->url, 0, 0, NULL});
         d->told.away = false;
     }
     if (d->now.lost > 0 && d->now.lost_location != d->told.lost_location) {
-        const char *uuid = raft_cluster_fsm(r->master->raft)->locations[d->now.lost_location - 1].uuid;
+        const char *uuid = raft_cluster_fsm(r->deps.raft)->locations[d->now.lost_location - 1].uuid;
 
         planner_note(r, (struct event){EVENT_DIR_LOST, d->url, 0, d->now.lost, uuid});
         d->told.lost_location = d->now.lost_location;
@@ -514,7 +515,7 @@ static void record_absence(struct repair *r, struct repair_node *d)
 /* A server may return without a directory after its replicas were rebuilt elsewhere.  No volume shows that loss any more. */
 static void record_unused_losses(struct repair *r, struct repair_node *d)
 {
-    const struct fsm *a = raft_cluster_fsm(r->master->raft);
+    const struct fsm *a = raft_cluster_fsm(r->deps.raft);
 
     if (!d->now.heard || !controller_sees_live(d->node))
         return;
@@ -522,13 +523,13 @@ static void record_unused_losses(struct repair *r, struct repair_node *d)
         uint32_t before = d->dirs[i].location;
         bool exists = i < d->node->uuid_count && !d->node->uuids[i].placeholder;
 
-        d->dirs[i].location = exists ? controller_location(r->master->controller, d->node, i) : 0;
+        d->dirs[i].location = exists ? controller_location(r->deps.controller, d->node, i) : 0;
         if (before == 0 || before == d->dirs[i].location || before > a->location_count || d->now.lost > 0)
             continue;
         const struct fsm_location *l = &a->locations[before - 1];
 
         if (l->use == LOCATION_IN_USE && before != d->told.lost_location &&
-            locations_is_lost(&r->master->grower.plans.locations, l))
+            locations_is_lost(r->deps.locations, l))
             planner_note(r, (struct event){EVENT_UNUSED_DIR_LOST, d->url, 0, 0, l->uuid});
     }
 }
@@ -580,7 +581,7 @@ static void record_disk_drains(struct repair *r, struct repair_node *d)
 /* One more server that goes down later does not lift the mass-failure guard. */
 static void update_mass_failure_guard(struct repair *r, uint64_t last_went_ms)
 {
-    uint64_t delay_ms = r->master->options.repair_delay_ms;
+    uint64_t delay_ms = r->deps.self->options.repair_delay_ms;
     uint64_t window_ms = delay_ms > MASS_FAILURE_WINDOW_MS ? delay_ms : MASS_FAILURE_WINDOW_MS;
     uint32_t went = repair_nodes_mass_failure(&r->repair_nodes, last_went_ms, window_ms);
 
@@ -595,7 +596,7 @@ static void update_mass_failure_guard(struct repair *r, uint64_t last_went_ms)
 
 void count_end(struct repair *r)
 {
-    uint32_t sets = raft_cluster_fsm(r->master->raft)->sets.rows.count;
+    uint32_t sets = raft_cluster_fsm(r->deps.raft)->sets.rows.count;
     uint64_t last_went_ms = 0;
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
@@ -615,5 +616,5 @@ void count_end(struct repair *r)
     update_mass_failure_guard(r, last_went_ms);
     r->round.repair_stats.volumes = sets > r->round.deleted ? sets - r->round.deleted : 0;
     r->round.repair_stats.repaired_records = r->repaired_records;
-    r->round.repair_stats.min_replicas = raft_cluster_fsm(r->master->raft)->min_replicas;
+    r->round.repair_stats.min_replicas = raft_cluster_fsm(r->deps.raft)->min_replicas;
 }

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "master/base/locations.h"
 #include "master/repair/choice.h"
 #include "master/repair/drain.h"
 #include "master/repair/local_move.h"
@@ -14,9 +15,9 @@
 
 const struct fsm_location *disk_drain_location(struct repair *r, const struct data_node *n, uint32_t dir)
 {
-    uint32_t number = controller_location(r->master->controller, n, dir);
+    uint32_t number = controller_location(r->deps.controller, n, dir);
 
-    return number != 0 ? &raft_cluster_fsm(r->master->raft)->locations[number - 1] : NULL;
+    return number != 0 ? &raft_cluster_fsm(r->deps.raft)->locations[number - 1] : NULL;
 }
 
 bool disk_drain_mark(struct repair *r, struct repair_node *d)
@@ -37,7 +38,7 @@ bool disk_drain_mark(struct repair *r, struct repair_node *d)
         begun |= on;
     }
     for (uint32_t i = 0; changed && i < n->volume_count; i++)
-        topology_refresh(&r->master->topology, n->volumes[i]);
+        topology_refresh(r->deps.topology, n->volumes[i]);
     return begun;
 }
 
@@ -58,7 +59,7 @@ static void tally(struct repair_node *d, uint32_t dir, const struct work_item *w
  * leader does not know what was retired, so a rebuild also counts for the draining directories of its target. */
 static bool count_rebuild(struct repair *r, const struct work_item *w, const struct condition *v)
 {
-    struct data_node *n = locations_server(&r->master->grower.plans.locations, w->retired_location);
+    struct data_node *n = locations_server(r->deps.locations, w->retired_location);
     bool any = false;
 
     FOREACH_REPLICA (c, &v->set_view)
@@ -211,5 +212,5 @@ int disk_drain_set(struct repair *r, const struct fsm_location *location, bool o
     struct entry e = {.op = ENTRY_LOCATION, .location = *location};
 
     fsm_location_set_drains(&e.location, fsm_location_server_drains(location), on);
-    return raft_cluster_propose(r->master->raft, &e, done, arg);
+    return raft_cluster_propose(r->deps.raft, &e, done, arg);
 }

@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "master/admin/stop_check.h"
 #include "master/journals/dead_bytes.h"
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"
@@ -16,7 +15,7 @@
  * was given up and for a placeholder, which the end of a drain would put in use. */
 static bool is_current(struct repair *r, const struct fsm_location *location)
 {
-    struct topology *t = &r->master->topology;
+    struct topology *t = r->deps.topology;
     const struct data_node *n = topology_find_node(t, bytes_str(location->server));
 
     if (location->use == LOCATION_REPLACED)
@@ -27,7 +26,7 @@ static bool is_current(struct repair *r, const struct fsm_location *location)
 /* The server's next directory after that one; NULL gives the first. */
 static const struct fsm_location *next_dir(struct repair *r, const char *url, const struct fsm_location *after)
 {
-    const struct fsm *a = raft_cluster_fsm(r->master->raft);
+    const struct fsm *a = raft_cluster_fsm(r->deps.raft);
 
     for (uint32_t i = after != NULL ? after->number : 0; i < a->location_count; i++)
         if (strcmp(a->locations[i].server, url) == 0 && is_current(r, &a->locations[i]))
@@ -41,12 +40,12 @@ static void mark_node(struct repair *r, struct data_node *n, bool is_draining)
         return;
     n->draining = is_draining;
     for (uint32_t i = 0; i < n->volume_count; i++)
-        topology_refresh(&r->master->topology, n->volumes[i]);
+        topology_refresh(r->deps.topology, n->volumes[i]);
 }
 
 void drain_mark(struct repair *r)
 {
-    const struct fsm *a = raft_cluster_fsm(r->master->raft);
+    const struct fsm *a = raft_cluster_fsm(r->deps.raft);
 
     for (uint32_t i = 0; i < a->location_count; i++) {
         const struct fsm_location *location = &a->locations[i];
@@ -57,14 +56,14 @@ void drain_mark(struct repair *r)
         if (d != NULL)
             d->now.draining = true;
     }
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         if (n->repair_node != NULL)
             mark_node(r, n, n->repair_node->now.draining);
 }
 
 void drain_note_cancelled(struct repair *r, const char *url)
 {
-    struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+    struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     bool is_on;
 
     if (n != NULL && drain_is_on(r, url, &is_on) == 0 && !is_on)
@@ -82,12 +81,8 @@ struct stats_server drain_left(const struct repair *r, const struct repair_node 
         left.volumes = has > left.volumes ? has : left.volumes;
         left.bytes = d->node->weight_bytes;
     }
-    if (repair_node_is_up(d) && stats_server_is_drained(&left)) {
-        struct stop_verdict verdict;
-
-        stop_check_retirement(r->master, d->node, &verdict);
-        left.is_needed = verdict.obstacles != 0;
-    }
+    if (repair_node_is_up(d) && stats_server_is_drained(&left))
+        left.is_needed = r->deps.is_needed(r->deps.arg, d->node);
     return left;
 }
 
@@ -114,9 +109,9 @@ static void discount_server(struct data_node *n, double dead_share)
 
 double drain_begin_trial(struct repair *r)
 {
-    double dead_share = journals_dead_share(r->master);
+    double dead_share = journals_dead_share(r->deps.journals);
 
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         discount_server(n, dead_share);
     repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     return dead_share;
@@ -163,7 +158,7 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, double d
     struct room_claim claim = claims_for(r, COPY_TO_MOVE, n->weight_bytes);
     uint64_t bytes = 0, slots = 0;
 
-    TOPOLOGY_FOREACH_NODE (other, &r->master->topology) {
+    TOPOLOGY_FOREACH_NODE (other, r->deps.topology) {
         bytes += (uint64_t)(dead_share * (double)min_u64(other->weight_bytes, INT64_MAX));
         if (other != n && data_node_free_slots(other) > 0) {
             struct collection_room room = room_of_node(other, DISK_TYPE_ANY, claim.keeps_floor);
@@ -184,7 +179,7 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, double d
 
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s)
 {
-    const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+    const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     uint32_t most = DRAIN_TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
     double dead_share = drain_begin_trial(r);
     bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, dead_share, s);
@@ -206,7 +201,7 @@ int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, vo
 
         fsm_location_set_drains(&e.location, on, fsm_location_disk_drains(location));
         location = next_dir(r, url, location);
-        rc = raft_cluster_propose(r->master->raft, &e, location == NULL ? done : NULL, arg);
+        rc = raft_cluster_propose(r->deps.raft, &e, location == NULL ? done : NULL, arg);
     }
     return rc;
 }
@@ -222,7 +217,7 @@ uint32_t drain_count_disks(struct repair *r, const char *url)
 
 void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s)
 {
-    const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+    const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
 
     if (n != NULL && n->up)
         reportf(s, "%s (%s) would move from %s to other servers. This was a dry run.",
@@ -241,7 +236,7 @@ bool drain_say(struct repair *r, const char *url, const struct reporter *s)
         return false;
     }
     left = drain_left(r, d);
-    const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+    const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     if (stats_server_is_drained(&left) && n != NULL && n->up && n->legacy_shards != NULL) {
         reportf(s, "%s still has shards that SeaweedFS has made, which are not moved: run `dfs ec adopt`.", url);
         return false;

@@ -32,7 +32,7 @@ static bool server_is_busy(const struct repair *r, const struct replica_view *c)
 
 int local_move_begin(struct repair *r, struct work_item *w, const struct condition *v, const struct replica_view *c, uint32_t dir)
 {
-    struct controller *k = r->master->controller;
+    struct controller *k = r->deps.controller;
     int rc;
 
     if (server_is_busy(r, c) || w->local.retry_ms > planner_now_ms(r) || v->backfilling > 0 || local_move_is_running(v) ||
@@ -62,6 +62,6 @@ void local_move_watch(struct repair *r, struct work_item *w, const struct condit
             planner_note(r, (struct event){EVENT_STUCK, c->url, w->volume_id, 1, why});
         }
         if (!c->disk_draining) /* a drain shows the reason until it tries again */
-            (void)controller_cancel_move(r->master->controller, w->volume_id, c->location);
+            (void)controller_cancel_move(r->deps.controller, w->volume_id, c->location);
     }
 }

@@ -108,7 +108,7 @@ static int reject_type(const struct request *q, uint8_t type, bool by_policy)
     char why[DISK_TYPE_NAME_MAX + 80];
 
     snprintf(why, sizeof why, "%s needs a disk of type '%s'", by_policy ? "the policy of its collection" : "the volume",
-             disk_types_shown(&q->repair->master->topology.disk_types, type));
+             disk_types_shown(&q->repair->deps.topology->disk_types, type));
     return reject(q, why);
 }
 
@@ -195,7 +195,7 @@ int move_replica(struct repair *r, const struct move *m, enum move_mode mode, co
     struct request q = {.repair = r, .move = m, .reporter = s};
 
     if (repair_nodes_of(&r->repair_nodes, m->to.node) == NULL || !planner_look(r, m->volume_id, &q.volume)) {
-        if (topology_find(&r->master->topology, m->volume_id) != NULL && q.volume.set_view.set.generation == 0) {
+        if (topology_find(r->deps.topology, m->volume_id) != NULL && q.volume.set_view.set.generation == 0) {
             reportf(s, "Volume %u has no replica set yet: try again.", m->volume_id);
             return DFS_EBUSY;
         }

@@ -6,14 +6,14 @@
 
 static const struct id_table *pins_of(const struct repair *r)
 {
-    return &raft_cluster_fsm(r->master->raft)->balance.pins;
+    return &raft_cluster_fsm(r->deps.raft)->balance.pins;
 }
 
 static void propose(struct repair *r, uint32_t volume_id, uint32_t location)
 {
     struct entry e = ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(volume_id, location));
 
-    (void)raft_cluster_propose(r->master->raft, &e, NULL, NULL);
+    (void)raft_cluster_propose(r->deps.raft, &e, NULL, NULL);
 }
 
 bool pins_have(const struct repair *r, uint32_t volume_id)
@@ -37,7 +37,7 @@ static bool is_obsolete(const struct repair *r, const struct fsm_pin *pin)
 {
     struct set_record set;
 
-    if (!fsm_sets_find(&raft_cluster_fsm(r->master->raft)->sets, pin->volume_id, &set) || (set.flags & SET_IS_DELETED) != 0)
+    if (!fsm_sets_find(&raft_cluster_fsm(r->deps.raft)->sets, pin->volume_id, &set) || (set.flags & SET_IS_DELETED) != 0)
         return true;
     return id_table_find(&r->work_items, pin->volume_id) == NULL && set_record_role(&set, pin->location) == ROLE_OUTSIDE;
 }

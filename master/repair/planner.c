@@ -31,14 +31,14 @@ struct work_item *planner_touch(struct repair *r, uint32_t volume_id)
 
 bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 {
-    struct controller *k = r->master->controller;
+    struct controller *k = r->deps.controller;
 
     if (!controller_is_active(k) || !set_view_get(k, volume_id, &out->set_view))
         return false;
     FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
             return false;
-    out->policy = fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, out->set_view.collection);
+    out->policy = fsm_policies_find(&raft_cluster_fsm(r->deps.raft)->policies, out->set_view.collection);
     out->is_cold = out->set_view.volume != NULL && conversions_is_cold(r, out->policy, out->set_view.volume);
     condition_judge(out);
     out->claim = claims_for_volume(r, out);
@@ -47,7 +47,7 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 
 void planner_note(struct repair *r, struct event e)
 {
-    history_note(&r->history, loop_wall_s(r->master->loop), &e);
+    history_note(&r->history, loop_wall_s(r->deps.loop), &e);
 }
 
 uint64_t planner_back_off(const struct repair *r, uint8_t *failures)
@@ -60,7 +60,7 @@ void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *
                        uint32_t to_dir)
 {
     c->move = (struct planned_move){.from = from, .to = to, .to_dir = (uint8_t)to_dir};
-    c->move.from_location = controller_location(r->master->controller, from, from_dir);
+    c->move.from_location = controller_location(r->deps.controller, from, from_dir);
     c->outcome = 0;
     c->asked = NULL;
     c->local.retry_ms = 0;
@@ -104,5 +104,5 @@ void planner_book_local(const struct condition *v, const struct replica_view *c)
 
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e)
 {
-    return (struct reporter){loop_wall_s(r->master->loop), repair_stats_keep_example, e};
+    return (struct reporter){loop_wall_s(r->deps.loop), repair_stats_keep_example, e};
 }

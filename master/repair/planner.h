@@ -5,12 +5,13 @@
 #ifndef DFS_MASTER_REPAIR_PLANNER_H
 #define DFS_MASTER_REPAIR_PLANNER_H
 
-#include "master/master.h"
+#include "master/policy/policy_room.h"
 #include "master/repair/condition.h"
 #include "master/repair/conversion_progress.h"
 #include "master/repair/gauges.h"
 #include "master/repair/history.h"
 #include "master/repair/reconfigure.h"
+#include "master/repair/repair.h"
 #include "master/repair/repair_nodes.h"
 #include "master/repair/repair_stats.h"
 #include "master/sets/controller.h"
@@ -106,6 +107,8 @@ struct shard_trial {
     uint64_t bytes;
 };
 
+struct coding;
+
 /* What the balancer needs of the coding planner, which sets it: master/coding/shard_balance.h. */
 struct shard_balancer {
     void (*set)(struct coding *c, bool on);
@@ -144,14 +147,15 @@ struct balancer {
 };
 
 struct repair {
-    struct master_server *master;
+    struct repair_deps deps;
     struct loop_timer timer;
     struct history history;
     struct repair_nodes repair_nodes;
     uint64_t repaired_records;
     LIST_HEAD(, unmanaged_repair) unmanaged_repairs;
     uint32_t configure_calls; /* in flight */
-    const struct shard_balancer *shards;
+    const struct shard_balancer *shards; /* these two are set by coding_new() */
+    struct coding *coding;
 
     /* Everything below is reset with each leader epoch. */
     uint64_t leader_epoch; /* 0 while the controller is not active */
@@ -179,19 +183,19 @@ struct repair {
 
 static inline uint64_t planner_now_ms(const struct repair *r)
 {
-    return loop_now_ms(r->master->loop);
+    return loop_now_ms(r->deps.loop);
 }
 
 /* Whether this master leads and has counted all volumes. */
 static inline bool planner_ready(const struct repair *r)
 {
-    return r->counted && controller_is_active(r->master->controller);
+    return r->counted && controller_is_active(r->deps.controller);
 }
 
 /* Whether repair_node.shards can be trusted. */
 static inline bool planner_knows_shards(const struct repair *r)
 {
-    return r->shards_counted || raft_cluster_fsm(r->master->raft)->shards.count == 0;
+    return r->shards_counted || raft_cluster_fsm(r->deps.raft)->shards.count == 0;
 }
 
 /* Makes the next round begin soon. */

@@ -79,7 +79,7 @@ static bool call_member(struct repair *r, const struct condition *v, struct data
     replica_placement_format(v->rp, replication);
     request.volume_id = call->volume_id;
     request.replication = replication;
-    if (data_node_call(n, r->master->loop, "/volume_server_pb.VolumeServer/VolumeConfigure", &request.base,
+    if (data_node_call(n, r->deps.loop, "/volume_server_pb.VolumeServer/VolumeConfigure", &request.base,
                        &volume_server_pb__volume_configure_response__descriptor, CALL_MS, on_configured, call) != 0) {
         free(call);
         return false;

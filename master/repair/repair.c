@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/base/admin_lock.h"
+#include "master/base/registration_queue.h"
 #include "master/lookup/lookup.h"
 #include "master/repair/balancer.h"
 #include "master/repair/claims.h"
@@ -56,7 +58,7 @@ static bool is_well(struct repair *r, uint32_t volume_id)
 /* Returns the bytes that were copied. */
 static uint64_t note_copied(struct repair *r, uint32_t volume_id, const char *url)
 {
-    const struct topo_volume *v = topology_find(&r->master->topology, volume_id);
+    const struct topo_volume *v = topology_find(r->deps.topology, volume_id);
     struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
     uint64_t bytes = 0;
 
@@ -107,7 +109,7 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum re
     struct repair *r = arg;
     bool matters = r->leader_epoch != 0 && !(cause == CAUSE_DISCOVERED && from == ROLE_OUTSIDE && is_well(r, volume_id));
     struct work_item *c = matters ? planner_touch(r, volume_id) : NULL;
-    const char *url = raft_cluster_fsm(r->master->raft)->locations[location - 1].server;
+    const char *url = raft_cluster_fsm(r->deps.raft)->locations[location - 1].server;
 
     if (c == NULL)
         return;
@@ -141,13 +143,13 @@ static uint32_t on_source(void *arg, uint32_t volume_id)
 
 static void begin_round(struct repair *r)
 {
-    const struct admin_lock *lock = admin_lock_find(r->master, "shell", false);
+    const struct admin_lock *lock = admin_lock_find(r->deps.locks, "shell", false);
 
     r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .repair_stats.locked = lock != NULL};
     r->woken = false;
     r->round.unavailable.is_complete = true;
     r->round.repair_stats.began_ms = planner_now_ms(r);
-    memcpy(r->round.repair_stats.master, r->master->self, sizeof r->round.repair_stats.master);
+    memcpy(r->round.repair_stats.master, r->deps.self->address, sizeof r->round.repair_stats.master);
     if (lock != NULL)
         memcpy(r->round.repair_stats.locked_by, lock->state.client, sizeof r->round.repair_stats.locked_by);
     r->round.servers_changed = count_begin(r);
@@ -159,7 +161,7 @@ static void begin_round(struct repair *r)
 
 static void count_next(struct repair *r)
 {
-    const struct id_table *table = r->round.whole ? &raft_cluster_fsm(r->master->raft)->sets.rows : &r->work_items;
+    const struct id_table *table = r->round.whole ? &raft_cluster_fsm(r->deps.raft)->sets.rows : &r->work_items;
     const uint32_t *id = id_table_next(table, r->round.cursor);
 
     r->round.cursor = id != NULL ? *id : 0;
@@ -168,7 +170,7 @@ static void count_next(struct repair *r)
         return;
     }
     count_end(r);
-    controller_note_unavailable(r->master->controller, &r->round.unavailable);
+    controller_note_unavailable(r->deps.controller, &r->round.unavailable);
     claims_review(r);
     if (r->work_items.count > 0)
         repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
@@ -238,7 +240,7 @@ static void end_round(struct repair *r)
     r->repair_stats = r->round.repair_stats;
     r->gauges = r->round.gauges;
     r->counted = true;
-    policy_room_note_awaited(r->master, &r->round.awaited);
+    policy_room_note_awaited(r->deps.policies, &r->round.awaited);
     balancer_go_on(r);
     pins_sweep(r);
     r->stale = r->woken;
@@ -265,11 +267,11 @@ static void act_next(struct repair *r)
 /* Until they have registered, all servers would look lost to a new leader. */
 static bool servers_are_coming(const struct repair *r)
 {
-    bool coming = lookup_starting(r->master);
+    bool coming = lookup_starting(r->deps.lookups);
 
-    if (coming && r->master->registration_queue.bytes > 0)
+    if (coming && r->deps.registration_queue->bytes > 0)
         return true;
-    TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, r->deps.topology)
         coming |= n->up && n->keeps_sets && !controller_sees_live(n);
     return coming && planner_now_ms(r) - r->leader_epoch_ms < GATHER_MS;
 }
@@ -320,7 +322,7 @@ static void on_timer(void *arg)
 
 void repair_update(struct repair *r)
 {
-    uint64_t leader_epoch = controller_is_active(r->master->controller) ? r->master->leader_epoch : 0;
+    uint64_t leader_epoch = controller_is_active(r->deps.controller) ? r->deps.self->leader_epoch : 0;
 
     if (leader_epoch == r->leader_epoch)
         return;
@@ -337,15 +339,15 @@ void repair_update(struct repair *r)
     loop_timer_set(&r->timer, 0);
 }
 
-int repair_new(struct master_server *m, struct repair **out)
+int repair_new(const struct repair_deps *deps, struct repair **out)
 {
     struct repair *r = calloc(1, sizeof *r);
 
     if (r == NULL)
         return DFS_ENOMEM;
-    r->master = m;
-    loop_timer_init(&r->timer, m->loop, on_timer, r);
-    controller_watch(m->controller, &(struct controller_watch){on_touched, on_changed, on_source, r});
+    r->deps = *deps;
+    loop_timer_init(&r->timer, deps->loop, on_timer, r);
+    controller_watch(deps->controller, &(struct controller_watch){on_touched, on_changed, on_source, r});
     *out = r;
     return 0;
 }

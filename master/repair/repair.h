@@ -6,11 +6,32 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct master_server;
+#include "master/base/master_node.h"
+
+struct data_node;
 struct repair;
 
+struct repair_deps {
+    struct loop *loop;
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+    struct jobs *jobs;
+    struct locations *locations;
+    const struct registration_queue *registration_queue;
+    struct admin_locks *locks;
+    struct planned_stops *stops;
+    struct controller *controller;
+    struct lookups *lookups;
+    struct policies *policies;
+    struct journals *journals;
+    /* Whether the cluster would lose something if the process of that server stopped permanently. */
+    bool (*is_needed)(void *arg, const struct data_node *n);
+    void *arg;
+};
+
 /* After the controller.  DFS_ENOMEM. */
-int repair_new(struct master_server *m, struct repair **out);
+int repair_new(const struct repair_deps *deps, struct repair **out);
 /* When all calls to servers have ended, and before the topology is released.  NULL is allowed. */
 void repair_free(struct repair *r);
 /* The Raft cluster's view or state has changed; after controller_update(). */

@@ -4,6 +4,7 @@
  *   no backfill is started that would be the third into a disk, or out of one. */
 #include "master/repair/step.h"
 
+#include "master/base/job.h"
 #include "master/base/planned_stops.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
@@ -53,7 +54,7 @@ static bool waits(const struct step *s, uint64_t since_ms, uint64_t span_ms)
 
 static bool is_held(const struct step *s)
 {
-    return waits(s, s->work_item->held_ms, s->repair->master->options.repair_delay_ms);
+    return waits(s, s->work_item->held_ms, s->repair->deps.self->options.repair_delay_ms);
 }
 
 /* Its server is there, and has not just unmounted it: it has the volume in another directory, knows nothing of it, or says why it
@@ -81,8 +82,8 @@ static bool is_expected(const struct step *s, const struct replica_view *c)
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->mass_failure_ms, MASS_FAILURE_GUARD_MS))
         return true;
     if (c->away_ms != 0)
-        return waits(s, c->away_ms, planned_stop_delay_ms(s->repair->master, c->url, c->away_ms));
-    return waits(s, s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms);
+        return waits(s, c->away_ms, planned_stop_delay_ms(s->repair->deps.stops, c->url, c->away_ms));
+    return waits(s, s->work_item->under_replicated_ms, s->repair->deps.self->options.repair_delay_ms);
 }
 
 /* Whether each replica that it lacks may still come by itself. */
@@ -103,10 +104,10 @@ static bool repair_can_wait(const struct step *s)
 /* Whether it is being created or deleted, or an operator is reconfiguring its replicas one after the other. */
 static bool is_in_other_hands(const struct step *s)
 {
-    const struct master_server *m = s->repair->master;
     const struct set_view *set_view = &s->volume->set_view;
 
-    if (fsm_plan(raft_cluster_fsm(m->raft), s->id) != NULL || job_on_volume(&m->jobs, set_view->volume) != NULL)
+    if (fsm_plan(raft_cluster_fsm(s->repair->deps.raft), s->id) != NULL ||
+        job_on_volume(s->repair->deps.jobs, set_view->volume) != NULL)
         return true;
     return s->volume->converting == CONVERTING_NOTHING && condition_is_half_reconfigured(s->volume);
 }
@@ -176,7 +177,7 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
         return TRAIT(CHANGING);
     check_retirement(s, c);
     rc = c->legacy ? unmanaged_unmount(s->repair, s->work_item, c->node)
-                   : controller_retire(s->repair->master->controller, s->id, c->location);
+                   : controller_retire(s->repair->deps.controller, s->id, c->location);
     if (rc == 0 && s->work_item->retired_location != c->location) {
         s->work_item->retired_location = c->location;
         planner_note(s->repair, (struct event){EVENT_QUARANTINED, c->url, s->id, 1, c->legacy ? UNMOUNTED : why});
@@ -196,7 +197,7 @@ static int end_backfill(const struct step *s, const struct replica_view *c, bool
     const struct condition *v = s->volume;
     bool kept = (v->full < v->set_view.wanted || backfill_may_be_source(v)) && (!stuck || c->report->agreed_ns != 0);
 
-    return (kept ? controller_abandon : controller_retire)(s->repair->master->controller, s->id, c->location);
+    return (kept ? controller_abandon : controller_retire)(s->repair->deps.controller, s->id, c->location);
 }
 
 /* Like a replica that is offline, one that waits for space is replaced only after the repair delay, and if another server can take
@@ -209,7 +210,7 @@ static bool may_wait_for_space(const struct step *s, const struct replica_view *
     if (!replica_waits_for_space(c) || c->draining || s->volume->full >= s->volume->set_view.wanted ||
         (c->node == s->work_item->asked && c->report->agreed_ns == 0))
         return false;
-    return waits(s, s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms) ||
+    return waits(s, s->work_item->under_replicated_ms, s->repair->deps.self->options.repair_delay_ms) ||
            s->repair->round.searches++ >= SEARCHES_MAX || choice_target(s->repair, &elsewhere, &goal) == NULL;
 }
 
@@ -332,7 +333,7 @@ static unsigned forget_absent_member(const struct step *s)
         if (c->role != ROLE_FULL || replica_serves(c) || is_expected(s, c))
             continue;
         if (s->volume->set_view.wanted > 1 || c->draining)
-            return controller_abandon(s->repair->master->controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
+            return controller_abandon(s->repair->deps.controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
         reportf(&s->blocked,
                 "Volume %u has a second replica on %s, which is offline and may be the newer one. Start that server, or "
                 "see `dfs volume accept`.",
@@ -369,7 +370,7 @@ static int backfill_by_volume_copy(const struct step *s, struct data_node *targe
 static int backfill_new_replica(const struct step *s, const struct transfer *t)
 {
     const struct planned_move *m = &s->work_item->move;
-    struct controller *k = s->repair->master->controller;
+    struct controller *k = s->repair->deps.controller;
     uint32_t leaving = t->target == m->to && m->is_named ? m->from_location : 0;
 
     if (!prepare_target(s, t->target, t->dir, s->volume->claim))
@@ -391,7 +392,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
 {
     const struct condition *v = s->volume;
     const struct replica_view *there = condition_replica_at(v, target);
-    struct controller *k = s->repair->master->controller;
+    struct controller *k = s->repair->deps.controller;
     bool by_volume_copy = rules_forbid_backfill(&v->set_view) || !target->keeps_sets;
     bool has_files = there != NULL && (there->replica != NULL || replica_is_stray(there));
     struct transfer t = {.target = target, .dir = DIR_NONE};
@@ -447,12 +448,12 @@ static const char *why_no_replica(const struct step *s)
 }
 
 /* The log also knows the servers that went down before this master started. */
-static bool has_offline_server(struct master_server *m)
+static bool has_offline_server(struct repair *r)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm *state = raft_cluster_fsm(r->deps.raft);
 
     for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
-        const struct data_node *n = topology_node_at(&m->topology, bytes_str(l->server));
+        const struct data_node *n = topology_node_at(r->deps.topology, bytes_str(l->server));
 
         if (l->use == LOCATION_IN_USE && (n == NULL || !n->up))
             return true;
@@ -461,16 +462,16 @@ static bool has_offline_server(struct master_server *m)
 }
 
 /* The longest time for which any server that is offline is waited for. */
-static uint64_t longest_delay_ms(struct master_server *m, uint64_t since_ms)
+static uint64_t longest_delay_ms(struct repair *r, uint64_t since_ms)
 {
-    uint64_t delay_ms = m->options.repair_delay_ms;
+    uint64_t delay_ms = r->deps.self->options.repair_delay_ms;
     struct planned_stop stop;
 
-    for (uint32_t cursor = 0; planned_stops_next(m, &cursor, &stop);) {
-        const struct data_node *n = topology_node_at(&m->topology, bytes_str(stop.server));
+    for (uint32_t cursor = 0; planned_stops_next(r->deps.stops, &cursor, &stop);) {
+        const struct data_node *n = topology_node_at(r->deps.topology, bytes_str(stop.server));
 
         if (n == NULL || !n->up)
-            delay_ms = max_u64(delay_ms, planned_stop_delay_ms(m, stop.server, since_ms));
+            delay_ms = max_u64(delay_ms, planned_stop_delay_ms(r->deps.stops, stop.server, since_ms));
     }
     return delay_ms;
 }
@@ -479,12 +480,11 @@ static uint64_t longest_delay_ms(struct master_server *m, uint64_t since_ms)
  * sooner than a volume that has a replica on one of them. */
 static bool awaits_absent_server(const struct step *s)
 {
-    struct master_server *m = s->repair->master;
     const struct condition *v = s->volume;
     uint64_t since_ms = s->work_item->under_replicated_ms;
 
-    return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && has_offline_server(m) &&
-           waits(s, since_ms, longest_delay_ms(m, since_ms));
+    return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && has_offline_server(s->repair) &&
+           waits(s, since_ms, longest_delay_ms(s->repair, since_ms));
 }
 
 /* ---- leaving a directory ---- */
@@ -631,7 +631,7 @@ static const char *begin_move(const struct step *s, unsigned *outcome)
     if (!repair_node_is_open(d) || c->move.to_dir >= d->node->uuid_count)
         return "its server takes no data";
     if (c->move.is_named)
-        pins_add(s->repair, c, controller_location(s->repair->master->controller, c->move.to, c->move.to_dir));
+        pins_add(s->repair, c, controller_location(s->repair->deps.controller, c->move.to, c->move.to_dir));
     struct room_claim claim = from->node == c->move.to ? condition_file_claim(s->volume) : s->volume->claim;
 
     if (!repair_node_dir_has_room(d, c->move.to_dir, claim))
@@ -699,7 +699,7 @@ unsigned step_take(struct repair *r, struct work_item *c, const struct condition
     if ((v->traits & TRAIT(CHANGING)) != 0 || abandon_stuck_backfill(&s) || unmanaged_repair_watch(r, v) ||
         reconfigure_is_pending(r, &c->reconfiguration, v))
         return TRAIT(CHANGING);
-    if (r->round.repair_stats.locked || r->master->draining || is_in_other_hands(&s))
+    if (r->round.repair_stats.locked || r->deps.self->draining || is_in_other_hands(&s))
         return 0;
     if (v->converting == CONVERTING_SETTING)
         return reconfigure_step(r, &c->reconfiguration, v, &s.blocked);

@@ -39,7 +39,7 @@ bool unmanaged_repair_is_safe(const struct repair *r, const struct condition *v)
         if (unmanaged_member_is_listed(v, c))
             return false;
     FOREACH_REPLICA (c, &v->set_view) {
-        const struct data_node *n = c->node != NULL ? c->node : topology_find_node(&r->master->topology, bytes_str(c->url));
+        const struct data_node *n = c->node != NULL ? c->node : topology_find_node(r->deps.topology, bytes_str(c->url));
 
         if (c->role != ROLE_OUTSIDE && n != NULL && n->keeps_sets)
             return true;
@@ -108,7 +108,7 @@ int unmanaged_repair_begin(struct repair *r, const struct condition *v, struct d
 {
     struct unmanaged_repair *f = calloc(1, sizeof *f);
     struct grpc_channel *ch = NULL;
-    int rc = f != NULL ? data_node_leader_channel(target, r->master->loop, &ch) : DFS_ENOMEM;
+    int rc = f != NULL ? data_node_leader_channel(target, r->deps.loop, &ch) : DFS_ENOMEM;
 
     CHECK(unmanaged_repair_is_safe(r, v));
     if (rc == 0)
@@ -178,6 +178,6 @@ int unmanaged_unmount(struct repair *r, struct work_item *c, struct data_node *n
         return DFS_EBUSY;
     c->retry_ms = planner_now_ms(r) + REPORTED_MS;
     req.volume_id = c->volume_id;
-    return data_node_call(n, r->master->loop, "/volume_server_pb.VolumeServer/VolumeUnmount", &req.base,
+    return data_node_call(n, r->deps.loop, "/volume_server_pb.VolumeServer/VolumeUnmount", &req.base,
                           &volume_server_pb__volume_unmount_response__descriptor, REPORTED_MS, on_unmounted, NULL);
 }

@@ -4,8 +4,9 @@
 
 #include <stdlib.h>
 
+#include "master/base/job.h"
+#include "master/base/registration_queue.h"
 #include "master/growth/replica_calls.h"
-#include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/leader_check.h"
 #include "master/sets/links.h"
@@ -132,7 +133,7 @@ static void tidy_notes(struct controller *k, const struct set_view *s)
 
 static bool is_being_deleted(const struct controller *k, const struct set_view *s)
 {
-    const struct job *j = s->volume != NULL ? job_on_volume(&k->master->jobs, s->volume) : NULL;
+    const struct job *j = s->volume != NULL ? job_on_volume(k->jobs, s->volume) : NULL;
 
     return j != NULL && j->kind->whole_collection;
 }
@@ -205,7 +206,7 @@ static void controller_verify(struct controller *k)
 static void on_work(void *arg)
 {
     struct controller *k = arg;
-    uint32_t left = k->master->registration_queue.bytes > 0 ? REVIEWS_A_BUSY_STEP : REVIEWS_A_STEP, id;
+    uint32_t left = k->registration_queue->bytes > 0 ? REVIEWS_A_BUSY_STEP : REVIEWS_A_STEP, id;
 
     for (; left > 0 && k->batch_count < CHANGES_BATCHES_MAX && (id = soft_state_take_touched(k)) != 0; left--)
         review(k, id);
@@ -346,9 +347,9 @@ void controller_update(struct controller *k)
 {
     if (k->min_replicas != k->fsm->min_replicas)
         follow_min_replicas(k);
-    if (k->leader_epoch != k->master->leader_epoch) {
+    if (k->leader_epoch != k->self->leader_epoch) {
         end_leader_epoch(k, "this master is no longer the leader");
-        k->leader_epoch = k->master->leader_epoch;
+        k->leader_epoch = k->self->leader_epoch;
         k->unbound = true;
     }
     if (k->leader_epoch == 0)
@@ -365,7 +366,7 @@ static void on_tick(void *arg)
     uint64_t passed_ms = loop_now_ms(k->loop) - k->ticked_ms;
     uint64_t paused_ms = passed_ms > 2 * CONTROLLER_TICK_MS ? passed_ms - CONTROLLER_TICK_MS : 0;
     /* Servers whose registration is still queued cannot call Attend yet. */
-    uint64_t discounted_ms = k->master->registration_queue.bytes > 0 ? passed_ms : paused_ms;
+    uint64_t discounted_ms = k->registration_queue->bytes > 0 ? passed_ms : paused_ms;
 
     k->ticked_ms += passed_ms;
     changes_retry(k);
@@ -383,7 +384,7 @@ static void on_tick(void *arg)
         if (!(p->state & LOCATION_FENCED))
             p->broken_ms = min_u64(p->broken_ms + discounted_ms, k->ticked_ms);
         if (!(p->state & LOCATION_HEARD) && !p->is_loss_confirmed && p->volumes.count > 0)
-            p->is_loss_confirmed = leader_check_has_passed(k->master, p->away_ms);
+            p->is_loss_confirmed = leader_check_has_passed(k->raft, p->away_ms);
         soft_state_check_location(k, location);
     }
     soft_state_resume(k);
@@ -392,7 +393,7 @@ static void on_tick(void *arg)
 
 /* ---- start and end ---- */
 
-int controller_new(struct master_server *m, struct controller **out)
+int controller_new(const struct controller_deps *deps, struct controller **out)
 {
     struct controller *k = malloc(sizeof *k);
     struct location_note *notes = calloc(FSM_LOCATIONS_MAX, sizeof *notes); /* pages that stay untouched cost nothing */
@@ -402,12 +403,16 @@ int controller_new(struct master_server *m, struct controller **out)
         free(notes);
         return DFS_ENOMEM;
     }
-    *k = (struct controller){.master = m,
-                             .loop = m->loop,
-                             .raft = m->raft,
-                             .fsm = raft_cluster_fsm(m->raft),
-                             .topology = &m->topology,
-                             .locations = &m->grower.plans.locations,
+    *k = (struct controller){.loop = deps->loop,
+                             .self = deps->self,
+                             .raft = deps->raft,
+                             .fsm = raft_cluster_fsm(deps->raft),
+                             .topology = deps->topology,
+                             .locations = deps->locations,
+                             .jobs = deps->jobs,
+                             .registration_queue = deps->registration_queue,
+                             .on_newer_set = deps->on_newer_set,
+                             .arg = deps->arg,
                              .location_notes = notes};
     loop_timer_init(&k->work, k->loop, on_work, k);
     loop_timer_init(&k->tick, k->loop, on_tick, k);

@@ -11,8 +11,6 @@
 #include "master/sets/set_view.h"
 #include "net/cluster/unavailable_volumes.h"
 
-struct master_server;
-
 /* Why a member's role has changed. */
 enum set_cause {
     CAUSE_DISCOVERED,   /* a new set, one that a server reported, or an unmanaged one that follows the heartbeats */
@@ -42,8 +40,21 @@ struct controller_watch {
     void *arg;
 };
 
+struct controller_deps {
+    struct loop *loop;
+    const struct master_node *self;
+    struct raft_cluster *raft;
+    struct topology *topology;
+    struct locations *locations;
+    struct jobs *jobs;
+    const struct registration_queue *registration_queue;
+    /* Only on the leader.  The server has a later generation of that volume's set than the log, which has thus lost entries. */
+    void (*on_newer_set)(void *arg, const struct data_node *n, uint32_t volume_id);
+    void *arg;
+};
+
 /* Call after the Raft cluster and the topology are set up.  DFS_ENOMEM. */
-int controller_new(struct master_server *m, struct controller **out);
+int controller_new(const struct controller_deps *deps, struct controller **out);
 /* After raft_cluster_stop(), when all calls have ended.  NULL is allowed. */
 void controller_free(struct controller *k);
 /* One watcher; w is copied. */

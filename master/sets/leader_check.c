@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master.h"
+#include "master/base/relay.h"
 #include "master/raft/members.h"
 #include "master/sets/port_check.h"
 #include "master/sets/session.h"
@@ -45,7 +45,12 @@ struct patrol {
 };
 
 struct leader_check {
-    struct master_server *master;
+    struct loop *loop;
+    const struct master_node *self;
+    struct raft_cluster *raft;
+    struct topology *topology;
+    struct controller *controller;
+    const struct relay *relay;
     struct loop_timer timer;
     uint64_t ticked_ms;
     uint64_t term;
@@ -64,7 +69,7 @@ static bool has_failed(const struct target *t)
 
 static bool was_late(const struct leader_check *k)
 {
-    return loop_now_ms(k->master->loop) > k->ticked_ms + TICK_MS + LATE_MS;
+    return loop_now_ms(k->loop) > k->ticked_ms + TICK_MS + LATE_MS;
 }
 
 static void end_check(struct target *t)
@@ -84,7 +89,7 @@ static void discard(struct target *t)
 
 static void log_result(const struct target *t, struct port_states ports)
 {
-    const struct raft_member *member = &raft_view(t->owner->master->raft)->members[t - t->owner->targets];
+    const struct raft_member *member = &raft_view(t->owner->raft)->members[t - t->owner->targets];
 
     if (!ports_work(ports) && !has_failed(t))
         log_warning("master %s fails this master's check: %s", member->address, port_faults_text(member, ports).text);
@@ -103,7 +108,7 @@ static void on_checked(void *arg, struct port_states ports)
     end_check(t);
     log_result(t, ports);
     t->result = (struct check_result){.id = t->id, .round_ms = t->check_round_ms, .ports = ports};
-    t->ended_ms = loop_now_ms(t->owner->master->loop);
+    t->ended_ms = loop_now_ms(t->owner->loop);
     t->is_suspected = t->is_due = false;
     leader_check_update(t->owner);
 }
@@ -126,7 +131,7 @@ static bool find_address(const struct raft_member *member, struct addr *at)
 
 static void start_check(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
-    struct loop *loop = t->owner->master->loop;
+    struct loop *loop = t->owner->loop;
     struct addr at;
 
     if (!find_address(member, &at))
@@ -138,17 +143,16 @@ static void start_check(struct target *t, const struct raft_member *member, cons
 
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
-    const struct master_server *m = t->owner->master;
     bool is_checkable = can_be_checked(member);
-    bool is_rested = loop_now_ms(m->loop) >= t->ended_ms + PAUSE_MS;
+    bool is_rested = loop_now_ms(t->owner->loop) >= t->ended_ms + PAUSE_MS;
 
-    if (!is_checkable || m->draining || t->id != member->id || t->incarnation != member->incarnation)
+    if (!is_checkable || t->owner->self->draining || t->id != member->id || t->incarnation != member->incarnation)
         discard(t);
     t->id = member->id;
     t->incarnation = member->incarnation;
     if (v->check_round_ms == 0 && !has_failed(t))
         t->result = (struct check_result){0}; /* nobody needs it, and it would lengthen every status */
-    if (is_checkable && !m->draining && t->check == NULL &&
+    if (is_checkable && !t->owner->self->draining && t->check == NULL &&
         (v->check_round_ms > t->result.round_ms || (is_rested && (t->is_suspected || t->is_due || has_failed(t)))))
         start_check(t, member, v);
 }
@@ -156,7 +160,7 @@ static void step_target(struct target *t, const struct raft_member *member, cons
 static void tell_raft(struct leader_check *k)
 {
     struct check_results *results = &k->observed.results;
-    uint64_t now_ms = loop_now_ms(k->master->loop);
+    uint64_t now_ms = loop_now_ms(k->loop);
 
     memset(results, 0, sizeof *results); /* its padding, too: it is compared as bytes */
     results->term = k->term;
@@ -169,13 +173,13 @@ static void tell_raft(struct leader_check *k)
         results->list[results->count++].ports = t->result.ports;
     }
     if (!bytes_eq(bytes_of(&k->observed, sizeof k->observed), bytes_of(&k->told, sizeof k->told)) &&
-        raft_cluster_observe(k->master->raft, &k->observed) == 0)
+        raft_cluster_observe(k->raft, &k->observed) == 0)
         memcpy(&k->told, &k->observed, sizeof k->told);
 }
 
 void leader_check_update(struct leader_check *k)
 {
-    const struct raft_view *v = raft_view(k->master->raft);
+    const struct raft_view *v = raft_view(k->raft);
 
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         if (v->term != k->term) /* rounds are times on the clock of one leader */
@@ -188,19 +192,19 @@ void leader_check_update(struct leader_check *k)
 
 static void note_verdicts(struct leader_check *k)
 {
-    const struct master_server *m = k->master;
-    const struct raft_view *v = raft_view(m->raft);
-    bool judges = master_leads(m) && v->member_count > 1;
+    const struct raft_view *v = raft_view(k->raft);
+    bool judges = master_leads(k->self) && v->member_count > 1;
 
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         const struct raft_member *member = &v->members[i];
         bool is_judged = judges && member->voter;
 
-        k->observed.faulty_ids[i] = is_judged && verdict_on_master(m, master_name(member->address).text, NULL) ? member->id : 0;
+        k->observed.faulty_ids[i] =
+            is_judged && verdict_on_master(k->controller, master_name(member->address).text, NULL) ? member->id : 0;
         k->observed.unsteady_ids[i] =
-            is_judged && verdict_finds_master_unsteady(m, master_name(member->address).text) ? member->id : 0;
+            is_judged && verdict_finds_master_unsteady(k->controller, master_name(member->address).text) ? member->id : 0;
     }
-    k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(m) || k->blocked_from[0] != '\0');
+    k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(k->controller) || k->blocked_from[0] != '\0');
 }
 
 /* The port at which the last check could make no connection, or 0. */
@@ -216,7 +220,7 @@ static unsigned closed_port(const struct target *t, const struct raft_member *me
 /* Raft works with those masters, and a busy one still accepts connections.  The gateways of this node share its path to them. */
 static void report_own_path(const struct leader_check *k)
 {
-    const struct raft_view *v = raft_view(k->master->raft);
+    const struct raft_view *v = raft_view(k->raft);
     char fault[OWN_FAULT_TEXT_MAX] = "";
     unsigned closed = 0, leader_port = 0;
 
@@ -237,15 +241,14 @@ static void report_own_path(const struct leader_check *k)
 /* A volume server that falls silent or gets a verdict may suffer from a fault of this host that no follower has met. */
 static void suspect_self(struct leader_check *k)
 {
-    struct master_server *m = k->master;
     uint32_t troubles = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
         troubles += !n->up || (n->session != NULL && !n->session->leaving && !session_is_responsive(n->session));
-        troubles += verdict_on_server(m, n, NULL);
+        troubles += verdict_on_server(k->controller, n, NULL);
     }
     if (troubles > k->server_troubles)
-        raft_cluster_want_check(m->raft, loop_now_ms(m->loop));
+        raft_cluster_want_check(k->raft, loop_now_ms(k->loop));
     k->server_troubles = troubles;
 }
 
@@ -271,13 +274,12 @@ static void on_patrol_connected(void *arg, struct port_states ports)
 
 static void step_patrol(struct leader_check *k)
 {
-    const struct master_server *m = k->master;
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(k->raft);
     struct patrol *p = &k->patrol;
-    uint64_t now_ms = loop_now_ms(m->loop);
+    uint64_t now_ms = loop_now_ms(k->loop);
     struct addr at;
 
-    if (!master_leads(m) || m->draining || p->checked_ms == 0) { /* a new leader begins with a round */
+    if (!master_leads(k->self) || k->self->draining || p->checked_ms == 0) { /* a new leader begins with a round */
         p->connected_ms = p->checked_ms = now_ms;
         return;
     }
@@ -288,64 +290,68 @@ static void step_patrol(struct leader_check *k)
     if (now_ms >= p->connected_ms + PATROL_CONNECT_MS && p->connect == NULL && take_turn(v, &p->connect_turn)) {
         p->connected_ms = now_ms;
         if (find_address(&v->members[p->connect_turn], &at)) /* a failure only skips this turn */
-            (void)port_check_start_connect(m->loop, &at, v->check_limit_ms, on_patrol_connected, k, &p->connect);
+            (void)port_check_start_connect(k->loop, &at, v->check_limit_ms, on_patrol_connected, k, &p->connect);
     }
 }
 
 static void on_tick(void *arg)
 {
     struct leader_check *k = arg;
-    struct master_server *m = k->master;
 
     for (uint32_t i = 0; was_late(k) && i < RAFT_MEMBERS_MAX; i++)
         if (k->targets[i].check != NULL)
             discard(&k->targets[i]);
-    k->ticked_ms = loop_now_ms(m->loop);
-    if (m->relay->retries != k->relay_retries || relay_is_stalled(m->relay))
-        leader_check_suspect(m);
-    k->relay_retries = m->relay->retries;
-    if (master_leads(m) && raft_view(m->raft)->member_count > 1)
+    k->ticked_ms = loop_now_ms(k->loop);
+    if (k->relay->retries != k->relay_retries || relay_is_stalled(k->relay))
+        leader_check_suspect(k);
+    k->relay_retries = k->relay->retries;
+    if (master_leads(k->self) && raft_view(k->raft)->member_count > 1)
         suspect_self(k);
     step_patrol(k);
     note_verdicts(k);
     report_own_path(k);
     leader_check_update(k);
-    loop_timer_set(&k->timer, raft_view(m->raft)->member_count > 1 ? TICK_MS : LATE_MS);
+    loop_timer_set(&k->timer, raft_view(k->raft)->member_count > 1 ? TICK_MS : LATE_MS);
 }
 
-void leader_check_suspect(struct master_server *m)
+void leader_check_suspect(struct leader_check *k)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(k->raft);
 
     for (uint32_t i = 0; i < v->member_count; i++)
-        m->leader_check->targets[i].is_suspected |= !v->members[i].self && member_leads(v, &v->members[i]);
+        k->targets[i].is_suspected |= !v->members[i].self && member_leads(v, &v->members[i]);
 }
 
-void leader_check_note_blocked(struct master_server *m, const char *address)
+void leader_check_note_blocked(struct leader_check *k, const char *address)
 {
-    snprintf(m->leader_check->blocked_from, sizeof m->leader_check->blocked_from, "%s", address);
+    snprintf(k->blocked_from, sizeof k->blocked_from, "%s", address);
 }
 
-bool leader_check_has_passed(struct master_server *m, uint64_t since_ms)
+bool leader_check_has_passed(struct raft_cluster *raft, uint64_t since_ms)
 {
-    const struct raft_view *v = raft_view(m->raft);
+    const struct raft_view *v = raft_view(raft);
 
     if (v->member_count == 1 || (v->acquitted_ms != 0 && v->acquitted_ms >= since_ms))
         return true;
-    raft_cluster_want_check(m->raft, since_ms);
+    raft_cluster_want_check(raft, since_ms);
     return false;
 }
 
-int leader_check_new(struct master_server *m, struct leader_check **out)
+int leader_check_new(struct controller *controller, const struct relay *relay, struct leader_check **out)
 {
     struct leader_check *k = calloc(1, sizeof *k);
 
     if (k == NULL)
         return DFS_ENOMEM;
-    k->master = m;
+    k->loop = controller->loop;
+    k->self = controller->self;
+    k->raft = controller->raft;
+    k->topology = controller->topology;
+    k->controller = controller;
+    k->relay = relay;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
         k->targets[i].owner = k;
-    loop_timer_init(&k->timer, m->loop, on_tick, k);
+    loop_timer_init(&k->timer, k->loop, on_tick, k);
     loop_timer_set(&k->timer, TICK_MS);
     *out = k;
     return 0;

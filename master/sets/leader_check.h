@@ -15,23 +15,25 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct controller;
 struct leader_check;
-struct master_server;
+struct raft_cluster;
+struct relay;
 
-/* DFS_ENOMEM. */
-int leader_check_new(struct master_server *m, struct leader_check **out);
+/* It shares the loop, the Raft cluster and the topology of the controller.  DFS_ENOMEM. */
+int leader_check_new(struct controller *controller, const struct relay *relay, struct leader_check **out);
 /* NULL is allowed. */
 void leader_check_free(struct leader_check *k);
 /* Call when the Raft view has changed. */
 void leader_check_update(struct leader_check *k);
 
 /* A call of this follower to the leader has failed, or has stalled for about a second.  Cheap. */
-void leader_check_suspect(struct master_server *m);
+void leader_check_suspect(struct leader_check *k);
 /* This master cannot call most volume servers, and `address`, which is copied, is the gRPC address of one; or it is "". */
-void leader_check_note_blocked(struct master_server *m, const char *address);
+void leader_check_note_blocked(struct leader_check *k, const char *address);
 
 /* On the leader: whether checks that began after since_ms, a time of loop_now_ms(), have an outcome other than that this master is
  * faulty.  If not, it asks for such checks.  A sole master has always passed.  Cheap. */
-bool leader_check_has_passed(struct master_server *m, uint64_t since_ms);
+bool leader_check_has_passed(struct raft_cluster *raft, uint64_t since_ms);
 
 #endif

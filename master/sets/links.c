@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "master/master.h"
+#include "master/base/registration_queue.h"
 #include "master/sets/node_roles.h"
 #include "master/topology/injected_bugs.h"
 #include "master/topology/volume_layout.h"
@@ -47,7 +47,7 @@ static void take_evidence(struct session *a, struct session *peer, const DfsPb__
 
     addr_join(bytes_str(peer->node->addr.host), f->port != 0 && f->port <= UINT16_MAX ? f->port : peer->node->addr.port, callee);
     label_text(bytes_str(f->detail), detail, sizeof detail);
-    if (!addr_same_host(a->node->addr.host, a->controller->master->options.ip))
+    if (!addr_same_host(a->node->addr.host, a->controller->self->options.ip))
         peer->links.witnessed_ms = loop_now_ms(a->controller->loop);
     if (session_is_responsive(peer))
         evidence_offer(&a->links.evidence, kind, false, a->node->url, callee, detail);
@@ -387,7 +387,7 @@ static bool is_unheard_for(const struct session *a, uint32_t time_ms)
     if (!a->node->keeps_sets || a->leaving || session_is_responsive(a))
         return false;
     if (a->heartbeat_ms < k->since_ms)
-        return k->ticked_ms >= k->since_ms + time_ms && k->master->registration_queue.bytes == 0;
+        return k->ticked_ms >= k->since_ms + time_ms && k->registration_queue->bytes == 0;
     return k->ticked_ms >= a->heartbeat_ms + time_ms || (a->silent && k->ticked_ms + SESSION_SUSPECT_MS >= a->silent_ms + time_ms);
 }
 
@@ -491,8 +491,7 @@ static void set_exclusion(struct session *a, enum exclusion next)
     if (next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
     a->exclusion = next;
-    if (next > EXCLUSION_TENTATIVE && a->links.cause != a->links.logged_cause &&
-        verdict_on_server(a->controller->master, a->node, &v)) {
+    if (next > EXCLUSION_TENTATIVE && a->links.cause != a->links.logged_cause && verdict_on_server(a->controller, a->node, &v)) {
         log_warning("volume server %s is excluded from writes, because %s", a->node->url, v.evidence);
         a->links.logged_cause = a->links.cause;
     } else if (next == EXCLUSION_NONE && was_excluded && session_is_responsive(a)) {

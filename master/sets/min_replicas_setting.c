@@ -1,7 +1,8 @@
 /* Decides the cluster's -minReplicas, and proposes the entries that change it. */
 #include "master/sets/min_replicas_setting.h"
 
-#include "master/master.h"
+#include "master/base/master_node.h"
+#include "master/topology/topology.h"
 #include "net/sys/log.h"
 
 struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state)
@@ -25,9 +26,9 @@ struct min_replicas_decision min_replicas_decide(const struct raft_view *view, c
     return d;
 }
 
-bool min_replicas_awaits_servers(const struct master_server *m, enum min_replicas wanted)
+bool min_replicas_awaits_servers(const struct min_replicas_setting *setting, enum min_replicas wanted)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm *state = raft_cluster_fsm(setting->raft);
     uint32_t missing = wanted == MIN_REPLICAS_MAJORITY ? 3 : 2;
 
     if (wanted == MIN_REPLICAS_ALL || !state->is_new)
@@ -35,46 +36,46 @@ bool min_replicas_awaits_servers(const struct master_server *m, enum min_replica
     if (fsm_journals_enabled(&state->journals) || state->policies.count > 0) /* both have waited for the servers' volumes */
         return false;
     /* A server that is still opening its volumes may yet show that the cluster is not new. */
-    for (const struct data_node *n = m->topology.nodes; n != NULL && missing > 0; n = n->next)
+    for (const struct data_node *n = setting->topology->nodes; n != NULL && missing > 0; n = n->next)
         missing -= n->named_all || n->away;
     return missing > 0;
 }
 
 static void on_committed(void *arg, int rc, const char *why)
 {
-    struct master_server *m = arg;
+    struct min_replicas_setting *setting = arg;
 
     (void)why; /* the Raft view reports a log that cannot be written */
-    m->min_replicas.proposing = false;
+    setting->proposing = false;
     if (rc == 0)
-        min_replicas_update(m);
+        min_replicas_update(setting);
 }
 
 static void on_value_committed(void *arg, int rc, const char *why)
 {
-    struct master_server *m = arg;
+    struct min_replicas_setting *setting = arg;
 
     if (rc == 0)
-        log_info("the cluster's -minReplicas is now '%s'", min_replicas_name(raft_cluster_fsm(m->raft)->min_replicas));
-    on_committed(m, rc, why);
+        log_info("the cluster's -minReplicas is now '%s'", min_replicas_name(raft_cluster_fsm(setting->raft)->min_replicas));
+    on_committed(setting, rc, why);
 }
 
-static void propose(struct master_server *m, struct entry e, raft_done_fn *done)
+static void propose(struct min_replicas_setting *setting, struct entry e, raft_done_fn *done)
 {
-    m->min_replicas.proposing = raft_cluster_propose(m->raft, &e, done, m) == 0;
+    setting->proposing = raft_cluster_propose(setting->raft, &e, done, setting) == 0;
 }
 
-void min_replicas_update(struct master_server *m)
+void min_replicas_update(struct min_replicas_setting *setting)
 {
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-    struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
+    const struct fsm *state = raft_cluster_fsm(setting->raft);
+    struct min_replicas_decision d = min_replicas_decide(raft_view(setting->raft), state);
 
-    if (!master_leads(m) || m->min_replicas.proposing)
+    if (!master_leads(setting->self) || setting->proposing)
         return;
-    if (state->is_new && m->min_replicas.adopted_volumes && state->balance.mode == BALANCE_MODE_ON)
-        propose(m, ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET), on_committed); /* also a new cluster's default */
-    else if (state->is_new && (m->min_replicas.adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
-        propose(m, ENTRY_CLUSTER_IS_NOT_NEW, on_committed);
-    else if (d.wanted != state->min_replicas && !min_replicas_awaits_servers(m, d.wanted))
-        propose(m, (struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = d.wanted}, on_value_committed);
+    if (state->is_new && setting->adopted_volumes && state->balance.mode == BALANCE_MODE_ON)
+        propose(setting, ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET), on_committed); /* also a new cluster's default */
+    else if (state->is_new && (setting->adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
+        propose(setting, ENTRY_CLUSTER_IS_NOT_NEW, on_committed);
+    else if (d.wanted != state->min_replicas && !min_replicas_awaits_servers(setting, d.wanted))
+        propose(setting, (struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = d.wanted}, on_value_committed);
 }

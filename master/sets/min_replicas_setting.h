@@ -13,9 +13,12 @@
 
 #include "master/raft/raft_cluster.h"
 
-struct master_server;
-
+/* The owner sets the first group of fields, and zeroes the rest. */
 struct min_replicas_setting {
+    const struct master_node *self;
+    struct topology *topology;
+    struct raft_cluster *raft;
+
     bool proposing;       /* an entry is in flight */
     bool adopted_volumes; /* a server has reported a volume that this cluster did not create */
 };
@@ -29,9 +32,9 @@ struct min_replicas_decision {
 /* Applies the rule above.  Pure; any thread. */
 struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state);
 /* Whether `wanted` is not written yet only because the cluster has too few volume servers for it to matter. */
-bool min_replicas_awaits_servers(const struct master_server *m, enum min_replicas wanted);
+bool min_replicas_awaits_servers(const struct min_replicas_setting *setting, enum min_replicas wanted);
 /* On the leader, takes the next step towards the wanted value.  Call it whenever the view or the volume servers have changed, and
  * periodically, which repeats a proposal that has failed. */
-void min_replicas_update(struct master_server *m);
+void min_replicas_update(struct min_replicas_setting *setting);
 
 #endif

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master.h"
+#include "master/base/master_node.h"
 #include "master/sets/server_clocks.h"
 #include "master/topology/placement.h"
 #include "net/health/findings_format.h"
@@ -33,12 +33,12 @@ bool node_health_is_current(const struct data_node *n)
     return n->up && n->health != NULL && n->health->report_up_ms == n->up_ms;
 }
 
-bool node_health_is_heard(const struct master_server *m, const struct data_node *n)
+bool node_health_is_heard(const struct loop *loop, const struct master_node *self, const struct data_node *n)
 {
-    uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
+    uint64_t pulse_s = self->options.pulse_s > DEFAULT_HEARTBEAT_S ? self->options.pulse_s : DEFAULT_HEARTBEAT_S;
     uint64_t last_ms = max_u64(n->last_heartbeat_ms, n->health != NULL ? n->health->report_ms : 0);
 
-    return n->up && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
+    return n->up && loop_now_ms(loop) < last_ms + 1000 * pulse_s + LATE_MS;
 }
 
 /* One response may come from a process that has just been continued or started, and whose heartbeat is on its way. */
@@ -138,11 +138,11 @@ static bool is_gateway(const char *running, const char *wanted)
     return running[0] != '\0' && (wanted == NULL || strcmp(running, wanted) == 0);
 }
 
-static const char *find_gateway(const struct master_server *m, enum own_daemon kind, const char *address)
+static const char *find_gateway(const struct topology *t, enum own_daemon kind, const char *address)
 {
     if (is_gateway(own_daemons_address(kind), address))
         return own_daemons_address(kind);
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, t) {
         bool responds = node_health_is_current(n) && !node_health_is_unresponsive(n);
 
         if (responds && is_gateway(n->health->daemons.addresses[kind], address))
@@ -151,9 +151,9 @@ static const char *find_gateway(const struct master_server *m, enum own_daemon k
     return NULL;
 }
 
-bool node_health_advise_on_gateway(const struct master_server *m, enum own_daemon kind, const char *address, struct finding *f)
+bool node_health_advise_on_gateway(const struct topology *t, enum own_daemon kind, const char *address, struct finding *f)
 {
-    const char *running = find_gateway(m, kind, address);
+    const char *running = find_gateway(t, kind, address);
 
     if (running == NULL)
         return false;
@@ -192,16 +192,16 @@ static bool has_reported_faults(const struct data_node *n)
     return true;
 }
 
-bool node_health_is_starting(const struct master_server *m, const struct data_node *n)
+bool node_health_is_starting(const struct loop *loop, const struct data_node *n)
 {
-    bool is_new = loop_now_ms(m->loop) < n->up_ms + FIRST_REPORT_MS;
+    bool is_new = loop_now_ms(loop) < n->up_ms + FIRST_REPORT_MS;
 
     return n->up && (n->loading || (n->keeps_sets && is_new && !has_reported_faults(n)));
 }
 
-bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n)
+bool node_health_may_lack_dir(const struct loop *loop, struct topology *t, const struct data_node *n)
 {
-    return node_health_is_starting(m, n) || node_health_has_absent_dir(&m->topology, n);
+    return node_health_is_starting(loop, n) || node_health_has_absent_dir(t, n);
 }
 
 const char *node_health_words(const struct finding *f)

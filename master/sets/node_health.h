@@ -9,7 +9,7 @@
 #include "net/health/findings.h"
 #include "net/health/own_daemons.h"
 
-struct master_server;
+struct master_node;
 
 /* A part of the cluster's data.  The masters know its needles, but not which objects, disks or file systems they belong to. */
 struct data_share {
@@ -79,7 +79,7 @@ bool node_health_is_current(const struct data_node *n);
 struct traffic node_health_take(struct data_node *n, const struct json_t *json, uint32_t peer_list, const struct loop *loop);
 
 /* Whether the server's heartbeats are on time at this moment. */
-bool node_health_is_heard(const struct master_server *m, const struct data_node *n);
+bool node_health_is_heard(const struct loop *loop, const struct master_node *self, const struct data_node *n);
 /* Whether the server has gone on responding to probes since its heartbeats stopped arriving. */
 bool node_health_passes_probes(const struct data_node *n);
 
@@ -95,9 +95,9 @@ const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t,
 /* Whether the server reports such a directory, or a data directory that is missing. */
 bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
 /* Whether the server has connected, and has not reported all its volumes and faults yet. */
-bool node_health_is_starting(const struct master_server *m, const struct data_node *n);
+bool node_health_is_starting(const struct loop *loop, const struct data_node *n);
 /* Whether either of those two holds. */
-bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n);
+bool node_health_may_lack_dir(const struct loop *loop, struct topology *t, const struct data_node *n);
 
 /* A server that is up and shows where the master at "host:port" is: the one in its process, or else one on its host, if all
  * of those are in one rack.  NULL if there is none. */
@@ -105,7 +105,7 @@ const struct data_node *node_health_beside_master(const struct topology *t, cons
 
 /* If a gateway of that kind runs in the process of this master, or of a volume server that responds, says so in
  * f->advice and returns true.  `address` is that of the gateway, or NULL for any. */
-bool node_health_advise_on_gateway(const struct master_server *m, enum own_daemon kind, const char *address, struct finding *f);
+bool node_health_advise_on_gateway(const struct topology *t, enum own_daemon kind, const char *address, struct finding *f);
 
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);

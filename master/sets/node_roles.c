@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/master.h"
 #include "master/sets/links.h"
 
 /* A holder renews several times within this time. */

@@ -6,6 +6,8 @@
 #include "master/sets/node_health.h"
 #include "master/sets/soft_state.h"
 
+struct faulty_gateways;
+
 /* The server whose process runs that daemon, or NULL.  An address may have passed to another process, so only a server whose
  * process is known to run counts. */
 const struct session *node_roles_find(const struct controller *k, enum own_daemon daemon, const char *address);

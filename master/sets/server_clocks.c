@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "master/master.h"
 #include "master/sets/soft_state.h"
 #include "needle/array.h"
 #include "net/clock/cluster_clock.h"
@@ -47,15 +46,15 @@ static bool abstains(const struct session *a, uint64_t own_ns)
     return cluster_clock_doubts_downtime() && clocks_agree(own_ns, cluster_clock_own_ns()) && is_on_this_machine(a);
 }
 
-void server_clocks_vote(const struct master_server *m)
+void server_clocks_vote(const struct controller *k)
 {
     struct clock_ballot ballot = {.are_masters = false};
     uint64_t *others_ns = NULL, *systems_ns = NULL;
     uint32_t others_cap = 0, systems_cap = 0;
 
-    if (raft_view(m->raft)->member_count != 1)
+    if (raft_view(k->raft)->member_count != 1)
         return;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
         uint64_t own_ns = n->session != NULL ? at_present_ns(n->session, n->session->own_time_ns) : 0;
 
         if (own_ns == 0 || abstains(n->session, own_ns))

@@ -6,11 +6,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct controller;
 struct data_node;
-struct master_server;
 
 /* Lets the volume servers confirm the time of a master that has no peers.  Call it about every MASTER_SWEEP_MS. */
-void server_clocks_vote(const struct master_server *m);
+void server_clocks_vote(const struct controller *k);
 /* The server's system clock at present, in Unix time; 0 if it has not reported it. */
 uint64_t server_clock_system_s(const struct data_node *n);
 /* A server whose clock is wrong is excluded from writes (links.h). */

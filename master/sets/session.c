@@ -3,9 +3,8 @@
 
 #include <string.h>
 
+#include "master/base/grpc_receivers.h"
 #include "master/growth/replica_calls.h"
-#include "master/heartbeat/membership.h"
-#include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/links.h"
 #include "master/sets/member_history.h"
@@ -20,7 +19,7 @@
 
 static struct controller *controller_of(struct grpc_call *call)
 {
-    return ((struct master_server *)grpc_call_server_arg(call))->controller;
+    return grpc_receivers_of(call)->controller;
 }
 
 /* ---- whether it gets new data ---- */
@@ -357,7 +356,7 @@ static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__
         rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
     }
     if (rc == 0 && proves_lost_entries(a, &s))
-        membership_saw_newer_set(a->controller->master, a->node, told->volume_id);
+        a->controller->on_newer_set(a->controller->arg, a->node, told->volume_id);
     if (rc == DFS_EINVAL) {
         log_error("volume server %s reports an invalid replica set for volume %u", a->node->url, told->volume_id);
     } else if (rc != 0) { /* it is asked again */

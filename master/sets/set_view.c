@@ -1,7 +1,6 @@
 /* Builds the view of one volume from the committed set, the topology and the servers' reports. */
 #include "master/sets/set_view.h"
 
-#include "master/master.h"
 #include "master/raft/fsm_origin.h"
 #include "master/sets/lost_writes.h"
 #include "master/sets/member_history.h"
@@ -71,7 +70,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
     c->exclusion = session_exclusion_at(a, c->location);
     c->timed_out_ms = a->timed_out_ms;
     c->attends = a->node->attends;
-    c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
+    c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->self->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
         c->elsewhere = true;
         return;

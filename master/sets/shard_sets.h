@@ -7,7 +7,7 @@
 #ifndef DFS_MASTER_SETS_SHARD_SETS_H
 #define DFS_MASTER_SETS_SHARD_SETS_H
 
-#include "master/raft/shards/fsm_shards.h"
+#include "master/raft/fsm_shards.h"
 #include "master/sets/controller.h"
 
 /* ---- views; their pointers are valid for the current step of the loop ---- */

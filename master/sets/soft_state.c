@@ -344,7 +344,7 @@ static unsigned absence_of(struct controller *k, const struct fsm_location *loca
     if (n == NULL || n->session == NULL || n->session->location_count == 0 ||
         topology_uuid_owner(k->topology, NULL, bytes_str(location->uuid)) != NULL)
         return 0;
-    return LOCATION_GONE | (node_health_may_lack_dir(k->master, n) ? LOCATION_MAY_RETURN : 0);
+    return LOCATION_GONE | (node_health_may_lack_dir(k->loop, k->topology, n) ? LOCATION_MAY_RETURN : 0);
 }
 
 unsigned soft_state_location_state(struct controller *k, uint32_t location)

@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 
 #include "master/base/locations.h"
+#include "master/base/master_node.h"
 #include "master/sets/gateway_links.h"
 #include "master/sets/shard_sets.h"
 #include "master/sets/slow_servers.h"
@@ -151,12 +152,16 @@ struct location_note {
 };
 
 struct controller {
-    struct master_server *master;
     struct loop *loop;
+    const struct master_node *self;
     struct raft_cluster *raft;
     const struct fsm *fsm;
     struct topology *topology;
     struct locations *locations;
+    struct jobs *jobs;
+    const struct registration_queue *registration_queue;
+    void (*on_newer_set)(void *arg, const struct data_node *n, uint32_t volume_id); /* these two: struct controller_deps */
+    void *arg;
     struct controller_watch watch;
     void (*on_live)(void *arg);
     void *on_live_arg;

@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "master/heartbeat/heartbeat_response.h"
 #include "master/topology/room.h"
 #include "master/topology/volume_layout.h"
 #include "needle/array.h"
@@ -572,7 +571,7 @@ static int send_next(struct session *a)
     char shown[FENCING_TOKEN_TEXT_MAX] = "", *draining[DATA_NODE_UUIDS_MAX];
     struct fencing_token fencing_token;
 
-    if (!a->greeted && master_fencing_token(a->controller->master, &fencing_token) == 0)
+    if (!a->greeted && master_fencing_token(a->controller->self, &fencing_token) == 0)
         fencing_token_format(&fencing_token, shown);
     l.message.fencing_token = shown;
     a->greeted = true;

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/master.h"
 #include "master/sets/links.h"
 #include "master/sets/node_roles.h"
+#include "net/http/http_util.h"
 
 #define SAY(text, ...) (void)snprintf((text), sizeof(text), __VA_ARGS__)
 
@@ -47,7 +47,7 @@ static void describe_loss(const struct session *a, struct verdict *out)
         SAY(out->evidence, "the leader gets no response from its port %u", a->node->addr.grpc_port);
     else
         SAY(out->evidence, "the heartbeats of its volume server do not arrive at the leader's port %s",
-            strrchr(a->controller->master->self_grpc, '.') + 1);
+            strrchr(a->controller->self->grpc_address, '.') + 1);
     SAY(out->remedy, "Check the firewalls, the network link and the MTU of that node, and see its log.");
 }
 
@@ -88,7 +88,7 @@ static bool is_unsteady(const struct session *a)
            (l->evidence.is_current && l->evidence.kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS);
 }
 
-bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out)
+bool verdict_on_server(const struct controller *k, const struct data_node *n, struct verdict *out)
 {
     const struct session *a = n->session;
 
@@ -102,32 +102,31 @@ bool verdict_on_server(const struct master_server *m, const struct data_node *n,
     SAY(out->node, "%s", n->url);
     describe_server(a, out);
     for (enum gateway_service s = 0; n->health != NULL && s < GATEWAY_SERVICES; s++)
-        out->has_given_up_partitions |=
-            node_roles_excludes_gateway(m->controller, s, n->health->daemons.addresses[daemon_of_service(s)]);
+        out->has_given_up_partitions |= node_roles_excludes_gateway(k, s, n->health->daemons.addresses[daemon_of_service(s)]);
     return true;
 }
 
-bool node_is_faulty(const struct master_server *m, const struct data_node *n, struct verdict *out)
+bool node_is_faulty(const struct controller *k, const struct data_node *n, struct verdict *out)
 {
     struct verdict v;
 
-    if (!verdict_on_server(m, n, &v) || !v.is_running)
+    if (!verdict_on_server(k, n, &v) || !v.is_running)
         return false;
     if (out != NULL)
         *out = v;
     return true;
 }
 
-bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out)
+bool verdict_on_master(const struct controller *k, const char *address, struct verdict *out)
 {
-    const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
+    const struct session *a = node_roles_find(k, OWN_MASTER, address);
 
-    return a != NULL && links_takes_all_roles(a) && verdict_on_server(m, a->node, out);
+    return a != NULL && links_takes_all_roles(a) && verdict_on_server(k, a->node, out);
 }
 
-bool verdict_finds_master_unsteady(const struct master_server *m, const char *address)
+bool verdict_finds_master_unsteady(const struct controller *k, const char *address)
 {
-    const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
+    const struct session *a = node_roles_find(k, OWN_MASTER, address);
 
     return a != NULL && a->links.cause != VERDICT_NONE && is_unsteady(a);
 }
@@ -144,23 +143,19 @@ static bool verdict_on_lone_gateway(const struct controller *k, const struct lin
     return true;
 }
 
-bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out)
+bool verdict_on_gateway(const struct controller *k, const char *address, struct verdict *out)
 {
-    const struct controller *k = m->controller;
-
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++) {
         const struct session *a = node_roles_find(k, daemon_of_service(service), address);
 
-        if (a != NULL && verdict_on_server(m, a->node, out))
+        if (a != NULL && verdict_on_server(k, a->node, out))
             return true;
     }
     return verdict_on_lone_gateway(k, gateway_links_find(&k->gateways, address), out);
 }
 
-bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out)
+bool verdict_next_lone_gateway(const struct controller *k, uint32_t *cursor, struct verdict *out)
 {
-    const struct controller *k = m->controller;
-
     while (*cursor < k->gateways.count) {
         const struct linked_gateway *g = &k->gateways.gateways[(*cursor)++];
 
@@ -170,29 +165,29 @@ bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, 
     return false;
 }
 
-void verdict_list_excluded_servers(const struct master_server *m, char urls[REGISTER_EXCLUDED_MAX])
+void verdict_list_excluded_servers(const struct controller *k, char urls[REGISTER_EXCLUDED_MAX])
 {
-    (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", m->controller->excluded_servers);
+    (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", k->excluded_servers);
 }
 
-bool verdict_hears_of_blocked_master(const struct master_server *m)
+bool verdict_hears_of_blocked_master(const struct topology *t)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (n->up && n->session != NULL && n->session->links.says_blocked)
             return true;
     return false;
 }
 
-bool verdict_leader_is_cut_off(const struct master_server *m)
+bool verdict_leader_is_cut_off(const struct controller *k)
 {
-    return m->controller->is_cut_off;
+    return k->is_cut_off;
 }
 
 /* ---- evidence from outside this directory ---- */
 
-void verdict_note_health_report(const struct master_server *m, struct data_node *n)
+void verdict_note_health_report(const struct raft_cluster *raft, struct data_node *n)
 {
-    uint64_t incarnation = node_roles_master_incarnation(raft_view(m->raft), n);
+    uint64_t incarnation = node_roles_master_incarnation(raft_view(raft), n);
 
     n->health->has_left = false;
     if (incarnation != 0) /* Raft may count that master as down for a moment */
@@ -205,25 +200,24 @@ void verdict_note_leave(struct data_node *n)
         n->health->has_left = true;
 }
 
-int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params)
+int verdict_take_gateway_report(struct controller *k, const struct http_params *params)
 {
-    return m->controller->rules ? gateway_links_take_report(&m->controller->gateways, params, loop_now_ms(m->loop)) : 0;
+    return k->rules ? gateway_links_take_report(&k->gateways, params, loop_now_ms(k->loop)) : 0;
 }
 
-bool verdict_admits_holder(const struct master_server *m, enum journal_kind kind, const char *address, uint32_t known,
+bool verdict_admits_holder(struct controller *k, enum journal_kind kind, const char *address, uint32_t known,
                            char excluded[REGISTER_EXCLUDED_MAX])
 {
-    struct controller *k = m->controller;
     enum gateway_service service = kind == JOURNAL_KIND_FS ? SERVICE_FS : SERVICE_S3;
     struct faulty_gateways *f = &k->faulty_gateways[service];
 
     if (!journal_kind_is_map(kind) || strncmp(address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0)
         return true;
-    gateway_links_note_call(&k->gateways, service, address, known, loop_now_ms(m->loop));
+    gateway_links_note_call(&k->gateways, service, address, known, loop_now_ms(k->loop));
     (void)snprintf(excluded, REGISTER_EXCLUDED_MAX, "%s", f->are_excluded ? f->addresses : "");
     if (faulty_gateways_has(f, address))
         return !f->are_excluded;
     SAY(f->last_caller, "%s", address);
-    f->called_ms = loop_now_ms(m->loop);
+    f->called_ms = loop_now_ms(k->loop);
     return true;
 }

@@ -3,11 +3,13 @@
  *
  * Several volumes are vacuumed at a time, but only one per disk, since two would slow each other down.  Each replica is judged
  * by its own garbage, so one that missed a run catches up in the next. */
+#include "master/vacuum/vacuum.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/master.h"
+#include "master/growth/volume_growth.h"
 #include "master/vacuum/vacuum_history.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/array.h"
@@ -68,7 +70,7 @@ struct vacuum_try {
 
 struct vacuum_run {
     struct job job;
-    struct master_server *master;
+    struct vacuums *vacuums;
     struct vacuum_scope scope;
     uint32_t cursor; /* of topology_scan() */
     uint32_t *ids;   /* what its last step has brought */
@@ -94,7 +96,7 @@ static int take_volume(struct vacuum_try *t, struct topo_volume *v)
 {
     if (t == t->run->tries)
         return job_take(&t->run->job, v);
-    (void)job_begin(&t->run->master->jobs, &t->beside, &beside_kind, NULL);
+    (void)job_begin(t->run->vacuums->jobs, &t->beside, &beside_kind, NULL);
     return job_take(&t->beside, v);
 }
 
@@ -128,7 +130,7 @@ static void add_to_tally(struct vacuum_tally *tally, const struct vacuum_try *t)
         is_committed |= t->replicas[i].progress == COMMITTED;
     }
     tally->checked++;
-    tally->coded += has_coded_garbage(topology_find(&t->run->master->topology, t->volume_id));
+    tally->coded += has_coded_garbage(topology_find(t->run->vacuums->topology, t->volume_id));
     if (t->failed)
         vacuum_tally_failure(tally, t->volume_id, t->why);
     else if (is_committed || (is_chosen && tally->is_dry_run))
@@ -146,9 +148,9 @@ static void end_volume(struct vacuum_try *t)
     if (tally != NULL && !t->again)
         add_to_tally(tally, t);
     if (counts && t->failed)
-        vacuum_history_failed(t->run->master, t->volume_id, t->why);
+        vacuum_history_failed(t->run->vacuums, t->volume_id, t->why);
     else if (counts)
-        vacuum_history_ok(t->run->master, t->volume_id);
+        vacuum_history_ok(t->run->vacuums->topology, t->volume_id);
     leave_volume(t);
     loop_timer_set(&t->end_timer, t->again ? BUSY_PAUSE_MS : 0);
 }
@@ -160,7 +162,7 @@ static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMe
 
     if (rep->try->run->given_up)
         return DFS_ESTALE;
-    rc = data_node_call(rep->node, rep->try->run->master->loop, path, req, type, timeout_ms, done, rep);
+    rc = data_node_call(rep->node, rep->try->run->vacuums->loop, path, req, type, timeout_ms, done, rep);
     if (rc == 0)
         rep->try->pending++;
     return rc;
@@ -210,7 +212,7 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
 {
     struct vacuum_replica *rep = arg;
     struct vacuum_try *t = rep->try;
-    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+    struct topo_volume *v = topology_find(t->run->vacuums->topology, t->volume_id);
     struct replica *known = v != NULL ? topo_volume_replica(v, rep->node) : NULL;
 
     t->pending--;
@@ -222,7 +224,7 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
             (const VolumeServerPb__VacuumVolumeCommitResponse *)response;
         uint64_t before = size_before(known, rep->garbage, resp->volume_size);
 
-        vacuum_history_done(t->run->master, t->volume_id, rep->garbage, before, resp->volume_size);
+        vacuum_history_done(t->run->vacuums, t->volume_id, rep->garbage, before, resp->volume_size);
         if (t->run->scope.tally != NULL && before > resp->volume_size)
             t->run->scope.tally->garbage_bytes += before - resp->volume_size;
         if (known != NULL) {
@@ -233,7 +235,7 @@ static void on_committed(void *arg, enum grpc_status status, struct bytes messag
             now.deleted_bytes = 0;
             now.delete_count = 0;
             now.read_only = resp->is_read_only;
-            topology_amend(&t->run->master->topology, v, &now);
+            topology_amend(t->run->vacuums->topology, v, &now);
         }
     }
     commit_next(t);
@@ -283,7 +285,7 @@ static void on_compacted(struct grpc_call *call, enum grpc_status status, struct
     struct vacuum_try *t = rep->try;
 
     rep->compaction = NULL;
-    if (!t->again && says_busy(status, message) && raft_view(t->run->master->raft)->member_count > 1)
+    if (!t->again && says_busy(status, message) && raft_view(t->run->vacuums->raft)->member_count > 1)
         t->again = t->run->busy_pauses++ < BUSY_PAUSES_MAX;
     if (status == GRPC_OK)
         rep->progress = COMPACTED;
@@ -306,11 +308,11 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
     uint64_t timeout_ms = COMPACT_TIMEOUT_MS_PER_GB * (1 + (size_bytes >> 30));
     struct grpc_channel *ch;
     struct grpc_call *call;
-    int rc = data_node_leader_channel(rep->node, t->run->master->loop, &ch);
+    int rc = data_node_leader_channel(rep->node, t->run->vacuums->loop, &ch);
 
     req.volume_id = t->volume_id;
     req.run_token = t->token;
-    req.preallocate = (int64_t)t->run->master->grower.preallocate_bytes;
+    req.preallocate = (int64_t)t->run->vacuums->grower->preallocate_bytes;
     if (rc == 0)
         rc = grpc_call_request(ch, "/volume_server_pb.VolumeServer/VacuumVolumeCompact",
                                (struct grpc_request){.message = &req.base}, &compact_ops, rep,
@@ -324,7 +326,7 @@ static int compact(struct vacuum_replica *rep, uint64_t size_bytes)
 
 static void start_compact(struct vacuum_try *t)
 {
-    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+    struct topo_volume *v = topology_find(t->run->vacuums->topology, t->volume_id);
     int rc = 0;
 
     if (v == NULL || t->run->given_up || take_volume(t, v) != 0) {
@@ -346,7 +348,7 @@ static void start_compact(struct vacuum_try *t)
 
 static void count_garbage(const struct vacuum_try *t)
 {
-    struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+    struct topo_volume *v = topology_find(t->run->vacuums->topology, t->volume_id);
 
     for (const struct vacuum_replica *rep = t->replicas; v != NULL && rep < t->replicas + t->replica_count; rep++) {
         const struct replica *known = topo_volume_replica(v, rep->node);
@@ -399,7 +401,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
 {
     const struct vacuum_backoff *backoff = topo_volume_work(v).vacuum_backoff;
 
-    if (job_on_volume(&r->master->jobs, v) != NULL)
+    if (job_on_volume(r->vacuums->jobs, v) != NULL)
         return false;
     if (topo_volume_is_stale(v))
         return false; /* an older replica is standing in for the newest, which is offline */
@@ -410,7 +412,7 @@ static bool worth_asking(const struct vacuum_run *r, const struct topo_volume *v
     /* Sizes here are a heartbeat old: good enough for a periodic run, but not for a request just after a delete. */
     if (r->scope.asked_for)
         return true;
-    if (vacuum_backoff_waits(backoff, loop_now_ms(r->master->loop)))
+    if (vacuum_backoff_waits(backoff, loop_now_ms(r->vacuums->loop)))
         return false;
     for (uint32_t i = 0; i < v->replica_count; i++)
         if (is_driven(r, v, i) && (v->replicas[i].delete_count > 0 || v->replicas[i].deleted_bytes > 0))
@@ -425,7 +427,7 @@ static void start_check(struct vacuum_try *t, const struct topo_volume *v)
 
     t->failed = t->again = false;
     t->why[0] = '\0';
-    t->run->master->vacuums.looked_at++;
+    t->run->vacuums->history.looked_at++;
     t->volume_id = req.volume_id = v->id;
     t->replica_count = 0;
     for (uint32_t i = 0; i < v->replica_count && t->replica_count < REPLICAS_MAX; i++)
@@ -454,7 +456,7 @@ static void collect(struct topo_volume *v, void *arg)
 /* Continues with the next batch of volumes, in a later step of the loop. */
 static void next_lot(struct vacuum_run *r)
 {
-    struct topology *t = &r->master->topology;
+    struct topology *t = r->vacuums->topology;
 
     r->id_at = r->id_count = 0;
     r->rc = ARRAY_RESERVE(r->ids, r->id_cap, t->volume_count + 1) ? 0 : DFS_ENOMEM; /* all of them might be in one batch */
@@ -481,7 +483,7 @@ static struct vacuum_try *try_for(struct vacuum_run *r, const struct topo_volume
 
         if (disk_is_busy(r, copy))
             return NULL;
-        if (!copy->node->vacuum.itself && !copy->read_only && copy->size_bytes < r->master->options.volume_size_limit_bytes)
+        if (!copy->node->vacuum.itself && !copy->read_only && copy->size_bytes < r->vacuums->self->options.volume_size_limit_bytes)
             fit = 1;
     }
     for (uint32_t i = 0; i < fit; i++)
@@ -493,7 +495,7 @@ static struct vacuum_try *try_for(struct vacuum_run *r, const struct topo_volume
 static void start_tries(struct vacuum_run *r)
 {
     for (uint32_t i = r->id_at; i < r->id_count && i < r->id_at + LOOK_AHEAD; i++) {
-        const struct topo_volume *v = topology_find(&r->master->topology, r->ids[i]);
+        const struct topo_volume *v = topology_find(r->vacuums->topology, r->ids[i]);
 
         if (v != NULL && worth_asking(r, v)) {
             struct vacuum_try *t = try_for(r, v);
@@ -510,7 +512,7 @@ static void start_tries(struct vacuum_run *r)
 
 static bool is_over(const struct vacuum_run *r)
 {
-    return r->master->draining || r->given_up;
+    return r->vacuums->self->draining || r->given_up;
 }
 
 static void on_next(void *arg)
@@ -532,7 +534,7 @@ static void on_next(void *arg)
 static void on_try_ended(void *arg)
 {
     struct vacuum_try *t = arg;
-    const struct topo_volume *v = topology_find(&t->run->master->topology, t->volume_id);
+    const struct topo_volume *v = topology_find(t->run->vacuums->topology, t->volume_id);
 
     t->volume_id = 0;
     if (t->again && v != NULL && !is_over(t->run) && worth_asking(t->run, v))
@@ -546,7 +548,7 @@ static void on_try_ended(void *arg)
 static void start_run(struct job *j)
 {
     struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
-    struct vacuum_history *h = &r->master->vacuums;
+    struct vacuum_history *h = &r->vacuums->history;
 
     h->started_s = clock_wall_s();
     h->looked_at = h->vacuumed = 0;
@@ -599,11 +601,11 @@ static bool same_scope(const struct vacuum_scope *a, const struct vacuum_scope *
 }
 
 /* A queued run with the same scope, which all such requests share. */
-static struct vacuum_run *run_in_line(struct master_server *m, const struct vacuum_scope *scope)
+static struct vacuum_run *run_in_line(struct jobs *jobs, const struct vacuum_scope *scope)
 {
     struct job *j;
 
-    TAILQ_FOREACH(j, &m->jobs.in_line, entry) {
+    TAILQ_FOREACH(j, &jobs->in_line, entry) {
         struct vacuum_run *r = CONTAINER_OF(j, struct vacuum_run, job);
 
         if (j->kind == &vacuum_kind && same_scope(&r->scope, scope))
@@ -612,38 +614,38 @@ static struct vacuum_run *run_in_line(struct master_server *m, const struct vacu
     return NULL;
 }
 
-static struct vacuum_run *new_run(struct master_server *m, const struct vacuum_scope *scope)
+static struct vacuum_run *new_run(struct vacuums *vacuums, const struct vacuum_scope *scope)
 {
     struct vacuum_run *r = calloc(1, sizeof *r);
 
     if (r == NULL)
         return NULL;
-    r->master = m;
+    r->vacuums = vacuums;
     r->scope = *scope;
-    loop_timer_init(&r->next_timer, m->loop, on_next, r);
+    loop_timer_init(&r->next_timer, vacuums->loop, on_next, r);
     for (uint32_t i = 0; i < TRIES_MAX; i++) {
         r->tries[i].run = r;
-        loop_timer_init(&r->tries[i].end_timer, m->loop, on_try_ended, &r->tries[i]);
+        loop_timer_init(&r->tries[i].end_timer, vacuums->loop, on_try_ended, &r->tries[i]);
     }
-    (void)job_begin(&m->jobs, &r->job, &vacuum_kind, NULL);
+    (void)job_begin(vacuums->jobs, &r->job, &vacuum_kind, NULL);
     return r;
 }
 
-int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w)
+int vacuum_start(struct vacuums *vacuums, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w)
 {
     struct vacuum_scope scope = {
         .threshold = threshold, .only_volume = only_volume, .any_collection = collection == NULL, .asked_for = w != NULL};
     struct vacuum_run *r;
 
-    if (m->draining)
+    if (vacuums->self->draining)
         return DFS_ECANCELLED;
     if (!(threshold >= 0 && threshold <= 1) || collection_name_text(bytes_str(collection), scope.collection) != 0)
         return DFS_EINVAL;
-    if (w == NULL && jobs_any(&m->jobs, &vacuum_kind))
+    if (w == NULL && jobs_any(vacuums->jobs, &vacuum_kind))
         return 0;
-    r = run_in_line(m, &scope);
+    r = run_in_line(vacuums->jobs, &scope);
     if (r == NULL)
-        r = new_run(m, &scope);
+        r = new_run(vacuums, &scope);
     if (r == NULL)
         return DFS_ENOMEM;
     if (w != NULL)
@@ -651,7 +653,7 @@ int vacuum_start(struct master_server *m, double threshold, uint32_t only_volume
     return 0;
 }
 
-int vacuum_start_tallied(struct master_server *m, uint32_t only_volume, const char *collection, struct vacuum_tally *tally)
+int vacuum_start_tallied(struct vacuums *vacuums, uint32_t only_volume, const char *collection, struct vacuum_tally *tally)
 {
     struct vacuum_scope scope = {.threshold = tally->threshold,
                                  .only_volume = only_volume,
@@ -659,17 +661,17 @@ int vacuum_start_tallied(struct master_server *m, uint32_t only_volume, const ch
                                  .asked_for = true,
                                  .tally = tally};
 
-    if (m->draining)
+    if (vacuums->self->draining)
         return DFS_ECANCELLED;
     if (collection_name_text(bytes_str(collection), scope.collection) != 0)
         return DFS_EINVAL;
-    return new_run(m, &scope) != NULL ? 0 : DFS_ENOMEM;
+    return new_run(vacuums, &scope) != NULL ? 0 : DFS_ENOMEM;
 }
 
-void vacuum_status(struct master_server *m, struct jsonw *w)
+void vacuum_status(struct vacuums *vacuums, struct jsonw *w)
 {
     jsonw_object(w);
-    jsonw_put_bool(w, "Running", jobs_any(&m->jobs, &vacuum_kind));
-    vacuum_history_status(m, w);
+    jsonw_put_bool(w, "Running", jobs_any(vacuums->jobs, &vacuum_kind));
+    vacuum_history_status(vacuums, w);
     jsonw_object_end(w);
 }

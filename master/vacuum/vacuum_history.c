@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "master/topology/topology.h"
+#include "master/vacuum/vacuum.h"
 #include "net/sys/log.h"
 
 /* Failing volumes that the status names. */
@@ -16,25 +18,26 @@ static void note(struct vacuum_history *h, struct vacuum_result result, const ch
     h->results[h->result_count++ % VACUUM_RESULTS_KEPT] = result;
 }
 
-void vacuum_history_done(struct master_server *m, uint32_t volume_id, double garbage, uint64_t before_bytes, uint64_t after_bytes)
+void vacuum_history_done(struct vacuums *vacuums, uint32_t volume_id, double garbage, uint64_t before_bytes, uint64_t after_bytes)
 {
     struct vacuum_result r = {.volume_id = volume_id, .garbage = garbage, .before_bytes = before_bytes, .after_bytes = after_bytes};
 
-    note(&m->vacuums, r, "vacuumed");
-    m->vacuums.vacuumed++;
+    note(&vacuums->history, r, "vacuumed");
+    vacuums->history.vacuumed++;
 }
 
-void vacuum_history_failed(struct master_server *m, uint32_t volume_id, const char *why)
+void vacuum_history_failed(struct vacuums *vacuums, uint32_t volume_id, const char *why)
 {
-    struct topo_volume *v = topology_find(&m->topology, volume_id);
+    struct topo_volume *v = topology_find(vacuums->topology, volume_id);
     struct volume_work w;
 
-    note(&m->vacuums, (struct vacuum_result){.volume_id = volume_id}, why);
+    note(&vacuums->history, (struct vacuum_result){.volume_id = volume_id}, why);
     if (v == NULL)
         return;
-    m->vacuums.any_failing = true;
+    vacuums->history.any_failing = true;
     w = topo_volume_work(v);
-    if (vacuum_backoff_failed(&w.vacuum_backoff, loop_now_ms(m->loop), (uint64_t)m->options.vacuum_interval_s * 1000, why))
+    if (vacuum_backoff_failed(&w.vacuum_backoff, loop_now_ms(vacuums->loop),
+                              (uint64_t)vacuums->self->options.vacuum_interval_s * 1000, why))
         log_warning("cannot vacuum volume %u: %s; retrying at increasing intervals", v->id, why);
     if (topo_volume_set_work(v, w) != 0)
         (void)vacuum_backoff_clear(&w.vacuum_backoff);
@@ -48,44 +51,44 @@ static bool end_backoff(struct topo_volume *v)
     return vacuum_backoff_clear(&w.vacuum_backoff) && topo_volume_set_work(v, w) == 0;
 }
 
-void vacuum_history_ok(struct master_server *m, uint32_t volume_id)
+void vacuum_history_ok(struct topology *t, uint32_t volume_id)
 {
-    struct topo_volume *v = topology_find(&m->topology, volume_id);
+    struct topo_volume *v = topology_find(t, volume_id);
 
     if (v != NULL && end_backoff(v))
         log_info("volume %u: its vacuum is no longer blocked", v->id);
 }
 
-static void hear_failure(struct master_server *m, struct topo_volume *v, const char *url, const MasterPb__VacuumResult *told)
+static void hear_failure(struct vacuums *vacuums, struct topo_volume *v, const char *url, const MasterPb__VacuumResult *told)
 {
     struct vacuum_backoff *b = topo_volume_work(v).vacuum_backoff;
     char why[VACUUM_WHY_BYTES];
 
     (void)snprintf(why, sizeof why, "compaction at %.40s: %.160s", url, told->why);
     if (b == NULL || b->failures < told->failures)
-        vacuum_history_failed(m, v->id, why);
+        vacuum_history_failed(vacuums, v->id, why);
     b = topo_volume_work(v).vacuum_backoff;
     if (b == NULL)
         return;
     if (b->failures < told->failures)
         b->failures = told->failures;
-    b->heard_ms = loop_now_ms(m->loop);
-    b->until_ms = loop_now_ms(m->loop) + min_u64((uint64_t)told->next_try_seconds * 1000, VACUUM_BACKOFF_MAX_MS);
+    b->heard_ms = loop_now_ms(vacuums->loop);
+    b->until_ms = loop_now_ms(vacuums->loop) + min_u64((uint64_t)told->next_try_seconds * 1000, VACUUM_BACKOFF_MAX_MS);
 }
 
-void vacuum_history_hear(struct master_server *m, const struct data_node *n, const MasterPb__VacuumResult *told)
+void vacuum_history_hear(struct vacuums *vacuums, const struct data_node *n, const MasterPb__VacuumResult *told)
 {
-    struct topo_volume *v = topology_find(&m->topology, told->volume_id);
+    struct topo_volume *v = topology_find(vacuums->topology, told->volume_id);
 
     if (v == NULL || topo_volume_replica(v, n) == NULL)
         return;
     if (told->failures > 0) {
-        hear_failure(m, v, n->url, told);
+        hear_failure(vacuums, v, n->url, told);
         return;
     }
     if (told->after_bytes != 0 && told->garbage >= 0 && told->garbage <= 1)
-        vacuum_history_done(m, v->id, told->garbage, told->before_bytes, told->after_bytes);
-    vacuum_history_ok(m, v->id);
+        vacuum_history_done(vacuums, v->id, told->garbage, told->before_bytes, told->after_bytes);
+    vacuum_history_ok(vacuums->topology, v->id);
 }
 
 struct failing_list {
@@ -106,27 +109,27 @@ static void put_failing(struct topo_volume *v, void *arg)
 }
 
 /* The volumes that periodic vacuums currently skip. */
-static void put_all_failing(struct master_server *m, struct jsonw *w)
+static void put_all_failing(struct vacuums *vacuums, struct jsonw *w)
 {
-    struct failing_list l = {.w = w, .now_ms = loop_now_ms(m->loop)};
+    struct failing_list l = {.w = w, .now_ms = loop_now_ms(vacuums->loop)};
 
     jsonw_put_array(w, "Failing");
-    for (uint32_t cursor = 0; m->vacuums.any_failing && topology_scan(&m->topology, &cursor, put_failing, &l);)
+    for (uint32_t cursor = 0; vacuums->history.any_failing && topology_scan(vacuums->topology, &cursor, put_failing, &l);)
         continue;
-    m->vacuums.any_failing = l.count > 0;
+    vacuums->history.any_failing = l.count > 0;
     jsonw_array_end(w);
     jsonw_put_u64(w, "FailingCount", l.count);
 }
 
-void vacuum_history_status(struct master_server *m, struct jsonw *w)
+void vacuum_history_status(struct vacuums *vacuums, struct jsonw *w)
 {
-    const struct vacuum_history *h = &m->vacuums;
+    const struct vacuum_history *h = &vacuums->history;
     uint32_t n = h->result_count < VACUUM_RESULTS_KEPT ? h->result_count : VACUUM_RESULTS_KEPT;
 
     jsonw_put_u64(w, "StartedAtSecond", h->started_s);
     jsonw_put_u64(w, "LookedAt", h->looked_at);
     jsonw_put_u64(w, "Vacuumed", h->vacuumed);
-    put_all_failing(m, w);
+    put_all_failing(vacuums, w);
     jsonw_put_array(w, "Results");
     for (uint32_t i = 0; i < n; i++) {
         const struct vacuum_result *res = &h->results[(h->result_count - 1 - i) % VACUUM_RESULTS_KEPT];

@@ -50,18 +50,10 @@ SERVER_ORDER = [*(f'volume/{part}' for part in (
     'encoding', 'repair', 'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
 # The directories of the master, in the same way.
 MASTER_ORDER = [*(f'master/{part}' for part in (
-    'topology', 'raft/shards', 'raft', 'restore', 'base', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
+    'topology', 'raft', 'restore', 'base', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
     'repair', 'coding', 'adoption', 'admin', 'heartbeat', 'inventory', 'health', 'api')), 'master']
-# The includes that still go against that order.  To be made fewer, never more.
-MASTER_UPWARD = {
-    'master/sets': {'master/heartbeat/heartbeat_response.h', 'master/heartbeat/membership.h'},
-    'master/lookup': {'master/repair/planner.h'},
-    'master/journals': {'master/health/health.h'},
-    'master/repair': {'master/admin/stop_check.h'},
-    'master/heartbeat': {'master/api/follower_ids.h', 'master/api/grpc_serve.h', 'master/health/health.h',
-                         'master/health/load_sources.h', 'master/health/page.h'},
-    'master/inventory': {'master/health/health.h'},
-}
+# The only files of master/ that may name struct master_server.
+MASTER_OWNERS = {f'master/{name}' for name in ('master.h', 'master_server.h', 'master_server.c', 'wiring.c', 'leadership.c')}
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
@@ -132,10 +124,8 @@ DIRECTORY_MAY_INCLUDE = {
     'volume/backup': {*ENGINE, *(f'volume/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
     'volume/tools': {*ENGINE, 'volume/backup/backup_dir.h', 'volume/backup/catalog.h'},
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
-    **{folder: {*MASTER_ORDER[:i]} | MASTER_UPWARD.get(folder, set()) | ({'master/master.h'} if i > 3 else set())
-       for i, folder in enumerate(MASTER_ORDER)},
-    'master/raft/shards': {'master/raft/codec.h'},
-    'master/raft': {'master/raft/shards'},
+    **{folder: {*MASTER_ORDER[:i]} for i, folder in enumerate(MASTER_ORDER)},
+    'master/raft': set(),
     'master/restore': {'master/raft'},
     'bench': {'bench/load', 'bench/report'},
     'bench/load': set(),
@@ -764,16 +754,17 @@ def check_walls(t):
 
 
 def check_walls_of_server(t):
-    """each part of the volume server takes what it needs, not the whole server"""
-    for path in sorted(set(t.c_files('volume')) - SERVER_OWNERS):
-        if re.search(r'\bstruct\s+volume_server\b', csource.strip(t.text[path])):
-            yield f'{path}: only volume_server.c may see struct volume_server'
+    """each part of the volume server and of the master takes what it needs, not the whole server"""
+    for module, owners in ('volume', SERVER_OWNERS), ('master', MASTER_OWNERS):
+        for path in sorted(set(t.c_files(module)) - owners):
+            if re.search(rf'\bstruct\s+{module}_server\b', csource.strip(t.text[path])):
+                yield f'{path}: only the files that connect the parts may see struct {module}_server'
 
 
 def points_up(path, home):
-    """Whether `home` is in a higher directory of the volume server than `path`."""
+    """Whether `home` is in a higher directory of the same server than `path`."""
     here, there = os.path.dirname(path), os.path.dirname(home)
-    return {here, there} <= SERVER and SERVER_ORDER.index(here) < SERVER_ORDER.index(there)
+    return any(here in order and there in order[order.index(here) + 1:] for order in (SERVER_ORDER, MASTER_ORDER))
 
 
 def check_walls_in_objects(t):

@@ -49,6 +49,11 @@ def probes():
     yield 'the master includes volume', {'master/extra.h': include('volume/engine/store.h')}, 'master includes "volume/'
     yield 'the master calls volume', {MASTER: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
     yield 'the Raft code includes the master', {'master/raft/extra.h': include('master/master.h')}, 'master/raft includes "master/'
+    yield 'a policy includes health', {'master/policy/extra.h': include('master/health/health.h')}, 'master/policy includes "master/health/'
+    yield 'the API includes the whole master', {'master/api/extra.h': include('master/master.h')}, 'master/api includes "master/master.h"'
+    upwards = {'master/sets/probe.c': function('probe', 'of_repair'), 'master/repair/probe.c': function('of_repair')}
+    yield 'the controller calls the planner', upwards, 'uses of_repair of master/repair/probe.c, which is above it'
+    yield 'a part takes the whole master', {'master/repair/extra.h': 'struct master_server;\n'}, 'may see struct master_server'
     for path, call, what in ((ENGINE, 'fsync', 'a file call'), (MASTER, 'rename', 'a file call'), (SERVER, 'connect', 'a socket call'),
                              (MASTER, 'clock_gettime', 'the clock'), (SERVER, 'getrandom', 'randomness'),
                              ('net/sys/clock.c', 'send', 'a socket call')):

@@ -8,26 +8,27 @@
 
 #include <cmocka.h>
 
-#include "master/master.h"
+#include "master/health/monitor.h"
 #include "net/health/events.h"
 
 #define NOW_S      10000u
 #define LONG_AGO_S 1000u
 #define SERVER     "b:1"
 
-static struct master_server master;
+static struct topology topology;
+static struct monitor monitor = {.topology = &topology};
 static struct findings all;
 
 static int set_up(void **state)
 {
     (void)state;
-    return topology_init(&master.topology, 1 << 20);
+    return topology_init(&topology, 1 << 20);
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    topology_release(&master.topology);
+    topology_release(&topology);
     return 0;
 }
 
@@ -53,7 +54,7 @@ static void begin_with(enum finding_kind cause)
 
 static bool has_a_cause(void)
 {
-    causes_claim_findings(&(struct cluster_check){.master = &master, .now_s = NOW_S, .out = &all});
+    causes_claim_findings(&(struct cluster_check){.monitor = &monitor, .now_s = NOW_S, .out = &all});
     findings_group(&all);
     return findings_cause_of(&all, findings_find(&all, FINDING_UNDER_REPLICATED, "")) != NULL;
 }

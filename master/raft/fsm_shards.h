@@ -14,8 +14,8 @@
  *   38      1     flags
  *   39      1     holders
  *   40      4     each: role (3 bits), shard (5), location (24) */
-#ifndef DFS_MASTER_RAFT_SHARDS_FSM_SHARDS_H
-#define DFS_MASTER_RAFT_SHARDS_FSM_SHARDS_H
+#ifndef DFS_MASTER_RAFT_FSM_SHARDS_H
+#define DFS_MASTER_RAFT_FSM_SHARDS_H
 
 #include "master/raft/codec.h"
 #include "net/cluster/id_table.h"

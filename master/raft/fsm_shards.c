@@ -1,5 +1,5 @@
 /* Stores the committed shard sets by volume, and applies changes to them. */
-#include "master/raft/shards/fsm_shards.h"
+#include "master/raft/fsm_shards.h"
 
 #include <stdlib.h>
 
