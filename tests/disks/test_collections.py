@@ -192,10 +192,10 @@ def holes_survive_backup_and_restore(c):
         s.wait('the holes', lambda: volumes_of(server.volume)[volume_id].get('PunchedByteCount', 0) > 38 * MB)
         s.wait('a backup', lambda: run([o.dfs, 'backup', f'-master={s.masters}', str(backup)])[0] == 0)
     name = f'dfs-data_{volume_id}.dat'
-    c.ok('the backup is sparse', (backup / name).stat().st_size > 49 * MB and (backup / name).stat().st_blocks * 512 < 13 * MB)
+    c.ok('the backup has only the live records', (backup / name).stat().st_size < 13 * MB)
     with small_disk('32m') as directory:
         status, text = run([o.dfs, 'restore', str(backup), f'-dir={directory}'])
-        c.ok('it is restored to a disk that is smaller than its length', status == 0, text)
+        c.ok('it is restored to a disk that is smaller than the volume', status == 0, text)
         c.ok('with its live records', '10 files are intact' in run([o.dfs, 'check', os.path.join(directory, name)])[1])
 
 
@@ -207,13 +207,11 @@ def a_backup_drops_the_records_that_were_punched_later(c):
         path = backup / f'dfs-data_{volume_id}.dat'
 
         def back_up():
-            s.wait('a backup', lambda: run([o.dfs, 'backup', f'-master={s.masters}', str(backup)])[0] == 0)
+            s.wait('a backup', lambda: run([o.dfs, 'backup', f'-master={s.masters}', '-keep=0', str(backup)])[0] == 0)
             return path.stat()
         for fid in fids:
             s.wait('a write', lambda fid=fid: server.write(fid, SEGMENT) in (201, 204))
         back_up()
-        server.end()  # ends the pause of hole punching that follows a backup
-        server.start().wait_loaded()
         for fid in fids[:9]:
             delete(s, fid)
         s.wait('the space', lambda: allocated(server, volume_id) < 4 * MB)

@@ -176,9 +176,9 @@ def a_lost_block_costs_a_backup_only_its_files(c):
             for shard in shards:
                 step(shard)
         path = pathlib.Path(directory, f'{COLLECTION}_{volume_id}.dat')
-        said = s.wait('a backup', lambda: ((r := s.tool('backup', directory))[0] == 0 or 'corrupt' in r[1]) and path.exists() and r,
+        said = s.wait('a backup', lambda: ((r := s.tool('backup', directory))[0] == 0 or 'no intact replica' in r[1]) and path.exists() and r,
                       explain=lambda: s.tool('backup', directory)[1])
-        c.ok('the backup reports corruption', said[0] != 0 and 'corrupt' in said[1], said)
+        c.ok('the backup reports corruption', said[0] != 0 and 'no intact replica' in said[1], said)
         saved = path.read_bytes()
         c.equal('the files that touch the block', [i for i, data in enumerate(files.values()) if data not in saved], [6, 7, 8, 9])
 

@@ -69,10 +69,10 @@ def a_kill_during_a_removal_loses_nothing(c, step):
 
 
 def backup_around(s, change):
-    """The exit status and the output of a plain backup that has listed the volumes before the change."""
-    env, trace = stopping_at(1, '*; send * /dir/lookup*volumeId=1*')
+    """The exit status and the output of a backup that has listed the volumes before the change."""
+    env, trace = stopping_at(1, '*; send *Stamps*')
     backup = Process([o.dfs, 'backup', '-master=' + s.masters, temp_dir()], temp_dir(), 'backup', env)
-    s.wait('the first volume', lambda: calls_in(trace) > 0)
+    s.wait('its first call to a volume server', lambda: calls_in(trace) > 0)
     change()
     backup.thaw()
     s.wait('its end', lambda: backup.p.poll() is not None)

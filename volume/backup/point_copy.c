@@ -337,6 +337,8 @@ static void report_job(struct point_copy *k, const struct job *j)
         console_error(c, "volume %u had changed in the backup, and has been repaired: check the backup disk", n->id);
     else if (j->follow.was_repaired)
         console_say(c, "Volume %u had changed in the backup, and has been repaired. Check the backup disk.", n->id);
+    if (n->state == VOLUME_GONE && catalog_find(k->catalog, n->id) != NULL)
+        console_say(c, "Volume %u was deleted from the cluster during this run.", n->id);
     if (j->rc == 0 && j->follow.verifies)
         n->cannot_compact = false;
     if (j->rc == 0)

@@ -309,10 +309,12 @@ static void say_outcome(struct point_runs *m, const struct run *r)
 {
     struct console *c = &m->console;
     bool is_complete = r->has_point && m->dir.newest.complete_s == m->dir.newest.time_s;
+    bool names_point = m->options->keep_s != 0 || m->every_s != 0;
+    bool has_outcome = r->has_point || (!names_point && m->figures.id[0] != '\0');
     char subject[128] = "backup";
 
-    if (m->options->json && r->has_point)
-        outcome_print_backup(&(struct backup_outcome){.time_s = m->dir.newest.time_s,
+    if (m->options->json && has_outcome)
+        outcome_print_backup(&(struct backup_outcome){.time_s = r->has_point ? m->dir.newest.time_s : r->point.time_s,
                                                       .volumes = r->copy.volumes,
                                                       .bytes = r->copy.bytes,
                                                       .fetched_bytes = r->copy.fetched_bytes,
@@ -320,12 +322,13 @@ static void say_outcome(struct point_runs *m, const struct run *r)
     if (m->every_s != 0 && is_complete && clock_mono_ms() < m->next_say_ms)
         return;
     m->next_say_ms = is_complete ? clock_mono_ms() + SAY_MS : 0;
-    if (!r->has_point)
+    if (!has_outcome)
         return;
-    m->hooks->describe(m->hooks->arg);
+    if (r->has_point)
+        m->hooks->describe(m->hooks->arg);
     if (r->copy.seeded_bytes > 0)
         console_say(c, "This run took %" PRIu64 " bytes from the old data directories.", r->copy.seeded_bytes);
-    if (m->options->keep_s != 0 || m->every_s != 0)
+    if (names_point)
         snprintf(subject, sizeof subject, "recovery point of %s", phrase_time(m->dir.newest.time_s).text);
     console_say(c, "The %s is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.", subject,
                 is_complete ? "complete" : "NOT complete", phrase_count(r->copy.volumes, "volume is", "volumes are").text,

@@ -84,14 +84,14 @@ static void several_dead_lists_are_kept(void **state)
     free((void *)(uintptr_t)file.p);
 }
 
-static void only_a_limit_needs_the_second_format(void **state)
+static void a_limit_is_saved(void **state)
 {
     (void)state;
     for (uint64_t iops = 0; iops <= 1; iops++) {
         struct bytes file = encoded(2, (struct rate_limit){.iops = iops});
         struct saved_journals saved;
 
-        assert_int_equal(be32_get(file.p + 8), 1 + iops);
+        assert_int_equal(be32_get(file.p + 8), 2);
         assert_int_equal(saved_journals_decode(file, &saved), 0);
         assert_int_equal(saved.roots[0].limit.iops, iops);
         saved_journals_release(&saved);
@@ -128,7 +128,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_root_returns_to_its_pin),
         cmocka_unit_test(several_dead_lists_are_kept),
-        cmocka_unit_test(only_a_limit_needs_the_second_format),
+        cmocka_unit_test(a_limit_is_saved),
         cmocka_unit_test(damage_is_rejected),
     };
 
