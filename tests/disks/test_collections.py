@@ -212,6 +212,8 @@ def a_backup_drops_the_records_that_were_punched_later(c):
         for fid in fids:
             s.wait('a write', lambda fid=fid: server.write(fid, SEGMENT) in (201, 204))
         back_up()
+        server.end()  # ends the pause of hole punching that follows a backup
+        server.start().wait_loaded()
         for fid in fids[:9]:
             delete(s, fid)
         s.wait('the space', lambda: allocated(server, volume_id) < 4 * MB)

@@ -70,9 +70,9 @@ def a_kill_during_a_removal_loses_nothing(c, step):
 
 def backup_around(s, change):
     """The exit status and the output of a backup that has listed the volumes before the change."""
-    env, trace = stopping_at(1, '*; send *Stamps*')
+    env, trace = stopping_at(2, '*; send * /vol/ls*state=unavailable*')  # it lists them again after its pins
     backup = Process([o.dfs, 'backup', '-master=' + s.masters, temp_dir()], temp_dir(), 'backup', env)
-    s.wait('its first call to a volume server', lambda: calls_in(trace) > 0)
+    s.wait('the list', lambda: calls_in(trace) >= 2)
     change()
     backup.thaw()
     s.wait('its end', lambda: backup.p.poll() is not None)
