@@ -38,8 +38,8 @@ static int configure_balance(const struct tool_options *o)
     struct operation op = {.tool = "balance", .start = admin_target("/vol/balance")};
 
     if ((o->auto_balance != AUTO_BALANCE_KEEP) + o->unpin + o->apply + o->cancel + o->dry_run + o->waits_for_balance > 1)
-        return tool_usagef(op.tool, "%s cannot be combined with -apply, -cancel, -dryRun, -wait or %s", o->unpin ? "-unpin" : "-auto",
-                           o->unpin ? "-auto" : "-unpin");
+        return tool_usagef(op.tool, "%s cannot be combined with -apply, -cancel, -dryRun, -wait or %s",
+                           o->unpin ? "-unpin" : "-auto", o->unpin ? "-auto" : "-unpin");
     if (o->unpin)
         admin_target_flag(&op.start, "unpin", true);
     else

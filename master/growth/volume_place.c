@@ -417,8 +417,8 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
 {
     const char *s = t->up == 1 ? "" : "s";
 
-    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type + t->unsupported ==
-        0) {
+    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type +
+        t->unsupported == 0) {
         add(out, "%u volume server%s up", t->up, s);
         if (t->down > 0)
             add(out, ", %u down", t->down);

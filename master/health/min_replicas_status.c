@@ -75,8 +75,8 @@ static void check_legacy_servers(const struct topology *t, struct findings *out)
     }
     if (example == NULL)
         return;
-    finding_say(f.what, "%s SeaweedFS, for example %s.",
-                phrase_count(count, "volume server runs", "volume servers run").text, example->url);
+    finding_say(f.what, "%s SeaweedFS, for example %s.", phrase_count(count, "volume server runs", "volume servers run").text,
+                example->url);
     finding_say(f.doing, "A volume with a replica on such a server needs all its replicas to accept writes.");
     findings_add(out, &f);
 }

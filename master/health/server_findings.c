@@ -155,20 +155,16 @@ static void say_emptied_dirs(const struct cluster_check *e, const char *url, str
         finding_say(f->what, "The same is true of %s.", phrase_count(dirs->emptied_count - 1, "other", "others").text);
 }
 
-static void report_directory_lost(const struct cluster_check *e, const char *url, enum severity severity)
+static void report_directory_lost(const struct cluster_check *e, const char *url)
 {
-    struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
+    struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, url);
 
-    if (findings_find(e->out, f.kind, url) != NULL || report_unlisted_dirs(e, url, severity))
+    if (findings_find(e->out, f.kind, url) != NULL || report_unlisted_dirs(e, url, f.severity))
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
     say_emptied_dirs(e, url, &f);
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
-    if (e->stats == NULL)
-        finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",
-                    advice_command("dfs cluster repair -now -master %s", e->monitor->self->address).text);
-    else
-        finding_say(f.advice, "If the disk is new, this finding ends when the replicas have been rebuilt.");
+    finding_say(f.advice, "If the disk is new, this finding ends when the replicas have been rebuilt.");
     findings_add(e->out, &f);
 }
 
@@ -355,7 +351,7 @@ static void check_server(const struct cluster_check *e, const struct data_node *
         if (master_leads(e->monitor->self))
             check_probes(e, n);
         if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
-            report_directory_lost(e, n->url, SEVERITY_AT_RISK);
+            report_directory_lost(e, n->url);
         return;
     }
     if (data_node_is_rejected(n, now_ms))

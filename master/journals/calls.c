@@ -253,7 +253,8 @@ static int reject_nodes_without_file_systems(struct journal_call *call)
     TOPOLOGY_FOREACH_NODE (n, call->journals->topology)
         if (n->up && !n->keeps_sets)
             return fail(call, DFS_EUNSUPPORTED,
-                        "the volume server %.100s runs SeaweedFS, which has no file systems: upgrade all volume servers first", n->url);
+                        "the volume server %.100s runs SeaweedFS, which has no file systems: upgrade all volume servers first",
+                        n->url);
     return 0;
 }
 

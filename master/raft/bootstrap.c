@@ -80,7 +80,7 @@ static int append_at_start(struct node *n, struct fsm *state, const struct entry
     return rc;
 }
 
-/* At FEATURE_STATE_FILE a version without a Raft log may have run here in between, so the file `state` counts as much as the log. */
+/* At FEATURE_STATE_FILE a version without a Raft log may have run here since, so the file `state` counts as much as the log. */
 static int import_state_file(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
     struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};

@@ -142,7 +142,7 @@ static bool decode(struct bytes hex, struct decoded *out)
 {
     size_t n;
 
-    if (hex.n == 0 || sodium_hex2bin(out->bytes, FIXED_BYTES + TAGS_BYTES_MAX, hex.p, hex.n, NULL, &n, NULL) != 0 || n <= FIXED_BYTES)
+    if (hex.n == 0 || sodium_hex2bin(out->bytes, sizeof out->bytes, hex.p, hex.n, NULL, &n, NULL) != 0 || n <= FIXED_BYTES)
         return false;
     out->tags = bytes_of(out->bytes + FIXED_BYTES, n - FIXED_BYTES);
     return out->tags.n % KEYRING_TAG_BYTES == 0;

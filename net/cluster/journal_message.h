@@ -29,10 +29,10 @@
 struct http_params;
 
 /* Beside each call: the fields that it reads, and its own errors.  All may also fail with DFS_ETIMEOUT or DFS_EUNAVAILABLE (the
- * outcome is unknown), DFS_EINVAL, DFS_EDENIED, DFS_EUNSUPPORTED (a volume server runs SeaweedFS), and DFS_ELOADING (the registers must be
- * rebuilt). */
+ * outcome is unknown), DFS_EINVAL, DFS_EDENIED, DFS_EUNSUPPORTED (a volume server runs SeaweedFS), and DFS_ELOADING (the registers
+ * must be rebuilt). */
 enum register_op {
-    REGISTER_ENABLE,   /* raises the feature version and chooses the collections of journals, unless that has been done.  If
+    REGISTER_ENABLE,   /* chooses the collections of journals, unless that has been done.  If
                         * reg.kind is that of a partition, also chooses the content collection of its service */
     REGISTER_GET,      /* reg.id, or reg.name if that is 0.  Also returns the holder's last report.  DFS_ENOTFOUND */
     REGISTER_LIST,     /* reg.id: fills `page` with the registers that have a higher id.  Works before REGISTER_ENABLE */
@@ -55,7 +55,7 @@ enum register_op {
     REGISTER_REBUILD_PUT,   /* reg: all of it; replaces a register with that id.  collections.s3 or .fs: from the root of a
                              * partition.  DFS_EEXIST, DFS_ETOOBIG, DFS_ESTALE */
     REGISTER_REBUILD_END,   /* drops the registers that were not put, and accepts calls again.  DFS_ESTALE: begin again */
-    REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
+    REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only looks for the name.
                       * DFS_EEXIST, DFS_ESTALE */
     REGISTER_LIMIT,  /* reg: id, limit; keeps_rate, keeps_iops.  DFS_ENOTFOUND */
     REGISTER_RECLAIM, /* wanted_bytes: for a few seconds, volume servers free so much garbage for file systems, or for
@@ -63,9 +63,9 @@ enum register_op {
     REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
                        * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
     REGISTER_PLAN,    /* reg.id: checks that the journal exists.  Only a master of the previous release needs it before a plan.
-                       * DFS_EBUSY: the holder of the file system has not confirmed that none is.  DFS_ENOTFOUND */
+                       * DFS_ENOTFOUND */
     /* These three also work before REGISTER_ENABLE, and during a rebuild. */
-    REGISTER_ADD_KEY,    /* key.  Raises the feature version.  DFS_ETOOBIG: too many keys */
+    REGISTER_ADD_KEY,    /* key.  DFS_ETOOBIG: too many keys */
     REGISTER_REMOVE_KEY, /* key.id.  It is no error if there is no such key */
     REGISTER_LIST_KEYS,  /* key.id, keys_version.  Returns keys_version and nbd_gateways, and unless that version is the caller's, a
                           * page of the keys that have a higher id */
@@ -84,19 +84,18 @@ struct journal_collections {
 
 /* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk. */
 struct journal_space {
-    uint64_t room_bytes;          /* these three repeat `data`; up to release 0.5.0 they cover all disks */
-    uint64_t capacity_bytes;      /* release 0.4.0 does not report it */
+    uint64_t room_bytes;          /* these three repeat `data` */
+    uint64_t capacity_bytes;
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
     bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
     bool is_stop_over;            /* holders need not pause any longer after has_journal_dirs was false */
     bool expects_servers;         /* volume servers are missing, and may bring room when they return */
 
-    struct collection_room log, data, s3, fs; /* release 0.5.0 does not report them */
+    struct collection_room log, data, s3, fs;
     struct collection_room earlier;           /* of the scarcest earlier collection of the register's disk */
 };
 
-/* Any request may name further collections.  The response repeats them with their room, unless the masters are of
- * release 0.5.0 or earlier. */
+/* Any request may name further collections.  The response repeats them with their room. */
 struct named_rooms {
     struct named_room {
         char collection[JOURNAL_NAME_MAX];
@@ -132,7 +131,7 @@ struct journal_message {
     struct journal_space space;
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller, or NULL */
     uint32_t page_count;
-    bool is_new_cluster; /* a release after 0.6.0 has created the cluster */
+    bool is_new_cluster; /* see net/previous_release.h */
     /* After a RENEW or a TAKE of a partition: the addresses of the service's gateways that the leader has excluded, separated by
      * commas.  If the call was rejected for that reason, with DFS_EBUSY, the caller is among them and `error` has the evidence. */
     char excluded_gateways[REGISTER_EXCLUDED_MAX];

@@ -128,10 +128,10 @@ struct journal_register {
     struct journal_usage usage;  /* as of the last commit, or of the last renewal that the leader received */
     struct attachment attachment; /* only of a disk */
     struct rate_limit limit;      /* likewise */
-    /* The derived collection that the root of a disk names, or "".  Masters below feature version 9 do not store it. */
+    /* The derived collection that the root of a disk names, or "". */
     char collection[JOURNAL_NAME_MAX];
     char earlier_collections[JOURNAL_NAME_MAX]; /* likewise; see earlier_collections.h */
-    struct plan_summary plans;                  /* as in the root.  Masters below feature version 10 do not store it */
+    struct plan_summary plans;                  /* as in the root */
 };
 
 /* Whether its disk names a derived collection, or has data from before a change. */
