@@ -106,8 +106,6 @@ static int reach_step(struct secret_run *run, uint32_t step)
         awaited = bytes_str(why);
         if (rc == 0 && awaited.n == 0)
             rc = partition_client_send(c, c->partitions, &call, &awaited);
-        if (rc == DFS_EUNSUPPORTED)
-            return journal_admin_fail(&c->admin, rc, "all gateways must be upgraded first");
         if (rc != 0)
             return rc;
         if (awaited.n == 0)

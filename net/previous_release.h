@@ -1,7 +1,7 @@
 /* All that a node sends only because the previous release reads it, and would otherwise take the node for an older one.
  *
- * This release reads none of it.  The next release deletes every definition below PREVIOUS_RELEASE, each of its uses, and the
- * fields of the messages that they set.  Any thread. */
+ * This release reads it only to recognize a program that is too old.  The next release deletes every definition below
+ * PREVIOUS_RELEASE, each of its uses, and the fields of the messages that they set.  Any thread. */
 #ifndef DFS_NET_PREVIOUS_RELEASE_H
 #define DFS_NET_PREVIOUS_RELEASE_H
 
@@ -26,7 +26,15 @@
 
 /* ---- gateways and mounts ---- */
 
-/* Each `all_*` in the result of CheckGateways, a call that only the previous release makes. */
+/* The flags in the result of CheckGateways.  Only the previous release makes that call, or SetFormat and EnableAcls. */
 #define PREVIOUS_ALL_GATEWAYS_CAN true
+/* `knows_limits`, `knows_collections`, `knows_clients` and `accepts_plans` in a gateway's report to the masters. */
+#define PREVIOUS_GATEWAY_CAN      true
+/* `enforces_acls` and `knows_collections` in a mount's Register. */
+#define PREVIOUS_MOUNT_CAN        true
+/* The `unique` of a map's first manifest, without which a gateway takes a new cluster for an upgraded one. */
+#define PREVIOUS_FIRST_UNIQUE     1u
+/* The key of the sentinel in the garbage queue of S3, without which a gateway reports a loss of events. */
+#define PREVIOUS_SENTINEL_KEY     0u
 
 #endif

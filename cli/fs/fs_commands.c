@@ -24,6 +24,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/previous_release.h"
 #include "net/text/ascii.h"
 #include "net/text/json_print.h"
 #include "net/text/jsonw.h"
@@ -338,6 +339,7 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_printf(w, "Id", "%" PRIu64, c->id); /* a text, because it may exceed 2^53 */
     jsonw_put_str(w, "Host", c->host);
     jsonw_put_str(w, "MountPoint", c->mount_point);
+    jsonw_put_str(w, "Release", c->release);
     jsonw_put_bool(w, "ReadOnly", c->is_read_only);
     jsonw_put_bool(w, "EnforcesAcls", c->enforces_acls);
     jsonw_put_bool(w, "KnowsCollections", c->knows_collections);
@@ -375,8 +377,12 @@ static void add_client_row(struct table *t, const Fs__Client *c)
 }
 
 /* They follow the table on the standard error, so that its columns stay the same for scripts. */
-static void explain_late_failures(const Fs__Client *c)
+static void explain_client(const Fs__Client *c)
 {
+    if (c->release[0] == '\0')
+        fprintf(stderr,
+                "The client %" PRIu64 " reports no release, so it or its gateway runs dfs " PREVIOUS_RELEASE " or earlier.\n",
+                c->id);
     if (c->conflicts != 0)
         fprintf(stderr, "The client %" PRIu64 " has sent %s too late, after changes by another host. Its log names the files.\n",
                 c->id, phrase_count(c->conflicts, "conflicting change", "conflicting changes").text);
@@ -419,7 +425,7 @@ static int list_clients(struct command_run *run)
         return out_of_memory(run);
     fflush(stdout);
     for (size_t i = 0; i < result->n_clients && !run->options->json; i++)
-        explain_late_failures(result->clients[i]);
+        explain_client(result->clients[i]);
     return 0;
 }
 

@@ -92,7 +92,7 @@ static int add_key(struct key_run *run, Fs__Key **out)
 
     if (rc == EMFILE)
         return fs_admin_fail(&run->admin, rc, "'%s' has too many keys: the limit is %u for a subvolume, and %u in all", run->target,
-                             FS_KEYS_MAX, FS_FORMAT_2_KEYS_MAX);
+                             FS_KEYS_MAX, FS_SYSTEM_KEYS_MAX);
     if (rc != 0)
         return rc;
     if (result->n_keys != 1)

@@ -313,7 +313,9 @@ static int start_core(struct mount_command *c)
                                   c->source.name);
     if (error == 0)
         return 0;
-    rc = journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
+    const char *reason = mount_rejection(c->mount);
+
+    rc = journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, reason[0] != '\0' ? reason : strerror(error));
     return error == ENOENT ? suggest_snapshot(c, rc) : rc;
 }
 

@@ -533,9 +533,6 @@ static int change_collection(struct journal_admin *a, uint64_t id, const struct 
             return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
         if (has_applied)
             return journal_admin_fail(a, DFS_EINVAL, "another command has set another collection meanwhile");
-        if (r.lease_left_ms != 0 && r.report.usage.size_bytes != 0 && !r.report.knows_collections)
-            return journal_admin_fail(a, DFS_EUNSUPPORTED, "its gateway %s runs a version without -collection: upgrade it first",
-                                      r.reg.address);
         if (r.lease_left_ms != 0) {
             rc = ask_holder(&sender, &r.reg, &r.report, r.lease_left_ms);
         } else {
@@ -686,8 +683,6 @@ int journal_admin_prepare_name(struct journal_admin *a, const char *name)
 
     snprintf(call.reg.name, sizeof call.reg.name, "%s", name);
     int rc = journal_admin_call(a, &call);
-    if (rc == DFS_EINVAL)
-        return journal_admin_fail(a, DFS_EUNSUPPORTED, "the masters run a version without this command: upgrade all masters first");
     return rc == DFS_EEXIST ? journal_admin_fail(a, rc, "the disk '%s' already exists", name) : rc;
 }
 

@@ -85,7 +85,7 @@ static int take_response(struct flush_call *c, int status, struct bytes body)
         snprintf(c->error, sizeof c->error, "the masters have no leader, or are starting");
         rc = DFS_EUNAVAILABLE;
     } else {
-        snprintf(c->error, sizeof c->error, "the masters are too old or reject the request (status %d)", status);
+        snprintf(c->error, sizeof c->error, "the masters reject the request (status %d)", status);
         rc = DFS_EUNSUPPORTED;
     }
     json_decref(root);

@@ -105,12 +105,10 @@ static int limit_disk(struct invocation *v)
                                  .keeps_rate = !o->sets_rate,
                                  .keeps_iops = !o->sets_iops};
 
-    rc = disk_set_limit(&v->admin, &call);
+    rc = journal_admin_call(&v->admin, &call);
     if (rc != 0)
         return cannot(v, rc, "limit");
     tool_say(v->options, "the limit of '%s' is now: %s\n", v->subject, limit_describe(call.reg.limit).text);
-    if (rate_limit_is_set(call.reg.limit) && found.report.clients != 0 && !found.report.knows_limits)
-        tool_complain(v->tool, "warning: the gateway %s runs an earlier release, and ignores the limit", found.reg.address);
     return 0;
 }
 

@@ -73,7 +73,7 @@ static int apply_limit(struct disk_copy *c, uint64_t id)
 {
     struct register_call call = {.op = REGISTER_LIMIT, .reg = {.id = id, .limit = c->limit}};
 
-    return rate_limit_is_set(c->limit) ? disk_set_limit(c->admin, &call) : 0;
+    return rate_limit_is_set(c->limit) ? journal_admin_call(c->admin, &call) : 0;
 }
 
 /* After the failure `rc`.  Returns that, or 0 if the disk is complete after all. */

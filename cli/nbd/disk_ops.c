@@ -28,15 +28,6 @@ int disk_create_journal(struct journal_admin *a, struct journal_create *create, 
     return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot create '%s': %s", create->name, a->error);
 }
 
-int disk_set_limit(struct journal_admin *a, struct register_call *call)
-{
-    int rc = journal_admin_call(a, call);
-
-    if (rc == DFS_EINVAL)
-        journal_admin_fail(a, rc, "the leader runs a version without limits of disks: upgrade all masters first");
-    return rc;
-}
-
 /* ---- snapshots ---- */
 
 int disk_read_pin(struct journal_admin *a, uint64_t id, const char *name, struct journal_pin *out)

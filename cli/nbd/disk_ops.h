@@ -7,8 +7,6 @@
 
 /* Frees the manifest, whose encoder had the result `encoded`.  DFS_EEXIST. */
 int disk_create_journal(struct journal_admin *a, struct journal_create *create, int encoded);
-/* Runs a REGISTER_LIMIT. */
-int disk_set_limit(struct journal_admin *a, struct register_call *call);
 
 /* Copies the pin.  DFS_ENOTFOUND, possibly without a line. */
 int disk_read_pin(struct journal_admin *a, uint64_t id, const char *name, struct journal_pin *out);

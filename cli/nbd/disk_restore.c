@@ -235,7 +235,7 @@ static int choose_saved_collection(struct disk_copy *c, const struct journal_roo
 
     if (rc == 0)
         c->collection = root->collection;
-    if (rc != DFS_ENOTFOUND && rc != DFS_EUNSUPPORTED)
+    if (rc != DFS_ENOTFOUND)
         return rc;
     tool_complain("restore", "warning: the disk '%s' goes to the base collection instead of '%s': %s", name, root->collection,
                   c->admin->error);

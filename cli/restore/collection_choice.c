@@ -15,7 +15,7 @@ int restore_choose_collection(struct worker *w, enum journal_kind kind, const ch
         return 0;
     int rc = journal_admin_check_collection(&w->cluster.client.admin, kind, wanted);
 
-    if (!is_given && (rc == DFS_ENOTFOUND || rc == DFS_EUNSUPPORTED)) {
+    if (!is_given && rc == DFS_ENOTFOUND) {
         tool_complain(RESTORE_TOOL, "warning: %.200s goes to the base collection instead of '%s': %s", w->name, saved,
                       w->cluster.client.admin.error);
         return 0;

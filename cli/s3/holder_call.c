@@ -2,6 +2,7 @@
 
 #include "gateway/s3/base/bucket_call.h"
 #include "needle/err.h"
+#include "net/version.h"
 
 static int follow_binding(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
@@ -24,6 +25,7 @@ static int send_call(struct s3_caller c, const S3__Bucket *bucket, S3__Call *cal
     if (bucket != NULL && bucket->binding != NULL && s3_call_follows_binding(call))
         return follow_binding(c, bucket, call, out);
     call->bucket = bucket != NULL ? bucket->entry->id : 0;
+    call->release = (char *)DFS_VERSION;
     struct bytes request = arena_pack(c.arena, &call->base);
     if (request.p == NULL)
         return error_line_take(c.error, DFS_ENOMEM, NULL);

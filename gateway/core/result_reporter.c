@@ -13,9 +13,6 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-/* Masters up to release 0.4.0 lack the route, and each 404 moves all requests of the gateway to the next master. */
-#define OLD_MASTER_PAUSE_MS 60000u
-
 struct result_reporter {
     struct gateway_core *core;
     struct loop_timer timer;
@@ -47,10 +44,10 @@ static void on_response(struct master_call *call, int rc, int status, struct byt
 {
     struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
 
+    (void)rc;
+    (void)status;
     (void)body;
     r->is_sending = false;
-    if (rc == 0 && status == 404)
-        r->traffic_due_ms = loop_now_ms(r->core->loop) + OLD_MASTER_PAUSE_MS;
 }
 
 static void put_traffic(struct result_reporter *r)

@@ -13,7 +13,6 @@
 #include "gateway/fs/fs_provisioner.h"
 #include "gateway/fs/objects/objects.h"
 #include "gateway/fs/relay/relay.h"
-#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/map/relays/relays.h"
 #include "needle/check.h"
@@ -213,7 +212,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = FS_REVISION_PLANS,
+        .revision = FS_REVISION,
         .start_task = fs_relay_start_task,
         .expect_data = fs_relay_expect_data,
         .task_arg = s->relay,

@@ -146,13 +146,6 @@ static void on_enabled(struct repeated_call *c, int rc)
 {
     struct journal_creator *s = CONTAINER_OF(c, struct journal_creator, call);
     struct bytes manifest = s->create->manifest;
-
-    /* A master without file systems takes the call for that of a disk. */
-    if (rc == 0 && s->root.kind == JOURNAL_KIND_FS && c->response.collections.fs[0] == '\0') {
-        end_creation(s, fail(s->create->error, DFS_EUNSUPPORTED,
-                             "the leader runs a version without file systems: upgrade all masters first"));
-        return;
-    }
     char *needle = rc == 0 ? malloc(JOURNAL_HEADER_BYTES + manifest.n) : NULL;
 
     if (needle == NULL) {

@@ -7,7 +7,9 @@
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/cluster/earlier_collections.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
+#include "net/version.h"
 
 #define RENEW_MS 1000u
 #define RENEWALS_PER_LEASE 4u /* at least */
@@ -148,8 +150,8 @@ void lease_step(struct journal *j)
     if (name_is_client(&j->client->gateway))
         l->call.gateway = j->client->gateway;
     report_fill(j, &l->call.report);
-    l->call.report.knows_limits = true;
-    l->call.report.knows_collections = true;
+    snprintf(l->call.report.release, sizeof l->call.report.release, DFS_VERSION);
+    l->call.report.knows_limits = l->call.report.knows_collections = PREVIOUS_GATEWAY_CAN;
     room_watch_choose(&j->space.watch, journal_now_ms(j), &l->call.rooms);
     l->sent_ms = clock_mono_ms();
     l->is_renewing = true;

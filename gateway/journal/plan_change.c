@@ -51,8 +51,6 @@ static void on_response(struct repeated_call *call, int rc)
         store(p);
     else if (rc == DFS_EBUSY && loop_now_ms(p->client->objects->loop) < p->started_ms + GATEWAYS_WAIT_MS)
         ask_masters(p, GATEWAYS_POLL_MS);
-    else if (rc == DFS_EINVAL) /* they do not know the call */
-        finish(p, DFS_EUNSUPPORTED, "the leader runs a version without snapshot plans: upgrade all masters first");
     else
         finish(p, rc == DFS_EBUSY ? DFS_EUNSUPPORTED : rc, call->error);
 }

@@ -27,7 +27,7 @@ static void exchange_free(struct register_exchange *x)
     free(x);
 }
 
-/* The response comes from access control, from a follower or from an older master, and not from the route itself. */
+/* The response comes from access control, from a follower or from a master without the route, and not from the route itself. */
 static int explain_status(struct register_call *call, int status, struct bytes body)
 {
     json_t *root = json_loadb(body.p, body.n, 0, NULL);
@@ -45,7 +45,7 @@ static int explain_status(struct register_call *call, int status, struct bytes b
     }
     if (status == 404) {
         snprintf(call->error, sizeof call->error,
-                 "the masters do not support virtual disks and S3: upgrade all of them, and run them without -disableHttp");
+                 "the masters do not support virtual disks and S3: they must run dfs, and without -disableHttp");
         return DFS_EUNSUPPORTED;
     }
     snprintf(call->error, sizeof call->error, "the master responded with %s%s", text,
@@ -77,19 +77,10 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
         call->collections = m.collections;
     call->space = m.space;
-    call->is_new_cluster = m.is_new_cluster;
     call->rooms = m.rooms;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
     memcpy(call->excluded_gateways, m.excluded_gateways, sizeof call->excluded_gateways);
-    if (m.rc == DFS_EINVAL && call->op == REGISTER_CHOOSE) { /* release 0.5.0 does not know the call */
-        snprintf(call->error, sizeof call->error, "the leader runs a version without -collection: upgrade all masters first");
-        return DFS_EUNSUPPORTED;
-    }
-    if (m.rc == DFS_EINVAL && call->op >= REGISTER_ADD_KEY && call->op <= REGISTER_LIST_KEYS) { /* nor does 0.7.0 know these */
-        snprintf(call->error, sizeof call->error, "the leader runs a version without keys for disks: upgrade all masters first");
-        return DFS_EUNSUPPORTED;
-    }
     return m.rc;
 }
 

@@ -43,7 +43,6 @@ struct register_call {
     uint64_t lease_left_ms; /* 0: nobody holds the journal, or the lease has ended */
     int status;             /* the HTTP status of the response; 0: there was none */
     char error[REGISTER_ERROR_MAX];
-    bool is_new_cluster;
     char excluded_gateways[REGISTER_EXCLUDED_MAX];
 
     /* private */

@@ -26,9 +26,6 @@ uint32_t lsm_tables_find(struct lsm_table *const *tables, uint32_t count, struct
 /* The table of a sorted level whose range includes the key, or NULL. */
 struct lsm_table *lsm_level_find(const struct lsm_level *level, struct bytes key);
 
-/* Only the first manifest of a map has this `unique`, because holders start higher.  Up to release 0.6.0 it had 0. */
-#define LSM_FIRST_UNIQUE 1u
-
 /* It owns its tables. */
 struct lsm_manifest {
     uint8_t version; /* from 1 to MAP_VERSION_MAX; they differ only in what the rows may mean */

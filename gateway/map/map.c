@@ -41,7 +41,6 @@ static void on_load(void *arg, struct bytes manifest)
     struct map *m = arg;
     int rc = lsm_manifest_decode(manifest, &m->tree);
 
-    m->was_untouched = m->tree.unique == LSM_FIRST_UNIQUE;
     m->tree.unique = max_u64(m->tree.unique, clock_wall_ns() / NS_PER_MS * MAP_UNIQUE_PER_MS);
     m->compaction.may_be_due = true;
     journal_loaded(m->journal, rc, rc == DFS_ECORRUPT ? "its manifest is not that of a map" : NULL);
@@ -51,7 +50,6 @@ static int on_replay(void *arg, struct bytes payload)
 {
     struct map *m = arg;
 
-    m->was_untouched = false;
     return lsm_log_replay(m, payload);
 }
 
@@ -212,11 +210,6 @@ int map_open_checkpoint(const struct journal_client *client, struct bytes manife
 uint64_t map_epoch(const struct map *m)
 {
     return journal_epoch(m->journal);
-}
-
-bool map_was_untouched(const struct map *m)
-{
-    return m->was_untouched;
 }
 
 struct journal *map_journal(const struct map *m)

@@ -165,9 +165,6 @@ void map_abort(struct map *m);
 void map_free(struct map *m);
 /* The epoch of an open map's journal.  It rises with each holder. */
 uint64_t map_epoch(const struct map *m);
-/* Whether a release after 0.6.0 has created the open map, and no earlier holder has stored a record or a checkpoint.  The epoch
- * cannot tell, because a holder may lose the journal before it has written anything. */
-bool map_was_untouched(const struct map *m);
 /* The journal of an open map, for journal_apply_request(). */
 struct journal *map_journal(const struct map *m);
 

@@ -136,7 +136,6 @@ struct map {
     const struct map_events *events;
     void *arg;
     bool has_opened;
-    bool was_untouched;      /* see map_was_untouched() */
     bool keeps_sessions;     /* see map_keep_sessions() */
     struct journal *journal; /* NULL for a checkpoint that is only read */
     struct map_cache *cache;

@@ -492,8 +492,6 @@ static void on_closed(void *arg, int rc, const char *error)
     bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) && may_suspend(e) &&
                     (rc == 0 || is_taken || rc == DFS_EDENIED || rc == DFS_ENOTFOUND || rc == DFS_ELOADING);
 
-    if (rc == DFS_EINVAL && has_named_client(e)) /* they do not know the event */
-        error = "the masters run a version without `dfs nbd attach`: upgrade all masters first";
     if (rc == 0 && !suspends)
         log_info("released '%s'", e->name.text);
     else if (rc != DFS_ECANCELLED && !suspends)

@@ -324,6 +324,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_state_limits(raft_cluster_fsm(monitor->raft), e.out);
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
+        check_gateway_releases(&e);
         check_open_ports(&e);
         check_journal_dirs(&e);
         check_plans(&e);

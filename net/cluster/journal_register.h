@@ -9,6 +9,7 @@
 
 #include "needle/fid.h"
 #include "net/addr.h"
+#include "net/cluster/node_version.h"
 #include "net/cluster/plan_summary.h"
 #include "net/load/rate_limit.h"
 
@@ -242,12 +243,16 @@ struct s3_queues {
     struct s3_queue list[S3_QUEUES_LISTED_MAX]; /* those that most need attention */
 };
 
+#define REPORTED_GATEWAYS_MAX 256u
+
 /* What the partitions of all services report.  Zero for a disk. */
 struct partition_report {
     uint32_t partitions, gateways; /* of the whole service, as the holder knows them */
     uint64_t overdue_ms;           /* how far the sweep of the trash is behind; 0: less than an hour */
     uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
     uint32_t index_percent;        /* of the map's capacity; from 100 on, new names are rejected */
+    /* The addresses of other gateways, with commas between them, as far as they fit.  The second kind reports no release. */
+    char too_old_gateways[REPORTED_GATEWAYS_MAX], unreported_gateways[REPORTED_GATEWAYS_MAX];
 };
 
 /* Zero unless the kind is JOURNAL_KIND_MAP. */
@@ -279,6 +284,7 @@ struct fs_report {
     uint64_t trash_bytes, trash_files;
     uint64_t subvolumes, full_subvolumes; /* the latter have FS_FULL_PERCENT of a quota */
     uint32_t mounts;
+    uint32_t unreported_mounts; /* those of them that report no release */
     uint32_t lost_partition; /* one above 0 that has existed and has no register, as far as the holder knows; or 0 */
     struct fs_pin_counts pins;
     char collection[JOURNAL_NAME_MAX]; /* the derived one that gets its new data, or "" */
@@ -300,6 +306,7 @@ struct fullest_subvolumes {
 
 /* What a holder sends with each renewal, for the status.  The leader keeps it in memory. */
 struct journal_report {
+    char release[NODE_VERSION_WORD_MAX]; /* of the sender; "" up to release 0.8.0 */
     struct journal_usage usage;
     uint32_t clients;
     uint64_t waiting_ms;                 /* how long the oldest stalled request has waited; 0: none is stalled */
@@ -307,12 +314,9 @@ struct journal_report {
     bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
     struct partition_report common;
     bool is_on_ssd;                      /* its small records go to journal directories */
-    bool knows_limits;                   /* release 0.5.0 ignores the limit of a register */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
-    bool knows_collections;              /* release 0.5.0 ignores JOURNAL_REQUEST_COLLECTION */
-    bool knows_clients;                  /* only in an ANNOUNCE; release 0.7.0 serves no client that names itself */
-    bool accepts_plans;                  /* only of a file system: every running gateway can open one with a snapshot plan */
+    bool knows_limits, knows_collections, knows_clients, accepts_plans; /* see net/previous_release.h */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

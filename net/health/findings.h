@@ -56,6 +56,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(SLOW, "slow", "a disk is slow")                                                                                              \
     X(SPACE, "space", "disk space is running out")                                                                                 \
     X(INDEX_FULL, "index_full", "the index of a partition is nearly full")                                                         \
+    X(OLD_GATEWAY, "old_gateway", "a gateway is too old for the cluster")                                                          \
     X(CERTIFICATE, "certificate", "a certificate expires soon")                                                                    \
     X(SECURITY, "security", "the security settings have a weakness")                                                               \
     X(S3_PROVISION, "s3_provision", "a declared S3 key, bucket or right is not in effect")                                         \
@@ -80,6 +81,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(FAILING_REQUESTS, "failing_requests", "a server fails most of its requests")                                                 \
     X(SITE_LOSS, "site_loss", "the cluster depends on one data center")                                                            \
     X(VERSIONS, "versions", "the nodes run different versions")                                                                    \
+    X(NO_RELEASE, "no_release", "a gateway or a mount reports no release")                                                         \
     X(UNKNOWN, "unknown", "the state is not fully known yet")                                                                      \
     X(OTHER, "other", "something needs an operator")
 

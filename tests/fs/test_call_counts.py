@@ -178,7 +178,7 @@ def a_removed_key_opens_nothing(c):
 
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1], '-dataCenter=a', '-fs.holderDataCenter=a']).up() as server:
-    server.create('home', '-format=2')  # which the older gateway can hold
+    server.create('home')
     run_cases(checks, [attributes_join_the_close, unchanged_files_need_no_call, a_lease_hides_no_change,
                        a_removal_recalls_each_directory_once, an_old_kernel_delays_one_removal, a_removed_key_opens_nothing])
 checks.done()

@@ -187,7 +187,7 @@ class Raw(peer.KeyClient):
     def __init__(self, key):
         super().__init__(key, site.admin)
         self.header = {1: peer.fields_of(self.task({})[1])[2]}
-        self.header[2] = self.call({**self.header, 10: {}})[12]
+        self.header[2] = self.call({**self.header, 10: peer.REGISTRATION})[12]
 
     def needle_of(self, name):
         inode = peer.fields_of(self.call({**self.header, 13: {1: ROOT, 2: name}})[4])[1]
@@ -232,7 +232,7 @@ def a_key_reaches_nothing_else(c):
 def few_calls_of_keys_wait_at_a_holder(c):
     """Each would keep its response in memory.  The last of nine full requests finds no room."""
     client, volume_server = Raw(site.new_key(site.admin.create('busy'), '-readOnly')), site.volume_nodes[0]
-    register = peer.message({1: client.header[1], 10: {}})
+    register = peer.message({1: client.header[1], 10: peer.REGISTRATION})
     with concurrent.futures.ThreadPoolExecutor(9) as pool:
         volume_server.freeze()
         requests = [pool.submit(client.send, peer.CALL, register, copies=64) for _ in range(9)]

@@ -3,15 +3,18 @@
 sim: yes"""
 import json
 import os
+import pathlib
+import struct
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, metric
 from kit.cluster import ReplicaCluster
+from kit.fs import peer
 from kit.fs.servers import FsServer
 from kit.nbd import ROOT_ID, Registers
-from kit.system import run
+from kit.system import free_port, run, temp_dir
 
 o = arguments(__doc__)
 KIND_FS = 3
@@ -139,6 +142,45 @@ def open_ports_are_one_finding(c):
         c.equal('their number', len(findings(s, 'security')), 1)
 
 
+def the_status_names_old_gateways(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        holder = Holder(s)
+        holder.serve(0, gateways=2, unreportedGateways='gateway:1,idle:1')
+        holder.serve(1, gateways=2, fsName='home', fsUnreportedMounts=2)
+        holder.registers.must('announce', gatewayId='1', gateway='previous', report_knowsClients='true')
+        c.equal('the note has each once', finding(s, 'no_release', 'NBD')['What'].split(': ')[1],
+                "the file system gateway gateway:1, the file system gateway idle:1, 2 mounts of 'home', the NBD gateway previous.")
+        c.equal('it is no fault', (status(s)[0], findings(s, 'old_gateway')), (0, []))
+        holder.registers.must('announce', gatewayId='2', gateway='earlier')
+        holder.report(0, gateways=2, release='0.7.9')
+        finding(s, 'old_gateway', ': the file system gateway gateway:1, the NBD gateway earlier.')
+        code, text = status(s)
+        c.ok('one that is too old is, and the status says what to do', code == 1 and 'install the new release' in text, text)
+
+
+def the_holder_reports_gateways_that_hold_nothing(c):
+    def send_heartbeats():
+        """Each member has no partitions and no site."""
+        for number, (address, revision, release) in enumerate([(old, 7, b''), (previous, 8, b''), (later, 8, b'0.10.0')], 1):
+            member = struct.pack('>Q32xH', number, len(address)) + address.encode()
+            for secret in secrets:
+                peer.SecretClient(secret, server).send(peer.HEARTBEAT, member + struct.pack('>B7x', revision) + release)
+
+    def named(kind):
+        send_heartbeats()
+        return [f['What'].split(': ')[1] for f in json.loads(status(server, '-json')[1])['Findings'] if f['Kind'] == kind]
+
+    old, previous, later = (f'127.0.0.1:{free_port()}' for _ in range(3))
+    with FsServer(o.dfs).up() as server:
+        server.create('home')
+        run([o.dfs, 'backup', backup := temp_dir(), '-master=' + server.masters])
+        secrets = sorted({x for path in pathlib.Path(backup).rglob('*.dat') for x in peer.LABEL.findall(path.read_bytes())})
+        for kind, address in ('old_gateway', old), ('no_release', previous):
+            c.equal(kind, server.wait(kind, lambda: named(kind)), [f'the file system gateway {address}.'])
+        c.ok('that ends when they stop', server.wait('the status', lambda: status(server)[0] == 0))
+
+
 checks = Checks()
-run_cases(checks, [a_gateway_reports_its_file_systems, usage_is_shown, problems_are_findings, open_ports_are_one_finding], 2)
+run_cases(checks, [a_gateway_reports_its_file_systems, usage_is_shown, problems_are_findings, open_ports_are_one_finding,
+                   the_status_names_old_gateways, the_holder_reports_gateways_that_hold_nothing], 2)
 checks.done()

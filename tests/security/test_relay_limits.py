@@ -86,9 +86,9 @@ def a_write_is_stored_once(c):
     client, head = new_client(), peer.message({1: 2, 4: 4})
     write = struct.pack('>H', len(head)) + head + bytes(8)
     window = client.send(peer.TASK, bytes(2))[2]
-    for sender, counter in (('release 0.3.0', 0), ('this release', window)):
-        request = client.request(peer.TASK, write, counter)
-        c.equal(f'from {sender}', [client.post(request)[1] for _ in range(3)], [0, ESTALE, ESTALE])
+    c.equal('never without a window', client.send(peer.TASK, write)[1], ESTALE)
+    request = client.request(peer.TASK, write, window)
+    c.equal('and once with it', [client.post(request)[1] for _ in range(3)], [0, ESTALE, ESTALE])
     server.end()
     server.up().must('info', 'home')
     _, code, window, _ = client.post(request)

@@ -29,7 +29,6 @@ from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 BUCKETS = ['one', 'two', 'three']
-LABEL = re.compile(rb'dfsM\0\0\0\x01.{1,3}?[\x24\x50]\0[\x01\x02]..(.{32})', re.DOTALL)
 
 
 class RotatingCluster(ReplicaCluster):
@@ -53,7 +52,7 @@ class RotatingCluster(ReplicaCluster):
         """The directory of a new backup, and all the secrets in it."""
         directory = temp_dir()
         self.must('backup', directory)
-        return directory, {x for path in pathlib.Path(directory).rglob('*.dat') for x in LABEL.findall(path.read_bytes())}
+        return directory, {x for path in pathlib.Path(directory).rglob('*.dat') for x in peer.LABEL.findall(path.read_bytes())}
 
 
 def accepts(gateway, secrets):

@@ -14,12 +14,6 @@ struct rig_mount {
     size_t count;
 };
 
-static inline void rig_start_format_3(void)
-{
-    rig_start();
-    CHECK(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_3)->error == 0);
-}
-
 /* Registers it with a new key of that subvolume, or for 0 without a key. */
 static inline void rig_mount(struct rig_mount *m, uint64_t subvolume, bool buffers)
 {

@@ -18,7 +18,7 @@ static struct rig_bucket {
 
 static inline void rig_start_bucket(void)
 {
-    rig_start_format_3();
+    rig_start();
     rig.store.serve_objects = fs_serve_objects;
     rig_use_no_key();
     rig_bucket = (struct rig_bucket){.subvolume = rig_subvolume("web", 0, 0)};

@@ -10,6 +10,7 @@
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/version.h"
 #include "tests/support/memory_map.h"
 
 #define RIG_HOUR_MS UINT64_C(3600000)
@@ -77,6 +78,8 @@ static inline struct bytes rig_encode(Fs__Call *call)
 {
     call->file_system = rig.system;
     call->client = rig.client;
+    if (call->release == NULL)
+        call->release = (char *)DFS_VERSION;
     call->time_s = (int64_t)(rig.now_ms / 1000);
     call->time_ns = (uint32_t)(rig.now_ms % 1000 * NS_PER_MS);
     call->feed_id = rig.feed_id;

@@ -6,12 +6,6 @@
 #include "cli/journal/content_check.h"
 #include "tests/support/fs_store_rig.h"
 
-static inline void rig_start_format_2(void)
-{
-    rig_start();
-    CHECK(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error == 0);
-}
-
 static inline Fs__Result *rig_create_subvolume(const char *name, uint64_t quota_bytes, uint64_t quota_files)
 {
     return RIG_CALL(CREATE_SUBVOLUME, CreateSubvolume, create_subvolume, .name = (char *)name, .mode = 0777,

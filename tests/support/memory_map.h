@@ -261,12 +261,6 @@ uint64_t map_epoch(const struct map *m)
     return 1;
 }
 
-bool map_was_untouched(const struct map *m)
-{
-    (void)m;
-    return false;
-}
-
 int map_unique_skip(struct map_txn *t, uint64_t number)
 {
     (void)t;
@@ -368,26 +362,6 @@ bool map_delays_changes(const struct map_txn *t)
 {
     (void)t;
     return memory_map.delays_changes;
-}
-
-bool partitions_cluster_is_new(const struct partitions *p)
-{
-    (void)p;
-    return false;
-}
-
-/* No other gateway exists. */
-bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
-{
-    (void)p;
-    (void)revision;
-    return true;
-}
-
-uint8_t partitions_common_revision(const struct partitions *p)
-{
-    (void)p;
-    return UINT8_MAX;
 }
 
 const char *partitions_sender(const struct partitions *p)

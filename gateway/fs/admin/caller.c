@@ -8,6 +8,7 @@
 #include "gateway/map/partitions/partition_await.h"
 #include "net/sys/await.h"
 #include "net/sys/clock.h"
+#include "net/version.h"
 
 int fs_caller_send_to_partitions(struct fs_caller c, const struct partition_call *call, struct bytes *response)
 {
@@ -74,6 +75,7 @@ static int exchange(struct fs_caller c, const Fs__Entry *entry, Fs__Call *call, 
     struct bytes response;
 
     call->file_system = entry != NULL ? entry->id : 0;
+    call->release = (char *)DFS_VERSION;
     fs_call_set_time(call, clock_wall_ns());
     const struct partition_call encoded = {.index = entry != NULL ? entry->partition : 0,
                                            .request = arena_pack(c.arena, &call->base),
@@ -113,6 +115,8 @@ int fs_caller_call(struct fs_caller c, const Fs__Entry *entry, Fs__Call *call, F
         *out = result;
     if (rc <= 0)
         return rc;
+    if (result->reason[0] != '\0')
+        return error_line_set(c.error, rc, "%s", result->reason);
     if (rc == FS_OCCUPIED && entry != NULL && !c.keeps_list)
         return relist(c, entry, result->file_system->entry);
     if (rc == FS_REMOVED && entry != NULL)

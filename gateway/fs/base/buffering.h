@@ -17,7 +17,4 @@
 #define FS_BUFFERING_SILENCE_MS 10000u
 #define FS_BUFFERING_RECALL_MS  30000u
 
-/* From this partitions_options.revision on, a gateway can hold format 3. */
-#define FS_REVISION_BUFFERING 6u
-
 #endif

@@ -18,14 +18,13 @@
 
 #define CLONE_MARK_XATTR "trusted.dfs.cloning" /* on the root of a clone until its copy is complete */
 
-/* Release 0.3.0 can hold only the first, and release 0.6.0 not the third.  A gateway can hold the second from the same
- * partitions_options.revision on, and the third from FS_REVISION_BUFFERING on. */
+/* A holder raises every file system to the last format.  Snapshots and backups keep theirs, and 0 stands for the first. */
 #define FS_FORMAT_1 1u
 #define FS_FORMAT_2 2u
 #define FS_FORMAT_3 3u
 
-/* From this partitions_options.revision on, a gateway serves ObjectCall. */
-#define FS_REVISION_OBJECTS 7u
+/* A gateway's partitions_options.revision. */
+#define FS_REVISION 8u
 
 /* The errors of a Result that concern the sender, and never reach an application. */
 #define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
@@ -33,9 +32,9 @@
 #define FS_NOT_DEFERRED   ENOBUFS     /* the data of a Commit that defers must be stored as needles */
 #define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `wait_ms` */
-#define FS_LIMITED        FS_LEASED  /* the same for a limit; no other error makes a mount of release 0.6.0 wait for a given time */
-#define FS_OCCUPIED       EADDRINUSE /* only for commands: the partition has another file system than its entry says */
-#define FS_OLD_FORMAT     EMEDIUMTYPE /* the call needs a later format than the file system has */
+#define FS_LIMITED        FS_LEASED   /* the same for a limit */
+#define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
+#define FS_OLD_FORMAT     EMEDIUMTYPE /* the file system lacks has_buckets, or a holder of release 0.8.0 has left it an old format */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
 #define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})

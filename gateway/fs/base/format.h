@@ -11,11 +11,11 @@
 #define FS_LINKS_MAX       65000u
 #define FS_XATTR_BYTES_MAX 65536u /* of a value, and of the list of an inode's names */
 
-/* The first two limit a subvolume, and a file system of format 1. */
-#define FS_CLIENTS_MAX          1000u
-#define FS_KEYS_MAX             1000u
-#define FS_FORMAT_2_CLIENTS_MAX 16384u
-#define FS_FORMAT_2_KEYS_MAX    16384u
+/* The first two limit a subvolume, and the others a file system. */
+#define FS_CLIENTS_MAX        1000u
+#define FS_KEYS_MAX           1000u
+#define FS_SYSTEM_CLIENTS_MAX 16384u
+#define FS_SYSTEM_KEYS_MAX    16384u
 
 #define FS_CAPABILITY_XATTR "security.capability"
 

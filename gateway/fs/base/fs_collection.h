@@ -6,8 +6,6 @@
 #include "net/cluster/journal_register.h"
 #include "net/pb/fs.pb-c.h"
 
-/* From this partitions_options.revision on, a gateway writes to the collections that the rows name. */
-#define FS_REVISION_COLLECTIONS    4u
 #define FS_EARLIER_COLLECTIONS_MAX 16u
 
 /* The name as it was set, or "".  The placement may be NULL. */

@@ -4,9 +4,6 @@
 
 #include "net/load/tenant.h"
 
-/* From this partitions_options.revision on, a gateway enforces the limits of subvolumes.  Earlier ones equal a format. */
-#define FS_REVISION_LIMITS 3u
-
 /* Writes the name of the subvolume's tenant, or that of the file system if `subvolume` is empty.  Returns out. */
 const char *fs_tenant_name(const char *file_system, struct bytes subvolume, char out[TENANT_NAME_MAX]);
 

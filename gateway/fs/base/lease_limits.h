@@ -18,7 +18,4 @@
 #define FS_CLIENT_DIRECTORIES_MAX (FS_LEASES_MAX / 4)
 #define FS_CLIENT_RECALLS_MAX     1024u
 
-/* From this partitions_options.revision on, a gateway that takes a partition waits for the leases on directories. */
-#define FS_REVISION_DIRECTORY_LEASES 5u
-
 #endif

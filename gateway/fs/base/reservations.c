@@ -184,23 +184,3 @@ uint64_t reservations_charge(struct reservations *all, const struct limited_tran
     throttles_claim(all->throttles, &rest, now_ms);
     return waited_ms;
 }
-
-void reservations_rename(struct reservations *all, struct limited_transfer *t, uint64_t id)
-{
-    struct reservation *r = find(all, t);
-
-    t->id = id;
-    if (r == NULL)
-        return;
-    hash_table_remove(&all->by_id, &r->link);
-    r->id = id;
-    hash_table_insert(&all->by_id, &r->link, hash_of(all, id));
-}
-
-void reservations_cancel(struct reservations *all, const struct limited_transfer *t)
-{
-    struct reservation *r = find(all, t);
-
-    if (r != NULL)
-        give_up(all, r);
-}

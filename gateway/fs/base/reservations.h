@@ -32,9 +32,5 @@ Fs__Limit reservations_describe(struct reservations *all, const char *tenant, st
 uint32_t reservations_ask(struct reservations *all, const struct limited_transfer *t, uint64_t now_ms);
 /* Charges a transfer that runs, less what its reservation has paid, which ends.  Returns for how long it has waited. */
 uint64_t reservations_charge(struct reservations *all, const struct limited_transfer *t, uint64_t now_ms);
-/* Gives the transfer and its reservation another id.  Several reservations may have one id, and are then used one by one. */
-void reservations_rename(struct reservations *all, struct limited_transfer *t, uint64_t id);
-/* Ends the reservation of a transfer that will not run, if it has one. */
-void reservations_cancel(struct reservations *all, const struct limited_transfer *t);
 
 #endif

@@ -42,6 +42,12 @@ struct acl_change {
     char value[];
 };
 
+/* A holder of release 0.8.0 stores no ACL in a file system of format 1. */
+static void on_changed(struct operation *op, const struct outcome *outcome)
+{
+    operation_end(op, outcome->error == FS_OLD_FORMAT ? EOPNOTSUPP : outcome->error);
+}
+
 static void send_change(struct acl_change *c)
 {
     const char *name = c->type == FS_ACL_ACCESS ? FS_ACCESS_ACL_XATTR : FS_DEFAULT_ACL_XATTR;
@@ -49,21 +55,8 @@ static void send_change(struct acl_change *c)
         FS_MESSAGE(SetXattr, set_xattr, .inode = c->id, .name = binary_of(bytes_str(name)),
                    .value = binary_of(bytes_of(c->value, c->bytes)), .removes = c->bytes == 0, .clears_set_gid = c->clears_set_gid);
 
-    operation_prepare(&c->op, FS_CALL(SET_XATTR, set_xattr, set), operation_end_with_error);
+    operation_prepare(&c->op, FS_CALL(SET_XATTR, set_xattr, set), on_changed);
     commits_await_inode(&c->op, c->id, operation_send);
-}
-
-/* Format 1 may have a holder of release 0.3.0, which would store the ACL like any other xattr. */
-static void on_format(struct operation *op, const struct outcome *outcome)
-{
-    if (outcome->error != 0)
-        operation_end(op, outcome->error);
-    else if (!op->mount->can_store_acls)
-        operation_end(op, EOPNOTSUPP);
-    else if (op->request->is_abandoned)
-        operation_end(op, EINTR);
-    else
-        send_change(CONTAINER_OF(op, struct acl_change, op));
 }
 
 /* `cp -p` sets every mode in this way.  As a chmod(), it can join the file's commit. */
@@ -93,10 +86,8 @@ static void change_if_permitted(struct operation *op, struct vnode *v)
         c->clears_set_gid = !permissions_have_capability(m, op->request, CAP_FSETID);
     if (c->type == FS_ACL_ACCESS && !v->has_access_acl && fs_acl_is_minimal(bytes_of(c->value, c->bytes)))
         change_only_mode(c, st.st_mode);
-    else if (m->can_store_acls)
-        send_change(c);
     else
-        operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .n_open_inodes = 0)), on_format);
+        send_change(c);
 }
 
 void mount_set_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value)

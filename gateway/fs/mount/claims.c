@@ -79,7 +79,6 @@ static void log_rejection(const struct vnode *database)
                     fs_inode_number(database->id));
 }
 
-/* EINVAL comes from a holder of release 0.6.0, which has taken over since the lock, and protects nothing. */
 static void on_claimed(struct operation *op, const struct outcome *outcome)
 {
     const struct claim *c = CONTAINER_OF(op, struct claim, op);
@@ -87,7 +86,7 @@ static void on_claimed(struct operation *op, const struct outcome *outcome)
 
     if (outcome->error == EBUSY)
         log_rejection(op->vnode);
-    if (outcome->error != 0 && outcome->error != EINVAL) {
+    if (outcome->error != 0) {
         operation_end(op, outcome->error);
         return;
     }

@@ -23,6 +23,8 @@
 #include "gateway/fs/mount/writeback.h"
 #include "needle/array.h"
 #include "needle/check.h"
+#include "needle/label.h"
+#include "net/previous_release.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 
@@ -52,6 +54,12 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
         m->reported_ms = 0;
         operations_resume(&m->unregistered, 0);
     } else {
+        const char *reason = outcome->result->reason;
+
+        if (op->request != NULL)
+            label_text(bytes_str(reason), m->rejection, sizeof m->rejection);
+        else if (reason[0] != '\0' && log_every(&gate, TAKEN_LOG_MS, &suppressed))
+            log_error("the gateway rejects this mount, so calls fail with EIO: %s", reason);
         if (outcome->error == EBUSY && op->request == NULL && log_every(&gate, TAKEN_LOG_MS, &suppressed))
             log_error("another owner has mounted this directory exclusively, so calls fail with EIO until that mount ends");
         operations_fail_unregistered(m, outcome->error == FS_REMOVED ? ESTALE : EIO);
@@ -75,9 +83,9 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
 static void register_client(struct mount *m, struct mount_request *r)
 {
     struct operation *op = operation_new(m, r, sizeof *op);
-    Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
-                                      .mount_point = (char *)(uintptr_t)m->options.mount_point,
-                                      .is_read_only = m->options.is_read_only, .enforces_acls = true, .knows_collections = true);
+    Fs__Register *client = FS_MESSAGE(
+        Register, register, .host = (char *)(uintptr_t)m->options.host, .mount_point = (char *)(uintptr_t)m->options.mount_point,
+        .is_read_only = m->options.is_read_only, .enforces_acls = PREVIOUS_MOUNT_CAN, .knows_collections = PREVIOUS_MOUNT_CAN);
     Fs__Exclusion *exclusion =
         FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 
@@ -167,7 +175,6 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
         return;
     if (m->routes != NULL)
         routes_report(m->routes, poll);
-    poll->knows_collections = true;
     poll->lets_leases_lapse = lets_leases_lapse;
     poll->dropped_changes = m->backlog.dropped;
     poll->read_bytes = m->read_bytes;
@@ -269,6 +276,11 @@ void mount_start(struct mount *m, struct mount_request *r)
     }
     loop_timer_set(&m->tick, TICK_MS);
     mount_get_attributes(m, r, m->options.subvolume != 0 ? m->options.subvolume : FS_ROOT_ID);
+}
+
+const char *mount_rejection(const struct mount *m)
+{
+    return m->rejection;
 }
 
 bool mount_buffers_changes(const struct mount *m)

@@ -224,6 +224,8 @@ uint64_t mount_stalled_ms(const struct mount *m);
 uint64_t mount_request_stalled_ms(const struct mount *m, const struct mount_request *r);
 /* Whether the option `writes_back` has an effect, for which the file system must have format 3. */
 bool mount_buffers_changes(const struct mount *m);
+/* The sentence with which the gateway has rejected mount_start(), or "".  It is valid until mount_free(). */
+const char *mount_rejection(const struct mount *m);
 /* The bytes that were written and are not committed, with those of the calls that are buffered. */
 uint64_t mount_dirty_bytes(const struct mount *m);
 /* For an exported mount: whether it has dropped writes that an NFS client may still commit. */

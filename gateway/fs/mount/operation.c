@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/version.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
 #define HEADER_BYTES_MAX    (120u + 6u * MOUNT_GROUPS_MAX)
@@ -462,7 +463,6 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
             (*first)->has_changed_destination = true;
         (*first)->destination = d;
     }
-    m->can_store_acls |= result->format >= FS_FORMAT_2;
     if (result->access_acl.len != 0 && *first != NULL)
         return acl_cache_add(&m->acls, result->inodes[0]->id, result->inodes[0]->acl_version,
                              bytes_of(result->access_acl.data, result->access_acl.len));
@@ -623,6 +623,7 @@ static struct bytes add_header(struct operation *op)
 
     if (op->changes_files)
         header->user = operation_user(op);
+    header->release = (char *)DFS_VERSION;
     header->obeys_limit = m->options.obeys_limit;
     header->uses_directory_leases = mount_leases_directories(m);
     if (op->backlog_rule == MAY_JOIN_BACKLOG)

@@ -86,7 +86,7 @@ static bool await_limit(struct relayed_call *c, struct bytes response)
     return must_wait;
 }
 
-/* If a RESERVE fails, as it does at an older holder, the write itself finds out whether it may run. */
+/* If a RESERVE fails, the write itself finds out whether it may run. */
 static void on_holder_response(struct partition_call *call, int rc, struct bytes response)
 {
     struct relayed_call *c = CONTAINER_OF(call, struct relayed_call, call);

@@ -342,7 +342,7 @@ struct mount {
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
     bool has_exclusion;  /* it has registered with one, and has not noticed an expiry since */
-    bool can_store_acls; /* a result has shown format 2 */
+    char rejection[256]; /* see mount_rejection() */
     uint32_t polls;      /* under way */
     bool has_said_idle;  /* its last Poll had has_no_open_files */
     uint64_t polled_ms, reported_ms, used_ms;

@@ -89,11 +89,8 @@ static void send_call(struct operation *op)
         operation_end(op, errno_of(rc));
 }
 
-/* A gateway of release 0.7.0 cannot decode the task that lists snapshots. */
 static int errno_of_task(int rc)
 {
-    if (rc == DFS_EPROTO)
-        return EPROTONOSUPPORT;
     return rc == DFS_ENOTFOUND ? ENXIO : errno_of(rc);
 }
 

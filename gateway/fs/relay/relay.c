@@ -12,12 +12,12 @@
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/base/reservations.h"
 #include "gateway/fs/base/snapshot_list.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/relay/route.h"
 #include "gateway/fs/relay/stall_watch.h"
 #include "gateway/fs/relay/subvolume_cache.h"
-#include "gateway/fs/relay/task_limit.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_scope.h"
@@ -27,12 +27,14 @@
 #include "gateway/service/chunk_put.h"
 #include "needle/array.h"
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
 #include "net/load/token_bucket.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
+#define FINGERPRINT_BYTES    4096u
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
 #define GRANT_PATIENCE_MS    5000u  /* of a relay without a grant, which may need a new volume and needs a commit */
 #define REFUND_TIMEOUT_MS    500u
@@ -98,7 +100,6 @@ struct task {
     Fs__Task *message;
     struct bytes data;
     struct known_subvolume payer; /* whose limit is set only if the task is held to it */
-    struct task_limit limit;
     uint64_t waited_ms, began_ms;
     bool is_counted; /* it reads or writes a needle */
     enum request_class kind;
@@ -197,7 +198,6 @@ static void free_task(struct task *t)
         master_lookup_cancel(t->relay->client->objects->masters, &t->replicas);
     root_read_cancel(&t->root);
     root_read_release(&t->root);
-    task_limit_cancel(&t->limit);
     LIST_REMOVE(t, link);
     arena_release(&t->arena);
     peer_buffer_unref(t->buffer);
@@ -509,11 +509,11 @@ static void on_collection(struct partition_call *call, int rc, struct bytes resp
     struct task *t = CONTAINER_OF(call, struct task, lookup);
     const Fs__Result *result = rc == 0 ? arena_unpack(&t->arena, &fs__result__descriptor, response) : NULL;
 
-    if (result == NULL || (result->error != 0 && result->error != ENOSYS)) {
+    if (result == NULL || result->error != 0) {
         fail_write(t, result != NULL ? DFS_EINVAL : DFS_ESTALE);
         return;
     }
-    t->collection = result->collection; /* an older holder has taken over if it does not know the call */
+    t->collection = result->collection;
     put_needle(t);
 }
 
@@ -733,11 +733,19 @@ static void charge_claim(const struct task *t, uint64_t bytes)
         token_bucket_claim(&claim->bucket, &(struct token_claim){.bytes = bytes, .operations = 1}, clock_mono_ms());
 }
 
+/* An id by which a request is recognized when it is sent again.  It has the length, because a reservation has paid for only one. */
+static uint64_t fingerprint_of(const struct task *t)
+{
+    struct bytes request = t->peer->request;
+    uint32_t crc = crc32c(0, request.p, min_u64(request.n, FINGERPRINT_BYTES));
+
+    return t->key->id ^ ((uint64_t)request.n << 32 | crc);
+}
+
 static uint32_t charge_subvolume(struct task *t, uint64_t bytes)
 {
     struct reservations *reservations = t->relay->store->reservations;
-    struct limited_transfer transfer = {
-        .tenant = t->payer.tenant, .id = task_fingerprint(t->key->id, t->peer->request), .bytes = bytes, .operations = 1};
+    struct limited_transfer transfer = {.tenant = t->payer.tenant, .id = fingerprint_of(t), .bytes = bytes, .operations = 1};
     uint32_t wait_ms = reservations_ask(reservations, &transfer, clock_mono_ms());
 
     if (wait_ms == 0)
@@ -757,7 +765,7 @@ static uint32_t charge_call(struct task *t, uint64_t bytes)
     return wait_ms;
 }
 
-/* The contents in a layout count as they do outside a snapshot.  A mount of release 0.4.0 does not know FS_LIMITED. */
+/* The contents in a layout count as they do outside a snapshot.  A command does not know FS_LIMITED. */
 static void end_snapshot_call(struct task *t, struct bytes response)
 {
     const Fs__Call *call = arena_unpack(&t->arena, &fs__call__descriptor, t->data);
@@ -925,22 +933,22 @@ static int attach_to_snapshot(struct task *t)
 
 /* ---- transfers ---- */
 
-static int start_transfer(struct task *t)
+/* The length is a part of the id, because a reservation has paid for only one. */
+static struct limited_transfer transfer_of(const struct task *t)
 {
-    if (is_limited(t))
-        t->waited_ms = reservations_charge(t->relay->store->reservations, &t->limit.transfer, clock_mono_ms());
-    charge_claim(t, t->message->length);
-    return t->message->kind == FS__TASK__KIND__READ ? start_read(t) : start_write(t);
+    const Fs__Task *m = t->message;
+
+    return (struct limited_transfer){.tenant = t->payer.tenant, .id = m->ticket + m->length, .bytes = m->length, .operations = 1};
 }
 
-static void on_limit_waited(struct task_limit *limit, int rc)
+static int start_transfer(struct task *t)
 {
-    struct task *t = CONTAINER_OF(limit, struct task, limit);
+    struct limited_transfer transfer = transfer_of(t);
 
-    if (rc == 0)
-        rc = start_transfer(t);
-    if (rc != 0)
-        end_task(t, rc, BYTES_NONE);
+    if (is_limited(t))
+        t->waited_ms = reservations_charge(t->relay->store->reservations, &transfer, clock_mono_ms());
+    charge_claim(t, t->message->length);
+    return t->message->kind == FS__TASK__KIND__READ ? start_read(t) : start_write(t);
 }
 
 static int send_away(struct task *t, struct rate_limit reached, uint32_t wait_ms)
@@ -965,7 +973,6 @@ static int start_reserved(struct task *t)
     return 0;
 }
 
-/* The length is a part of the id, because a reservation has paid for only one. */
 static int admit_transfer(struct task *t)
 {
     const Fs__Task *m = t->message;
@@ -978,16 +985,9 @@ static int admit_transfer(struct task *t)
         return send_away(t, claim_limit_of(find_claim(t)->name), wait_ms);
     if (!is_limited(t))
         return start_reserved(t);
-    t->limit = (struct task_limit){
-        .loop = t->relay->loop,
-        .reservations = t->relay->store->reservations,
-        .task = t->peer,
-        .transfer = {.tenant = t->payer.tenant, .id = m->ticket + m->length, .bytes = m->length, .operations = 1},
-        .done = on_limit_waited,
-    };
-    if (m->ticket == 0)
-        return task_limit_await(&t->limit, t->key->id) ? start_transfer(t) : 0;
-    wait_ms = reservations_ask(t->limit.reservations, &t->limit.transfer, clock_mono_ms());
+    struct limited_transfer transfer = transfer_of(t);
+
+    wait_ms = reservations_ask(t->relay->store->reservations, &transfer, clock_mono_ms());
     return wait_ms == 0 ? start_reserved(t) : send_away(t, t->payer.limit, wait_ms);
 }
 

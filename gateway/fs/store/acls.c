@@ -131,16 +131,10 @@ int fs_acl_check_sender(const struct fs_txn *t)
     return t->holder->is_snapshot && t->key != NULL && !t->call->uses_leases ? EOPNOTSUPP : 0;
 }
 
-/* FS_OLD_FORMAT, EOPNOTSUPP. */
 static int enable(struct fs_txn *t)
 {
     if (t->system->has_acls)
         return 0;
-    if (!fs_has_format_2(t))
-        return FS_OLD_FORMAT;
-    int rc = fs_clients_check_acls(t);
-    if (rc != 0)
-        return rc;
     t->system->has_acls = true;
     return fs_txn_save_system(t);
 }

@@ -159,8 +159,6 @@ int fs_serve_batch(struct fs_txn *t)
 {
     if (t->client == 0 || t->call->period == 0)
         return EINVAL;
-    if (t->system->format < FS_FORMAT_3)
-        return FS_OLD_FORMAT;
     int rc = decode(t, t->call->batch);
 
     if (rc != 0)

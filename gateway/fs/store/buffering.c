@@ -175,7 +175,7 @@ int fs_buffering_update_row(struct fs_txn *t)
 {
     int rc = 0;
 
-    if (t->call->period == 0 || t->client_row == NULL || t->system->format < FS_FORMAT_3)
+    if (t->call->period == 0 || t->client_row == NULL)
         return 0;
     if (ends_period(t) && t->call->period >= t->client_row->period)
         set_period(t, false);

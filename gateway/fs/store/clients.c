@@ -5,20 +5,24 @@
 
 #include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/service/release.h"
 #include "needle/array.h"
+#include "needle/label.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/sys/rand.h"
 
 #define HOST_MAX        255u
 #define UNCHECKED_LOCKS 16u /* of a client; so most calls need not look at the other clients */
+
+#define REJECTION_LOG_MS 60000u
 
 #define OVERDUE_MS (FS_CLIENTS_PERIOD_MS + 1000u) /* after the last run of the holder's job, the next has been waiting */
 #define STALL_MS   (3 * FS_CLIENTS_PERIOD_MS)
 
 struct fs_heard {
     uint64_t client, time_ms;
-    bool uses_leases;       /* and so enforces ACLs, which its row does not say if an older holder has written that */
     uint64_t census;        /* the last for which it has reported */
     bool has_no_open_files; /* as its last call has said */
     uint64_t subvolume;     /* as in its row */
@@ -26,8 +30,9 @@ struct fs_heard {
     uint64_t locks;         /* the ranges that it has got from this holder */
     uint32_t relays;        /* these two as its last Poll has said */
     uint32_t reachable_relays;
-    bool knows_collections;   /* as its Polls say */
-    uint64_t dropped_changes; /* the most that one of them has said */
+    bool lacks_release;                  /* its Polls name none */
+    char release[NODE_VERSION_WORD_MAX]; /* as they say; a holder of release 0.8.0 has not stored it in the row */
+    uint64_t dropped_changes;            /* the most that one of them has said */
 };
 
 /* ---- hearing ---- */
@@ -140,7 +145,6 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     struct fs_heard *heard = find_heard(&t->holder->hearing, t->call->client);
 
     if (heard != NULL) {
-        heard->uses_leases = t->call->uses_leases;
         heard->subvolume = (*out)->subvolume;
         heard->key = (*out)->key;
     }
@@ -207,7 +211,7 @@ int fs_client_remove(struct fs_txn *t, uint64_t id)
     return fs_txn_queue(t, 0, FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__LOCKS, .client = id), NULL);
 }
 
-/* Visits those with an id above `after`, until visit() returns DFS_ENOTFOUND.  There are at most FS_FORMAT_2_CLIENTS_MAX. */
+/* Visits those with an id above `after`, until visit() returns DFS_ENOTFOUND.  There are at most FS_SYSTEM_CLIENTS_MAX. */
 static int visit_clients(struct fs_txn *t, uint64_t after,
                          int (*visit)(struct fs_txn *t, uint64_t id, struct bytes value, void *arg), void *arg)
 {
@@ -277,27 +281,25 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
     return visit_clients(t, 0, remove_if_matching, &(struct removal){.rights = rights, .is_forced = is_forced});
 }
 
-static bool is_heard_to_enforce_acls(const struct fs_txn *t, uint64_t id)
+/* A registered mount is never rejected, because it may have buffered writes.  One of release 0.5.0 or earlier cannot print the
+ * reason, so the gateway logs it. */
+int fs_client_check_release(struct fs_txn *t)
 {
-    const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
+    static struct log_gate gate;
+    const Fs__Call *call = t->call;
+    const Fs__Register *r = call->op_case == FS__CALL__OP_REGISTER_CLIENT ? call->register_client : NULL;
+    bool is_too_old = call->release[0] != '\0' ? release_is_too_old(call->release) : r != NULL && !r->knows_collections;
+    char host[HOST_MAX + 1];
+    uint64_t suppressed;
 
-    return heard != NULL && heard->uses_leases;
-}
-
-static int check_acls(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
-{
-    struct fs_client_rights rights;
-    int rc = fs_client_decode_rights(value, &rights);
-
-    (void)arg;
-    if (rc != 0)
-        return rc;
-    return rights.enforces_acls || is_heard_to_enforce_acls(t, id) ? 0 : EOPNOTSUPP;
-}
-
-int fs_clients_check_acls(struct fs_txn *t)
-{
-    return visit_clients(t, 0, check_acls, NULL);
+    if (!is_too_old || (r == NULL && call->client != 0))
+        return 0;
+    if (r != NULL && log_every(&gate, REJECTION_LOG_MS, &suppressed)) {
+        label_text(bytes_str(r->host), host, sizeof host);
+        log_warning("rejected a mount on '%s': " RELEASE_REJECTION, host);
+    }
+    t->result.reason = (char *)RELEASE_REJECTION;
+    return EPROTONOSUPPORT;
 }
 
 /* Notes in the row that the client's period has lapsed, so that no later holder waits for it again. */
@@ -316,15 +318,19 @@ static int store_lapse(struct fs_txn *t, uint64_t client, struct bytes value)
     return fs_client_save(t, client, row);
 }
 
-static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
+static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
 {
+    const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
+    struct fs_report *report = arg;
+
     if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && may_remove_more(t) && fs_txn_has_room(t))
         return fs_client_remove(t, id);
     int rc = store_lapse(t, id, value);
 
     if (rc != 0)
         return rc;
-    return count_mount(t, id, value, mounts);
+    report->unreported_mounts += heard != NULL && heard->lacks_release && !fs_client_is_silent(t, id);
+    return count_mount(t, id, value, &report->mounts);
 }
 
 /* It reads the counters, as a Poll does, so it waits for the journal whenever the mounts do. */
@@ -354,7 +360,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     if (!fs_txn_has_system(t) || t->counters->clients == 0)
         return 0;
     step->wait_ms = FS_CLIENTS_PERIOD_MS;
-    return visit_clients(t, 0, expire_or_count, &report->mounts);
+    return visit_clients(t, 0, expire_or_count, report);
 }
 
 /* ---- the number of locks ---- */
@@ -502,7 +508,8 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
     }
     if (heard != NULL) {
         heard->has_no_open_files = poll->has_no_open_files;
-        heard->knows_collections |= poll->knows_collections;
+        heard->lacks_release = t->call->release[0] == '\0';
+        label_text(bytes_str(t->call->release), heard->release, sizeof heard->release);
         heard->dropped_changes = max_u64(heard->dropped_changes, poll->dropped_changes);
         heard->relays = poll->relays;
         heard->reachable_relays = poll->reachable_relays;
@@ -577,7 +584,7 @@ static int count_client(struct fs_txn *t, uint64_t subvolume)
 {
     struct fs_subvolume *s;
 
-    if (t->counters->clients >= (fs_has_format_2(t) ? FS_FORMAT_2_CLIENTS_MAX : FS_CLIENTS_MAX))
+    if (t->counters->clients >= FS_SYSTEM_CLIENTS_MAX)
         return EUSERS;
     t->counters->clients++;
     if (subvolume == 0)
@@ -623,7 +630,7 @@ int fs_serve_register(struct fs_txn *t)
     uint64_t subvolume;
     struct fs_node *root;
 
-    if (strlen(r->host) > HOST_MAX || strlen(r->mount_point) > FS_TARGET_MAX)
+    if (strlen(r->host) > HOST_MAX || strlen(r->mount_point) > FS_TARGET_MAX || strlen(t->call->release) >= NODE_VERSION_WORD_MAX)
         return EINVAL;
     if (r->buffers && t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE)
         return EINVAL;
@@ -637,7 +644,7 @@ int fs_serve_register(struct fs_txn *t)
         rc = count_client(t, subvolume);
     if (rc != 0)
         return rc;
-    t->result.format = (uint32_t)max_u64(t->system->format, FS_FORMAT_1);
+    t->result.format = t->system->format;
     t->subvolume = subvolume; /* its usage in the result tells the mount that it is in one */
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
@@ -649,6 +656,7 @@ int fs_serve_register(struct fs_txn *t)
 
     client->knows_collections = r->knows_collections;
     client->buffers = r->buffers;
+    client->release = t->call->release;
     if (r->exclusion != NULL) {
         exclusion.directory = r->exclusion->directory;
         exclusion.owner = r->exclusion->owner;
@@ -704,7 +712,7 @@ int fs_serve_poll(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.census = t->holder->hearing.census;
-    t->result.format = (uint32_t)max_u64(t->system->format, FS_FORMAT_1);
+    t->result.format = t->system->format;
     return fs_txn_respond_usage(t);
 }
 
@@ -731,13 +739,13 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
 
     if (heard != NULL) {
-        client->knows_collections |= heard->knows_collections;
+        if (client->release[0] == '\0')
+            client->release = (char *)heard->release;
         client->dropped_changes = heard->dropped_changes;
         client->relays = heard->relays;
         client->reachable_relays = heard->reachable_relays;
     }
     client->id = id;
-    client->enforces_acls |= is_heard_to_enforce_acls(t, id);
     client->has_locks = rc == 0;
     client->silent_ms = silent_ms(&t->holder->hearing, id);
     return txn_append(&t->rows, &t->result.clients, &t->result.n_clients, client);

@@ -40,8 +40,8 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
 int fs_client_count_locks(struct fs_txn *t, int64_t added);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
-/* EOPNOTSUPP: one of the clients does not enforce ACLs. */
-int fs_clients_check_acls(struct fs_txn *t);
+/* EPROTONOSUPPORT, with the reason in the result: the call is that of a command or a new mount which is too old. */
+int fs_client_check_release(struct fs_txn *t);
 /* A job of the sweep: removes the clients that have expired, and fills in step->sums, which is a struct fs_report. */
 int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step);
 

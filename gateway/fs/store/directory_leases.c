@@ -382,16 +382,11 @@ void fs_directory_leases_forget(struct fs_txn *t)
 
 /* ---- granting ---- */
 
-/* A gateway of release 0.6.0 that takes the partition would not wait for them. */
 bool fs_directory_leases_apply(const struct fs_txn *t)
 {
     if (!t->call->uses_directory_leases || t->client == 0)
         return false;
-    if (t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE) /* the holder checks each of its calls */
-        return false;
-    const struct partitions *partitions = t->holder->store->partitions;
-
-    return partitions == NULL || partitions_common_revision(partitions) >= FS_REVISION_DIRECTORY_LEASES;
+    return t->key == NULL || t->key->squash == FS__SQUASH__SQUASH_NONE; /* otherwise the holder checks each of its calls */
 }
 
 bool fs_directory_is_held(const struct fs_txn *t, uint64_t directory)

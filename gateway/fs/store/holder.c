@@ -52,10 +52,10 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
 {
     int rc = fs_txn_load_system(t);
 
+    if (rc == 0)
+        rc = fs_system_migrate(t);
     if (rc != 0)
         return rc;
-    if (job == FS_JOB_REMOVAL && t->holder->index == 0)
-        fs_system_mark_new_cluster(t);
     if (job == FS_JOB_GRANTS) {
         uint64_t silence_ms = fs_space_is_low_anywhere(t) ? GRANT_SHORT_SILENCE_MS : SWEEP_SILENCE_MS;
 

@@ -154,7 +154,7 @@ uint32_t fs_key_session_limit(struct bytes permit)
 {
     struct arena arena = {0};
     const Fs__Key *key = arena_unpack(&arena, &fs__key__descriptor, permit);
-    uint32_t clients = key != NULL && key->subvolume != 0 ? FS_CLIENTS_MAX : FS_FORMAT_2_CLIENTS_MAX;
+    uint32_t clients = key != NULL && key->subvolume != 0 ? FS_CLIENTS_MAX : FS_SYSTEM_CLIENTS_MAX;
 
     arena_release(&arena);
     return 2 * clients;
@@ -233,13 +233,20 @@ static int list_keys(struct fs_txn *t, uint64_t subvolume, uint64_t after, struc
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* It decodes no row, and ends at a damaged block, because such damage must not stop every change of the files. */
 int fs_keys_count(struct fs_txn *t, uint32_t *out)
 {
-    struct key_list list;
-    int rc = list_keys(t, 0, 0, &list);
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_KEY), &cursor);
 
-    *out = (uint32_t)list.count;
-    return rc;
+    *out = 0;
+    while (rc == 0) {
+        rc = map_next(cursor, &row, &value);
+        *out += rc == 0;
+    }
+    return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
 }
 
 int fs_serve_list_keys(struct fs_txn *t)
@@ -253,7 +260,7 @@ int fs_serve_list_keys(struct fs_txn *t)
     return rc;
 }
 
-static int check_new_key(const struct fs_txn *t, const Fs__AddKey *add)
+static int check_new_key(const Fs__AddKey *add)
 {
     bool squashes = add->squash != FS__SQUASH__SQUASH_NONE;
 
@@ -261,7 +268,7 @@ static int check_new_key(const struct fs_txn *t, const Fs__AddKey *add)
         return EINVAL;
     if (squashes != (add->uid != 0) || squashes != (add->gid != 0))
         return EINVAL;
-    return (squashes || add->subvolume != 0) && !fs_has_format_2(t) ? FS_OLD_FORMAT : 0;
+    return 0;
 }
 
 /* Responds with the key that an earlier run of this call has added, if there is one. */
@@ -279,21 +286,6 @@ static int find_labelled(struct fs_txn *t, const Fs__AddKey *add)
             return respond_key(t, key);
     }
     return rc;
-}
-
-/* EMFILE. */
-static int count_key(struct fs_txn *t)
-{
-    uint32_t count;
-
-    if (fs_has_format_2(t)) {
-        t->counters->keys++;
-        return t->counters->keys > FS_FORMAT_2_KEYS_MAX ? EMFILE : 0;
-    }
-    int rc = fs_keys_count(t, &count);
-    if (rc != 0)
-        return rc;
-    return count >= FS_KEYS_MAX ? EMFILE : 0;
 }
 
 /* ENOENT, EMFILE. */
@@ -323,7 +315,7 @@ int fs_serve_add_key(struct fs_txn *t)
 
     if (key == NULL)
         return DFS_ENOMEM;
-    int rc = check_new_key(t, add);
+    int rc = check_new_key(add);
     if (rc == 0 && add->label[0] != '\0')
         rc = find_labelled(t, add);
     if (rc != 0 || t->result.existed)
@@ -332,7 +324,8 @@ int fs_serve_add_key(struct fs_txn *t)
     *key = *FS_MESSAGE(Key, key, .id = rand_u64() | 1, .file_system = t->call->file_system, .is_read_only = add->is_read_only,
                        .created_ms = t->rows.now_ms, .proof_secret = {.len = sizeof secret, .data = secret},
                        .subvolume = add->subvolume, .label = add->label, .squash = add->squash, .uid = add->uid, .gid = add->gid);
-    rc = count_key(t);
+    t->counters->keys++;
+    rc = t->counters->keys > FS_SYSTEM_KEYS_MAX ? EMFILE : 0;
     if (rc == 0 && key->subvolume != 0)
         rc = confine(t, key);
     if (rc == 0)
@@ -348,7 +341,7 @@ static void delete_key(struct fs_txn *t, uint64_t id, struct fs_subvolume *s)
     struct row_key k;
 
     map_delete(t->rows.map, row_of_number(&k, FS_ROW_KEY, id));
-    if (fs_has_format_2(t))
+    if (t->counters->keys != 0) /* fs_keys_count() may have missed some */
         t->counters->keys--;
     if (s != NULL) {
         map_delete(t->rows.map, row_of_pair(&k, FS_ROW_SUBVOLUME_KEY, s->row->id, id));

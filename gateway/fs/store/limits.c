@@ -97,7 +97,7 @@ static struct limited_transfer transfer_of(const struct fs_meter *meter)
                                      .operations = c->reads + c->writes};
 }
 
-/* A mount of release 0.4.0 knows no other way to wait than DFS_ESTALE. */
+/* A command knows no other way to wait than DFS_ESTALE. */
 static int admit(struct fs_txn *t, uint64_t inode, const struct tenant_counts *counts)
 {
     struct fs_meter *meter = &t->meter;
@@ -163,11 +163,10 @@ static bool is_upkeep(const Fs__Call *call)
     return op == FS__CALL__OP_POLL || op == FS__CALL__OP_WATCH_LEASES || op == FS__CALL__OP_RETURN_LEASE;
 }
 
-/* A mount of release 0.6.0 reports no number of reads. */
 static void count_reported_reads(struct fs_meter *meter, const Fs__Poll *poll)
 {
     meter->counts.read_bytes = min_u64(poll->read_bytes, REPORTED_MAX);
-    meter->counts.reads = min_u64(max_u64(poll->reads, poll->read_bytes != 0), REPORTED_MAX);
+    meter->counts.reads = min_u64(poll->reads, REPORTED_MAX);
 }
 
 static void count_call(struct fs_txn *t, uint64_t now_ms)

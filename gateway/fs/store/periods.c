@@ -188,7 +188,7 @@ static int confirm_ends(struct fs_txn *t)
 int fs_periods_load(struct fs_txn *t)
 {
     struct fs_periods *all = &t->holder->periods;
-    bool may_have_periods = t->system != NULL && t->system->format >= FS_FORMAT_3 && t->system->state == FS__STATE__ACTIVE;
+    bool may_have_periods = t->system != NULL && t->system->state == FS__STATE__ACTIVE;
     uint64_t system = may_have_periods ? t->system->entry->id : 0;
 
     if (all->is_loaded && all->system == system)

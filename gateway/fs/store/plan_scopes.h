@@ -4,9 +4,6 @@
 
 #include "gateway/fs/store/txn.h"
 
-/* From this partitions_options.revision on, a gateway can hold a file system that has a plan. */
-#define FS_REVISION_PLANS 8u
-
 /* Passes on whether space is short, and wakes FS_JOB_PLANS if the plans wait for it.  Call it about once a second. */
 void fs_plan_scopes_poll(const struct fs_txn *t);
 /* A job of the sweep: lists the scopes in the holder. */

@@ -185,8 +185,7 @@ int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
     int rc = verdict(&arena, client != NULL);
 
     if (client != NULL)
-        *out =
-            (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume, .enforces_acls = client->enforces_acls};
+        *out = (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume};
     if (client != NULL && client->exclusion != NULL) {
         out->is_exclusive = true;
         out->directory = client->exclusion->directory;

@@ -134,7 +134,6 @@ int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struc
 /* The key and the subvolume may be 0. */
 struct fs_client_rights {
     uint64_t key, subvolume;
-    bool enforces_acls;
     bool is_exclusive; /* it has an Exclusion, with the next two */
     uint64_t directory, owner;
 };

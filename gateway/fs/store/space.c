@@ -77,7 +77,7 @@ bool fs_space_is_expected(const struct fs_txn *t, const struct fs_collection *c)
 /* A store that is nearly full could not drain the queue, whose rows would then take the reserve of the journal. */
 uint32_t fs_space_deferrable_bytes(const struct fs_txn *t, const struct fs_collection *c)
 {
-    if (!fs_has_format_2(t) || map_is_full(t->rows.map) || fs_space_is_low(t, c))
+    if (map_is_full(t->rows.map) || fs_space_is_low(t, c))
         return 0;
     if (t->counters->deferred_bytes > FS_DEFERRED_BYTES_MAX - FS_COMMIT_DATA_MAX)
         return 0;

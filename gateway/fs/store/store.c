@@ -23,7 +23,6 @@
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/placement_rows.h"
-#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/squash.h"
 #include "gateway/fs/store/stamps.h"
 #include "gateway/fs/store/subvolumes.h"
@@ -36,6 +35,7 @@
 #include "needle/check.h"
 #include "needle/verify.h"
 #include "net/health/request_results.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
 #define SNAPSHOT_FEED_ID  1u
@@ -177,10 +177,10 @@ static int enter(struct fs_txn *t, enum scope scope)
 {
     const Fs__Call *call = t->call;
     Fs__Client *client = NULL;
-    int rc = 0;
+    int rc = fs_client_check_release(t);
 
     t->subvolume = fs_confinement(t);
-    if (t->key != NULL)
+    if (rc == 0 && t->key != NULL)
         rc = fs_key_check_call(t);
     if (rc != 0)
         return rc;
@@ -193,6 +193,8 @@ static int enter(struct fs_txn *t, enum scope scope)
     rc = fs_txn_load_system(t);
     if (fs_call_changes(call))
         rc = fs_both(rc, fs_txn_load_counters(t));
+    if (rc == 0)
+        rc = fs_system_migrate(t);
     if (rc != 0 || scope == PARTITION)
         return rc;
     if (t->system == NULL || t->system->entry->id != call->file_system || t->system->state != FS__STATE__ACTIVE)
@@ -223,6 +225,7 @@ static void reject(struct fs_txn *t, int error)
         result.object_result = t->result.object_result;
     else
         result.error = (uint32_t)error;
+    result.reason = t->result.reason;
     result.wait_ms = t->result.wait_ms;
     result.directory_lease = t->result.directory_lease;
     result.buffering = t->result.buffering;
@@ -526,7 +529,7 @@ static void report(void *holder, struct journal_report *out)
     const struct fs_holder *h = holder;
 
     out->fs = h->report;
-    out->accepts_plans = h->store->partitions != NULL && partitions_common_revision(h->store->partitions) >= FS_REVISION_PLANS;
+    out->accepts_plans = PREVIOUS_GATEWAY_CAN;
     if (h->report.subvolumes != 0)
         out->subvolumes = h->subvolumes;
     out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));

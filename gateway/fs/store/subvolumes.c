@@ -66,8 +66,6 @@ int fs_serve_create_subvolume(struct fs_txn *t)
 
     if (!fs_is_valid_subvolume_name(wanted->name) || (wanted->mode & ~(uint32_t)ALLPERMS) != 0)
         return EINVAL;
-    if (!fs_has_format_2(t))
-        return FS_OLD_FORMAT;
     int rc = fs_both(fs_node_follow(t, FS_ROOT_ID, &top), fs_name_find(t, FS_ROOT_ID, bytes_str(wanted->name), &present));
     if (rc != 0)
         return rc;

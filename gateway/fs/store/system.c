@@ -12,10 +12,10 @@
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/pin_barrier.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
-#define ROOT_MODE        (S_IFDIR | 0755)
-#define NEW_CLUSTER_MARK PARTITIONS_MAX /* in partition 0, whose lower marks stand for the other partitions */
+#define ROOT_MODE (S_IFDIR | 0755)
 
 /* The state of the file system that the call names.  FS_OCCUPIED. */
 static int find_state(struct fs_txn *t, Fs__State *out)
@@ -73,10 +73,30 @@ static int adopt(struct fs_txn *t, const Fs__Entry *entry, Fs__State state)
 
 /* The record that has the new format is the first that an older holder rejects, so no crash can separate the two.  The map gets the
  * same number as its version. */
-static void raise_format(struct fs_txn *t, uint32_t format)
+static void raise_format(struct fs_txn *t)
 {
-    t->system->format = format;
-    map_raise_version(t->rows.map, (uint8_t)format);
+    t->system->format = FS_FORMAT_3;
+    map_raise_version(t->rows.map, FS_FORMAT_3);
+}
+
+/* A transaction that is rejected or lost takes the new format with it, so each one begins here, until one has committed.  A call
+ * that only reads must also work while nothing can be stored, and so only sees the new format. */
+int fs_system_migrate(struct fs_txn *t)
+{
+    if (t->holder->is_snapshot || !fs_txn_has_system(t) || t->system->format >= FS_FORMAT_3)
+        return 0;
+    if (t->call != NULL && !fs_call_changes(t->call)) {
+        t->system->format = FS_FORMAT_3;
+        return 0;
+    }
+    int rc = fs_txn_load_counters(t);
+
+    if (rc == 0 && t->system->format < FS_FORMAT_2)
+        rc = fs_keys_count(t, &t->counters->keys);
+    if (rc != 0)
+        return rc;
+    raise_format(t);
+    return fs_txn_save_system(t);
 }
 
 static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
@@ -101,8 +121,7 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
     t->counters->last_number = fs_inode_number(FS_ROOT_ID);
     t->system->quota_bytes = wanted->quota_bytes;
     t->system->quota_files = wanted->quota_files;
-    if (wanted->format > FS_FORMAT_1)
-        raise_format(t, wanted->format);
+    raise_format(t);
     rc = fs_placement_create(t, fs_normal_collection(wanted->collection), &t->system->placement);
     if (rc != 0)
         return rc;
@@ -211,64 +230,25 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     return fs_txn_save_system(t);
 }
 
-/* Holders before it have stored nothing, as when they lost their leases while the cluster was starting.  An upgraded cluster has
- * such a map too, if it has never run a gateway for file systems or has lost the partition. */
-static bool is_first_holder_of_new_cluster(const struct fs_holder *h)
-{
-    return h->map != NULL && map_was_untouched(h->map) && partitions_cluster_is_new(h->store->partitions);
-}
-
-void fs_system_mark_new_cluster(struct fs_txn *t)
-{
-    if (is_first_holder_of_new_cluster(t->holder) && map_get_mark(t->rows.map, NEW_CLUSTER_MARK) == DFS_ENOTFOUND)
-        map_set_mark(t->rows.map, NEW_CLUSTER_MARK);
-}
-
-/* Every gateway has at least the revision 0, so that test fails only while the list of gateways is incomplete. */
 int fs_serve_check_gateways(struct fs_txn *t)
 {
-    if (t->holder->is_snapshot)
-        return EINVAL;
-    const struct partitions *partitions = t->holder->store->partitions;
-
-    t->result.has_more = !partitions_all_have_revision(partitions, 0);
-    t->result.format = partitions_all_have_revision(partitions, FS_FORMAT_2) ? FS_FORMAT_2 : FS_FORMAT_1;
-    if (partitions_all_have_revision(partitions, FS_REVISION_BUFFERING))
-        t->result.format = FS_FORMAT_3;
-    t->result.all_enforce_limits = partitions_all_have_revision(partitions, FS_REVISION_LIMITS);
-    t->result.all_know_collections = partitions_all_have_revision(partitions, FS_REVISION_COLLECTIONS);
-    t->result.all_serve_objects = partitions_all_have_revision(partitions, FS_REVISION_OBJECTS);
-    int rc = map_get_mark(t->rows.map, NEW_CLUSTER_MARK);
-
-    t->result.is_new_cluster = rc == 0 || is_first_holder_of_new_cluster(t->holder);
-    return rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
-static int set_format(struct fs_txn *t, uint32_t wanted)
-{
-    t->result.file_system = t->system;
-    if (wanted == max_u64(t->system->format, FS_FORMAT_1) || (wanted == FS_FORMAT_2 && fs_has_format_2(t)))
-        return 0;
-    if (wanted < FS_FORMAT_2 || wanted > FS_FORMAT_3)
-        return EINVAL;
-    int rc = fs_has_format_2(t) ? 0 : fs_keys_count(t, &t->counters->keys);
-    if (rc != 0)
-        return rc;
-    raise_format(t, wanted);
-    return fs_txn_save_system(t);
+    t->result.format = FS_FORMAT_3;
+    t->result.all_enforce_limits = t->result.all_know_collections = PREVIOUS_ALL_GATEWAYS_CAN;
+    t->result.all_serve_objects = t->result.is_new_cluster = PREVIOUS_ALL_GATEWAYS_CAN;
+    return 0;
 }
 
 int fs_serve_set_format(struct fs_txn *t)
 {
-    return set_format(t, t->call->set_format->format);
+    t->result.file_system = t->system;
+    return t->call->set_format->format > FS_FORMAT_3 ? EINVAL : 0;
 }
 
 int fs_serve_enable_buckets(struct fs_txn *t)
 {
-    int rc = set_format(t, FS_FORMAT_3);
-
-    if (rc != 0 || t->system->has_buckets)
-        return rc;
+    t->result.file_system = t->system;
+    if (t->system->has_buckets)
+        return 0;
     t->system->has_buckets = true;
     return fs_txn_save_system(t);
 }

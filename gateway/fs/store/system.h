@@ -17,7 +17,7 @@ int fs_serve_set_format(struct fs_txn *t);
 int fs_serve_enable_buckets(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
 int fs_serve_set_collection(struct fs_txn *t);
-/* For the sweep of partition 0: notes there that the cluster is new, so that new file systems may get format 3. */
-void fs_system_mark_new_cluster(struct fs_txn *t);
+/* Gives a file system of an earlier format the present one.  Every transaction calls it after fs_txn_load_system(). */
+int fs_system_migrate(struct fs_txn *t);
 
 #endif

@@ -146,11 +146,6 @@ bool fs_txn_has_system(const struct fs_txn *t)
     return t->system != NULL && (t->system->state == FS__STATE__ACTIVE || t->system->state == FS__STATE__REMOVED);
 }
 
-bool fs_has_format_2(const struct fs_txn *t)
-{
-    return t->system != NULL && t->system->format >= FS_FORMAT_2;
-}
-
 /* The quota of a subvolume, or less if that of the file system would be reached first. */
 static uint64_t effective_quota(uint64_t used, uint64_t quota, uint64_t total, uint64_t total_quota)
 {
@@ -454,7 +449,7 @@ void fs_node_save(struct fs_txn *t, struct fs_node *n)
 /* So a buffered change can tell the later versions of its own client from those of others. */
 static void note_writer(const struct fs_txn *t, struct fs_node *n)
 {
-    bool buffers = t->client != 0 && t->client_row->buffers && t->system->format >= FS_FORMAT_3;
+    bool buffers = t->client != 0 && t->client_row->buffers;
     uint64_t writer = buffers ? t->client : 0;
 
     if (n->row->writer == writer)

@@ -241,8 +241,6 @@ int fs_txn_load_system(struct fs_txn *t);
 int fs_txn_save_system(struct fs_txn *t);
 /* Whether `system` is active, or can be restored. */
 bool fs_txn_has_system(const struct fs_txn *t);
-/* Whether `system` may have rows and rules that release 0.3.0 does not know. */
-bool fs_has_format_2(const struct fs_txn *t);
 /* Sets the result's usage, and that of `subvolume`. */
 int fs_txn_respond_usage(struct fs_txn *t);
 /* Sets the fields of a usage that concern the collection with that normal name, which is borrowed.  The counters are

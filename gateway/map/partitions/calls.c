@@ -407,7 +407,7 @@ static void fail_batch(struct batch *b, int rc, bool may_have_run)
 
     if (route != NULL)
         peer_call_explain(&b->peer, rc, route->address, b->part->trouble);
-    b->part->calls.uses_aes = false; /* an earlier release may have been started at that address */
+    b->part->calls.uses_aes = false; /* another host may have that address now */
     pause_sending(b->part);
     free_batch(b, may_have_run);
 }

@@ -193,6 +193,7 @@ static void on_report(void *arg, struct journal_report *report)
 
     report->common.partitions = placement_view(part->set).count;
     report->common.gateways = placement_view(part->set).gateways;
+    members_report_releases(part->set, &report->common);
     if (part->state != NULL && service->report != NULL)
         service->report(part->state, report);
     for (uint32_t i = 1; i < PARTITIONS_MAX; i++)
@@ -379,7 +380,6 @@ static void found_register(struct partition *part, const struct register_call *l
     part->exists = true;
     part->is_lost = false;
     part->set->collections = lookup->collections;
-    part->set->is_new_cluster = lookup->is_new_cluster;
     if (part->tenure == TENURE_OPENING && reg->holder == part->set->options.client->holder)
         return;
     part->epoch = reg->epoch;
@@ -395,11 +395,6 @@ static void found_register(struct partition *part, const struct register_call *l
     found_holder(part, reg, is_new_epoch);
     if (exclusion_is_in_doubt(part->set) && may_open(part)) /* this deposes nobody, but the response has the verdict */
         take(part, reg->id);
-}
-
-bool partitions_cluster_is_new(const struct partitions *p)
-{
-    return p->is_new_cluster;
 }
 
 static bool has_room_for_lookup(const struct partitions *p)

@@ -1,4 +1,6 @@
 /* The table of the other gateways, which the heartbeats fill (placement.c), and which of them the leader has excluded. */
+#include <stdio.h>
+
 #include "gateway/map/partitions/state.h"
 
 #include "gateway/map/relays/relays.h"
@@ -43,6 +45,26 @@ void members_expire(struct partitions *p)
     for (uint32_t i = s->member_count; i-- > 0;)
         if (loop_now_ms(p->loop) >= s->members[i].heard_ms + MEMBER_EXPIRY_MS)
             s->members[i] = s->members[--s->member_count];
+}
+
+static void append_if_fitting(char list[REPORTED_GATEWAYS_MAX], const char *address)
+{
+    size_t n = strlen(list);
+
+    if (n + 1 + strlen(address) < REPORTED_GATEWAYS_MAX)
+        snprintf(list + n, REPORTED_GATEWAYS_MAX - n, "%s%s", n != 0 ? "," : "", address);
+}
+
+void members_report_releases(const struct partitions *p, struct partition_report *out)
+{
+    const struct placement *s = &p->placement;
+
+    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
+        if (k->report.release == MEMBER_TOO_OLD)
+            append_if_fitting(out->too_old_gateways, k->member.address);
+        if (k->report.release == MEMBER_UNREPORTED)
+            append_if_fitting(out->unreported_gateways, k->member.address);
+    }
 }
 
 bool partitions_gateway_at(const struct partitions *p, uint32_t position, struct known_gateway *out)

@@ -99,7 +99,7 @@ struct partitions_options {
     uint16_t peer_port;
     uint64_t cache_bytes;
     const char *holder_site; /* NULL or "", or the site (net/site.h) whose gateways the operator prefers as holders */
-    uint8_t revision; /* of the service's rules; see partitions_all_have_revision() */
+    uint8_t revision; /* of the service's rules; see partitions_common_revision() */
     /* For a tool that runs for long.  Once a call has succeeded, no call fails because no gateway is running or the masters are
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
     bool waits_out_outages;
@@ -146,14 +146,9 @@ struct partitions_view partitions_view(const struct partitions *p);
 /* For a gateway: replaces *out (net/health/gateway_faults.h) with the other gateways with which its work has failed for some
  * seconds. */
 void partitions_failing_peers(const struct partitions *p, struct failing_peers *out);
-/* For the holder of partition 0: whether every running gateway has at least this revision.  It is also false for a few seconds
- * after a takeover of that partition, and after an older gateway has stopped. */
-bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
 /* For any gateway: the lowest revision of the running ones, as the holder of partition 0 has last reported it.  It is about a
- * second old, and 0 while it is unknown or if that holder is of release 0.6.0 or earlier. */
+ * second old, and 0 while it is unknown. */
 uint8_t partitions_common_revision(const struct partitions *p);
-/* For the holder of a partition: whether a release after 0.6.0 has created the cluster.  False under an older leader. */
-bool partitions_cluster_is_new(const struct partitions *p);
 
 #define PARTITIONS_KEY_BYTES 32u
 struct partitions_keys {
@@ -177,7 +172,7 @@ enum partition_call_kind {
     PARTITION_TASK,     /* only with a key */
     PARTITION_GATEWAYS, /* for a tool; it has no request, and its response is a text for partition_key.gateways */
     /* For a tool, to partition 0, with a struct rotation_request (secrets.h).  The response is empty if all gateways have reached
-     * that step.  Otherwise it says what is awaited, and the tool asks again.  DFS_EUNSUPPORTED: the holder is not upgraded. */
+     * that step.  Otherwise it says what is awaited, and the tool asks again. */
     PARTITION_ROTATION,
     /* For a gateway and its proxies, with a struct admission_request (relays.h).  The response is the key's permit.  It
      * fails with the codes of admit_key() and charge_key(), and with DFS_ELOADING if this gateway's secrets may be old. */

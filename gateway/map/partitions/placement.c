@@ -5,11 +5,14 @@
 
 #include <stdlib.h>
 
+#include "gateway/service/release.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/version.h"
 
 #define HEARTBEAT_MS 1000u
 #define HEARTBEAT_TIMEOUT_MS 10000u
@@ -75,16 +78,6 @@ static void encode_self(const struct partitions *p, struct text_buffer *out)
         if (has_tenure(p, i, TENURE_HELD))
             member_add(&self, i);
     member_encode(&self, out);
-}
-
-bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
-{
-    const struct placement *s = &p->placement;
-
-    for (uint32_t i = 0; i < s->member_count; i++)
-        if (s->members[i].report.revision < revision)
-            return false;
-    return p->options.revision >= revision && loop_now_ms(p->loop) >= s->complete_ms;
 }
 
 /* A new holder of partition 0 keeps to what it was told, until it has heard from all. */
@@ -318,7 +311,7 @@ void placement_opened(struct partition *part)
 
 /* ---- heartbeats ---- */
 
-/* A report ends both a request and its response.  Earlier releases send a part of it or none, and ignore the rest. */
+/* A report ends both a request and its response.  In a request, the sender's site and its release follow. */
 enum { REPORT_AT_STEP = 1, REPORT_AT_NEED = 5, REPORT_BYTES };
 /* These follow it in a response.  All of that must stay shorter than a member. */
 enum { RESPONSE_AT_REVISION = REPORT_BYTES, RESPONSE_AT_VERDICT };
@@ -334,13 +327,21 @@ static void encode_report(const struct partitions *p, struct text_buffer *out)
 
 static struct member_report decode_report(struct bytes in)
 {
-    struct member_report report = {.revision = in.n != 0 ? (uint8_t)in.p[0] : 0, .can_rotate = in.n >= REPORT_BYTES};
+    if (in.n < REPORT_BYTES)
+        return (struct member_report){0};
+    return (struct member_report){
+        .revision = (uint8_t)in.p[0], .step = be32_get(in.p + REPORT_AT_STEP), .needs_old_secret = in.p[REPORT_AT_NEED] != 0};
+}
 
-    if (report.can_rotate) {
-        report.step = be32_get(in.p + REPORT_AT_STEP);
-        report.needs_old_secret = in.p[REPORT_AT_NEED] != 0;
-    }
-    return report;
+/* The previous release sends none, and has the revision of this one. */
+static enum member_release judge_release(const struct partitions *p, uint8_t revision, struct bytes sent)
+{
+    char release[NODE_VERSION_WORD_MAX];
+
+    label_text(sent, release, sizeof release);
+    if (sent.n == 0)
+        return revision < p->options.revision ? MEMBER_TOO_OLD : MEMBER_UNREPORTED;
+    return release_is_too_old(release) ? MEMBER_TOO_OLD : MEMBER_SUPPORTED;
 }
 
 int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct bytes *response)
@@ -350,19 +351,18 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     if (!member_decode(&request, &sender))
         return DFS_EPROTO;
-    bool has_site = request.n > REPORT_BYTES;
-    struct bytes site = has_site ? bytes_of(request.p + REPORT_BYTES, request.n - REPORT_BYTES) : BYTES_NONE;
-
+    struct bytes rest = request.n > REPORT_BYTES ? bytes_of(request.p + REPORT_BYTES, request.n - REPORT_BYTES) : BYTES_NONE;
+    struct gateway_site site = gateway_site_decode(&rest);
     struct member_report report = decode_report(request);
 
-    members_record(p, &sender, report, gateway_site_decode(&site));
+    report.release = judge_release(p, report.revision, rest);
+    members_record(p, &sender, report, site);
     s->common_revision = (uint8_t)min_u64(partitions_common_revision(p), report.revision);
     const uint8_t last_fields[] = {s->common_revision, (uint8_t)exclusion_relay(p, sender.address)};
 
     plan_offer(p, 0);
     text_release(&s->member_list);
-    if (has_site) /* release 0.4.0 sends none, and could not read the table */
-        sites_encode_table(p, &s->member_list);
+    sites_encode_table(p, &s->member_list);
     encode_self(p, &s->member_list);
     for (uint32_t i = 0; i < s->member_count; i++)
         member_encode(&s->members[i].member, &s->member_list);
@@ -395,6 +395,9 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
         members_record(p, &m, (struct member_report){0}, sites_find(sites, m.id));
+    /* The sender is the first.  If it is too old, only the other gateways can tell the masters. */
+    if (p->placement.member_count != 0 && judge_release(p, decode_report(response).revision, BYTES_NONE) == MEMBER_TOO_OLD)
+        p->placement.members[0].report.release = MEMBER_TOO_OLD;
     p->placement.common_revision = response.n > RESPONSE_AT_REVISION ? (uint8_t)response.p[RESPONSE_AT_REVISION] : 0;
     if (response.n > RESPONSE_AT_VERDICT)
         take_verdict(p, (uint8_t)response.p[RESPONSE_AT_VERDICT]);
@@ -413,6 +416,7 @@ static void send_heartbeat(struct partitions *p)
     encode_self(p, &s->heartbeat_request);
     encode_report(p, &s->heartbeat_request);
     gateway_site_encode(&s->site, &s->heartbeat_request);
+    text_append(&s->heartbeat_request, BYTES_LIT(DFS_VERSION));
     s->heartbeat = (struct partition_call){
         .request = bytes_of(s->heartbeat_request.data, s->heartbeat_request.len),
         .timeout_ms = HEARTBEAT_TIMEOUT_MS,

@@ -22,7 +22,7 @@ void rotation_note_old_secret(struct partitions *p, const char *client, uint64_t
     if (key != 0)
         log_info("a mount on %s has the old secret of the key %016" PRIx64 "; see `dfs fs key renew`", client, key);
     else
-        log_info("a client on %s has the old secret of the peer port; upgrade it", client);
+        log_info("a client on %s has the old secret of the peer port", client);
 }
 
 bool rotation_needs_old_secret(const struct partitions *p)
@@ -40,9 +40,7 @@ static void find_obstacle(const struct partitions *p, bool spares_clients, char 
     for (uint32_t i = 0; i < s->member_count; i++) {
         const struct known_member *k = &s->members[i];
 
-        if (!k->report.can_rotate)
-            snprintf(why, TROUBLE_MAX, "the gateway %s must be upgraded first", k->member.address);
-        else if (k->report.step != p->keyring.secrets.step)
+        if (k->report.release == MEMBER_UNHEARD || k->report.release == MEMBER_TOO_OLD || k->report.step != p->keyring.secrets.step)
             snprintf(why, TROUBLE_MAX, "the gateway %s has not read the current secrets; see its log", k->member.address);
         else if (spares_clients && k->report.needs_old_secret)
             snprintf(why, TROUBLE_MAX, IN_USE, k->member.address);

@@ -166,10 +166,12 @@ struct partition {
     uint64_t left_site_ms; /* when this gateway last handed it over because of its site; 0: never */
 };
 
+enum member_release { MEMBER_UNHEARD, MEMBER_TOO_OLD, MEMBER_UNREPORTED, MEMBER_SUPPORTED };
+
 /* What follows the member in a heartbeat. */
 struct member_report {
     uint8_t revision;
-    bool can_rotate; /* it has sent the following */
+    enum member_release release;
     uint32_t step;   /* of its secrets */
     bool needs_old_secret;
 };
@@ -183,7 +185,7 @@ struct known_member {
     struct member member;
     struct gateway_site site;
     uint64_t heard_ms;
-    struct member_report report; /* zeroed unless its own heartbeat has arrived here */
+    struct member_report report; /* zeroed unless its own heartbeat or response has arrived here */
 };
 
 struct placement {
@@ -356,7 +358,6 @@ struct partitions {
     uint64_t label_wanted_ms;
     void (*label_known)(struct partitions *p);
 
-    bool is_new_cluster; /* as the masters have said at the last lookup of a partition */
 
     struct partition *all[PARTITIONS_MAX]; /* allocated on first use, or when a gateway has read the label */
     struct exchange_list spare_exchanges;
@@ -563,6 +564,8 @@ const struct member *members_find(const struct partitions *p, uint64_t id);
 void members_record(struct partitions *p, const struct member *m, struct member_report report, struct gateway_site site);
 /* Removes those that have not been renewed for MEMBER_EXPIRY_MS. */
 void members_expire(struct partitions *p);
+/* Lists the gateways that are known to be too old, and those that report no release. */
+void members_report_releases(const struct partitions *p, struct partition_report *out);
 /* At a holder: whether the gateway with that peer address is excluded. */
 bool members_is_excluded(const struct partitions *p, const char *address);
 

@@ -230,15 +230,12 @@ struct served_call *peer_request_call(struct served_request *q, uint32_t index, 
     return &q->calls[index];
 }
 
-/* A sender seals each attempt with a new nonce.  A message without a window could be replayed once at every gateway. */
+/* A sender seals each attempt with a new nonce. */
 bool served_call_is_new(const struct served_call *c)
 {
     struct partitions *p = c->request->partitions;
-    bool may_be_of_release_0_3_0 = c->kind == PEER_TASK && !is_relay_loop(p);
     uint8_t id[PEER_NONCE_BYTES + 1];
 
-    if (c->window == REPLAY_WINDOW_NONE && !may_be_of_release_0_3_0)
-        return false;
     memcpy(id, c->request->reader.header.nonce, PEER_NONCE_BYTES);
     id[PEER_NONCE_BYTES] = (uint8_t)c->position;
     return replay_filter_admit(&owner_of(p)->replays, c->window, bytes_of(id, sizeof id));
@@ -278,11 +275,6 @@ void partition_task_drop_request(struct partition_task *task)
 const char *partition_task_sender(struct partition_task *task)
 {
     return http_req_peer(CONTAINER_OF(task, struct served_call, task)->request->http);
-}
-
-bool partition_task_is_abandoned(struct partition_task *task)
-{
-    return http_req_is_lost(CONTAINER_OF(task, struct served_call, task)->request->http);
 }
 
 bool partition_task_is_new(struct partition_task *task)

@@ -9,7 +9,7 @@
 #include "needle/bytes.h"
 
 #define REPLAY_WINDOW_MESSAGES (1u << 17)
-#define REPLAY_WINDOW_NONE     0u /* of a sender of release 0.3.0, whose messages are rejected only while they are remembered */
+#define REPLAY_WINDOW_NONE     0u /* in a response that names none; is never valid */
 #define REPLAY_WINDOW_UNKNOWN  1u /* is never valid */
 
 struct replay_filter {

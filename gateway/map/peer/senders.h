@@ -6,7 +6,5 @@
 
 /* Inside serve() or serve_key(): the address of the sender, without the port.  NULL for a call of this process. */
 const char *partitions_sender(const struct partitions *p);
-/* Whether the sender has closed its connection, so that nobody waits for the task. */
-bool partition_task_is_abandoned(struct partition_task *task);
 
 #endif

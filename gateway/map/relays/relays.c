@@ -88,10 +88,7 @@ static void log_unreachable(const struct relay *r, int rc)
     if (table->logged != NULL)
         return;
     table->logged = r;
-    if (r->probe.status == 404)
-        snprintf(why, sizeof why, "the gateway at %s must be upgraded first", r->address);
-    else
-        peer_call_explain(&r->probe, rc, r->address, why);
+    peer_call_explain(&r->probe, rc, r->address, why);
     log_info("not every gateway can relay for this client, so the others carry more: %s", why);
 }
 

@@ -186,8 +186,6 @@ static void take_response(struct file_call *c, struct arena *arena, struct bytes
         reject(c, arena, S3_INVALID_BUCKET_STATE, "The file system or subvolume that this bucket serves has been removed.");
     else if (result->error == FS_OLD_FORMAT)
         reject(c, arena, S3_INVALID_BUCKET_STATE, "The bucket's binding is incomplete. Repeat `dfs s3 bucket -fs`.");
-    else if (result->error == ENOSYS)
-        fail(c, DFS_EUNAVAILABLE, "the gateway that holds the file system is of an earlier release");
     else
         fail(c, DFS_EPROTO, "the gateway that holds the file system has rejected the call");
 }

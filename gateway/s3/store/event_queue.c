@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "needle/injected.h"
+#include "net/previous_release.h"
 
 #define QUEUE_ROWS_MAX 1000000u
 
@@ -55,20 +56,11 @@ int event_queue_append(struct s3_txn *t, const struct queue_id *id, S3__Queue *q
     return s3_txn_put(t, row_of_event(&k, id, (struct event_place){.number = map_unique(t->map)}), &event->base);
 }
 
-/* To release 0.2.0 it means the uploads of the bucket 0, which has none. */
 int event_put_sentinel(struct s3_txn *t)
 {
     S3__Garbage garbage = S3__GARBAGE__INIT;
     struct row_key k;
 
     garbage.kind = S3__GARBAGE__KIND__UPLOADS;
-    return s3_txn_put(t, row_of_pair(&k, ROW_GARBAGE, 0, 0), &garbage.base);
-}
-
-int event_find_sentinel(struct s3_txn *t)
-{
-    struct row_key k;
-    struct bytes value;
-
-    return map_get(t->map, row_of_pair(&k, ROW_GARBAGE, 0, 0), &value);
+    return s3_txn_put(t, row_of_pair(&k, ROW_GARBAGE, PREVIOUS_SENTINEL_KEY, PREVIOUS_SENTINEL_KEY), &garbage.base);
 }

@@ -27,14 +27,11 @@ uint64_t event_queue_limit(void);
 /* Adds a row, and counts it in `queue`, which the caller stores. */
 int event_queue_append(struct s3_txn *t, const struct queue_id *id, S3__Queue *queue, const S3__Event *event);
 
-/* The sentinel is an entry of the garbage queue that this release skips, and that release 0.2.0 removes as soon as it holds the
- * partition.  That release writes no events, so queues without the sentinel may lack some. */
+/* The sentinel is an entry of the garbage queue that the sweep skips.  Only release 0.8.0 needs it (net/previous_release.h). */
 static inline bool event_is_sentinel(struct trash_stamp stamp)
 {
     return stamp.time_ms == 0 && stamp.number == 0;
 }
 int event_put_sentinel(struct s3_txn *t);
-/* DFS_ENOTFOUND. */
-int event_find_sentinel(struct s3_txn *t);
 
 #endif

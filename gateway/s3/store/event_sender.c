@@ -109,7 +109,7 @@ struct event_sender {
     bool is_loading;
     struct load_step {
         struct row_key from; /* empty at the beginning */
-        bool lacks_sentinel, is_last;
+        bool is_last;
     } loaded, loading;
 };
 
@@ -743,10 +743,7 @@ static int load_queue(struct s3_txn *t, struct event_sender *s, struct bytes row
 
     if (rc != 0 || (rc = s3_txn_decode(t, value, &s3__queue__descriptor, &queue)) != 0)
         return rc == DFS_ECORRUPT ? 0 : rc;
-    if (touch_queue(s, &id) == NULL)
-        return DFS_ENOMEM;
-    queue->has_uncounted = true;
-    return s->loading.lacks_sentinel && !queue->is_unused ? s3_txn_put(t, row, &queue->base) : 0;
+    return touch_queue(s, &id) != NULL ? 0 : DFS_ENOMEM;
 }
 
 static int load_queues(struct s3_txn *t, struct event_sender *s)
@@ -763,15 +760,12 @@ static int load_queues(struct s3_txn *t, struct event_sender *s)
             row_add_text(&step->from, row);
             return 0;
         }
-        if (i == 0 && step->from.n == 0 && (rc = event_find_sentinel(t)) != 0 && rc != DFS_ENOTFOUND)
-            return rc;
-        step->lacks_sentinel |= rc == DFS_ENOTFOUND;
         rc = load_queue(t, s, row, value);
     }
     if (rc != DFS_ENOTFOUND)
         return rc;
     step->is_last = true;
-    return step->lacks_sentinel ? event_put_sentinel(t) : 0;
+    return 0;
 }
 
 static int run_load(struct map_call *call, struct map_txn *map)

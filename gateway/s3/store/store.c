@@ -28,6 +28,7 @@
 #include "gateway/s3/store/totals.h"
 #include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
+#include "gateway/service/release.h"
 #include "gateway/tenant_sizes.h"
 
 enum scope {
@@ -114,6 +115,8 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
     size_t op = (size_t)call->op_case;
     const struct call_type *type = op < sizeof call_types / sizeof *call_types ? &call_types[op] : NULL;
 
+    if (release_is_too_old(call->release))
+        return s3_txn_reject(t, S3_INVALID_REQUEST, RELEASE_REJECTION);
     if (type == NULL || type->serve == NULL || !message_is_understood(&call->base))
         return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not understand this call.");
     if (type->scope == FIRST_PARTITION && t->holder->index != 0)

@@ -62,7 +62,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool is_valid = fs_acl_is_valid(acl);
 
     rig_start();
-    CHECK(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error == 0);
     CHECK((set_acl(FS_ROOT_ID, FS_ACCESS_ACL_XATTR, acl, false) == 0) == is_valid);
     CHECK((set_acl(FS_ROOT_ID, FS_DEFAULT_ACL_XATTR, acl, false) == 0) == is_valid);
     check_rights(FS_ROOT_ID);

@@ -57,7 +57,7 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 {
     bool has_own_grants = true;
 
-    rig_start_format_3();
+    rig_start();
     populate();
     if (sender != ADMINISTRATOR)
         bind_client(sender);

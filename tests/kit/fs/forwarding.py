@@ -115,7 +115,7 @@ class Forwarded(RelayClient):
         super().__init__(key, gateway)
         assert eventually(lambda: self.send(peer.PING)[0] == peer.RESULT)
         self.header = {1: peer.fields_of(self.task({})[1])[2]}
-        self.header[2] = self.call({**self.header, REGISTER: {}})[12]
+        self.header[2] = self.call({**self.header, REGISTER: peer.REGISTRATION})[12]
 
     def lookup(self, directory, name):
         return self.call({**self.header, LOOKUP: {1: directory, 2: name}})

@@ -5,6 +5,7 @@ import ctypes
 import ctypes.util
 import os
 import pathlib
+import re
 import struct
 
 from kit.client import Client, NoResponse
@@ -15,6 +16,8 @@ KEY_VERSION, TAG_BYTES = 0x8001, 16
 ENTRY = struct.Struct('>BBBBIQQ')
 sodium = ctypes.CDLL(ctypes.util.find_library('sodium'))
 size = ctypes.c_ulonglong
+LABEL = re.compile(rb'dfsM\0\0\0\x01.{1,3}?[\x24\x50]\0[\x01\x02]..(.{32})', re.DOTALL)  # finds the secrets in a volume
+REGISTRATION = {50: 1, 130: 1}  # the Register of a mount
 
 
 def varint(n):
@@ -103,7 +106,11 @@ class KeyClient:
     def task(self, fields, data=b''):
         """(code, payload)."""
         head = message(fields)
-        return self.send(TASK, struct.pack('>H', len(head)) + head + data)[1::2]
+        return self.send(TASK, struct.pack('>H', len(head)) + head + data, self.window() if data else 0)[1::2]
+
+    def window(self):
+        """The one that a task with an effect must name."""
+        return self.send(TASK)[2]
 
     def call(self, fields):
         """The fields of the Result."""

@@ -116,7 +116,7 @@ static const struct {
 
 static void run(void (*scenario)(void), const char *bug)
 {
-    rig_start_format_3();
+    rig_start();
     directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
     rig_make(directory, "f", S_IFREG);
     rig_mount(&a, 0, true);

@@ -30,7 +30,7 @@ struct response {
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_2();
+    rig_start();
     rig.store.serve_objects = fs_serve_objects;
     rig_use_no_key();
     subvolume = rig_subvolume("web", QUOTA, 0);

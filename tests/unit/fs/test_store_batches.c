@@ -56,7 +56,7 @@ static const Fs__Result *commit(size_t conflicts)
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_3();
+    rig_start();
     rig_use_no_key();
     directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
     uint64_t id = rig_make(directory, "f", S_IFREG);

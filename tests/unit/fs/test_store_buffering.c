@@ -116,7 +116,7 @@ static uint64_t add_tenant(struct rig_mount *m, const char *name)
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_3();
+    rig_start();
     directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
     other_directory = rig_make(FS_ROOT_ID, "e", S_IFDIR);
     file = rig_make(directory, "f", S_IFREG);
@@ -147,21 +147,6 @@ static void a_change_or_a_new_directory_makes_a_lease_exclusive(void **state)
     assert_true(made->buffering->n_ids == 1 && made->buffering->ids[0]->count > FS_BACKLOG_CHANGES_MAX);
     assert_true(take(&a, directory));
     assert_false(take(&b, other_directory));
-}
-
-static void an_older_format_gets_none(void **state)
-{
-    (void)state;
-    rig_stop();
-    rig_start_format_2();
-    rig_mount(&a, 0, true);
-    assert_int_equal(poll_as(&a)->format, FS_FORMAT_2);
-    assert_null(create_as(&a, FS_ROOT_ID, "d", S_IFDIR)->buffering);
-    assert_int_equal(rig_send_batch(&a, false)->error, FS_OLD_FORMAT);
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_3)->error, 0);
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_1)->error, EINVAL);
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->file_system->format, FS_FORMAT_3);
-    assert_non_null(create_as(&a, FS_ROOT_ID, "e", S_IFDIR)->buffering);
 }
 
 static void none_is_granted_while_another_kernel_may_have_a_name(void **state)
@@ -859,7 +844,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_change_or_a_new_directory_makes_a_lease_exclusive),
-        TEST(an_older_format_gets_none),
         TEST(none_is_granted_while_another_kernel_may_have_a_name),
         TEST(a_read_in_an_open_period_clears_the_way),
         TEST(a_directory_that_another_host_polls_stays_shared_for_longer_each_time),

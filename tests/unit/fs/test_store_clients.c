@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/locks.h"
+#include "gateway/service/release.h"
 #include "tests/support/fs_store_rig.h"
 
 static uint64_t first, second, file;
@@ -174,7 +175,7 @@ static void ranges_are_joined_and_limited(void **state)
 static void the_number_of_clients_is_limited(void **state)
 {
     (void)state;
-    for (uint32_t i = 2; i < FS_CLIENTS_MAX; i++)
+    for (uint32_t i = 2; i < FS_SYSTEM_CLIENTS_MAX; i++)
         assert_int_not_equal(rig_register(false), 0);
     assert_int_equal(rig_register(false), 0);
     pass_time(FS_CLIENT_EXPIRY_MS);
@@ -190,6 +191,60 @@ static void a_client_that_has_left_takes_no_memory(void **state)
     assert_int_equal(rig_call(FS_CALL(UNREGISTER_CLIENT, unregister_client, RIG_NEW(unregister)))->error, 0);
     assert_int_equal(rig.holder.hearing.count, 1);
     assert_int_equal(lock_as(rig_register(false), FS__LOCK_TYPE__EXCLUSIVE, 0, 9), EAGAIN);
+}
+
+/* ---- releases ---- */
+
+static const Fs__Result *call_as_release(const char *release, Fs__Call *call)
+{
+    call->release = (char *)release;
+    return rig_call(call);
+}
+
+static const Fs__Result *register_as_release(const char *release, bool knows_collections)
+{
+    Fs__Register *r = FS_MESSAGE(Register, register, .knows_collections = knows_collections);
+
+    rig.client = 0;
+    return call_as_release(release, FS_CALL(REGISTER_CLIENT, register_client, r));
+}
+
+static void a_program_that_is_too_old_gets_the_reason(void **state)
+{
+    Fs__Call *get = FS_CALL(GET_FILE_SYSTEM, get_file_system, RIG_NEW(get_file_system));
+
+    (void)state;
+    assert_int_equal(register_as_release("", false)->error, EPROTONOSUPPORT);
+    assert_int_equal(register_as_release("0.7.0", true)->error, EPROTONOSUPPORT);
+    assert_string_equal(call_as_release("0.7.0", get)->reason, RELEASE_REJECTION);
+    assert_int_equal(call_as_release("", get)->error, 0);
+    assert_int_equal(register_as_release("", true)->error, 0);
+    assert_int_equal(register_as_release("0.10.0", false)->error, 0);
+    rig.client = first; /* a registered mount may have buffered writes */
+    assert_int_equal(call_as_release("0.7.0", FS_CALL(POLL, poll, RIG_NEW(poll)))->error, 0);
+}
+
+static const char *listed_release(uint64_t client)
+{
+    return RIG_CALL(LIST_CLIENTS, ListClients, list_clients, .after = client - 1)->clients[0]->release;
+}
+
+static void mounts_without_a_release_are_counted(void **state)
+{
+    Fs__Call *poll = FS_CALL(POLL, poll, RIG_NEW(poll));
+
+    (void)state;
+    rig.client = register_as_release("", true)->client;
+    assert_int_equal(call_as_release("", poll)->error, 0);
+    rig_pass(FS_JOB_CLIENTS);
+    assert_int_equal(rig.report.unreported_mounts, 1);
+    assert_string_equal(listed_release(rig.client), "");
+    assert_int_equal(call_as_release(DFS_VERSION, poll)->error, 0); /* as if an older holder had registered it */
+    rig_pass(FS_JOB_CLIENTS);
+    assert_int_equal(rig.report.unreported_mounts, 0);
+    assert_string_equal(listed_release(rig.client), DFS_VERSION);
+    rig_take_over();
+    assert_string_equal(listed_release(second), DFS_VERSION);
 }
 
 /* ---- the feed ---- */
@@ -581,6 +636,8 @@ int main(void)
         TEST(the_number_of_queued_waiters_is_limited),
         TEST(the_number_of_clients_is_limited),
         TEST(a_client_that_has_left_takes_no_memory),
+        TEST(a_program_that_is_too_old_gets_the_reason),
+        TEST(mounts_without_a_release_are_counted),
         TEST(the_feed_has_the_changes_of_others),
         TEST(a_reader_that_is_far_behind_is_reset),
         TEST(only_the_content_changes_the_data_version),

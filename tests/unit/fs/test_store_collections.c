@@ -20,7 +20,7 @@ static uint32_t set_collection(uint64_t subvolume, const char *name)
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_2();
+    rig_start();
     rig.holder.is_on_ssd = true;
     fast = rig_subvolume("fast", 0, 0);
     plain = rig_subvolume("plain", 0, 0);

@@ -25,7 +25,7 @@ static struct tree fill(uint64_t directory)
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_2();
+    rig_start();
     trusted_client = rig.client;
     permit = NULL;
     own = fill(rig_subvolume("own", 50000, 0));

@@ -23,7 +23,7 @@ static void count_wake(void *arg, uint32_t partition, uint64_t file_system)
     wakes++;
 }
 
-static int set_up_format_1(void **state)
+static int set_up(void **state)
 {
     (void)state;
     rig_start();
@@ -32,12 +32,6 @@ static int set_up_format_1(void **state)
     file = rig_make(FS_ROOT_ID, "file", S_IFREG);
     wakes = 0;
     return 0;
-}
-
-static int set_up(void **state)
-{
-    set_up_format_1(state);
-    return (int)RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error;
 }
 
 static int tear_down(void **state)
@@ -125,12 +119,6 @@ static void assert_not_deferred(void)
 {
     assert_int_equal(defer(file, 10000, 1, 1)->error, FS_NOT_DEFERRED);
     assert_int_equal(RIG_CALL(POLL, Poll, poll, .n_open_inodes = 0)->usage->deferrable_bytes, 0);
-}
-
-static void format_1_defers_nothing(void **state)
-{
-    (void)state;
-    assert_not_deferred();
 }
 
 static void the_limit_depends_on_the_ssd_and_the_room(void **state)
@@ -391,7 +379,6 @@ static void no_drain_changes_what_a_file_has(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(format_1_defers_nothing, set_up_format_1, tear_down),
         TEST(the_limit_depends_on_the_ssd_and_the_room),
         TEST(the_queue_has_a_budget),
         TEST(deferred_bytes_count_once_against_the_quota),

@@ -270,7 +270,6 @@ static void a_limited_subvolume_gets_no_contents_ahead(void **state)
 {
     (void)state;
     rig.client = 0;
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error, 0);
     uint64_t subvolume = rig_subvolume("limited", 0, 0);
     Fs__DirectoryRequest *request =
         FS_MESSAGE(DirectoryRequest, directory_request, .directory = subvolume, .limit = 10, .wants_layouts = true);

@@ -19,7 +19,7 @@ static int set_up(void **state)
 {
     (void)state;
     memset(filler, 'x', sizeof filler);
-    rig_start_format_2();
+    rig_start();
     tenant = rig_subvolume("tenant", QUOTA_BYTES, 0);
     other = rig_subvolume("other", QUOTA_BYTES, 0);
     file = rig_make(tenant, "file", S_IFREG);

@@ -29,7 +29,7 @@ static Fs__Result *create(uint64_t directory, const char *name, uint32_t mode, u
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_2();
+    rig_start();
     public = create(FS_ROOT_ID, "public", S_IFDIR | 01777, ROOT)->inodes[0]->id;
     private_directory = create(FS_ROOT_ID, "private", S_IFDIR | 0770, ROOT)->inodes[0]->id;
     private_file = create(public, "private", S_IFREG | 0660, ROOT)->inodes[0]->id;

@@ -15,7 +15,7 @@ static uint64_t limited, other;
 static int set_up(void **state)
 {
     (void)state;
-    rig_start_format_2();
+    rig_start();
     limited = rig_subvolume("limited", QUOTA_BYTES, QUOTA_FILES);
     other = rig_subvolume("other", 0, 0);
     return 0;
@@ -91,14 +91,6 @@ static void creation_is_validated_and_can_be_repeated(void **state)
     assert_int_equal(rig_create_subvolume("", 0, 0)->error, EINVAL);
     memory_map.is_full = true;
     assert_int_equal(rig_create_subvolume("new", 0, 0)->error, ENOSPC);
-    rig_stop();
-    rig_start();
-    assert_int_equal(rig_create_subvolume("new", 0, 0)->error, FS_OLD_FORMAT);
-    assert_int_equal(RIG_CALL(ADD_KEY, AddKey, add_key, .squash = FS__SQUASH__SQUASH_ALL, .uid = 1, .gid = 1)->error,
-                     FS_OLD_FORMAT);
-    assert_int_equal(RIG_CALL(ADD_KEY, AddKey, add_key)->error, 0);
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error, 0);
-    assert_int_equal(totals()->keys, 1);
 }
 
 static void quotas_are_exact_and_stop_no_other(void **state)
@@ -336,7 +328,7 @@ static void one_subvolume_cannot_use_up_the_mounts_and_keys(void **state)
                      2);
     while (RIG_CALL(ADD_KEY, AddKey, add_key)->error == 0)
         arena_release(&rig.arena);
-    assert_int_equal(totals()->keys, FS_FORMAT_2_KEYS_MAX);
+    assert_int_equal(totals()->keys, FS_SYSTEM_KEYS_MAX);
     assert_int_equal(remove_subvolume(limited, true, false), 0);
 }
 

@@ -1,0 +1,19 @@
+/* How a holder judges the release that a mount or a command has sent.  Pure; any thread. */
+#ifndef DFS_GATEWAY_SERVICE_RELEASE_H
+#define DFS_GATEWAY_SERVICE_RELEASE_H
+
+#include "net/cluster/node_version.h"
+#include "net/previous_release.h"
+
+/* The rejected program prints this. */
+#define RELEASE_REJECTION "this program is too old for the cluster, which needs dfs " PREVIOUS_RELEASE " or later: upgrade it"
+
+/* False for "", which is what the previous release sends. */
+static inline bool release_is_too_old(const char *release)
+{
+    struct node_version version = node_version_reported(release, "");
+
+    return release[0] != '\0' && node_version_is_too_old(&version);
+}
+
+#endif
