@@ -103,7 +103,7 @@ def nothing_is_overwritten_unless_asked(c, mode):
         backup.fails(c, 1, 'is a directory', 'fs://team/top/a/1', '-to=fs://team/top', '-overwrite')
         backup.fails(c, 1, 'not a directory', 'fs://team/top/a', '-to=fs://team/top/link', '-overwrite')
         status, text = backup.restore('fs://team')
-        c.ok('conflicts are counted', status == 1 and 'restored 1 file' in text and '2 differ' in text, text)
+        c.ok('conflicts are counted', status == 1 and 'restored 1 file' in text and '3 differ' in text, text)
         now = tree_of(server, 'team')
         c.equal('what has changed stays', (now['top/a/4096']['size'], now['top/a']['mode']), (5, 'drwx------'))
         backup.must_restore('fs://team', '-overwrite')
@@ -138,7 +138,8 @@ def later_attributes_are_named_or_removed(c):
             set_acl(path, 'u::7 u:2000:7 g::5 m::7 o::0')
             set_acl(path, 'u::7 u:2000:7 g::5 m::7 o::0', DEFAULT)
         status, text = backup.restore('fs://team')
-        c.ok('what stays is named', status == 1 and 'fs://team/d keeps' in text and 'fs://team/d/f exists and differs' in text, text)
+        c.ok('what stays is named', status == 1 and 'fs://team/d exists and its owner' in text and
+             'fs://team/d/f exists and differs' in text, text)
         c.ok('also by a dry run', 'attributes of fs://team/d\n' in backup.must_restore('fs://team', '-overwrite', '-dryRun'))
         backup.must_restore('fs://team', '-overwrite')
         c.ok('-overwrite leaves none', eventually(lambda: [attributes(x) for x in paths] == before))
