@@ -5,10 +5,10 @@
 
 #include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/subvolume_rows.h"
-#include "gateway/service/release.h"
 #include "needle/array.h"
 #include "needle/label.h"
 #include "needle/order.h"
+#include "net/cluster/release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"

@@ -5,11 +5,11 @@
 
 #include <stdlib.h>
 
-#include "gateway/service/release.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/clock/possible_times.h"
+#include "net/cluster/release.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "net/version.h"

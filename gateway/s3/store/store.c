@@ -28,8 +28,8 @@
 #include "gateway/s3/store/totals.h"
 #include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
-#include "gateway/service/release.h"
 #include "gateway/tenant_sizes.h"
+#include "net/cluster/release.h"
 
 enum scope {
     ANY_PARTITION,

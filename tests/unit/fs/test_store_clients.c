@@ -3,7 +3,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/locks.h"
-#include "gateway/service/release.h"
+#include "net/cluster/release.h"
 #include "tests/support/fs_store_rig.h"
 
 static uint64_t first, second, file;
@@ -172,14 +172,30 @@ static void ranges_are_joined_and_limited(void **state)
     assert_int_equal(lock_as(first, FS__LOCK_TYPE__UNLOCKED, 0, 5), 0);
 }
 
+/* Registering so many would take too long. */
+static void add_to_stored_clients(int32_t count)
+{
+    struct row_key k;
+    struct bytes key = row_begin(&k, FS_ROW_COUNTERS);
+    struct memory_row *row = memory_map_swap(key, NULL);
+    Fs__Counters *counters = arena_unpack(&rig.arena, &fs__counters__descriptor, row->value);
+
+    counters->clients += (uint32_t)count;
+    memory_map_swap(key, memory_row_new(key, arena_pack(&rig.arena, &counters->base)));
+    free(row);
+}
+
 static void the_number_of_clients_is_limited(void **state)
 {
+    const int32_t others = FS_SYSTEM_CLIENTS_MAX - 3;
+
     (void)state;
-    for (uint32_t i = 2; i < FS_SYSTEM_CLIENTS_MAX; i++)
-        assert_int_not_equal(rig_register(false), 0);
+    add_to_stored_clients(others);
+    assert_int_not_equal(rig_register(false), 0);
     assert_int_equal(rig_register(false), 0);
     pass_time(FS_CLIENT_EXPIRY_MS);
     assert_int_not_equal(rig_register(false), 0);
+    add_to_stored_clients(-others);
 }
 
 static void a_client_that_has_left_takes_no_memory(void **state)

@@ -110,7 +110,8 @@ static void a_read_and_a_rejection_store_nothing(void **state)
 static void a_removed_file_system_returns_in_the_new_format(void **state)
 {
     (void)state;
-    assert_int_equal(RIG_CALL(REMOVE_FILE_SYSTEM, RemoveFileSystem, remove_file_system, .entry = rig_entry(0), .is_forced = true)->error, 0);
+    assert_int_equal(
+        RIG_CALL(REMOVE_FILE_SYSTEM, RemoveFileSystem, remove_file_system, .entry = rig_entry(0), .is_forced = true)->error, 0);
     inherit_format(0);
     assert_int_equal(RIG_CALL(CREATE_FILE_SYSTEM, CreateFileSystem, create_file_system, .entry = rig_entry(1))->error, 0);
     assert_migrated();

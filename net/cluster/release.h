@@ -1,6 +1,6 @@
 /* How a holder judges the release that a mount or a command has sent.  Pure; any thread. */
-#ifndef DFS_GATEWAY_SERVICE_RELEASE_H
-#define DFS_GATEWAY_SERVICE_RELEASE_H
+#ifndef DFS_NET_CLUSTER_RELEASE_H
+#define DFS_NET_CLUSTER_RELEASE_H
 
 #include "net/cluster/node_version.h"
 #include "net/previous_release.h"
