@@ -32,7 +32,8 @@ const char *const disk_state_names[] = {
 
 /* ---- servers ---- */
 
-bool finding_is_part_of_verdict(const struct findings *all, const struct finding *f)
+/* Whether the finding is the consequence of a verdict, or a verdict with a known cause.  It then says nothing new of its server. */
+static bool is_part_of_verdict(const struct findings *all, const struct finding *f)
 {
     const struct finding *cause = findings_cause_of(all, f);
 
@@ -45,7 +46,7 @@ static const struct finding *worst_finding(const struct findings *all, const str
     const struct node_health *own = n->health;
 
     for (const struct finding *f = all->list; f < all->list + all->count; f++)
-        if (strcmp(f->server, n->url) == 0 && !finding_is_part_of_verdict(all, f))
+        if (strcmp(f->server, n->url) == 0 && !is_part_of_verdict(all, f))
             return f;
     return all->left_out > 0 && n->up && own != NULL && own->report_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
 }
@@ -53,7 +54,7 @@ static const struct finding *worst_finding(const struct findings *all, const str
 static const char *worst_problem(const struct findings *all, const struct data_node *n)
 {
     for (const struct finding *f = all->list; all->faulty_nodes > 0 && f < all->list + all->count; f++)
-        if (strcmp(f->server, n->url) == 0 && f->severity != SEVERITY_FINE && !finding_is_part_of_verdict(all, f))
+        if (strcmp(f->server, n->url) == 0 && f->severity != SEVERITY_FINE && !is_part_of_verdict(all, f))
             return node_health_words(f);
     return all->faulty_nodes > 0 && all->left_out == 0 ? NULL : node_health_problem(n);
 }

@@ -45,7 +45,4 @@ struct state_row state_of_server(const struct inventory *inventory, const struct
 struct state_row state_of_disk(struct inventory *inventory, const struct findings *all, const struct data_node *n,
                                const struct disk_report *d);
 
-/* Whether the finding is the consequence of a verdict, or a verdict with a known cause.  It then says nothing new of its server. */
-bool finding_is_part_of_verdict(const struct findings *all, const struct finding *f);
-
 #endif
