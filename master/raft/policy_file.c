@@ -1,4 +1,4 @@
-/* Reads and writes files of policies. */
+/* Reads and encodes files of policies. */
 #include "master/raft/policy_file.h"
 
 #include <limits.h>
@@ -94,19 +94,5 @@ int policy_file_encode(const struct fsm *state, struct bytes *out)
         *out = bytes_of(c.out, c.n);
     else
         codec_release(&c);
-    return rc;
-}
-
-int policy_file_write(const char *dir, const char *name, const struct fsm *state)
-{
-    struct bytes content = BYTES_NONE;
-    char path[PATH_MAX];
-    int rc = path_of(dir, name, path);
-
-    if (rc != 0 || !policy_file_is_needed(state))
-        return rc != 0 ? rc : disk_unlink(path);
-    if ((rc = policy_file_encode(state, &content)) == 0)
-        rc = disk_replace_file(path, content.p, content.n);
-    free((void *)(uintptr_t)content.p);
     return rc;
 }

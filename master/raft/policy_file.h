@@ -8,7 +8,7 @@
  *                 for each policy, a change that sets all its fields (fsm_policies.h)
  *   end     4     CRC-32C of all bytes before
  *
- * Any thread.  Reading and writing block. */
+ * Any thread.  Reading blocks. */
 #ifndef DFS_MASTER_RAFT_POLICY_FILE_H
 #define DFS_MASTER_RAFT_POLICY_FILE_H
 
@@ -28,7 +28,5 @@ int policy_file_decode(struct bytes in, struct fsm *out);
 int policy_file_read(const char *dir, const char *name, struct fsm *out);
 /* The caller frees out->p.  DFS_ENOMEM. */
 int policy_file_encode(const struct fsm *state, struct bytes *out);
-/* Replaces the file atomically, or removes it if it is not needed. */
-int policy_file_write(const char *dir, const char *name, const struct fsm *state);
 
 #endif
