@@ -58,12 +58,17 @@ fs set team -acl +
 fs key new team -keyFile team.key +
 s3 bucket site -fs team/web +
 nbd create vm -size 64m +
+nbd key new vm -gateway 127.0.0.1:10809 -keyFile vm.key +
+s3 key set reader -expires 2100-01-01T00:00:00Z +
+s3 bucket tie site +
 """
 LATER_CHANGES = """
 fs snapshot team@monday +
 fs clone team@monday/web team/copy +
 nbd snapshot vm@monday +
 nbd clone vm@monday copy +
+nbd set vm -snapshotPlan daily=7 +
+fs set team -snapshotPlan daily=7 +
 backup saved -keep 7d +
 backup saved -keep 7d -verify +
 """
@@ -116,6 +121,7 @@ ls s3:// *
 ls s3://media *
 ls s3://site *
 ls fs://team *
+ls -snapshots fs://team *
 get {blob} -o -
 undo -since 1h -dryRun *
 undo s3://media/deleted -dryRun *
@@ -134,6 +140,7 @@ s3 check *
 nbd ls *
 nbd info vm *
 nbd info missing *
+nbd key ls *
 fs ls *
 fs ls team *
 fs info team *
