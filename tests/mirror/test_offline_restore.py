@@ -12,13 +12,13 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.backup.mirror import Mirror, RestoreFailed, status_of, time_text
+from kit.backup.fixed_site import open_fixture
+from kit.system import run
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
 from kit.fs.placement import TwoTypes
 from kit.fs.servers import FsGateway
-from kit.release import released_program
 from kit.s3.servers import S3Gateway
-from kit.system import run
 
 o = arguments(__doc__)
 SEED = seed_of('offline restore')
@@ -39,12 +39,27 @@ class Site(TwoTypes):
         self.rng, self.objects, self.files = random.Random(SEED), {}, {}
 
     def begin(self, *options):
+        self.start_gateways()
+        self.must('fs', 'create', 'team', *options)
+        return self.connect()
+
+    def begin_with_older_acls(self, name):
+        """Restores that backup of release 0.7.0, and returns the facts of its fixture."""
+        root, facts = open_fixture('older_acls')
+        status, text = run([o.dfs, 'restore', root / name, f'-dir={self.volume_nodes[0].data}', f'-mdir={self[0].mdir}'])
+        assert status == 0, text
+        self.start_gateways()
+        self.connect()
+        return facts
+
+    def start_gateways(self):
         self.up()
         self.s3_gateway, self.mount = S3Gateway(o.dfs, self.masters, [f'-partitions={self.partitions}']), DrivenMount(self, 'team', {})
         self.extras += [self.s3_gateway.up(), self.mount]
         for base in 's3', 'fs':
             self.must('collection', 'set', f'{base}@scratch', '-disk=scratch', '-replication=000')
-        self.must('fs', 'create', 'team', *options)
+
+    def connect(self):
         self.mount.up()
         self.s3, self.calls, self.backup = self.s3_gateway.client(), self.mount.connect(), Mirror(o.dfs, self.masters)
         return self
@@ -410,20 +425,9 @@ def earlier_settings_do_not_publish_newer_files(c):
 
 
 def acls_of_release_0_7_0_outlast_the_suspension(c):
-    older, links = released_program('85552a6d8'), [f'link{x}' for x in range(300)]  # more than a file has ACLs
     with Site() as s:
-        s.begin()
-        for gateway in s.gateway, s.s3_gateway:
-            gateway.end()
-            gateway.dfs = older
-            gateway.up()
-        s.s3 = s.s3_gateway.client()
-        s.must('fs', 'create', 'team/web', '-collection=fs@scratch')
-        s.must('s3', 'bucket', 'site', '-fs=team/web')
-        s.s3.put('site', 'page', bytes(BYTES)).must()
-        for name in links:
-            s.calls.link('web/page', 'web/' + name)
-        s.s3.put('site', 'page', headers={'x-amz-acl': 'public-read'}, acl='').must()
+        links = [f'link{x}' for x in range(s.begin_with_older_acls('linked')['LinkCount'])]
+        s.must('fs', 'set', 'team/web', '-collection=fs@scratch')
         time.sleep(5)
         s.backup.must()
         s.s3.put('site', 'later', bytes(BYTES)).must()
@@ -440,28 +444,18 @@ def acls_of_release_0_7_0_outlast_the_suspension(c):
 
 
 def an_upgrade_dates_the_bindings(c):
-    def install(program):
-        s.s3_gateway.end()
-        s.s3_gateway.dfs = program
-        s.s3 = s.s3_gateway.up().client()
-
-    older = released_program('85552a6d8')
     with Site() as s:
-        s.begin('-collection=fs@scratch')
-        install(older)
-        s.must('s3', 'bucket', 'site', '-fs=team', '-public')
-        s.s3.put('site', 'page', b'M' * BYTES).must()
-        install(o.dfs)
+        s.begin_with_older_acls('whole')
         time.sleep(30)
         c.ok('`dfs fs info` names the bucket', 's3://site' in s.must('fs', 'info', 'team'))
-        install(older)
-        c.equal('the release still serves it', s.s3.keys('site'), ['page'])
+        s.must('fs', 'set', 'team', '-collection=fs@scratch')
+        time.sleep(5)
         s.backup.must()
-        s.s3.put('site', 'page', b'T' * BYTES).must()
+        s.s3.put('site', 'file', b'T' * BYTES).must()
         time.sleep(5)
         s.back_up_during_outage()
         with restored(s) as r:
-            c.ok('it stays bound', r.s3.with_key(None).get('site', 'page').body == b'M' * BYTES, r.said)
+            c.ok('it stays bound', r.s3.with_key(None).get('site', 'file').body == bytes(BYTES), r.said)
 
 
 def an_unchanged_bucket_stays_bound(c):
@@ -550,17 +544,9 @@ def a_subvolume_keeps_the_name_of_an_earlier_directory(c):
 
 
 def restored_names_get_no_acls_of_release_0_7_0(c):
-    older, keys = released_program('85552a6d8'), ['directory/page', 'file', 'kept']
     with Site() as s:
-        s.begin('-collection=fs@scratch')
-        for gateway in s.gateway, s.s3_gateway:
-            gateway.end()
-            gateway.dfs = older
-            gateway.up()
-        s.s3 = s.s3_gateway.client()
-        s.must('s3', 'bucket', 'site', '-fs=team')
-        for key in keys:
-            s.s3.put('site', key, bytes(BYTES), headers={'x-amz-acl': 'public-read'}).must()
+        s.begin_with_older_acls('whole')
+        s.must('fs', 'set', 'team', '-collection=fs@scratch')
         time.sleep(5)
         s.backup.must()
         for name in 'directory', 'file':
