@@ -430,6 +430,8 @@ def acls_of_release_0_7_0_outlast_the_suspension(c):
         s.must('fs', 'set', 'team/web', '-collection=fs@scratch')
         time.sleep(5)
         s.backup.must()
+        for is_public in 'true', 'false':  # a change of access after the state of the files suspends the binding
+            s.must('s3', 'bucket', 'site', f'-public={is_public}')
         s.s3.put('site', 'later', bytes(BYTES)).must()
         time.sleep(5)
         s.back_up_during_outage()

@@ -128,7 +128,7 @@ def feature_version(g):
 
 
 def format_of_files(g):
-    status, output = g.tool('fs info', 'home', '-json')
+    status, output = g.tool('fs info', 'home', '-json', '-timeout=1s')
     return json.loads(output)['Format'] if status == 0 else output
 
 
@@ -195,7 +195,7 @@ def each_migration_is_killed(c, release):
         if release.has_files:
             gateway = g.fs_gateway()
             gateway.options.append(UNDO)
-            kills = kill_until(g, [gateway], '*; send P*', lambda: format_of_files(g) == LATEST_FORMAT)
+            kills = kill_until(g, [gateway], '*; send PUT *', lambda: format_of_files(g) == LATEST_FORMAT)
             c.ok(f'the holder was killed {kills} times', kills > 0)
         compare(c, g, release)
 
