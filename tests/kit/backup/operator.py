@@ -80,8 +80,7 @@ class Operator(AdvisedOperator):
         site.wait('free slots', lambda: ask(site.leader().master, '/col/delete?collection=filler')[0] < 300)
 
     def work(self):
-        newest_only = [] if self.is_old_release else ['-keep=0']
-        self.backup, self.backup_options, self.states = new_backup_path(), self.rng.choice([newest_only, ['-keep=1d']]), []
+        self.backup, self.backup_options, self.states = new_backup_path(), self.rng.choice([['-keep=0'], ['-keep=1d']]), []
         self.write(KINDS)
         if len(self.site.nodes) == 3 and self.rng.random() < 0.7:
             for collection in 's3', 'dfs-log', 'dfs-data':
