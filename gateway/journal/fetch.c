@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/timing.h"
+#include "net/sys/await.h"
 
 static void free_needle(struct fetch *f)
 {
@@ -101,4 +102,26 @@ void journal_fetch_release(struct fetch *f)
 {
     object_cancel(&f->op);
     free_needle(f);
+}
+
+static void on_awaited(struct fetch *f, int rc)
+{
+    sync_finish(f->awaited, rc);
+}
+
+int journal_fetch_await(const struct object_client *c, struct fetch *f)
+{
+    struct sync_wait outcome = {0};
+
+    if (fiber_is_cancelled())
+        return DFS_ECANCELLED;
+    f->awaited = &outcome;
+    f->req.done = on_awaited;
+    journal_fetch_start(c, f);
+    int rc = await_result(c->loop, &outcome, 0);
+
+    if (!outcome.is_done)
+        journal_fetch_release(f);
+    f->awaited = NULL;
+    return rc;
 }

@@ -32,11 +32,16 @@ struct fetch {
     struct bytes needle; /* until the next start or release */
     struct object_op op; /* op.error: why the read has failed or is still waiting */
     bool is_verified;    /* after a success: verify() has accepted these bytes.  Otherwise the caller checks them itself */
-    struct http_offload offload; /* private */
+
+    /* private */
+    struct http_offload offload;
+    struct sync_wait *awaited;
 };
 
 /* Starts the read that f->req describes. */
 void journal_fetch_start(const struct object_client *c, struct fetch *f);
+/* The waiting form (net/sys/await.h).  It sets req.done(). */
+int journal_fetch_await(const struct object_client *c, struct fetch *f);
 /* Ends the read without done() if it is running, and frees `needle`. */
 void journal_fetch_release(struct fetch *f);
 

@@ -8,6 +8,7 @@
 #include "gateway/journal/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/await.h"
 
 #define POLL_MS 100u /* each poll costs a group of masters a write to their log */
 
@@ -194,4 +195,25 @@ void pin_change_cancel(struct pin_change *p)
     loop_timer_release(&s->pause);
     free(s);
     p->state = NULL;
+}
+
+static void on_awaited(struct pin_change *p, int rc)
+{
+    sync_finish(p->arg, rc);
+}
+
+int pin_change_await(const struct journal_client *client, struct pin_change *p, uint64_t patience_ms)
+{
+    struct loop *loop = client->objects->loop;
+    struct sync_wait outcome = {0};
+
+    p->arg = &outcome;
+    p->done = on_awaited;
+    int rc = fiber_is_cancelled() ? DFS_ECANCELLED : pin_change_start(client, p);
+
+    if (rc == 0 && !await_for(loop, &outcome, patience_ms))
+        sync_finish(&outcome, DFS_ETIMEOUT);
+    pin_change_cancel(p);
+    p->arg = NULL;
+    return await_result(loop, &outcome, rc);
 }

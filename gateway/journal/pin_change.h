@@ -30,5 +30,7 @@ struct pin_change {
 int pin_change_start(const struct journal_client *client, struct pin_change *p);
 /* Ends the change without done(); it may still take effect.  Does nothing if it is not running. */
 void pin_change_cancel(struct pin_change *p);
+/* The waiting form (net/sys/await.h).  It sets `arg` and done(), and ends the change with DFS_ETIMEOUT after that time. */
+int pin_change_await(const struct journal_client *client, struct pin_change *p, uint64_t patience_ms);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "needle/check.h"
+#include "gateway/journal/fetch.h"
 #include "needle/err.h"
 
 #define PATIENCE_MS    10000u
@@ -42,51 +42,36 @@ static int add_runs(struct pinned_data *p, const struct dead_runs *runs)
     return 0;
 }
 
-static void on_list(struct fetch *f, int rc);
-
-static void read_next_list(struct pinned_data *p, int rc)
-{
-    const struct dead_lists *lists = &p->read.root.lists;
-
-    if (rc != 0 || p->lists_read == lists->count) {
-        p->done(p, rc);
-        return;
-    }
-    p->fetch.req = (struct fetch_request){.fid = lists->v[p->lists_read++].fid, .patience_ms = PATIENCE_MS, .done = on_list};
-    journal_fetch_start(p->client, &p->fetch);
-}
-
 /* The needles of a list that is lost would stay behind. */
-static void on_list(struct fetch *f, int rc)
+static int add_list(const struct object_client *c, struct pinned_data *p, struct fid fid)
 {
-    struct pinned_data *p = CONTAINER_OF(f, struct pinned_data, fetch);
+    struct fetch fetch = {.req = {.fid = fid, .patience_ms = PATIENCE_MS}};
     struct dead_runs runs = {0};
+    int rc = journal_fetch_await(c, &fetch);
 
     if (rc == 0)
-        rc = dead_list_decode(&p->read.root, f->needle, &runs);
+        rc = dead_list_decode(&p->read.root, fetch.needle, &runs);
     if (rc == 0)
         rc = add_runs(p, &runs);
     free(runs.v);
-    journal_fetch_release(f);
-    read_next_list(p, rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc);
+    journal_fetch_release(&fetch);
+    return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
 }
 
-static void on_root(struct root_read *r, int rc)
+int pinned_data_read(const struct object_client *c, struct pinned_data *p)
 {
-    struct pinned_data *p = r->arg;
+    const struct journal_root *root = &p->read.root;
 
-    if (rc == 0 && journal_pins_find(&r->root.pins, p->pin) == NULL)
+    p->read = (struct root_read){.id = p->journal_id};
+    int rc = root_read_await(c, &p->read);
+
+    if (rc == 0 && journal_pins_find(&root->pins, p->pin) == NULL)
         rc = DFS_ENOTFOUND;
     if (rc == 0)
-        rc = add_runs(p, &r->root.dead);
-    read_next_list(p, rc);
-}
-
-int pinned_data_start(const struct object_client *c, struct pinned_data *p)
-{
-    p->client = c;
-    p->read = (struct root_read){.id = p->journal_id, .arg = p, .done = on_root};
-    return root_read_start(c, &p->read);
+        rc = add_runs(p, &root->dead);
+    for (uint32_t i = 0; rc == 0 && i < root->lists.count; i++)
+        rc = add_list(c, p, root->lists.v[i].fid);
+    return rc;
 }
 
 enum membership pinned_data_test(const struct pinned_data *p, struct collection_volumes *collection)
@@ -108,9 +93,7 @@ enum membership pinned_data_test(const struct pinned_data *p, struct collection_
 
 void pinned_data_release(struct pinned_data *p)
 {
-    root_read_cancel(&p->read);
     root_read_release(&p->read);
-    journal_fetch_release(&p->fetch);
     id_table_release(&p->volumes);
     *p = (struct pinned_data){0};
 }

@@ -15,6 +15,7 @@
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/cluster/earlier_collections.h"
+#include "net/sys/await.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -45,31 +46,34 @@ struct entry {
 struct trash_sweeper {
     struct journal_client client;
     uint64_t keep_ms;
-    struct loop_timer timer;
-    enum { SWEEP_IDLE, SWEEP_LISTING, SWEEP_RELEASING, SWEEP_LOCATING, SWEEP_STOPPED } state;
+    struct fiber fiber;
+    struct sync_wait pause; /* a shortage ends it */
+    bool is_sweeping;
     uint64_t ended_ms;
     char short_collections[SHORT_MAX][JOURNAL_NAME_MAX]; /* of the next or the running sweep */
     uint32_t short_count;
     uint32_t surplus_left;            /* of the entries that go early, whatever their collection, because registers are many */
     uint32_t early_count, early_left; /* of the entries that a sweep releases before their time */
 
-    struct register_call call;
-    struct journal_register page[REGISTER_PAGE_MAX];
-    uint32_t listed; /* registers */
-    uint32_t at;     /* in the page, and then in the entries */
-    struct root_read read;
+    struct journal_collections collections;
+    struct collection_volumes *volumes[SHORT_MAX]; /* of each of short_collections, or NULL */
     struct entry *entries;
     uint32_t count, cap;
-    struct pin_change change;
+
+    /* The removal of an import may outlast the fiber. */
     struct vdisk *import;
-    struct pinned_data pinned;                     /* of the entry at `at`, while it is being located */
-    struct collection_volumes *volumes[SHORT_MAX]; /* of each of short_collections, or NULL */
-    bool has_asked;                                /* the masters about the volumes of that entry */
+    struct sync_wait import_removal;
+    char import_error[JOURNAL_ERROR_MAX];
 };
+
+static struct loop *loop_of(const struct trash_sweeper *s)
+{
+    return s->client.objects->loop;
+}
 
 static uint64_t now_ms(const struct trash_sweeper *s)
 {
-    return loop_now_ms(s->client.objects->loop);
+    return loop_now_ms(loop_of(s));
 }
 
 static uint64_t pause_ms(const struct trash_sweeper *s)
@@ -77,60 +81,23 @@ static uint64_t pause_ms(const struct trash_sweeper *s)
     return min_u64(max_u64(s->keep_ms / 4, PAUSE_MIN_MS), PAUSE_MAX_MS);
 }
 
-static void forget_volumes(struct trash_sweeper *s)
-{
-    for (uint32_t i = 0; i < SHORT_MAX; i++) {
-        collection_volumes_free(s->volumes[i]);
-        s->volumes[i] = NULL;
-    }
-}
-
-static void end_sweep(struct trash_sweeper *s)
-{
-    forget_volumes(s);
-    s->state = SWEEP_IDLE;
-    s->short_count = 0;
-    s->ended_ms = now_ms(s);
-    loop_timer_set(&s->timer, pause_ms(s));
-}
-
 /* ---- locating the data of an entry ---- */
 
-static void end_locating(struct trash_sweeper *s, enum benefit benefit)
+static enum membership test_short_collections(struct trash_sweeper *s, const struct pinned_data *pinned)
 {
-    pinned_data_release(&s->pinned);
-    s->entries[s->at].benefit = benefit;
-    s->state = SWEEP_RELEASING;
-    loop_timer_set(&s->timer, 0);
-}
+    enum membership result = MEMBERSHIP_OUTSIDE;
 
-static void on_pinned_data(struct pinned_data *p, int rc)
-{
-    struct trash_sweeper *s = p->arg;
+    for (uint32_t i = 0; i < s->short_count && result != MEMBERSHIP_INSIDE; i++) {
+        const char *name = s->short_collections[i];
 
-    if (rc != 0)
-        end_locating(s, BENEFIT_NONE);
-    else
-        loop_timer_set(&s->timer, 0);
-}
+        if (s->volumes[i] == NULL)
+            s->volumes[i] = collection_volumes_new(s->client.objects, name[0] != '\0' ? name : s->collections.data);
+        enum membership membership = s->volumes[i] != NULL ? pinned_data_test(pinned, s->volumes[i]) : MEMBERSHIP_OUTSIDE;
 
-static void start_locating(struct trash_sweeper *s, const struct entry *e)
-{
-    s->state = SWEEP_LOCATING;
-    s->has_asked = false;
-    s->pinned = (struct pinned_data){.journal_id = e->id, .pin = e->pin, .arg = s, .done = on_pinned_data};
-    loop_timer_cancel(&s->timer);
-    if (pinned_data_start(s->client.objects, &s->pinned) != 0)
-        end_locating(s, BENEFIT_NONE);
-}
-
-static enum membership test_short_collection(struct trash_sweeper *s, uint32_t index)
-{
-    const char *name = s->short_collections[index];
-
-    if (s->volumes[index] == NULL)
-        s->volumes[index] = collection_volumes_new(s->client.objects, name[0] != '\0' ? name : s->call.collections.data);
-    return s->volumes[index] != NULL ? pinned_data_test(&s->pinned, s->volumes[index]) : MEMBERSHIP_OUTSIDE;
+        if (membership != MEMBERSHIP_OUTSIDE)
+            result = membership;
+    }
+    return result;
 }
 
 static bool is_asking(const struct trash_sweeper *s)
@@ -142,54 +109,41 @@ static bool is_asking(const struct trash_sweeper *s)
 }
 
 /* A volume that is still unknown after one round of questions is offline, and nothing could be freed in it now. */
-static void continue_locating(struct trash_sweeper *s)
+static enum benefit locate(struct trash_sweeper *s, const struct entry *e)
 {
-    bool is_unknown = false;
+    struct pinned_data pinned = {.journal_id = e->id, .pin = e->pin};
+    int rc = pinned_data_read(s->client.objects, &pinned);
+    enum membership membership = rc == 0 ? test_short_collections(s, &pinned) : MEMBERSHIP_OUTSIDE;
 
-    if (s->has_asked && is_asking(s)) {
-        loop_timer_set(&s->timer, LOOKUP_POLL_MS);
-        return;
+    if (membership == MEMBERSHIP_UNKNOWN) {
+        do
+            rc = await_sleep(loop_of(s), LOOKUP_POLL_MS);
+        while (rc == 0 && is_asking(s));
+        if (rc == 0)
+            membership = test_short_collections(s, &pinned);
     }
-    for (uint32_t i = 0; i < s->short_count; i++) {
-        enum membership membership = test_short_collection(s, i);
-
-        if (membership == MEMBERSHIP_INSIDE) {
-            end_locating(s, BENEFIT_CERTAIN);
-            return;
-        }
-        is_unknown |= membership == MEMBERSHIP_UNKNOWN;
-    }
-    if (!is_unknown || s->has_asked) {
-        end_locating(s, BENEFIT_NONE);
-        return;
-    }
-    s->has_asked = true;
-    loop_timer_set(&s->timer, LOOKUP_POLL_MS);
+    pinned_data_release(&pinned);
+    return membership == MEMBERSHIP_INSIDE ? BENEFIT_CERTAIN : BENEFIT_NONE;
 }
 
 /* ---- releasing ---- */
 
-static void released(struct trash_sweeper *s, int rc, const char *error)
+static void warn_of_failure(const struct entry *e, int rc, const char *error)
 {
-    if (s->state != SWEEP_RELEASING)
-        return;
-    if (rc != 0 && rc != DFS_EBUSY && rc != DFS_ESTALE && rc != DFS_ENOTFOUND)
-        log_warning("cannot empty the trash of disk '%s': %s", s->entries[s->at - 1].disk, error);
-    loop_timer_set(&s->timer, 0);
-}
-
-static void on_unpinned(struct pin_change *p, int rc)
-{
-    released(p->arg, rc, p->error);
+    if (rc != 0 && rc != DFS_EBUSY && rc != DFS_ESTALE && rc != DFS_ENOTFOUND && !fiber_is_cancelled())
+        log_warning("cannot empty the trash of disk '%s': %s", e->disk, error[0] != '\0' ? error : dfs_err_text(rc));
 }
 
 static void on_import_removed(void *arg, int rc, const char *error)
 {
-    ((struct trash_sweeper *)arg)->import = NULL;
-    released(arg, rc, error);
+    struct trash_sweeper *s = arg;
+
+    s->import = NULL;
+    snprintf(s->import_error, sizeof s->import_error, "%s", rc != 0 ? error : "");
+    sync_finish(&s->import_removal, rc);
 }
 
-static int start_release(struct trash_sweeper *s, const struct entry *e)
+static void remove_import(struct trash_sweeper *s, const struct entry *e)
 {
     const struct vdisk_options removal = {.client = &s->client,
                                           .journal = {.name = e->disk, .id = e->id, .next_epoch = e->import_epoch},
@@ -197,11 +151,20 @@ static int start_release(struct trash_sweeper *s, const struct entry *e)
                                           .arg = s,
                                           .closed = on_import_removed};
 
-    if (e->import_epoch != 0)
-        return vdisk_open(&removal, &s->import);
-    s->change = (struct pin_change){.journal_id = e->id, .request = {.kind = JOURNAL_REQUEST_UNPIN}, .arg = s, .done = on_unpinned};
-    memcpy(s->change.request.name, e->pin, sizeof e->pin);
-    return pin_change_start(&s->client, &s->change);
+    s->import_removal = (struct sync_wait){0};
+    if (vdisk_open(&removal, &s->import) != 0)
+        return;
+    if (!await_for(loop_of(s), &s->import_removal, PATIENCE_MS))
+        vdisk_abort(s->import);
+    warn_of_failure(e, await_result(loop_of(s), &s->import_removal, 0), s->import_error);
+}
+
+static void unpin(struct trash_sweeper *s, const struct entry *e)
+{
+    struct pin_change change = {.journal_id = e->id, .request = {.kind = JOURNAL_REQUEST_UNPIN}};
+
+    memcpy(change.request.name, e->pin, sizeof e->pin);
+    warn_of_failure(e, pin_change_await(&s->client, &change, PATIENCE_MS), change.error);
 }
 
 static bool has_expired(struct trash_sweeper *s, const struct entry *e)
@@ -222,27 +185,20 @@ static bool admit_early(struct trash_sweeper *s, const struct entry *e)
     return true;
 }
 
-static void release_next(struct trash_sweeper *s)
+static void release_if_due(struct trash_sweeper *s, struct entry *e)
 {
-    const struct entry *e;
-    bool is_early;
+    bool is_early = !has_expired(s, e);
 
-    do {
-        if (s->at == s->count) {
-            end_sweep(s);
-            return;
-        }
-        e = &s->entries[s->at];
-        is_early = !has_expired(s, e);
-        if (is_early && e->benefit == BENEFIT_UNKNOWN && s->early_left > 0) {
-            start_locating(s, e);
-            return;
-        }
-        s->at++;
-    } while (is_early && !admit_early(s, e));
+    if (is_early && e->benefit == BENEFIT_UNKNOWN && s->early_left > 0)
+        e->benefit = locate(s, e);
+    if (fiber_is_cancelled() || (is_early && !admit_early(s, e)))
+        return;
     if (is_early)
         log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room", e->disk);
-    loop_timer_set(&s->timer, start_release(s, e) == 0 ? PATIENCE_MS : 0);
+    if (e->import_epoch != 0)
+        remove_import(s, e);
+    else
+        unpin(s, e);
 }
 
 /* ---- listing ---- */
@@ -259,56 +215,61 @@ static enum benefit benefit_of(const struct trash_sweeper *s, const struct journ
 {
     bool is_present_short = is_short(s, reg->collection);
 
-    DISK_COLLECTIONS_EACH (c, reg, s->call.collections.data)
+    DISK_COLLECTIONS_EACH (c, reg, s->collections.data)
         if (is_short(s, c.name) != is_present_short)
             return BENEFIT_UNKNOWN;
     return is_present_short ? BENEFIT_CERTAIN : BENEFIT_NONE;
 }
 
-static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created_s, uint64_t import_epoch)
+static void add_entry(struct trash_sweeper *s, const struct root_read *r, const char *pin, uint64_t created_s, uint64_t import_epoch)
 {
     if (!ARRAY_RESERVE(s->entries, s->cap, s->count + 1ull))
         return;
     struct entry *e = &s->entries[s->count++];
-    *e = (struct entry){.id = s->read.reg.id, .created_s = created_s, .import_epoch = import_epoch};
-    e->benefit = benefit_of(s, &s->read.reg);
-    memcpy(e->disk, s->read.root.name, sizeof e->disk);
+    *e = (struct entry){.id = r->reg.id, .created_s = created_s, .import_epoch = import_epoch};
+    e->benefit = benefit_of(s, &r->reg);
+    memcpy(e->disk, r->root.name, sizeof e->disk);
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }
 
 /* Dropping any pin, also one that does not exist, finishes the removal of a journal that has none. */
-static void on_root(struct root_read *r, int rc)
+static void list_disk(struct trash_sweeper *s, uint64_t id)
 {
-    struct trash_sweeper *s = r->arg;
-    const struct journal_pins *pins = &r->root.pins;
+    struct root_read r = {.id = id};
+    const struct journal_pins *pins = &r.root.pins;
+    int rc = root_read_await(s->client.objects, &r);
 
-    if (rc == 0 && r->lease_left_ms == 0 && r->root.is_removed && pins->count == 0)
-        add_entry(s, JOURNAL_UNDO_PREFIX, 0, 0);
-    if (rc == 0 && r->lease_left_ms == 0 && disk_is_import(r->reg.name))
-        add_entry(s, "", 0, r->reg.epoch + 1);
+    if (rc == 0 && r.lease_left_ms == 0 && r.root.is_removed && pins->count == 0)
+        add_entry(s, &r, JOURNAL_UNDO_PREFIX, 0, 0);
+    if (rc == 0 && r.lease_left_ms == 0 && disk_is_import(r.reg.name))
+        add_entry(s, &r, "", 0, r.reg.epoch + 1);
     for (uint32_t i = 0; rc == 0 && i < pins->count; i++)
         if (journal_pin_is_undo(pins->v[i].name))
-            add_entry(s, pins->v[i].name, pins->v[i].created_s, 0);
-    root_read_release(r);
-    loop_timer_set(&s->timer, 0);
+            add_entry(s, &r, pins->v[i].name, pins->v[i].created_s, 0);
+    root_read_release(&r);
 }
 
-static void on_page(struct register_call *call, int rc)
+static int list_entries(struct trash_sweeper *s)
 {
-    struct trash_sweeper *s = call->arg;
+    struct journal_register page[REGISTER_PAGE_MAX];
+    uint32_t listed = 0;
 
-    if (rc != 0)
-        end_sweep(s);
-    else
-        loop_timer_set(&s->timer, 0);
-}
+    s->count = s->surplus_left = 0;
+    for (uint64_t after_id = 0;; after_id = page[REGISTER_PAGE_MAX - 1].id) {
+        struct register_call call = {.op = REGISTER_LIST, .reg.id = after_id, .page = page};
+        int rc = s->client.objects->masters != NULL ? register_call_await(s->client.objects, &call) : DFS_EUNAVAILABLE;
 
-static void read_page(struct trash_sweeper *s, uint64_t after_id)
-{
-    s->at = 0;
-    s->call = (struct register_call){.op = REGISTER_LIST, .reg.id = after_id, .page = s->page, .arg = s, .done = on_page};
-    if (s->client.objects->masters == NULL || register_call_start(s->client.objects, &s->call) != 0)
-        end_sweep(s);
+        if (rc != 0)
+            return rc;
+        s->collections = call.collections;
+        for (const struct journal_register *reg = page; reg < page + call.page_count; reg++) {
+            s->surplus_left += ++listed > REGISTERS_MANY;
+            if (reg->kind == JOURNAL_KIND_DISK && (reg->usage.pins > 0 || reg->name[0] == '\0' || disk_is_import(reg->name)))
+                list_disk(s, reg->id);
+        }
+        if (call.page_count < REGISTER_PAGE_MAX)
+            return 0;
+    }
 }
 
 static int compare_ages(const void *left, const void *right)
@@ -318,32 +279,10 @@ static int compare_ages(const void *left, const void *right)
     return (a->created_s > b->created_s) - (a->created_s < b->created_s);
 }
 
-static void list_next(struct trash_sweeper *s)
-{
-    while (s->at < s->call.page_count) {
-        const struct journal_register *reg = &s->page[s->at++];
-
-        s->surplus_left += ++s->listed > REGISTERS_MANY;
-        s->read = (struct root_read){.id = reg->id, .arg = s, .done = on_root};
-        if (reg->kind == JOURNAL_KIND_DISK && (reg->usage.pins > 0 || reg->name[0] == '\0' || disk_is_import(reg->name)) &&
-            root_read_start(s->client.objects, &s->read) == 0)
-            return;
-    }
-    if (s->call.page_count == REGISTER_PAGE_MAX) {
-        read_page(s, s->page[REGISTER_PAGE_MAX - 1].id);
-        return;
-    }
-    if (s->count > 0)
-        qsort(s->entries, s->count, sizeof *s->entries, compare_ages);
-    s->state = SWEEP_RELEASING;
-    s->at = 0;
-    release_next(s);
-}
-
 /* ---- the sweeper ---- */
 
 /* While space stays short, each sweep releases twice as many entries early as the one before. */
-static void begin_sweep(struct trash_sweeper *s)
+static void sweep(struct trash_sweeper *s)
 {
     bool follows = now_ms(s) < s->ended_ms + 4 * PAUSE_MIN_MS;
     bool needs_room = s->short_count > 0;
@@ -351,27 +290,31 @@ static void begin_sweep(struct trash_sweeper *s)
     s->early_count = !needs_room ? 0 : follows ? (uint32_t)min_u64(2ull * s->early_count, s->count) : 0;
     s->early_count += needs_room && s->early_count == 0;
     s->early_left = s->early_count;
-    s->surplus_left = 0;
-    s->state = SWEEP_LISTING;
-    s->count = s->listed = 0;
-    read_page(s, 0);
+    if (list_entries(s) != 0 || s->count == 0)
+        return;
+    qsort(s->entries, s->count, sizeof *s->entries, compare_ages);
+    for (uint32_t i = 0; i < s->count; i++)
+        release_if_due(s, &s->entries[i]);
+    for (uint32_t i = 0; i < SHORT_MAX; i++) {
+        collection_volumes_free(s->volumes[i]);
+        s->volumes[i] = NULL;
+    }
 }
 
-static void step(void *arg)
+static void run(struct fiber *fiber)
 {
-    struct trash_sweeper *s = arg;
+    struct trash_sweeper *s = CONTAINER_OF(fiber, struct trash_sweeper, fiber);
 
-    pin_change_cancel(&s->change);
-    if (s->import != NULL)
-        vdisk_abort(s->import);
-    else if (s->state == SWEEP_IDLE)
-        begin_sweep(s);
-    else if (s->state == SWEEP_LISTING)
-        list_next(s);
-    else if (s->state == SWEEP_RELEASING)
-        release_next(s);
-    else if (s->state == SWEEP_LOCATING)
-        continue_locating(s);
+    await_for(loop_of(s), &s->pause, min_u64(pause_ms(s), FIRST_PAUSE_MS));
+    while (!fiber_is_cancelled()) {
+        s->is_sweeping = true;
+        sweep(s);
+        s->is_sweeping = false;
+        s->short_count = 0;
+        s->ended_ms = now_ms(s);
+        s->pause = (struct sync_wait){0};
+        await_for(loop_of(s), &s->pause, pause_ms(s));
+    }
 }
 
 int trash_sweeper_new(const struct journal_client *client, double undo_days, struct trash_sweeper **out)
@@ -382,31 +325,29 @@ int trash_sweeper_new(const struct journal_client *client, double undo_days, str
         return DFS_ENOMEM;
     s->client = cleaner_client(client);
     s->keep_ms = (uint64_t)(undo_days * DAY_MS);
-    loop_timer_init(&s->timer, client->objects->loop, step, s);
-    loop_timer_set(&s->timer, min_u64(pause_ms(s), FIRST_PAUSE_MS));
+    s->fiber.run = run;
+    int rc = fiber_start(client->objects->loop, &s->fiber);
+
+    if (rc != 0) {
+        free(s);
+        return rc;
+    }
     *out = s;
     return 0;
 }
 
 void trash_sweeper_make_room(struct trash_sweeper *s, const char *collection)
 {
-    if (s->state != SWEEP_IDLE || now_ms(s) < s->ended_ms + PAUSE_MIN_MS)
+    if (s->is_sweeping || now_ms(s) < s->ended_ms + PAUSE_MIN_MS)
         return;
     if (!is_short(s, collection) && s->short_count < SHORT_MAX)
         snprintf(s->short_collections[s->short_count++], JOURNAL_NAME_MAX, "%s", collection);
-    loop_timer_set(&s->timer, 0);
+    sync_finish(&s->pause, 0);
 }
 
 void trash_sweeper_stop(struct trash_sweeper *s)
 {
-    s->state = SWEEP_STOPPED;
-    loop_timer_cancel(&s->timer);
-    register_call_cancel(&s->call);
-    root_read_cancel(&s->read);
-    root_read_release(&s->read);
-    pinned_data_release(&s->pinned);
-    forget_volumes(s);
-    step(s);
+    fiber_cancel(&s->fiber);
 }
 
 bool trash_sweeper_is_busy(const struct trash_sweeper *s)
@@ -419,7 +360,7 @@ void trash_sweeper_free(struct trash_sweeper *s)
     if (s == NULL)
         return;
     CHECK(s->import == NULL);
-    loop_timer_release(&s->timer);
+    fiber_cancel(&s->fiber);
     free(s->entries);
     free(s);
 }
