@@ -221,7 +221,8 @@ static enum benefit benefit_of(const struct trash_sweeper *s, const struct journ
     return is_present_short ? BENEFIT_CERTAIN : BENEFIT_NONE;
 }
 
-static void add_entry(struct trash_sweeper *s, const struct root_read *r, const char *pin, uint64_t created_s, uint64_t import_epoch)
+static void add_entry(struct trash_sweeper *s, const struct root_read *r, const char *pin, uint64_t created_s,
+                      uint64_t import_epoch)
 {
     if (!ARRAY_RESERVE(s->entries, s->cap, s->count + 1ull))
         return;
