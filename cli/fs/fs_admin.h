@@ -20,8 +20,9 @@ void fs_admin_close(struct fs_admin *a);
 /* Sets the error line, and returns rc. */
 #define fs_admin_fail(a, rc, ...) (journal_admin_fail(&(a)->client.admin, rc, __VA_ARGS__), (rc))
 
+/* For the functions of gateway/fs/admin. */
 struct fs_caller fs_admin_caller(struct fs_admin *a);
-/* Short forms of the functions of gateway/fs/admin. */
+/* Short forms of those. */
 #define fs_admin_call(a, ...)            fs_caller_call(fs_admin_caller(a), __VA_ARGS__)
 #define fs_admin_get_entry(a, ...)       fs_find_entry(fs_admin_caller(a), __VA_ARGS__)
 #define fs_admin_list_entries(a, ...)    fs_list_entries(fs_admin_caller(a), __VA_ARGS__)

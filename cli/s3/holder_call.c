@@ -7,7 +7,8 @@
 static int follow_binding(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
     struct partition_client *client = c.arg;
-    const struct bucket_holders holders = {.client = &client->admin.client, .buckets = c.partitions, .file_systems = &client->file_systems};
+    const struct bucket_holders holders = {
+        .client = &client->admin.client, .buckets = c.partitions, .file_systems = &client->file_systems};
     struct wait_notice notice = {.what = "the gateway of the bucket", .name = bucket->entry->name};
 
     wait_notice_begin(&notice, c.loop, c.timeout_ms);
@@ -29,7 +30,8 @@ static int send_call(struct s3_caller c, const S3__Bucket *bucket, S3__Call *cal
     struct bytes request = arena_pack(c.arena, &call->base);
     if (request.p == NULL)
         return error_line_take(c.error, DFS_ENOMEM, NULL);
-    int rc = partition_client_call(client, bucket != NULL ? bucket->entry->partition : 0, request, s3_call_changes(call), &response);
+    uint32_t index = bucket != NULL ? bucket->entry->partition : 0;
+    int rc = partition_client_call(client, index, request, s3_call_changes(call), &response);
     if (rc != 0)
         return rc;
     *out = arena_unpack(c.arena, &s3__result__descriptor, response);

@@ -7,6 +7,7 @@
 #include "gateway/s3/admin/buckets.h"
 #include "gateway/s3/admin/keys.h"
 
+/* For the functions of gateway/s3/admin. */
 struct s3_caller holder_caller(struct partition_client *c, struct arena *arena);
 /* The short form of s3_caller_call(). */
 #define holder_call(c, arena, ...) s3_caller_call(holder_caller(c, arena), __VA_ARGS__)

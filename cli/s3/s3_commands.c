@@ -648,6 +648,7 @@ static int publish(struct command_run *run, const S3__BucketEntry *entry, S3__Bi
 static int apply_to_bucket(struct command_run *run)
 {
     bool sets_collection = run->options->collection[0] != '\0';
+    bool asks_for_implicit_dirs = run->options->sets_switch[SWITCH_IMPLICIT_DIRS] && run->options->switches[SWITCH_IMPLICIT_DIRS];
     S3__BucketEntry *entry = NULL;
     S3__Binding *binding = NULL;
     S3__Result *result = NULL;
@@ -665,7 +666,7 @@ static int apply_to_bucket(struct command_run *run)
         rc = s3_collections_check(run);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
-    if (rc == 0 && binding == NULL && run->options->sets_switch[SWITCH_IMPLICIT_DIRS] && run->options->switches[SWITCH_IMPLICIT_DIRS])
+    if (rc == 0 && binding == NULL && asks_for_implicit_dirs)
         rc = s3_binding_require(run, is_new ? NULL : entry);
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);

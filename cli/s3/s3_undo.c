@@ -184,7 +184,8 @@ static int restore_bucket(struct command *c, S3__DeletedBucket *deleted, S3__Buc
 
     *out = deleted->entry;
     if (!c->o->dry_run &&
-        (rc = s3_caller_call_for_entry(holder_caller(&c->client, &c->arena), S3_CALL(RESTORE_ENTRY, restore_entry, deleted), out)) == 0)
+        (rc = s3_caller_call_for_entry(holder_caller(&c->client, &c->arena), S3_CALL(RESTORE_ENTRY, restore_entry, deleted),
+                                       out)) == 0)
         rc = create_from_entry(c, *out);
     struct undone item = {.kind = "bucket", .name = bytes_str(c->target.bucket), .lost_s = deleted->time_ms / 1000};
 

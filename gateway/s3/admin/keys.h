@@ -5,6 +5,7 @@
 
 #include "gateway/s3/admin/caller.h"
 
+/* The result has the keys and the roles. */
 int s3_admin_list_keys(struct s3_caller c, S3__Result **out);
 /* Both set *out to NULL after an error.  Only the first returns the permits. */
 int s3_admin_get_key(struct s3_caller c, const char *id, S3__AccessKey **out);
