@@ -13,11 +13,19 @@
 #define GATEWAYS_WAIT_MS 15000u
 #define GATEWAYS_POLL_MS 250u
 
+static void cancel(struct plan_change *p)
+{
+    root_read_cancel(&p->read);
+    root_read_release(&p->read);
+    repeated_call_cancel(&p->call);
+    pin_change_cancel(&p->change);
+}
+
 static void finish(struct plan_change *p, int rc, const char *error)
 {
     snprintf(p->error, sizeof p->error, "%s", error);
-    plan_change_cancel(p);
-    p->done(p, rc);
+    cancel(p);
+    sync_finish(p->outcome, rc);
 }
 
 static void on_stored(struct pin_change *change, int rc)
@@ -114,7 +122,7 @@ static void on_root(struct root_read *r, int rc)
     }
 }
 
-int plan_change_start(const struct journal_client *client, struct plan_change *p)
+static int start(const struct journal_client *client, struct plan_change *p)
 {
     p->client = client;
     p->started_ms = loop_now_ms(client->objects->loop);
@@ -122,28 +130,14 @@ int plan_change_start(const struct journal_client *client, struct plan_change *p
     return root_read_start(client->objects, &p->read);
 }
 
-void plan_change_cancel(struct plan_change *p)
-{
-    root_read_cancel(&p->read);
-    root_read_release(&p->read);
-    repeated_call_cancel(&p->call);
-    pin_change_cancel(&p->change);
-}
-
-static void on_awaited(struct plan_change *p, int rc)
-{
-    sync_finish(p->arg, rc);
-}
-
 int plan_change_await(const struct journal_client *client, struct plan_change *p)
 {
     struct sync_wait outcome = {0};
 
-    p->arg = &outcome;
-    p->done = on_awaited;
-    int rc = AWAIT(client->objects->loop, &outcome, plan_change_start(client, p));
+    p->outcome = &outcome;
+    int rc = AWAIT(client->objects->loop, &outcome, start(client, p));
 
-    plan_change_cancel(p);
-    p->arg = NULL;
+    cancel(p);
+    p->outcome = NULL;
     return rc;
 }

@@ -7,16 +7,12 @@
 #include "gateway/journal/repeated_call.h"
 #include "gateway/journal/root_ops.h"
 
-/* The caller owns it, zeroes it, sets the fields down to done(), and keeps it until done(). */
+/* The caller owns it, zeroes it, and sets the first four fields. */
 struct plan_change {
     char journal[JOURNAL_NAME_MAX];
     struct snapshot_plan plan;
     uint64_t subvolumes; /* how many the file system has */
     bool may_shorten;    /* or end the stored plan */
-    void *arg;
-    /* Once, never inside the start.  DFS_EDENIED: it would cost snapshots without a confirmation.  DFS_ETOOBIG: it does not fit
-     * the limits.  DFS_EUNSUPPORTED: a node is too old.  Those of root_read and pin_change. */
-    void (*done)(struct plan_change *p, int rc);
 
     bool has_changed, has_shortened;
     bool needs_confirmation;   /* it has failed only for lack of `may_shorten` */
@@ -25,17 +21,15 @@ struct plan_change {
 
     /* private */
     const struct journal_client *client;
+    struct sync_wait *outcome;
     uint64_t started_ms;
     struct root_read read;
     struct repeated_call call;
     struct pin_change change;
 };
 
-/* Returns 0 if done() will be called; DFS_ENOMEM, DFS_EINVAL. */
-int plan_change_start(const struct journal_client *client, struct plan_change *p);
-/* Ends the change without done(); it may still take effect.  Does nothing if it is not running. */
-void plan_change_cancel(struct plan_change *p);
-/* The waiting form (net/sys/await.h).  It sets `arg` and done(). */
+/* Waits (net/sys/await.h).  DFS_EDENIED: it would cost snapshots without a confirmation.  DFS_ETOOBIG: it does not fit the limits.
+ * DFS_EUNSUPPORTED: a node is too old.  Those of root_read and pin_change. */
 int plan_change_await(const struct journal_client *client, struct plan_change *p);
 
 #endif
