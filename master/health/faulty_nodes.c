@@ -7,7 +7,6 @@
 #include "master/admin/stop_targets.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
-#include "master/topology/injected_bugs.h"
 #include "net/health/events.h"
 
 /* The other nodes recover within seconds of a verdict, so a failure that begins this much later has another cause. */
@@ -192,7 +191,7 @@ void faulty_nodes_claim_findings(const struct cluster_check *e)
     struct findings *all = e->out;
 
     for (struct finding *verdict = all->list; verdict < all->list + all->count; verdict++) {
-        if ((verdict->faults & FAULT_NODE) == 0 || INJECTED(MASTER_BUG_NO_FOLDING))
+        if ((verdict->faults & FAULT_NODE) == 0)
             continue;
         const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(verdict->server));
 

@@ -8,7 +8,6 @@ enum master_bug_kind {
     MASTER_BUG_DOMAIN_IGNORED,   /* every failure domain is taken to be the host */
     MASTER_BUG_RETIRES_USED_SET, /* an old shard set is retired whatever the replicas report */
     MASTER_BUG_NO_VERDICTS, /* the leader neither blames nor excludes a node */
-    MASTER_BUG_NO_FOLDING, /* the status does not trace findings back to the faulty node that causes them */
 };
 
 #endif

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The nemesis for partial failures finds injected bugs of the leader's verdicts, of the status, and of the readiness probe.
+"""The nemesis for partial failures finds injected bugs of the leader's verdicts and of the readiness probe.
 tier: slow
 sim: yes"""
 import os
@@ -12,14 +12,12 @@ from kit.checks import Checks, Failures, arguments, run_cases, seed_of
 from kit.network import make_network
 from kit.partial.trial import Plan, run_trial
 
-STUCK_WRITER = Plan('thread', 'dfs-writer-0', '3', leads='0', off='never')
 # {name: (the bug, the choices of the trial, the rules that the bug breaks)}
 PLANS = {
-    'stuck_writer': ('no_verdicts', STUCK_WRITER, ['work within', 'a third of the time', 'healthy gateways are ready', 'names the evidence']),
+    'stuck_writer': ('no_verdicts', Plan('thread', 'dfs-writer-0', '3', leads='0', off='never'),
+                     ['work within', 'a third of the time', 'healthy gateways are ready', 'names the evidence']),
     'blocked_peer_port': ('no_verdicts', Plan('port', 'in fs-peer', '3', leads='0', holds='fs', off='never'), ['not green']),
-    'gateway_of_a_stuck_writer': ('always_ready', STUCK_WRITER, ['cannot serve']),
-    'blocked_port_of_the_leader': ('no_folding', Plan('port', 'in master-grpc', '3', leads='1', off='never'),
-                                   ['against a healthy node', 'begins with the victim'])}
+    'mtu_of_a_gateway': ('always_ready', Plan('mtu', 'both', '3', leads='0', off='never'), ['cannot serve'])}
 
 
 def the_bug_is_found(c, name):

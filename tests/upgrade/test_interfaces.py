@@ -33,7 +33,8 @@ S3_STEPS = 300
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
     'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false'],
-    'cluster': [r'dfs s3 bucket (site|bound) .*ImplicitDirs = False', 'dfs undo fs://team/missing .*exits with 0'],
+    'cluster': [r'dfs s3 bucket (site|bound) .*ImplicitDirs = False', 'dfs undo fs://team/missing .*exits with 0',
+                r'\.Acls = True'],  # -acl has no effect, because every mount enforces ACLs
     's3': [],
 }
 # Whether a report has these depends on its moment.
