@@ -13,7 +13,7 @@
 #include "cli/restore/kinds.h"
 #include "cli/restore/omissions.h"
 #include "cli/restore/quota_plan.h"
-#include "cli/restore/stamp_copy.h"
+#include "cli/restore/info_copy.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -37,7 +37,7 @@ struct name {
     uint64_t saved_id; /* first, for order_by_u64() */
     const struct directory *parent;
     char *text;
-    struct stamp_state state; /* that the inode is to have; in the arena of the worker that restores it */
+    struct info_state state; /* that the inode is to have; in the arena of the worker that restores it */
 
     /* What has the name now. */
     uint64_t present_id; /* 0: nothing */
@@ -129,7 +129,7 @@ static int plan_state(struct worker *w, const struct tree_restore *t, const Fs__
 {
     size_t kept = is_in_saved_place(t) ? count : 0;
 
-    if (!t->copy.keeps_stamps)
+    if (!t->copy.keeps_info)
         return 0;
     struct saved_name *places = arena_array(&w->arena, count, sizeof *places);
 
@@ -137,7 +137,7 @@ static int plan_state(struct worker *w, const struct tree_restore *t, const Fs__
         return DFS_ENOMEM;
     for (size_t i = 0; i < kept; i++)
         places[i] = (struct saved_name){.directory = names[i].parent->saved_id, .text = names[i].text};
-    int rc = stamp_copy_plan(w, &t->copy, saved, places, kept, &names[0].state);
+    int rc = info_copy_plan(w, &t->copy, saved, places, kept, &names[0].state);
 
     for (size_t i = 1; i < count; i++)
         names[i].state = names[0].state;
@@ -196,13 +196,13 @@ static bool is_readable(struct worker *w, const struct tree_restore *t, const Fs
 
 static int compare_metadata(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *n)
 {
-    struct stamp_state present;
+    struct info_state present;
     int rc = inode_has_saved_xattrs(w, &t->copy, saved->inode, n->present_id, &n->is_same);
 
-    if (rc != 0 || !n->is_same || !t->copy.keeps_stamps || !S_ISREG(saved->inode->mode))
+    if (rc != 0 || !n->is_same || !t->copy.keeps_info || !S_ISREG(saved->inode->mode))
         return rc;
-    rc = stamp_copy_read(w, &t->copy, n->present_id, &present);
-    return rc != 0 ? rc : stamp_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &n->is_same);
+    rc = info_copy_read(w, &t->copy, n->present_id, &present);
+    return rc != 0 ? rc : info_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &n->is_same);
 }
 
 /* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
@@ -325,20 +325,20 @@ static int postpone_or_stop(struct worker *w, struct tree_restore *t, const stru
 static int check_link_target(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, const struct name *names,
                              size_t count, uint64_t *id)
 {
-    struct stamp_state present;
+    struct info_state present;
     bool is_read = false, may_link = true;
     int rc = 0;
 
-    if (*id == 0 || !t->copy.keeps_stamps || !S_ISREG(saved->inode->mode))
+    if (*id == 0 || !t->copy.keeps_info || !S_ISREG(saved->inode->mode))
         return 0;
     for (const struct name *n = names; n < names + count && rc == 0 && may_link; n++) {
         if (!is_written(w, n))
             continue;
         if (!is_read)
-            rc = stamp_copy_read(w, &t->copy, *id, &present);
+            rc = info_copy_read(w, &t->copy, *id, &present);
         is_read = true;
         if (rc == 0)
-            rc = stamp_copy_may_link(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &may_link);
+            rc = info_copy_may_link(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &may_link);
         if (rc == 0 && !may_link) {
             printf("%s/%s gets a file of its own, because as a hard link it would not have its saved S3 ACL\n", n->parent->address,
                    n->text);
@@ -451,12 +451,12 @@ static int restore_key(struct worker *w, const struct tree_restore *t, const Fs_
                        Fs__Inode *directory, bool *is_reported)
 {
     const struct tool_options *o = w->run->options;
-    struct stamp_state present;
+    struct info_state present;
     bool is_same = false;
-    int rc = stamp_copy_read(w, &t->copy, directory->id, &present);
+    int rc = info_copy_read(w, &t->copy, directory->id, &present);
 
     if (rc == 0 && !o->overwrite)
-        rc = stamp_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &is_same);
+        rc = info_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &is_same);
     if (rc != 0 || is_same)
         return rc;
     if (!present.is_implicit && !o->overwrite) {
@@ -468,7 +468,7 @@ static int restore_key(struct worker *w, const struct tree_restore *t, const Fs_
     if (!o->dry_run && present.is_implicit)
         rc = directory_copy_key_xattrs(w, &t->copy, saved->inode, directory->id, &directory->xattrs);
     if (rc == 0 && !o->dry_run)
-        rc = stamp_copy_write(w, &t->copy, saved, n->state, directory->id);
+        rc = info_copy_write(w, &t->copy, saved, n->state, directory->id);
     if (rc == 0 && present.is_implicit && !n->state.is_implicit)
         worker_count_restored(w, 0);
     return rc;
@@ -592,7 +592,7 @@ static int restore_directory(struct worker *w, struct tree_restore *t, const Fs_
     if (is_selected || strcmp(t->from.path, t->to.path) == 0)
         rc = plan_state(w, t, saved, n, 1);
     else /* the backup has no such directory, and so no such key */
-        n->state.is_implicit = t->copy.keeps_stamps;
+        n->state.is_implicit = t->copy.keeps_info;
     if (rc == 0)
         rc = look_up(w, t, n, &present);
     if (rc != 0)
@@ -606,7 +606,7 @@ static int restore_directory(struct worker *w, struct tree_restore *t, const Fs_
         d.subvolume = found.subvolume;
         if (found.subvolume == found.id && becomes_subvolume(saved, n, is_selected))
             rc = root_is_unused(w, t, d.id, &d.is_unfinished);
-        if (rc == 0 && is_selected && t->copy.keeps_stamps && found.subvolume != found.id)
+        if (rc == 0 && is_selected && t->copy.keeps_info && found.subvolume != found.id)
             rc = restore_key(w, t, saved, n, &found, &d.is_reported);
         if (rc == 0)
             rc = reuse_directory(w, t, saved->inode, &found, &d);
@@ -883,7 +883,7 @@ static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inod
     d.is_new = t->copy.target.id == 0;
     d.id = d.is_new ? 0 : FS_ROOT_ID;
     if (rc == 0 && !d.is_new)
-        rc = stamp_copy_prepare(w, &t->copy);
+        rc = info_copy_prepare(w, &t->copy);
     if (rc == 0 && d.is_selected && !d.is_new && !d.is_unfinished)
         rc = root_is_unused(w, t, FS_ROOT_ID, &d.is_unfinished);
     if (rc == 0 && !d.is_new)

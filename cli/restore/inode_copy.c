@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "cli/restore/stamp_copy.h"
+#include "cli/restore/info_copy.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/store/xattr_rows.h"
 #include "gateway/service/outcome.h"
@@ -573,8 +573,8 @@ int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *
     p.id = result->inodes[0]->id;
     snprintf(p.collection, sizeof p.collection, "%s", t->collection != NULL ? t->collection : result->collection);
     rc = fill_inode(&p, saved->content);
-    if (rc == 0 && (to.state.stamp.n != 0 || to.state.is_implicit))
-        rc = stamp_copy_write(w, t, saved, to.state, p.id);
+    if (rc == 0 && (to.state.info.n != 0 || to.state.is_implicit))
+        rc = info_copy_write(w, t, saved, to.state, p.id);
     if (rc == 0 && !is_in_place)
         rc = rename_into_place(w, t, create->name, to, w->run->options->overwrite && !S_ISDIR(create->mode));
     if (rc == 0)

@@ -12,14 +12,14 @@ struct tree_copy {
     struct saved_tree source;
     Fs__Entry target;
     const char *collection; /* for all needles, in its normal form; NULL: those that the target names */
-    bool keeps_stamps;      /* see stamp_copy.h */
+    bool keeps_info;      /* see info_copy.h */
 
-    const struct saved_binding *bindings; /* of the source, if stamps are kept */
+    const struct saved_binding *bindings; /* of the source, if object info is kept */
 };
 
-/* What S3 has said about an inode, as in net/pb/stamps.proto.  Zeroed, it is that of a new one. */
-struct stamp_state {
-    struct bytes stamp;
+/* What S3 has said about an inode, as in net/pb/object_info.proto.  Zeroed, it is that of a new one. */
+struct info_state {
+    struct bytes info;
     bool is_implicit;
 };
 
@@ -28,7 +28,7 @@ struct place {
     uint64_t directory;
     struct bytes name;
     bool is_free;             /* as far as the run knows */
-    struct stamp_state state; /* for a new inode */
+    struct info_state state; /* for a new inode */
 };
 
 /* Calls the target, which ignores its quotas; see quota_plan.h.  `expected` is an errno that is returned without a cause, or 0. The

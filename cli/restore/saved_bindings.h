@@ -3,11 +3,11 @@
 #define DFS_CLI_RESTORE_SAVED_BINDINGS_H
 
 #include "cli/restore/run.h"
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 
 struct saved_binding {
     const struct saved_binding *next;
-    struct stamp_bucket bucket;
+    struct acl_scope bucket;
     uint64_t subvolume; /* 0: the files outside all subvolumes */
 };
 

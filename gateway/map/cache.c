@@ -194,7 +194,7 @@ void lsm_cache_forget(struct map_cache *cache, struct lsm_table *table)
 void lsm_holds_begin(struct lsm_holds *h, struct lsm_fetcher *f, uint64_t limit_bytes)
 {
     CHECK(h->count == 0);
-    *h = (struct lsm_holds){.fetcher = f, .v = h->v, .cap = h->cap, .stamp = ++f->cache->stamp, .limit_bytes = limit_bytes};
+    *h = (struct lsm_holds){.fetcher = f, .v = h->v, .cap = h->cap, .serial = ++f->cache->serial, .limit_bytes = limit_bytes};
 }
 
 bool lsm_holds_are_ready(struct lsm_holds *h)
@@ -243,7 +243,7 @@ static int hold(struct lsm_holds *h, struct lsm_table *table, uint32_t slot, str
         h->is_at_limit = true;
         return DFS_EAGAIN;
     }
-    if (page == NULL || page->stamp != h->stamp) {
+    if (page == NULL || page->serial != h->serial) {
         if (!ARRAY_RESERVE(h->v, h->cap, max_u64(h->count + 1ull, 16)))
             return DFS_ENOMEM;
         if (page == NULL) { /* its first hold is the fetcher's */
@@ -254,7 +254,7 @@ static int hold(struct lsm_holds *h, struct lsm_table *table, uint32_t slot, str
         }
         if (page->holds++ == 0)
             leave_idle_list(idle_list_of(f->cache, page), page);
-        page->stamp = h->stamp;
+        page->serial = h->serial;
         h->v[h->count++] = page;
         h->bytes += size_of(page);
     }

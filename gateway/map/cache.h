@@ -20,7 +20,7 @@ struct lsm_page {
     bool is_queued;         /* it is being fetched, and its read has not begun */
     bool needs_verify;      /* the first read has failed */
     bool is_spent;          /* a compaction has passed it, so it is freed with its last hold */
-    uint64_t stamp;         /* of the set that took the last hold */
+    uint64_t serial;         /* of the set that took the last hold */
     struct lsm_block block; /* unless it is a filter */
     TAILQ_ENTRY(lsm_page) link; /* in the queue of a fetcher, in a read, or among the idle pages */
     char data[];
@@ -46,7 +46,7 @@ struct map_cache {
         struct lsm_pages pages; /* the least recently used first */
         uint64_t bytes;
     } idle_data, idle_metadata;
-    uint64_t stamp;
+    uint64_t serial;
 
     struct lsm_sizes sizes;
     uint64_t manifest_bytes; /* the capacity of each map: see capacity.h */
@@ -78,7 +78,7 @@ struct lsm_holds {
     struct lsm_page **v;
     uint32_t count, cap;
     uint32_t ready; /* none of that many first pages is being fetched */
-    uint64_t stamp, bytes;
+    uint64_t serial, bytes;
     uint64_t limit_bytes; /* a set of this size asks for no further page */
     bool is_at_limit;     /* that has happened */
 };

@@ -354,10 +354,10 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
     return !c->invalid || may_be_invalid;
 }
 
-uint64_t tls_plan_stamp(const struct tls_plan *p)
+uint64_t tls_plan_etag(const struct tls_plan *p)
 {
     const struct setting *const files[] = {p->cert, p->key, p->ca};
-    uint64_t stamp = 0;
+    uint64_t etag = 0;
 
     for (size_t i = 0; i < ARRAY_LEN(files); i++) {
         struct stat st;
@@ -367,9 +367,9 @@ uint64_t tls_plan_stamp(const struct tls_plan *p)
         const uint64_t parts[] = {st.st_dev, st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
                                   (uint64_t)st.st_ctim.tv_nsec};
         for (size_t k = 0; k < ARRAY_LEN(parts); k++)
-            stamp = rand_mix64(stamp + parts[k] + 1);
+            etag = rand_mix64(etag + parts[k] + 1);
     }
-    return stamp;
+    return etag;
 }
 
 /* A zeroed context that has a copy of the plan, or NULL. */
@@ -415,7 +415,7 @@ struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_c
 
     if (c != NULL) {
         c->users = 1;
-        c->stamp = tls_plan_stamp(p);
+        c->etag = tls_plan_etag(p);
         c->verifies = p->server ? p->ca->text[0] != '\0' : !p->trusts_anybody;
         c->ssl = SSL_CTX_new(TLS_method());
     }

@@ -23,7 +23,7 @@ struct tls_plan {
 struct tls_context {
     SSL_CTX *ssl;
     struct tls_plan plan; /* a deep copy, for the renewal; names and domain are not NULL */
-    uint64_t stamp;       /* tls_plan_stamp() before the files were read */
+    uint64_t etag;       /* tls_plan_etag() before the files were read */
     bool verifies;
     bool misnamed; /* its certificate does not name plan.host */
     bool invalid; /* peers reject its certificate, for its dates or its issuer */
@@ -52,7 +52,7 @@ struct tls_context *tls_context_new_bare(bool server);
  * Call it before c has sessions. */
 bool tls_context_trust(struct tls_context *c, const struct setting *ca);
 /* A number that changes when one of the plan's files does.  Blocks on the disk.  Any thread. */
-uint64_t tls_plan_stamp(const struct tls_plan *p);
+uint64_t tls_plan_etag(const struct tls_plan *p);
 /* After the last of its sessions.  NULL is allowed. */
 void tls_context_free(struct tls_context *c);
 /* A session for the server's side (host NULL) or for a client of host, which must outlive it.  NULL: no memory.  Any thread. */

@@ -13,7 +13,7 @@
 
 #define PERIOD_MS 1000u
 
-/* Values of tls_plan_stamp(). */
+/* Values of tls_plan_etag(). */
 struct watch {
     uint64_t seen;     /* in the last period */
     uint64_t reported; /* of files whose failure is in the log */
@@ -23,20 +23,20 @@ struct watch {
 static void renew(enum tls_use use, struct watch *w)
 {
     struct tls_context *old = tls_context_get(use);
-    uint64_t stamp = tls_plan_stamp(&old->plan);
+    uint64_t etag = tls_plan_etag(&old->plan);
 
-    if (stamp != old->stamp && stamp == w->seen) {
+    if (etag != old->etag && etag == w->seen) {
         struct tls_context *next = tls_context_new(&old->plan, old);
 
         if (next != NULL) {
             tls_context_replace(use, old, next);
             log_info("%s: reloaded the TLS files, which have changed on disk", old->plan.cert->name);
-        } else if (w->reported != stamp) {
-            w->reported = stamp;
+        } else if (w->reported != etag) {
+            w->reported = etag;
             log_warning("the TLS files have changed on disk, but the old ones stay in use: %s", tls_error_text());
         }
     }
-    w->seen = stamp;
+    w->seen = etag;
     tls_context_put(old);
 }
 

@@ -215,7 +215,7 @@ def a_hard_link_gets_its_saved_acl(c):
         c.ok('it is a link', eventually(lambda: (web() / 'links' / name).stat().st_nlink == 3))
 
 
-def a_file_without_a_stamp_is_the_same(c):
+def a_file_without_info_is_the_same(c):
     """The mount writes it as a restore of release 0.7.0 does."""
     path, copy = web() / 'implicit/deep/public', web() / 'copy'
     shutil.copy2(path, copy)
@@ -299,6 +299,6 @@ with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, '
         saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), files(), settings()
         backup.take()
         run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys,
-                           a_directory_that_differs, a_hard_link_gets_its_saved_acl, a_file_without_a_stamp_is_the_same, another_place,
+                           a_directory_that_differs, a_hard_link_gets_its_saved_acl, a_file_without_info_is_the_same, another_place,
                            a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone])
 checks.done()

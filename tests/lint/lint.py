@@ -162,7 +162,7 @@ DIRECTORY_MAY_INCLUDE = {
                          *PEER_FACE, *TENANT_LOAD},
     'gateway/fs/store': {*TENANT_LOAD, 'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service',
                          'gateway/s3/base/part_list.h', *PEER_FACE},
-    'gateway/fs/objects': {'gateway/fs/base/injected_bugs.h', 'gateway/fs/base/stamp_acls.h', 'gateway/fs/store',
+    'gateway/fs/objects': {'gateway/fs/base/injected_bugs.h', 'gateway/fs/base/inode_acls.h', 'gateway/fs/store',
                            'gateway/s3/base/call.h', 'gateway/s3/base/error.h',
                            'gateway/s3/base/etag.h', 'gateway/s3/base/gateway.h', 'gateway/s3/base/metadata_rules.h',
                            'gateway/s3/base/object_key.h', 'gateway/s3/base/part_list.h', 'gateway/s3/base/parts.h',

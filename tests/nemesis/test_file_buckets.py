@@ -19,7 +19,7 @@ if not simulation.ACTIVE:
 seed = seed_of('steps')
 ROUNDS = int(os.environ.get('ROUNDS', '1'))
 MISTAKEN_ROUNDS = 10  # the first violation ends a run
-MISTAKES = {'keeps_stamp': (NO_STALE_METADATA, [Mix.put, Mix.overwrite]),
+MISTAKES = {'keeps_info': (NO_STALE_METADATA, [Mix.put, Mix.overwrite]),
             'keeps_empty_parents': (SEEN_BY_MOUNTS, [Mix.put, Mix.delete_recursively]),
             'no_directory_recall': (SEEN_BY_MOUNTS, [Mix.change_under_lease]),
             'reads_do_not_recall': (SEEN_BY_S3, [Mix.fill_directory])}

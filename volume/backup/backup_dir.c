@@ -96,7 +96,7 @@ static const struct field volume_fields[] = {
     NEW_FIELD("SourceRevision", backup_volume, history.source_revision),
     NEW_FIELD("SourceOffsetBytes", backup_volume, history.source_width),
     NEW_FIELD("SourceTailCrc", backup_volume, history.source_tail_crc),
-    NEW_FIELD("SourceStamp", backup_volume, history.stamp),
+    NEW_FIELD("SourceStamp", backup_volume, history.etag),
     {0},
 };
 

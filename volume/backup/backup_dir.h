@@ -66,7 +66,7 @@ struct volume_history {
     uint64_t clean_revision; /* the source_revision at which the files were last written whole */
     /* How far the replica on `server` has been followed; zeros if it must be compared. */
     uint64_t source_bytes[ARRIVAL_VIF], source_revision, source_width, source_tail_crc;
-    uint64_t stamp; /* of that replica (net/pb/files.proto), or 0 */
+    uint64_t etag; /* of that replica (net/pb/files.proto), or 0 */
 };
 
 struct backup_volume {

@@ -939,7 +939,7 @@ static int commit(struct update *u)
     return (u->is_new ? backup_dir_commit : backup_dir_commit_appended)(u->follow->backup_dir, &u->next);
 }
 
-int follow_replica(struct follow *f, const struct addr *server, uint64_t stamp)
+int follow_replica(struct follow *f, const struct addr *server, uint64_t etag)
 {
     struct update u = {
         .follow = f, .server = server, .next = *f->volume, .is_new = f->volume->bytes[ARRIVAL_DAT] == 0, .fd = {-1, -1}};
@@ -951,7 +951,7 @@ int follow_replica(struct follow *f, const struct addr *server, uint64_t stamp)
         rc = open_files(&u);
     if (rc == 0)
         rc = run_rounds(&u);
-    u.next.history.stamp = stamp;
+    u.next.history.etag = etag;
     if (f->was_changed)
         u.next.changed_s = clock_wall_s();
     if (rc == 0)

@@ -31,8 +31,8 @@ struct follow {
     char why[GRPC_WHY_MAX];               /* of a failure of the source; "" after one of the backup's own */
 };
 
-/* `stamp` is the replica's, from before this call, or 0.  Blocks; any thread.  After an error the volume is unchanged.
+/* `etag` is the replica's, from before this call, or 0.  Blocks; any thread.  After an error the volume is unchanged.
  * DFS_ECORRUPT: a live file of the replica is corrupt. */
-int follow_replica(struct follow *f, const struct addr *server, uint64_t stamp);
+int follow_replica(struct follow *f, const struct addr *server, uint64_t etag);
 
 #endif

@@ -16,15 +16,15 @@
 #define THREADS          8u
 #define LOOKUP_TRIES     3u /* a vacuum or a move may interfere */
 #define RETRY_MS         500u
-#define STAMPS_MS        5000u
-#define STAMPS_BYTES_MAX (64u << 20)
+#define ETAGS_MS        5000u
+#define ETAGS_BYTES_MAX (64u << 20)
 #define ERRORS_SHOWN_MAX 10u
 
 struct server {
     struct addr addr;
     bool is_near;
     char name[ADDR_TEXT_MAX];
-    DfsPb__StampsResponse *stamps; /* NULL: it has not responded, or is one of SeaweedFS */
+    DfsPb__EtagsResponse *etags; /* NULL: it has not responded, or is one of SeaweedFS */
     uint64_t responded_ms;
 };
 
@@ -78,18 +78,18 @@ static void run_in_parallel(struct copy *c, void (*work)(struct copy *c, size_t 
         pthread_join(threads[--started], NULL);
 }
 
-/* ---- stamps ---- */
+/* ---- etags ---- */
 
-static void ask_for_stamps(struct copy *c, size_t index)
+static void ask_for_etags(struct copy *c, size_t index)
 {
     struct server *s = &c->servers[index];
-    DfsPb__StampsRequest q = DFS_PB__STAMPS_REQUEST__INIT;
+    DfsPb__EtagsRequest q = DFS_PB__ETAGS_REQUEST__INIT;
     struct grpc_sync_call ask = {.to = &s->addr,
                                  .path = "/dfs_pb.Files/Stamps",
                                  .request = &q.base,
-                                 .response_type = &dfs_pb__stamps_response__descriptor,
-                                 .silence_ms = STAMPS_MS,
-                                 .message_max = STAMPS_BYTES_MAX};
+                                 .response_type = &dfs_pb__etags_response__descriptor,
+                                 .silence_ms = ETAGS_MS,
+                                 .message_max = ETAGS_BYTES_MAX};
     ProtobufCMessage *response;
 
     s->addr = c->result->catalog->listed_servers[index].addr;
@@ -97,26 +97,26 @@ static void ask_for_stamps(struct copy *c, size_t index)
     if (addr_look_up(&s->addr) != 0 || grpc_caller_call(c->result->catalog->caller, &ask, &response) != 0)
         return;
     addr_format(&s->addr, s->name);
-    s->stamps = (DfsPb__StampsResponse *)(void *)response;
+    s->etags = (DfsPb__EtagsResponse *)(void *)response;
     s->responded_ms = clock_mono_ms();
 }
 
 /* 0 if the server has named no current replica of the volume. */
-static uint64_t stamp_of(const struct server *s, uint32_t volume_id)
+static uint64_t etag_of(const struct server *s, uint32_t volume_id)
 {
-    const DfsPb__StampsResponse *m = s->stamps;
+    const DfsPb__EtagsResponse *m = s->etags;
 
-    if (m == NULL || m->n_stamps != m->n_volume_ids)
+    if (m == NULL || m->n_etags != m->n_volume_ids)
         return 0;
     uint32_t at = lower_bound_u32(m->volume_ids, sizeof *m->volume_ids, (uint32_t)m->n_volume_ids, volume_id);
-    return at < m->n_volume_ids && m->volume_ids[at] == volume_id ? m->stamps[at] & INT64_MAX : 0;
+    return at < m->n_volume_ids && m->volume_ids[at] == volume_id ? m->etags[at] & INT64_MAX : 0;
 }
 
-static uint64_t stamp_at(const struct copy *c, const char *server, uint32_t volume_id)
+static uint64_t etag_at(const struct copy *c, const char *server, uint32_t volume_id)
 {
     for (size_t i = 0; i < c->server_count; i++)
         if (strcmp(c->servers[i].name, server) == 0)
-            return stamp_of(&c->servers[i], volume_id);
+            return etag_of(&c->servers[i], volume_id);
     return 0;
 }
 
@@ -129,7 +129,7 @@ static const struct server *choose_server(const struct copy *c, const struct bac
     for (size_t i = 0; i < c->server_count; i++) {
         const struct server *s = &c->servers[(n->id + i) % c->server_count];
 
-        if (stamp_of(s, n->id) == 0)
+        if (etag_of(s, n->id) == 0)
             continue;
         if (strcmp(s->name, n->server) == 0)
             return s;
@@ -180,7 +180,7 @@ static void run_job(struct copy *c, size_t index)
         addr_format(&j->replicas[i], j->asked);
         j->follow.why[0] = '\0';
         if ((j->rc = prepare_volume(&j->follow)) == 0)
-            j->rc = follow_replica(&j->follow, &j->replicas[i], stamp_at(c, j->asked, n->id));
+            j->rc = follow_replica(&j->follow, &j->replicas[i], etag_at(c, j->asked, n->id));
         j->has_met_corrupt |= j->rc == DFS_ECORRUPT;
         if (j->rc == DFS_ENOSPC && j->follow.why[0] == '\0')
             atomic_store(&c->is_full, true);
@@ -235,7 +235,7 @@ static int plan_volume(struct copy *c, struct backup_volume *n, const struct bac
     bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, n);
 
     n->state = VOLUME_CURRENT;
-    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && stamp_of(s, n->id) == n->history.stamp && !compares &&
+    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && etag_of(s, n->id) == n->history.etag && !compares &&
         !verifies)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
@@ -395,7 +395,7 @@ int point_copy_run(struct point_copy *k)
 
     if (rc != 0 || (c.servers = calloc(c.server_count + 1, sizeof *c.servers)) == NULL)
         return DFS_ENOMEM;
-    run_in_parallel(&c, ask_for_stamps, c.server_count);
+    run_in_parallel(&c, ask_for_etags, c.server_count);
     if ((rc = plan_all(&c)) == 0 && (rc = run_jobs(&c)) == 0)
         report_all(&c);
     for (struct job *j = c.jobs; j < c.jobs + c.job_count; j++) {
@@ -404,10 +404,10 @@ int point_copy_run(struct point_copy *k)
         free(j->replicas);
     }
     for (const struct server *s = c.servers; s < c.servers + c.server_count; s++) {
-        if (s->stamps == NULL)
+        if (s->etags == NULL)
             continue;
-        k->source_s = max_u64(k->source_s, min_u64(s->stamps->now_s, UINT32_MAX) + (clock_mono_ms() - s->responded_ms) / 1000);
-        protobuf_c_message_free_unpacked(&s->stamps->base, NULL);
+        k->source_s = max_u64(k->source_s, min_u64(s->etags->now_s, UINT32_MAX) + (clock_mono_ms() - s->responded_ms) / 1000);
+        protobuf_c_message_free_unpacked(&s->etags->base, NULL);
     }
     free(c.jobs);
     free(c.servers);

@@ -1,4 +1,4 @@
-/* Brings the volumes of a backup up to date, several at a time.  It asks each server once for the stamps of
+/* Brings the volumes of a backup up to date, several at a time.  It asks each server once for the etags of
  * its replicas, so an unchanged volume costs no further call and reads no file. */
 #ifndef DFS_VOLUME_BACKUP_POINT_COPY_H
 #define DFS_VOLUME_BACKUP_POINT_COPY_H

@@ -98,7 +98,7 @@ static int run_list(struct rpc *c)
     return access_failed(c, q->volume_id, rc);
 }
 
-static uint64_t stamp_of(const struct volume_info *v)
+static uint64_t etag_of(const struct volume_info *v)
 {
     const uint64_t parts[] = {v->dat_bytes,
                               v->last_append_ns,
@@ -108,26 +108,26 @@ static uint64_t stamp_of(const struct volume_info *v)
                               v->file_bytes,
                               replica_placement_to_byte(v->placement),
                               v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)};
-    uint64_t stamp = 0;
+    uint64_t etag = 0;
 
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
-        stamp = (stamp ^ parts[i]) * UINT64_C(0x9e3779b97f4a7c15);
-        stamp ^= stamp >> 32;
+        etag = (etag ^ parts[i]) * UINT64_C(0x9e3779b97f4a7c15);
+        etag ^= etag >> 32;
     }
-    return max_u64(stamp >> 1, 1);
+    return max_u64(etag >> 1, 1);
 }
 
 /* A replica must be current before its figures are read.  Otherwise they might be those of a backfill that has ended since. */
-static int run_stamps(struct rpc *c)
+static int run_etags(struct rpc *c)
 {
-    DfsPb__StampsResponse m = DFS_PB__STAMPS_RESPONSE__INIT;
+    DfsPb__EtagsResponse m = DFS_PB__ETAGS_RESPONSE__INIT;
     struct volume_info *all = NULL;
     uint32_t count = 0;
     int rc = store_snapshot(deps_of(c)->store, &all, &count);
 
     m.volume_ids = calloc(count + 1, sizeof *m.volume_ids);
-    m.stamps = calloc(count + 1, sizeof *m.stamps);
-    if (rc == 0 && (m.volume_ids == NULL || m.stamps == NULL))
+    m.etags = calloc(count + 1, sizeof *m.etags);
+    if (rc == 0 && (m.volume_ids == NULL || m.etags == NULL))
         rc = DFS_ENOMEM;
     for (uint32_t i = 0; i < count && rc == 0; i++) {
         struct volume_info now;
@@ -135,14 +135,14 @@ static int run_stamps(struct rpc *c)
         if (access_is_current(c, all[i].id) && store_volume_info(deps_of(c)->store, all[i].id, &now) &&
             (now.no_write & UNREADABLE) == 0) {
             m.volume_ids[m.n_volume_ids++] = now.id;
-            m.stamps[m.n_stamps++] = stamp_of(&now);
+            m.etags[m.n_etags++] = etag_of(&now);
         }
     }
     m.now_s = clock_wall_s();
     if (rc == 0)
         rc = rpc_send(c, &m.base);
     free(m.volume_ids);
-    free(m.stamps);
+    free(m.etags);
     free(all);
     return rc;
 }
@@ -150,6 +150,6 @@ static int run_stamps(struct rpc *c)
 /* The response of List contains cookies, so the allowlist applies as it does to a call that reads needles. */
 const struct rpc_method list_calls[] = {
     {"/dfs_pb.Files/List", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__file_list_request__descriptor, run_list, 0},
-    {"/dfs_pb.Files/Stamps", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__stamps_request__descriptor, run_stamps, 0},
+    {"/dfs_pb.Files/Stamps", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__etags_request__descriptor, run_etags, 0},
     {0},
 };

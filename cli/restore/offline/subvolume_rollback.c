@@ -6,7 +6,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/offline/subvolume_counts.h"
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/store/upload_rows.h"
 #include "gateway/map/manifest.h"
 
@@ -194,22 +194,22 @@ static int note_move(const struct saved_map *newest, struct arena *a, Fs__InodeR
     lsm_buffer_release(&encoded);
     if (rc != 0)
         return rc;
-    rc = stamp_acls_note_move(a, directory, manifest.unique + 1);
+    rc = inode_acls_note_move(a, directory, manifest.unique + 1);
     lsm_manifest_release(&manifest);
     return rc;
 }
 
 static int note_names(struct arena *a, Fs__InodeRow *file, struct bytes lost, struct bytes gained)
 {
-    struct stamp_acls acls;
-    int rc = stamp_acls_read(a, file, &acls);
+    struct inode_acls acls;
+    int rc = inode_acls_read(a, file, &acls);
 
     if (rc != 0 || acls.untied == NULL)
         return rc;
-    rc = stamp_acls_note_name(a, &acls, FS_ROOT_ID, lost);
+    rc = inode_acls_note_name(a, &acls, FS_ROOT_ID, lost);
     if (rc == 0 && acls.untied != NULL)
-        rc = stamp_acls_note_name(a, &acls, FS_ROOT_ID, gained);
-    return rc != 0 ? rc : stamp_acls_write(a, &acls, file->stamp, &file->stamp);
+        rc = inode_acls_note_name(a, &acls, FS_ROOT_ID, gained);
+    return rc != 0 ? rc : inode_acls_write(a, &acls, file->info, &file->info);
 }
 
 /* The rename is recorded, so that no untied ACL has effect under the new name. */

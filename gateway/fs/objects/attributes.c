@@ -1,6 +1,6 @@
 #include "gateway/fs/objects/attributes.h"
 
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/parts.h"
@@ -18,49 +18,49 @@ struct pairs {
     size_t count;
 };
 
-/* ---- the stamp ---- */
+/* ---- the object info ---- */
 
-static S3__Object stamp_of(const S3__Object *object)
+static S3__Object info_of(const S3__Object *object)
 {
-    S3__Object stamp = S3__OBJECT__INIT;
+    S3__Object info = S3__OBJECT__INIT;
 
     if (object->md5.len == MD5_BYTES) {
-        stamp.md5 = object->md5;
-        stamp.parts = object->parts;
+        info.md5 = object->md5;
+        info.parts = object->parts;
         if (object->checksum != NULL && checksum_is_whole(object->checksum))
-            stamp.checksum = object->checksum;
+            info.checksum = object->checksum;
     } else { /* a restore has set them, for derive_etag() */
-        stamp.born = object->born;
-        stamp.body = object->body;
-        stamp.version = object->version;
+        info.born = object->born;
+        info.body = object->body;
+        info.version = object->version;
     }
-    stamp.owner = object->owner;
-    stamp.storage_class = object->storage_class;
-    return stamp;
+    info.owner = object->owner;
+    info.storage_class = object->storage_class;
+    return info;
 }
 
-/* A damaged stamp counts as absent, so the file stays readable, and is private. */
-S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n)
+/* Damaged object info counts as absent, so the file stays readable, and is private. */
+S3__Object *object_read_info(struct object_txn *o, const struct fs_node *n)
 {
     struct arena *arena = &o->txn->arena;
-    S3__Object *stamp = n->row->stamp.len != 0 ? arena_unpack(arena, &s3__object__descriptor, fs_bytes(n->row->stamp)) : NULL;
+    S3__Object *info = n->row->info.len != 0 ? arena_unpack(arena, &s3__object__descriptor, fs_bytes(n->row->info)) : NULL;
 
-    if (stamp == NULL)
+    if (info == NULL)
         return arena->failed ? NULL : arena_message(arena, &s3__object__descriptor);
-    *stamp = stamp_of(stamp);
-    return stamp;
+    *info = info_of(info);
+    return info;
 }
 
-int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object)
+int object_write_info(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
     struct fs_txn *t = o->txn;
-    const S3__Object stamp = stamp_of(object);
-    struct stamp_acls acls;
+    const S3__Object info = info_of(object);
+    struct inode_acls acls;
 
     fs_node_change(t, n);
-    int rc = stamp_acls_read(&t->arena, n->row, &acls);
+    int rc = inode_acls_read(&t->arena, n->row, &acls);
 
-    return rc != 0 ? rc : stamp_acls_write(&t->arena, &acls, fs_binary(arena_pack(&t->arena, &stamp.base)), &n->row->stamp);
+    return rc != 0 ? rc : inode_acls_write(&t->arena, &acls, fs_binary(arena_pack(&t->arena, &info.base)), &n->row->info);
 }
 
 /* ---- queries ---- */
@@ -216,7 +216,7 @@ int object_write_tags(struct object_txn *o, struct fs_node *n, const S3__Object 
 
 int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
-    int rc = object_write_stamp(o, n, object);
+    int rc = object_write_info(o, n, object);
 
     if (rc == 0)
         rc = write_pairs(o->txn, n, FS_S3_HEADERS_XATTR, headers_of(object));
@@ -226,7 +226,7 @@ int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__O
 /* ---- objects ---- */
 
 /* The key of a directory has no content, and so the MD5 of no bytes.  A restored file has the ETag of the saved one, whose file
- * system, inode and data version are in its stamp. */
+ * system, inode and data version are in its object info. */
 static bool derive_etag(struct fs_txn *t, const struct fs_node *n, S3__Object *object)
 {
     uint8_t *etag = arena_alloc(&t->arena, MD5_BYTES);
@@ -250,7 +250,7 @@ static bool derive_etag(struct fs_txn *t, const struct fs_node *n, S3__Object *o
     return true;
 }
 
-static bool complete_stamp(struct object_txn *o, const struct fs_node *n, S3__Object *object)
+static bool complete_info(struct object_txn *o, const struct fs_node *n, S3__Object *object)
 {
     if (object->md5.len == 0 && !derive_etag(o->txn, n, object))
         return false;
@@ -270,9 +270,9 @@ static bool complete_stamp(struct object_txn *o, const struct fs_node *n, S3__Ob
 
 S3__Object *object_describe(struct object_txn *o, const struct fs_node *n)
 {
-    S3__Object *object = object_read_stamp(o, n);
+    S3__Object *object = object_read_info(o, n);
 
-    return object != NULL && complete_stamp(o, n, object) ? object : NULL;
+    return object != NULL && complete_info(o, n, object) ? object : NULL;
 }
 
 /* The type follows the key, because the names of a file with hard links may have different extensions. */
@@ -297,13 +297,13 @@ static int add_content_type(struct fs_txn *t, struct bytes key, S3__Object *obje
 
 int object_describe_fully(struct object_txn *o, const struct fs_node *n, struct bytes key, S3__Object **out)
 {
-    S3__Object *object = object_read_stamp(o, n);
+    S3__Object *object = object_read_info(o, n);
 
     if (object == NULL)
         return DFS_ENOMEM;
     bool is_written_by_mount = S_ISREG(n->inode->mode) && object->md5.len == 0;
 
-    if (!complete_stamp(o, n, object))
+    if (!complete_info(o, n, object))
         return DFS_ENOMEM;
     *out = object;
     int rc = read_headers(o->txn, n, object);

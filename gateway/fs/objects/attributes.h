@@ -1,4 +1,4 @@
-/* The object that stands for an inode.  Its ETag, checksum, owner and class are in the inode's stamp, which only S3 writes.
+/* The object that stands for an inode.  Its ETag, checksum, owner and class are in the inode's object info, which only S3 writes.
  * Its headers and tags are xattrs in the form of a URL's query, which mounts may write too.  Its ACL depends on the key, so every
  * object here is private; see object_acls.h.  The conventions of keys.h apply. */
 #ifndef DFS_GATEWAY_FS_OBJECTS_ATTRIBUTES_H
@@ -6,12 +6,12 @@
 
 #include "gateway/fs/objects/keys.h"
 
-/* A copy of the stamp, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory has
+/* A copy of the object info, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory has
  * run out. */
-S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n);
+S3__Object *object_read_info(struct object_txn *o, const struct fs_node *n);
 
-/* Replaces the stamp by what it has of the object.  The ACLs stay as they are.  DFS_ENOMEM. */
-int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+/* Replaces the object info by what it has of the object.  The ACLs stay as they are.  DFS_ENOMEM. */
+int object_write_info(struct object_txn *o, struct fs_node *n, const S3__Object *object);
 
 /* Whether the inode may stand for other objects too, which share all of this. */
 static inline bool object_has_links(const struct fs_node *n)
@@ -29,7 +29,7 @@ int object_check_headers(struct object_txn *o, S3__Object *object);
 int object_check_tags(struct object_txn *o, S3__Object *object);
 /* Replaces the tags by those of the object.  ENOSPC. */
 int object_write_tags(struct object_txn *o, struct fs_node *n, const S3__Object *object);
-/* The same for the stamp, the headers and the tags. */
+/* The same for the object info, the headers and the tags. */
 int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__Object *object);
 
 #endif

@@ -156,7 +156,7 @@ static int complete_again(struct object_txn *o, const S3__CompleteUpload *call)
 
     if (rc != 0)
         return rc;
-    if (n == NULL || n->row->content != call->upload || n->row->stamp.len == 0)
+    if (n == NULL || n->row->content != call->upload || n->row->info.len == 0)
         return object_reject(o, S3_NO_SUCH_UPLOAD, "");
     S3__Object *object = object_describe(o, n);
 

@@ -68,10 +68,10 @@ enum s3_error object_key_error(const char *key)
     return key[0] != '\0' ? s3_key_error(key) : S3_INVALID_ARGUMENT;
 }
 
-/* Every request that writes to the key of a directory leaves a stamp. */
+/* Every request that writes to the key of a directory leaves object info. */
 bool object_is_only_parent(struct object_txn *o, const struct fs_node *directory)
 {
-    return fs_node_is_implicit(directory) || (o->call->has_implicit_dirs && directory->row->stamp.len == 0);
+    return fs_node_is_implicit(directory) || (o->call->has_implicit_dirs && directory->row->info.len == 0);
 }
 
 bool object_is_key(struct object_txn *o, const struct fs_node *n)

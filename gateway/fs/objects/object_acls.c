@@ -1,31 +1,31 @@
 /* A named ACL of the key goes before an untied one, so a change first ties that. */
 #include "gateway/fs/objects/object_acls.h"
 
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/store/older_acls.h"
 #include "gateway/s3/base/public_access.h"
 
 #define TOO_MANY_ACLS "The file has too many hard links with a public ACL. Upload the object again, so that it is a new file."
 
-/* What an inode's stamp says about one of its keys. */
+/* What an inode's object info says about one of its keys. */
 struct key_acls {
-    struct stamp_acls all;
+    struct inode_acls all;
     bool is_untied_here; /* the untied ACL has effect for the key, in some bucket */
 };
 
-static struct stamp_bucket bucket_of(const struct object_txn *o)
+static struct acl_scope bucket_of(const struct object_txn *o)
 {
-    return (struct stamp_bucket){.id = o->bucket, .bound_ms = o->call->bound_ms};
+    return (struct acl_scope){.id = o->bucket, .bound_ms = o->call->bound_ms};
 }
 
 static int load(struct object_txn *o, const struct object_name *name, struct key_acls *out)
 {
     const struct fs_node *n = name->node;
-    int rc = stamp_acls_read(&o->txn->arena, n->row, &out->all);
+    int rc = inode_acls_read(&o->txn->arena, n->row, &out->all);
 
     out->is_untied_here = false;
-    if (rc != 0 || out->all.untied == NULL || !stamp_acls_had_name(&out->all, name->directory, stamp_acls_name_of(name->key)))
+    if (rc != 0 || out->all.untied == NULL || !inode_acls_had_name(&out->all, name->directory, inode_acls_name_of(name->key)))
         return rc;
     uint64_t lowest = S_ISDIR(n->inode->mode) ? n->id : name->directory;
 
@@ -39,7 +39,7 @@ static S3__Acl untied_acl(const struct object_txn *o, const struct key_acls *a)
 
 static S3__Acl effective_acl(const struct object_txn *o, const struct object_name *name, const struct key_acls *a)
 {
-    uint32_t named = stamp_acls_find(&a->all, bucket_of(o), name->key);
+    uint32_t named = inode_acls_find(&a->all, bucket_of(o), name->key);
 
     return named != 0 ? (S3__Acl)named : untied_acl(o, a);
 }
@@ -49,7 +49,7 @@ static S3__Acl older_acl(const struct object_txn *o, const struct object_name *n
 {
     S3__Acl untied = untied_acl(o, a);
 
-    if (untied != S3__ACL__PRIVATE || stamp_acls_has_own(&a->all, o->bucket, name->key))
+    if (untied != S3__ACL__PRIVATE || inode_acls_has_own(&a->all, o->bucket, name->key))
         return untied;
     return effective_acl(o, name, a);
 }
@@ -81,13 +81,13 @@ static int tie(struct arena *arena, const struct object_name *name, struct key_a
     bool has_links = object_has_links(name->node);
 
     if (!has_links)
-        stamp_acls_keep_only(&a->all, name->key);
-    int rc = a->is_untied_here ? stamp_acls_tie(arena, &a->all, name->key) : 0;
+        inode_acls_keep_only(&a->all, name->key);
+    int rc = a->is_untied_here ? inode_acls_tie(arena, &a->all, name->key) : 0;
 
     if (!has_links)
-        stamp_acls_drop_untied(&a->all);
+        inode_acls_drop_untied(&a->all);
     else if (rc == 0 && a->is_untied_here)
-        rc = stamp_acls_note_name(arena, &a->all, name->directory, stamp_acls_name_of(name->key));
+        rc = inode_acls_note_name(arena, &a->all, name->directory, inode_acls_name_of(name->key));
     return rc;
 }
 
@@ -104,13 +104,13 @@ static int store(struct object_txn *o, const struct object_name *name, struct ke
     int rc = tie(arena, name, a);
 
     if (rc == 0)
-        rc = stamp_acls_set(arena, &a->all, bucket_of(o), name->key, acl);
+        rc = inode_acls_set(arena, &a->all, bucket_of(o), name->key, acl);
     if (rc == DFS_ETOOBIG)
         return object_reject(o, S3_KEY_CONFLICT, TOO_MANY_ACLS);
     if (rc != 0 || (!changes && count_acls(a) == count))
         return rc;
     fs_node_change(o->txn, name->node);
-    return stamp_acls_write(arena, &a->all, name->node->row->stamp, &name->node->row->stamp);
+    return inode_acls_write(arena, &a->all, name->node->row->info, &name->node->row->info);
 }
 
 int object_write_acl(struct object_txn *o, const struct object_name *name, S3__Acl acl)
@@ -138,21 +138,21 @@ int object_tie_acl(struct object_txn *o, const struct object_name *name)
 int object_drop_acls(struct object_txn *o, const struct object_name *name)
 {
     struct arena *arena = &o->txn->arena;
-    struct bytes last_name = stamp_acls_name_of(name->key);
+    struct bytes last_name = inode_acls_name_of(name->key);
     struct fs_node *n = name->node;
-    struct stamp_acls all;
+    struct inode_acls all;
 
     if (!object_has_links(n))
         return 0;
-    int rc = stamp_acls_read(arena, n->row, &all);
+    int rc = inode_acls_read(arena, n->row, &all);
 
     if (rc != 0 || (all.count == 0 && all.untied == NULL))
         return rc;
-    stamp_acls_remove_key(&all, name->key);
-    if (all.untied != NULL && stamp_acls_had_name(&all, name->directory, last_name))
-        rc = stamp_acls_note_name(arena, &all, name->directory, last_name);
+    inode_acls_remove_key(&all, name->key);
+    if (all.untied != NULL && inode_acls_had_name(&all, name->directory, last_name))
+        rc = inode_acls_note_name(arena, &all, name->directory, last_name);
     if (rc != 0)
         return rc;
     fs_node_change(o->txn, n);
-    return stamp_acls_write(arena, &all, n->row->stamp, &n->row->stamp);
+    return inode_acls_write(arena, &all, n->row->info, &n->row->info);
 }

@@ -1,4 +1,4 @@
-/* The ACL of a key in the call's bucket.  gateway/fs/base/stamp_acls.h has the rules.  The conventions of keys.h apply. */
+/* The ACL of a key in the call's bucket.  gateway/fs/base/inode_acls.h has the rules.  The conventions of keys.h apply. */
 #ifndef DFS_GATEWAY_FS_OBJECTS_OBJECT_ACLS_H
 #define DFS_GATEWAY_FS_OBJECTS_OBJECT_ACLS_H
 

@@ -21,7 +21,7 @@ int part_drop(struct fs_txn *t, struct fs_upload *u, uint32_t number, const Fs__
 /* Moves the extents of a stored part to the end of the content.  Its summary stays. */
 int part_append(struct fs_txn *t, struct fs_upload *u, uint32_t number, const Fs__PartExtents *part);
 
-/* Responds with the parts that the call asks for, of a file whose stamp says that it has `count`. */
+/* Responds with the parts that the call asks for, of a file whose object info says that it has `count`. */
 int object_respond_parts(struct object_txn *o, const S3__GetObject *get, const struct fs_node *n, uint32_t count);
 
 #endif

@@ -125,12 +125,12 @@ static int respond_only_part(struct object_txn *o, const S3__Object *object)
 static int respond_parts(struct object_txn *o, const S3__GetObject *get, const struct fs_node *n, const S3__Object *object)
 {
     bool lists_first = get->parts_limit != 0 && get->parts_after == 0 && object->parts != 0;
-    const S3__Object *stamp = object_read_stamp(o, n);
+    const S3__Object *info = object_read_info(o, n);
 
-    if (stamp == NULL)
+    if (info == NULL)
         return DFS_ENOMEM;
-    if (stamp->parts != 0)
-        return object_respond_parts(o, get, n, stamp->parts);
+    if (info->parts != 0)
+        return object_respond_parts(o, get, n, info->parts);
     if (get->part_number > 1)
         return object_reject(o, S3_INVALID_PART, "The object has no such part.");
     return get->part_number != 0 || lists_first ? respond_only_part(o, object) : 0;

@@ -177,7 +177,7 @@ static int respond(struct object_txn *o, const struct fs_node *n)
     return o->result.object != NULL ? 0 : DFS_ENOMEM;
 }
 
-/* Gives the key the object's ACL, and its inode the stamp, headers and tags, and the present time.  A directory becomes a key. */
+/* Gives the key the object's ACL, and its inode the object info, headers and tags, and the present time.  A directory becomes a key. */
 static int store_metadata(struct object_txn *o, const struct object_name *name, const S3__Object *object)
 {
     struct fs_node *n = name->node;
@@ -261,16 +261,16 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
     rc = check_conditions(o, n, put->conditions);
     if (rc != 0)
         return rc;
-    const S3__Object *stamp = object_read_stamp(o, n);
+    const S3__Object *info = object_read_info(o, n);
 
-    if (stamp == NULL)
+    if (info == NULL)
         return DFS_ENOMEM;
-    put->object->md5 = stamp->md5;
-    put->object->parts = stamp->parts;
-    put->object->checksum = stamp->checksum;
-    put->object->born = stamp->born;
-    put->object->body = stamp->body;
-    put->object->version = stamp->version;
+    put->object->md5 = info->md5;
+    put->object->parts = info->parts;
+    put->object->checksum = info->checksum;
+    put->object->born = info->born;
+    put->object->body = info->body;
+    put->object->version = info->version;
     return store_metadata(o, &name, put->object);
 }
 
@@ -295,8 +295,8 @@ static int set_tags(struct object_txn *o, struct fs_node *n, const S3__Object *p
 
     if (rc != 0)
         return rc;
-    if (S_ISDIR(n->inode->mode)) /* the stamp keeps its key; see object_is_only_parent() */
-        rc = object_write_stamp(o, n, present);
+    if (S_ISDIR(n->inode->mode)) /* the object info keeps its key; see object_is_only_parent() */
+        rc = object_write_info(o, n, present);
     if (rc != 0)
         return rc;
     if (!object_has_links(n) || values->has_links)

@@ -17,7 +17,7 @@ int fs_directory_key_read(struct fs_txn *t, const struct fs_node *directory, Fs_
         rc = fs_xattr_read(t, directory, BYTES_LIT(FS_S3_TAGS_XATTR), &tags);
     if (rc != 0)
         return rc;
-    key->stamp = directory->row->stamp;
+    key->info = directory->row->info;
     key->headers = fs_binary(headers);
     key->tags = fs_binary(tags);
     *out = key;
@@ -39,7 +39,7 @@ static int put_xattr(struct fs_txn *t, struct fs_node *directory, const char *na
 static int put_key(struct fs_txn *t, struct fs_node *directory, const Fs__DirectoryKey *key)
 {
     fs_node_change(t, directory);
-    directory->row->stamp = key->stamp;
+    directory->row->info = key->info;
     int rc = put_xattr(t, directory, FS_S3_HEADERS_XATTR, fs_bytes(key->headers));
 
     return rc != 0 ? rc : put_xattr(t, directory, FS_S3_TAGS_XATTR, fs_bytes(key->tags));

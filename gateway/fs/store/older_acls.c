@@ -1,21 +1,21 @@
-/* A file's own names are recorded in its stamp.  A directory cannot know which ACLs are below it, so each one that is renamed
+/* A file's own names are recorded in its object info.  A directory cannot know which ACLs are below it, so each one that is renamed
  * records that in its row, and a read of an untied ACL looks at all directories above. */
 #include "gateway/fs/store/older_acls.h"
 
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 
-static int save(struct fs_txn *t, struct fs_node *n, const struct stamp_acls *acls)
+static int save(struct fs_txn *t, struct fs_node *n, const struct inode_acls *acls)
 {
-    return stamp_acls_write(&t->arena, acls, n->row->stamp, &n->row->stamp);
+    return inode_acls_write(&t->arena, acls, n->row->info, &n->row->info);
 }
 
 static void note_name_of_file(struct fs_txn *t, uint64_t directory, struct bytes name, struct fs_node *n)
 {
-    struct stamp_acls acls;
+    struct inode_acls acls;
 
-    if (stamp_acls_read(&t->arena, n->row, &acls) != 0 || acls.untied == NULL)
+    if (inode_acls_read(&t->arena, n->row, &acls) != 0 || acls.untied == NULL)
         return;
-    if (stamp_acls_note_name(&t->arena, &acls, directory, name) == 0)
+    if (inode_acls_note_name(&t->arena, &acls, directory, name) == 0)
         (void)save(t, n, &acls);
 }
 
@@ -28,7 +28,7 @@ void fs_older_acl_note_attach(struct fs_txn *t, uint64_t directory, struct bytes
     if (n->is_new || !t->system->has_buckets || fs_is_subvolume_root(n))
         return;
     if (n->row->directory != directory || !bytes_eq(fs_bytes(n->row->name), name))
-        (void)stamp_acls_note_move(&t->arena, n->row, fs_txn_version(t));
+        (void)inode_acls_note_move(&t->arena, n->row, fs_txn_version(t));
 }
 
 void fs_older_acl_note_detach(struct fs_txn *t, uint64_t directory, struct bytes name, struct fs_node *n)
@@ -44,7 +44,7 @@ int fs_older_acl_is_unmoved(struct fs_txn *t, uint64_t directory, uint64_t versi
         struct fs_node *n;
         int rc = depth < FS_DEPTH_MAX ? fs_node_follow(t, directory, &n) : DFS_ECORRUPT;
 
-        if (rc != 0 || !stamp_acls_is_unmoved(n->row, version))
+        if (rc != 0 || !inode_acls_is_unmoved(n->row, version))
             return rc;
         directory = n->row->directory;
     }
@@ -56,7 +56,7 @@ int fs_older_acl_is_unmoved(struct fs_txn *t, uint64_t directory, uint64_t versi
 int fs_older_acl_follow_name(struct fs_txn *t, const struct fs_garbage *g, const struct fs_node *directory, struct fs_node *n)
 {
     struct bytes name = fs_bytes(g->row->name);
-    struct stamp_acls acls;
+    struct inode_acls acls;
     bool is_unmoved;
 
     if (directory->id == g->row->directory || !t->system->has_buckets)
@@ -70,24 +70,24 @@ int fs_older_acl_follow_name(struct fs_txn *t, const struct fs_garbage *g, const
         n->row->directory = directory->id;
         return 0;
     }
-    rc = stamp_acls_read(&t->arena, n->row, &acls);
+    rc = inode_acls_read(&t->arena, n->row, &acls);
     if (rc != 0 || acls.untied == NULL)
         return rc;
-    bool is_lost = !stamp_acls_had_name(&acls, g->row->directory, name); /* a name that it lacks is recorded if it once had it */
+    bool is_lost = !inode_acls_had_name(&acls, g->row->directory, name); /* a name that it lacks is recorded if it once had it */
 
-    if (is_lost && stamp_acls_had_name(&acls, directory->id, name)) {
+    if (is_lost && inode_acls_had_name(&acls, directory->id, name)) {
         note_name_of_file(t, g->row->directory, name, n);
         note_name_of_file(t, directory->id, name, n);
     }
     return 0;
 }
 
-/* The directory's version and ctime are those of the undo, so a stamp of release 0.7.0 takes those of its deletion. */
+/* The directory's version and ctime are those of the undo, so object info of release 0.7.0 takes those of its deletion. */
 int fs_older_acl_follow_key(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory)
 {
-    struct stamp_acls acls;
+    struct inode_acls acls;
     bool is_unmoved = true;
-    int rc = stamp_acls_read(&t->arena, directory->row, &acls);
+    int rc = inode_acls_read(&t->arena, directory->row, &acls);
 
     if (rc != 0 || acls.untied == NULL)
         return rc;
@@ -98,6 +98,6 @@ int fs_older_acl_follow_key(struct fs_txn *t, const struct fs_garbage *g, struct
     if (directory->id != g->row->inode)
         rc = fs_older_acl_is_unmoved(t, g->row->inode, acls.untied->version, &is_unmoved);
     if (!is_unmoved)
-        stamp_acls_drop_untied(&acls);
+        inode_acls_drop_untied(&acls);
     return rc != 0 ? rc : save(t, directory, &acls);
 }

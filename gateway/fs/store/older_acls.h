@@ -1,4 +1,4 @@
-/* Keeps the untied S3 ACLs of gateway/fs/base/stamp_acls.h where release 0.7.0 has served them, while names change.  The
+/* Keeps the untied S3 ACLs of gateway/fs/base/inode_acls.h where release 0.7.0 has served them, while names change.  The
  * conventions of txn.h apply.  The functions without a result leave a lack of memory to fs_txn_finish(). */
 #ifndef DFS_GATEWAY_FS_STORE_OLDER_ACLS_H
 #define DFS_GATEWAY_FS_STORE_OLDER_ACLS_H
@@ -16,7 +16,7 @@ int fs_older_acl_is_unmoved(struct fs_txn *t, uint64_t directory, uint64_t versi
 
 /* An undo is about to give `n` the name of its entry in `directory`, which may have taken the path of the entry's own. */
 int fs_older_acl_follow_name(struct fs_txn *t, const struct fs_garbage *g, const struct fs_node *directory, struct fs_node *n);
-/* An undo has given `directory` the stamp of the directory that the entry names, which may be the same. */
+/* An undo has given `directory` the object info of the directory that the entry names, which may be the same. */
 int fs_older_acl_follow_key(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory);
 
 #endif

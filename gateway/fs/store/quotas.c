@@ -20,7 +20,7 @@ static uint64_t dead_bytes(const Fs__InodeRow *row)
 
 uint64_t fs_inode_cost(const Fs__InodeRow *row)
 {
-    uint64_t cost = FS_INODE_COST + row->inode->target.len + row->stamp.len + row->entries * FS_NAME_COST + row->content_cost;
+    uint64_t cost = FS_INODE_COST + row->inode->target.len + row->info.len + row->entries * FS_NAME_COST + row->content_cost;
 
     cost += (uint64_t)row->inode->xattrs * FS_XATTR_COST + row->xattr_name_bytes + row->xattr_value_bytes;
     if (row->inode->links == 0)

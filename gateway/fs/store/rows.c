@@ -198,7 +198,7 @@ int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
 static bool is_valid_garbage(const Fs__Garbage *r, uint64_t time_ms)
 {
     if (r->key != NULL && (r->kind != FS__GARBAGE__KIND__INODE || r->key->headers.len > FS_XATTR_BYTES_MAX ||
-                           r->key->tags.len > FS_XATTR_BYTES_MAX || r->key->stamp.len > FS_XATTR_BYTES_MAX))
+                           r->key->tags.len > FS_XATTR_BYTES_MAX || r->key->info.len > FS_XATTR_BYTES_MAX))
         return false;
     switch (r->kind) {
     case FS__GARBAGE__KIND__INODE:

@@ -63,7 +63,7 @@ static inline bool fs_name_ends_with(struct bytes name, const char *suffix)
 /* 0 for NULL. */
 static inline size_t fs_directory_key_bytes(const Fs__DirectoryKey *key)
 {
-    return key != NULL ? key->stamp.len + key->headers.len + key->tags.len : 0;
+    return key != NULL ? key->info.len + key->headers.len + key->tags.len : 0;
 }
 
 /* Whether the counters have FS_FULL_PERCENT of one of the subvolume's quotas. */

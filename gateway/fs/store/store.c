@@ -24,7 +24,7 @@
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/squash.h"
-#include "gateway/fs/store/stamps.h"
+#include "gateway/fs/store/object_info.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/turns.h"
@@ -69,13 +69,13 @@ static int serve_register(struct fs_txn *t)
 
 static int serve_get_xattr(struct fs_txn *t)
 {
-    return bytes_eq(fs_bytes(t->call->get_xattr->name), FS_STAMP_XATTR) ? fs_serve_get_stamp(t) : fs_serve_get_xattr(t);
+    return bytes_eq(fs_bytes(t->call->get_xattr->name), FS_INFO_XATTR) ? fs_serve_get_info(t) : fs_serve_get_xattr(t);
 }
 
 static int serve_set_xattr(struct fs_txn *t)
 {
-    if (bytes_eq(fs_bytes(t->call->set_xattr->name), FS_STAMP_XATTR))
-        return fs_serve_set_stamp(t);
+    if (bytes_eq(fs_bytes(t->call->set_xattr->name), FS_INFO_XATTR))
+        return fs_serve_set_info(t);
     if (fs_acl_type_of(fs_bytes(t->call->set_xattr->name)) != FS_ACL_NONE)
         return fs_serve_set_acl(t);
     return fs_serve_set_xattr(t);

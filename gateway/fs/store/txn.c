@@ -2,7 +2,7 @@
 #include "gateway/fs/store/txn.h"
 
 #include "gateway/fs/base/injected_bugs.h"
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
@@ -470,16 +470,16 @@ static bool keeps_directories_implicit(const struct fs_txn *t)
  * counted a new link already.  fs_txn_finish() notices a lack of memory. */
 static void date_untied_acl(struct fs_txn *t, struct fs_node *n)
 {
-    if (n->row->stamp.len == 0 || n->inode->version != n->stored_version)
+    if (n->row->info.len == 0 || n->inode->version != n->stored_version)
         return;
     Fs__Inode inode = *n->inode;
     Fs__InodeRow stored = *n->row;
-    struct stamp_acls acls;
+    struct inode_acls acls;
 
     inode.links = n->stored_links;
     stored.inode = &inode;
-    if (stamp_acls_read(&t->arena, &stored, &acls) == 0 && acls.is_as_released)
-        (void)stamp_acls_write(&t->arena, &acls, n->row->stamp, &n->row->stamp);
+    if (inode_acls_read(&t->arena, &stored, &acls) == 0 && acls.is_as_released)
+        (void)inode_acls_write(&t->arena, &acls, n->row->info, &n->row->info);
 }
 
 void fs_node_change(struct fs_txn *t, struct fs_node *n)
@@ -558,13 +558,13 @@ static int remove_headers(struct fs_txn *t, const struct fs_node *n)
 }
 
 /* What S3 has said about a file does not hold for another content.  Clients would trust an old checksum or mtime in its headers. */
-static int drop_stamp(struct fs_txn *t, struct fs_node *n)
+static int drop_info(struct fs_txn *t, struct fs_node *n)
 {
     if (!S_ISREG(n->inode->mode) || n->is_new || n->is_removed || has_same_data(n) || !t->system->has_buckets)
         return 0;
-    if (INJECTED(FS_BUG_KEEPS_STAMP))
+    if (INJECTED(FS_BUG_KEEPS_INFO))
         return 0;
-    n->row->stamp = (ProtobufCBinaryData){0};
+    n->row->info = (ProtobufCBinaryData){0};
     return is_copying(t) ? 0 : remove_headers(t, n);
 }
 
@@ -674,7 +674,7 @@ static int write_node(struct fs_txn *t, struct fs_node *n)
     int rc = fs_txn_load_counters(t);
 
     if (rc == 0)
-        rc = drop_stamp(t, n);
+        rc = drop_info(t, n);
     if (rc != 0)
         return rc;
     count_node(t->counters, n, FS_ROOT_ID);

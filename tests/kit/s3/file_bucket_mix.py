@@ -189,7 +189,7 @@ class Mix:
             return
         etag = response.headers['etag']
         self.expect(NO_STALE_METADATA, f'the content of the ETag of {key}', etag_of(content), self.contents.setdefault(etag, etag_of(content)))
-        if file.etag and bucket == BUCKET:  # a clone keeps no stamp
+        if file.etag and bucket == BUCKET:  # a clone keeps no object info
             self.expect(NO_STALE_METADATA, f'the ETag of {key}', etag, file.etag)
         self.expect(NO_STALE_METADATA, f'the metadata of {key}', response.headers.get('x-amz-meta-note'), file.note)
         self.expect(NO_STALE_METADATA, f'the tag of {key}', s3.get(bucket, key, tagging='').must().text('TagSet/Tag/Value'), file.tag)

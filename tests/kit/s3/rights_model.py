@@ -1,4 +1,4 @@
-"""Who may read and change which key of the buckets that serve one subvolume.  It knows nothing of inodes or stamps: a file has a set of
+"""Who may read and change which key of the buckets that serve one subvolume.  It knows nothing of inodes or their info: a file has a set of
 the (bucket, key) for which a client has made it public."""
 import dataclasses
 

@@ -1,7 +1,7 @@
-/* The ACLs of keys where no mount's driver reaches: exchanges, the limits on one inode, and damaged stamps. */
+/* The ACLs of keys where no mount's driver reaches: exchanges, the limits on one inode, and damaged object info. */
 #include "tests/unit/bench/unit.h"
 
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "tests/support/fs_object_rig.h"
 
 #define PUBLIC S3__ACL__PUBLIC_READ
@@ -83,10 +83,10 @@ static void no_link_displaces_the_acl_of_another(void **state)
     put("f", PUBLIC);
     uint64_t id = rig_lookup(top, "f")->inodes[0]->id;
 
-    for (unsigned count = 2; count <= STAMP_ACLS_MAX + 1; count++) {
+    for (unsigned count = 2; count <= INODE_ACLS_MAX + 1; count++) {
         name = arena_printf(&rig.arena, "%u", count);
         assert_int_equal(RIG_CALL(LINK, Link, link, .inode = id, .directory = top, .name = rig_text(name))->error, 0);
-        assert_int_equal(set_acl(name, PUBLIC), count <= STAMP_ACLS_MAX ? S3_OK : S3_KEY_CONFLICT);
+        assert_int_equal(set_acl(name, PUBLIC), count <= INODE_ACLS_MAX ? S3_OK : S3_KEY_CONFLICT);
     }
     assert_true(acl_of("f") == PUBLIC && acl_of(name) == S3__ACL__PRIVATE);
     assert_int_equal(set_acl("2", S3__ACL__PRIVATE), S3_OK);
@@ -115,7 +115,7 @@ static void a_deleted_or_replaced_link_leaves_no_acl(void **state)
     put("f", PUBLIC);
     uint64_t id = rig_lookup(top, "f")->inodes[0]->id;
 
-    for (unsigned i = 0; i <= STAMP_ACLS_MAX; i++) {
+    for (unsigned i = 0; i <= INODE_ACLS_MAX; i++) {
         const char *name = arena_printf(&rig.arena, "%u", i);
 
         link_as(id, name);
@@ -129,42 +129,42 @@ static void a_deleted_or_replaced_link_leaves_no_acl(void **state)
     assert_int_equal(acl_of("f"), PUBLIC);
 }
 
-static struct stamp_acls read_stamp(struct bytes stamp)
+static struct inode_acls read_info(struct bytes info)
 {
     const Fs__InodeRow *row =
-        FS_MESSAGE(InodeRow, inode_row, .inode = FS_MESSAGE(Inode, inode, .mode = S_IFREG, .links = 1), .stamp = fs_binary(stamp));
-    struct stamp_acls acls;
+        FS_MESSAGE(InodeRow, inode_row, .inode = FS_MESSAGE(Inode, inode, .mode = S_IFREG, .links = 1), .info = fs_binary(info));
+    struct inode_acls acls;
 
-    assert_int_equal(stamp_acls_read(&rig.arena, row, &acls), 0);
+    assert_int_equal(inode_acls_read(&rig.arena, row, &acls), 0);
     return acls;
 }
 
-static struct bytes released_stamp(uint32_t acl)
+static struct bytes released_info(uint32_t acl)
 {
-    return arena_pack(&rig.arena, &FS_MESSAGE(StampAcls, stamp_acls, .acl = acl)->base);
+    return arena_pack(&rig.arena, &FS_MESSAGE(InodeAcls, inode_acls, .acl = acl)->base);
 }
 
 static void an_older_acl_ends_when_its_names_are_too_many(void **state)
 {
-    struct stamp_acls acls = read_stamp(released_stamp(PUBLIC));
+    struct inode_acls acls = read_info(released_info(PUBLIC));
 
     (void)state;
-    for (uint64_t directory = 1; directory <= STAMP_ACLS_MAX; directory++) {
-        assert_int_equal(stamp_acls_note_name(&rig.arena, &acls, directory, BYTES_LIT("link")), 0);
-        assert_false(stamp_acls_had_name(&acls, directory, BYTES_LIT("link")));
+    for (uint64_t directory = 1; directory <= INODE_ACLS_MAX; directory++) {
+        assert_int_equal(inode_acls_note_name(&rig.arena, &acls, directory, BYTES_LIT("link")), 0);
+        assert_false(inode_acls_had_name(&acls, directory, BYTES_LIT("link")));
     }
-    assert_true(stamp_acls_had_name(&acls, 1, BYTES_LIT("f")));
-    assert_int_equal(stamp_acls_note_name(&rig.arena, &acls, 1, BYTES_LIT("last")), 0);
+    assert_true(inode_acls_had_name(&acls, 1, BYTES_LIT("f")));
+    assert_int_equal(inode_acls_note_name(&rig.arena, &acls, 1, BYTES_LIT("last")), 0);
     assert_null(acls.untied);
 }
 
-static void a_damaged_stamp_is_private(void **state)
+static void a_damaged_info_is_private(void **state)
 {
-    struct bytes whole = released_stamp(PUBLIC);
+    struct bytes whole = released_info(PUBLIC);
 
     (void)state;
-    assert_null(read_stamp(bytes_of(whole.p, whole.n - 1)).untied);
-    assert_null(read_stamp(released_stamp(77)).untied);
+    assert_null(read_info(bytes_of(whole.p, whole.n - 1)).untied);
+    assert_null(read_info(released_info(77)).untied);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -176,7 +176,7 @@ int main(void)
         TEST(no_link_displaces_the_acl_of_another),
         TEST(a_deleted_or_replaced_link_leaves_no_acl),
         TEST(an_older_acl_ends_when_its_names_are_too_many),
-        TEST(a_damaged_stamp_is_private),
+        TEST(a_damaged_info_is_private),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

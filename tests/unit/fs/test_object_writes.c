@@ -421,7 +421,7 @@ static void conditions_see_the_changes_of_a_mount(void **state)
 
 /* ---- metadata ---- */
 
-static void only_a_change_of_content_drops_the_stamp(void **state)
+static void only_a_change_of_content_drops_the_info(void **state)
 {
     (void)state;
     rig_put(with_metadata(rig_new_put("f", 1, 10)));
@@ -750,7 +750,7 @@ int main(void)
         TEST(the_root_does_not_reach_into_subvolumes),
         TEST(the_largest_calls_fit_in_a_transaction),
         TEST(conditions_see_the_changes_of_a_mount),
-        TEST(only_a_change_of_content_drops_the_stamp),
+        TEST(only_a_change_of_content_drops_the_info),
         TEST(a_restored_file_keeps_its_headers),
         TEST(invalid_xattrs_count_as_absent),
         TEST(a_copy_onto_itself_keeps_the_content),

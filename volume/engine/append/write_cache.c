@@ -88,11 +88,11 @@ void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, 
 
 /* ---- tracking reads of recent records ---- */
 
-/* The lower half of a slot has the kind above so many bits of the stamp.  Stamps wrap, so only their differences are used. */
-#define STAMP_BITS 29u
-#define STAMP_MASK ((1u << STAMP_BITS) - 1)
+/* The lower half of a slot has the kind above so many bits of the tick.  Ticks wrap, so only their differences are used. */
+#define TICK_BITS 29u
+#define TICK_MASK ((1u << TICK_BITS) - 1)
 
-_Static_assert(CACHE_KIND_COUNT <= 1u << (32 - STAMP_BITS), "a slot has room for the kind");
+_Static_assert(CACHE_KIND_COUNT <= 1u << (32 - TICK_BITS), "a slot has room for the kind");
 
 static uint64_t hash_of(uint32_t volume_id, uint64_t key)
 {
@@ -123,21 +123,21 @@ static uint64_t take_slot(_Atomic uint64_t *set, uint64_t hash)
 }
 
 /* Replaces an earlier slot of that hash.  The others move down until one was empty, or the oldest drops out. */
-static void add_slot(_Atomic uint64_t *set, uint64_t hash, enum write_cache_kind kind, uint32_t stamp)
+static void add_slot(_Atomic uint64_t *set, uint64_t hash, enum write_cache_kind kind, uint32_t tick)
 {
-    uint64_t slot = tag_of(hash) << 32 | (uint64_t)kind << STAMP_BITS | (stamp & STAMP_MASK);
+    uint64_t slot = tag_of(hash) << 32 | (uint64_t)kind << TICK_BITS | (tick & TICK_MASK);
 
     (void)take_slot(set, hash);
     for (size_t way = 0; way < WRITE_CACHE_WAYS && slot != 0; way++)
         slot = atomic_exchange(&set[way], slot);
 }
 
-static uint32_t age_of(uint64_t slot, uint32_t stamp)
+static uint32_t age_of(uint64_t slot, uint32_t tick)
 {
-    return (stamp - (uint32_t)slot) & STAMP_MASK;
+    return (tick - (uint32_t)slot) & TICK_MASK;
 }
 
-/* The stamp of a written record. */
+/* The tick of a written record. */
 static uint32_t written_mb(const struct write_cache *c)
 {
     return (uint32_t)(atomic_load(&c->written_bytes) >> 20);
@@ -155,10 +155,10 @@ void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, 
     uint64_t hash = hash_of(volume_id, key), seen = take_slot(c->written[set_of(hash)], hash);
 
     if (seen != 0 && (uint64_t)age_of(seen, written_mb(c)) << 20 <= atomic_load(&c->reach_bytes))
-        atomic_fetch_add(&c->accounts[(uint32_t)seen >> STAMP_BITS].asked_bytes, bytes);
+        atomic_fetch_add(&c->accounts[(uint32_t)seen >> TICK_BITS].asked_bytes, bytes);
 }
 
-/* The stamp of a read is its time, made odd, or twice the number of times that the data has bypassed the cache. */
+/* The tick of a read is its time, made odd, or twice the number of times that the data has bypassed the cache. */
 bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms)
 {
     struct write_cache_account *a = &c->accounts[CACHE_COLD_READ];
@@ -166,10 +166,10 @@ bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes
 
     pthread_mutex_lock(&c->lock);
     c->read_ms = max_u64(c->read_ms, now_ms); /* another thread may have overtaken this one */
-    uint32_t stamp = (uint32_t)c->read_ms | 1;
+    uint32_t tick = (uint32_t)c->read_ms | 1;
     uint64_t seen = take_slot(c->read[set_of(hash)], hash);
-    uint32_t bypasses = seen % 2 == 0 ? (uint32_t)(seen & STAMP_MASK) / 2 : 0;
-    bool is_loading = seen % 2 == 1 && age_of(seen, stamp) < WRITE_CACHE_RECENT_MS;
+    uint32_t bypasses = seen % 2 == 0 ? (uint32_t)(seen & TICK_MASK) / 2 : 0;
+    bool is_loading = seen % 2 == 1 && age_of(seen, tick) < WRITE_CACHE_RECENT_MS;
 
     if (now_ms >= a->credit_at_ms + WRITE_CACHE_RECENT_MS)
         a->credit_bytes = 0;
@@ -181,7 +181,7 @@ bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes
     }
     if (takes && !is_loading && !seeks)
         takes = fill_budget_takes_read(&c->budget, bytes, now_ms) || bypasses == BYPASSES_MAX;
-    add_slot(c->read[set_of(hash)], hash, CACHE_COLD_READ, takes ? stamp : 2 * (bypasses + 1));
+    add_slot(c->read[set_of(hash)], hash, CACHE_COLD_READ, takes ? tick : 2 * (bypasses + 1));
     pthread_mutex_unlock(&c->lock);
     return takes;
 }

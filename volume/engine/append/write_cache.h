@@ -48,7 +48,7 @@ struct write_cache {
     } accounts[CACHE_KIND_COUNT];
     _Atomic uint64_t written_bytes;
     _Atomic uint64_t reach_bytes; /* bytes of later writes that a record would survive in memory */
-    /* A slot has a hash of the record, its kind and a stamp, or is 0.  Each set has its latest record first. */
+    /* A slot has a hash of the record, its kind and a tick, or is 0.  Each set has its latest record first. */
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 

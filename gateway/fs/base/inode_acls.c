@@ -1,5 +1,5 @@
 /* Keys and names are stored as digests, so an entry has a fixed size.  Users choose names, so it must resist collisions. */
-#include "gateway/fs/base/stamp_acls.h"
+#include "gateway/fs/base/inode_acls.h"
 
 #include <sodium.h>
 #include <sys/stat.h>
@@ -61,16 +61,16 @@ static void *lengthen(struct arena *arena, const void *array, size_t count, size
     return longer;
 }
 
-/* ---- the stamp ---- */
+/* ---- the object info ---- */
 
-static bool is_valid(const Fs__StampAcls *s)
+static bool is_valid(const Fs__InodeAcls *s)
 {
-    if (s->acl > ACL_MAX || s->n_named > STAMP_ACLS_MAX)
+    if (s->acl > ACL_MAX || s->n_named > INODE_ACLS_MAX)
         return false;
     for (size_t i = 0; i < s->n_named; i++)
         if (s->named[i]->acl > ACL_MAX)
             return false;
-    return s->untied == NULL || (s->untied->acl <= ACL_MAX && s->untied->n_changed_places <= STAMP_ACLS_MAX);
+    return s->untied == NULL || (s->untied->acl <= ACL_MAX && s->untied->n_changed_places <= INODE_ACLS_MAX);
 }
 
 /* At least 1, which is the bound_ms of a binding of release 0.7.0 that has been restored. */
@@ -80,7 +80,7 @@ static uint64_t ctime_ms(const Fs__Inode *inode)
 }
 
 /* A file in the trash has lost the name that its row records. */
-static int read_as_released(struct arena *arena, const Fs__InodeRow *row, uint32_t acl, struct stamp_acls *out)
+static int read_as_released(struct arena *arena, const Fs__InodeRow *row, uint32_t acl, struct inode_acls *out)
 {
     out->untied = arena_message(arena, &fs__untied_acl__descriptor);
     if (out->untied == NULL)
@@ -91,27 +91,27 @@ static int read_as_released(struct arena *arena, const Fs__InodeRow *row, uint32
     out->untied->as_of_ms = ctime_ms(row->inode);
     if (row->inode->links != 0 || S_ISDIR(row->inode->mode))
         return 0;
-    return stamp_acls_note_name(arena, out, row->directory, fs_bytes(row->name));
+    return inode_acls_note_name(arena, out, row->directory, fs_bytes(row->name));
 }
 
-int stamp_acls_read(struct arena *arena, const Fs__InodeRow *row, struct stamp_acls *out)
+int inode_acls_read(struct arena *arena, const Fs__InodeRow *row, struct inode_acls *out)
 {
-    const Fs__StampAcls *s = row->stamp.len != 0 ? arena_unpack(arena, &fs__stamp_acls__descriptor, fs_bytes(row->stamp)) : NULL;
+    const Fs__InodeAcls *s = row->info.len != 0 ? arena_unpack(arena, &fs__inode_acls__descriptor, fs_bytes(row->info)) : NULL;
 
-    *out = (struct stamp_acls){0};
+    *out = (struct inode_acls){0};
     if (s == NULL || !is_valid(s))
         return arena->failed ? DFS_ENOMEM : 0;
     if (s->acl != 0 && s->n_named == 0 && s->untied == NULL)
         return read_as_released(arena, row, s->acl, out);
-    *out = (struct stamp_acls){.named = s->named, .count = s->n_named, .untied = s->untied};
+    *out = (struct inode_acls){.named = s->named, .count = s->n_named, .untied = s->untied};
     return 0;
 }
 
-/* The other fields of the stamp pass through as unknown ones. */
-int stamp_acls_write(struct arena *arena, const struct stamp_acls *a, ProtobufCBinaryData stamp, ProtobufCBinaryData *out)
+/* The other fields of the object info pass through as unknown ones. */
+int inode_acls_write(struct arena *arena, const struct inode_acls *a, ProtobufCBinaryData info, ProtobufCBinaryData *out)
 {
-    const Fs__StampAcls *old = stamp.len != 0 ? arena_unpack(arena, &fs__stamp_acls__descriptor, fs_bytes(stamp)) : NULL;
-    Fs__StampAcls s = FS__STAMP_ACLS__INIT;
+    const Fs__InodeAcls *old = info.len != 0 ? arena_unpack(arena, &fs__inode_acls__descriptor, fs_bytes(info)) : NULL;
+    Fs__InodeAcls s = FS__INODE_ACLS__INIT;
 
     if (old != NULL)
         s.base = old->base;
@@ -131,12 +131,12 @@ int stamp_acls_write(struct arena *arena, const struct stamp_acls *a, ProtobufCB
 
 /* ---- named ACLs ---- */
 
-static bool applies_to(const Fs__NamedAcl *named, struct stamp_bucket bucket)
+static bool applies_to(const Fs__NamedAcl *named, struct acl_scope bucket)
 {
     return named->bucket != 0 ? named->bucket == bucket.id : bucket.bound_ms <= named->as_of_ms;
 }
 
-uint32_t stamp_acls_find(const struct stamp_acls *a, struct stamp_bucket bucket, struct bytes key)
+uint32_t inode_acls_find(const struct inode_acls *a, struct acl_scope bucket, struct bytes key)
 {
     uint32_t tied = 0;
 
@@ -154,7 +154,7 @@ uint32_t stamp_acls_find(const struct stamp_acls *a, struct stamp_bucket bucket,
     return tied;
 }
 
-bool stamp_acls_has_own(const struct stamp_acls *a, uint64_t bucket, struct bytes key)
+bool inode_acls_has_own(const struct inode_acls *a, uint64_t bucket, struct bytes key)
 {
     if (a->count == 0)
         return false;
@@ -167,14 +167,14 @@ bool stamp_acls_has_own(const struct stamp_acls *a, uint64_t bucket, struct byte
 }
 
 /* Adds the entry, or replaces that of the same bucket and key. */
-static int put_named(struct arena *arena, struct stamp_acls *a, struct bytes key, const Fs__NamedAcl *values)
+static int put_named(struct arena *arena, struct inode_acls *a, struct bytes key, const Fs__NamedAcl *values)
 {
     const struct digest d = digest_of_key(key);
     size_t at = 0;
 
     while (at < a->count && !(a->named[at]->bucket == values->bucket && is_digest(a->named[at]->key, &d)))
         at++;
-    if (at == STAMP_ACLS_MAX)
+    if (at == INODE_ACLS_MAX)
         return DFS_ETOOBIG;
     Fs__NamedAcl **list = lengthen(arena, a->named, a->count, sizeof(Fs__NamedAcl *));
     Fs__NamedAcl *named = arena_alloc(arena, sizeof *named);
@@ -188,7 +188,7 @@ static int put_named(struct arena *arena, struct stamp_acls *a, struct bytes key
     return store_digest(arena, d, &named->key);
 }
 
-int stamp_acls_set(struct arena *arena, struct stamp_acls *a, struct stamp_bucket bucket, struct bytes key, uint32_t acl)
+int inode_acls_set(struct arena *arena, struct inode_acls *a, struct acl_scope bucket, struct bytes key, uint32_t acl)
 {
     size_t kept = 0;
 
@@ -205,7 +205,7 @@ int stamp_acls_set(struct arena *arena, struct stamp_acls *a, struct stamp_bucke
     return 0;
 }
 
-static void filter_by_key(struct stamp_acls *a, struct bytes key, bool keeps_key)
+static void filter_by_key(struct inode_acls *a, struct bytes key, bool keeps_key)
 {
     size_t kept = 0;
 
@@ -219,12 +219,12 @@ static void filter_by_key(struct stamp_acls *a, struct bytes key, bool keeps_key
     a->count = kept;
 }
 
-void stamp_acls_keep_only(struct stamp_acls *a, struct bytes key)
+void inode_acls_keep_only(struct inode_acls *a, struct bytes key)
 {
     filter_by_key(a, key, true);
 }
 
-void stamp_acls_remove_key(struct stamp_acls *a, struct bytes key)
+void inode_acls_remove_key(struct inode_acls *a, struct bytes key)
 {
     filter_by_key(a, key, false);
 }
@@ -241,14 +241,14 @@ static size_t find_place(const Fs__UntiedAcl *untied, const struct digest *d)
     return at;
 }
 
-bool stamp_acls_had_name(const struct stamp_acls *a, uint64_t directory, struct bytes name)
+bool inode_acls_had_name(const struct inode_acls *a, uint64_t directory, struct bytes name)
 {
     const struct digest d = digest_of_place(directory, name);
 
     return find_place(a->untied, &d) == a->untied->n_changed_places;
 }
 
-bool stamp_acls_is_unmoved(const Fs__InodeRow *directory, uint64_t version)
+bool inode_acls_is_unmoved(const Fs__InodeRow *directory, uint64_t version)
 {
     const Fs__DirectoryMove *move = directory->move;
 
@@ -259,7 +259,7 @@ bool stamp_acls_is_unmoved(const Fs__InodeRow *directory, uint64_t version)
     return move->first_version > version && is_digest(move->first_place, &d);
 }
 
-int stamp_acls_note_move(struct arena *arena, Fs__InodeRow *directory, uint64_t version)
+int inode_acls_note_move(struct arena *arena, Fs__InodeRow *directory, uint64_t version)
 {
     if (directory->move != NULL) {
         directory->move->last_version = version;
@@ -274,7 +274,7 @@ int stamp_acls_note_move(struct arena *arena, Fs__InodeRow *directory, uint64_t 
 }
 
 /* A name is gained and lost in turn, so a second change takes the first back. */
-int stamp_acls_note_name(struct arena *arena, struct stamp_acls *a, uint64_t directory, struct bytes name)
+int inode_acls_note_name(struct arena *arena, struct inode_acls *a, uint64_t directory, struct bytes name)
 {
     const struct digest d = digest_of_place(directory, name);
     Fs__UntiedAcl *untied = a->untied;
@@ -284,8 +284,8 @@ int stamp_acls_note_name(struct arena *arena, struct stamp_acls *a, uint64_t dir
         untied->changed_places[at] = untied->changed_places[--untied->n_changed_places];
         return 0;
     }
-    if (at == STAMP_ACLS_MAX) {
-        stamp_acls_drop_untied(a);
+    if (at == INODE_ACLS_MAX) {
+        inode_acls_drop_untied(a);
         return 0;
     }
     ProtobufCBinaryData *places = lengthen(arena, untied->changed_places, at, sizeof *places);
@@ -297,31 +297,31 @@ int stamp_acls_note_name(struct arena *arena, struct stamp_acls *a, uint64_t dir
     return store_digest(arena, d, &places[at]);
 }
 
-int stamp_acls_tie(struct arena *arena, struct stamp_acls *a, struct bytes key)
+int inode_acls_tie(struct arena *arena, struct inode_acls *a, struct bytes key)
 {
     return put_named(arena, a, key, FS_MESSAGE(NamedAcl, named_acl, .acl = a->untied->acl, .as_of_ms = a->untied->as_of_ms));
 }
 
 /* ---- copies ---- */
 
-int stamp_acls_keep_older(struct arena *arena, struct stamp_acls *a, uint64_t directory, struct bytes key,
+int inode_acls_keep_older(struct arena *arena, struct inode_acls *a, uint64_t directory, struct bytes key,
                           const Fs__InodeRow *const *ancestors, size_t count)
 {
-    if (a->untied == NULL || !stamp_acls_had_name(a, directory, stamp_acls_name_of(key)))
+    if (a->untied == NULL || !inode_acls_had_name(a, directory, inode_acls_name_of(key)))
         return 0;
     for (size_t i = 0; i < count; i++)
-        if (!stamp_acls_is_unmoved(ancestors[i], a->untied->version))
+        if (!inode_acls_is_unmoved(ancestors[i], a->untied->version))
             return 0;
-    return stamp_acls_tie(arena, a, key);
+    return inode_acls_tie(arena, a, key);
 }
 
-void stamp_acls_drop_untied(struct stamp_acls *a)
+void inode_acls_drop_untied(struct inode_acls *a)
 {
     a->untied = NULL;
     a->is_as_released = false;
 }
 
-struct bytes stamp_acls_name_of(struct bytes key)
+struct bytes inode_acls_name_of(struct bytes key)
 {
     size_t end = key.n - (key.n != 0 && key.p[key.n - 1] == '/'), start = end;
 

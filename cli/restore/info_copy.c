@@ -1,12 +1,12 @@
-/* A stamp is never copied as it is: its ACLs belong to names, and the ETag of a file that a mount has written to an inode. */
-#include "cli/restore/stamp_copy.h"
+/* Object info is never copied as it is: its ACLs belong to names, and the ETag of a file that a mount has written to an inode. */
+#include "cli/restore/info_copy.h"
 
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "cli/restore/saved_bindings.h"
-#include "gateway/fs/base/stamp_acls.h"
-#include "gateway/fs/base/stamp_xattr.h"
+#include "gateway/fs/base/inode_acls.h"
+#include "gateway/fs/base/info_xattr.h"
 #include "gateway/fs/store/upload_rows.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/part_list.h"
@@ -16,7 +16,7 @@
 
 static Fs__GetXattr call_to_read(uint64_t id)
 {
-    return *FS_MESSAGE(GetXattr, get_xattr, .inode = id, .name = fs_binary(FS_STAMP_XATTR));
+    return *FS_MESSAGE(GetXattr, get_xattr, .inode = id, .name = fs_binary(FS_INFO_XATTR));
 }
 
 /* ---- the target ---- */
@@ -34,16 +34,16 @@ static int prepare_target(struct worker *w, struct tree_copy *t)
     if (rc == EOPNOTSUPP)
         rc = fs_admin_call(&w->cluster, &t->target,
                            FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
-    t->keeps_stamps = rc == 0;
+    t->keeps_info = rc == 0;
     return rc == 0 ? 0 : worker_call_failed(w);
 }
 
 /* Damage to the rows of S3 must not keep the files from being restored. */
-int stamp_copy_prepare(struct worker *w, struct tree_copy *t)
+int info_copy_prepare(struct worker *w, struct tree_copy *t)
 {
     int rc = prepare_target(w, t);
 
-    if (rc != 0 || !t->keeps_stamps)
+    if (rc != 0 || !t->keeps_info)
         return rc;
     rc = saved_bindings_list(w, t->source.system->entry->id, &t->bindings);
     if (rc != 0 && rc != DFS_ENOMEM)
@@ -99,12 +99,12 @@ static int find_key(struct worker *w, const struct tree_copy *t, const Fs__Inode
     return 0;
 }
 
-/* ---- the stamp ---- */
+/* ---- the object info ---- */
 
-/* A damaged stamp counts as absent, as it does for the holder.  NULL: memory has run out. */
-static S3__Object *decode_stamp(struct arena *a, struct bytes stamp)
+/* Damaged object info counts as absent, as it does for the holder.  NULL: memory has run out. */
+static S3__Object *decode_info(struct arena *a, struct bytes info)
 {
-    S3__Object *object = stamp.n != 0 && stamp.n <= FS_STAMP_BYTES_MAX ? arena_unpack(a, &s3__object__descriptor, stamp) : NULL;
+    S3__Object *object = info.n != 0 && info.n <= FS_INFO_BYTES_MAX ? arena_unpack(a, &s3__object__descriptor, info) : NULL;
 
     return object != NULL ? object : arena_message(a, &s3__object__descriptor);
 }
@@ -114,7 +114,7 @@ static bool is_implicit(const Fs__InodeRow *row)
     return S_ISDIR(row->inode->mode) && row->implicit_version != 0 && row->implicit_version == row->inode->version;
 }
 
-static bool has_older_acl(const struct stamp_acls *acls)
+static bool has_older_acl(const struct inode_acls *acls)
 {
     for (size_t i = 0; i < acls->count; i++)
         if (acls->named[i]->bucket == 0)
@@ -125,26 +125,26 @@ static bool has_older_acl(const struct stamp_acls *acls)
 /* Ties the ACL that release 0.7.0 has stored to the key of this name, if it had effect there.  It also names the buckets in which
  * it had, because those get a new bound_ms if they are bound to a restored subvolume.  DFS_ETOOBIG. */
 static int keep_older_acl(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct saved_name name,
-                          struct stamp_acls *acls)
+                          struct inode_acls *acls)
 {
     struct saved_key key;
     int rc = find_key(w, t, saved, name, &key);
 
     if (rc != 0 || key.text.n == 0)
         return rc;
-    rc = stamp_acls_keep_older(&w->arena, acls, name.directory, key.text, key.directories, key.depth);
+    rc = inode_acls_keep_older(&w->arena, acls, name.directory, key.text, key.directories, key.depth);
     for (const struct saved_binding *b = t->bindings; b != NULL && rc == 0; b = b->next) {
-        uint32_t acl = b->subvolume == saved->inode->subvolume ? stamp_acls_find(acls, b->bucket, key.text) : 0;
+        uint32_t acl = b->subvolume == saved->inode->subvolume ? inode_acls_find(acls, b->bucket, key.text) : 0;
 
         if (acl != 0)
-            rc = stamp_acls_set(&w->arena, acls, b->bucket, key.text, acl);
+            rc = inode_acls_set(&w->arena, acls, b->bucket, key.text, acl);
     }
     return rc;
 }
 
-/* The names for which the stamp has no room become private. */
+/* The names for which the object info has no room become private. */
 static int keep_older_acls(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
-                           size_t count, struct stamp_acls *acls)
+                           size_t count, struct inode_acls *acls)
 {
     char example[S3_KEY_MAX];
     size_t lost = 0;
@@ -160,41 +160,41 @@ static int keep_older_acls(struct worker *w, const struct tree_copy *t, const Fs
     if (lost != 0)
         printf("warning: a file keeps at most %u S3 ACLs, so %zu of the links of '%s' may be private; a bucket policy can publish "
                "them\n",
-               STAMP_ACLS_MAX, lost, example);
+               INODE_ACLS_MAX, lost, example);
     return 0;
 }
 
-int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
-                    size_t count, struct stamp_state *out)
+int info_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
+                    size_t count, struct info_state *out)
 {
     const Fs__Inode *inode = saved->inode;
 
-    *out = (struct stamp_state){.is_implicit = t->keeps_stamps && is_implicit(saved)};
-    if (!t->keeps_stamps || out->is_implicit || !(S_ISREG(inode->mode) || S_ISDIR(inode->mode)))
+    *out = (struct info_state){.is_implicit = t->keeps_info && is_implicit(saved)};
+    if (!t->keeps_info || out->is_implicit || !(S_ISREG(inode->mode) || S_ISDIR(inode->mode)))
         return 0;
-    S3__Object *stamp = decode_stamp(&w->arena, fs_bytes(saved->stamp));
+    S3__Object *info = decode_info(&w->arena, fs_bytes(saved->info));
 
-    if (stamp == NULL)
+    if (info == NULL)
         return DFS_ENOMEM;
-    if (S_ISREG(inode->mode) && stamp->md5.len == 0 && stamp->body == 0) {
-        stamp->born = t->source.system->entry->id;
-        stamp->body = inode->id;
-        stamp->version = saved->data_version_as_of == inode->version ? saved->data_version : inode->version;
+    if (S_ISREG(inode->mode) && info->md5.len == 0 && info->body == 0) {
+        info->born = t->source.system->entry->id;
+        info->body = inode->id;
+        info->version = saved->data_version_as_of == inode->version ? saved->data_version : inode->version;
     }
-    ProtobufCBinaryData packed = fs_binary(arena_pack(&w->arena, &stamp->base));
-    struct stamp_acls acls = {0};
-    int rc = count != 0 ? stamp_acls_read(&w->arena, saved, &acls) : 0;
+    ProtobufCBinaryData packed = fs_binary(arena_pack(&w->arena, &info->base));
+    struct inode_acls acls = {0};
+    int rc = count != 0 ? inode_acls_read(&w->arena, saved, &acls) : 0;
 
     if (rc == 0)
         rc = keep_older_acls(w, t, saved, names, count, &acls);
-    stamp_acls_drop_untied(&acls);
+    inode_acls_drop_untied(&acls);
     if (rc == 0)
-        rc = stamp_acls_write(&w->arena, &acls, packed, &packed);
-    out->stamp = fs_bytes(packed);
+        rc = inode_acls_write(&w->arena, &acls, packed, &packed);
+    out->info = fs_bytes(packed);
     return w->arena.failed ? DFS_ENOMEM : rc;
 }
 
-int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, struct stamp_state *out)
+int info_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, struct info_state *out)
 {
     Fs__GetXattr get = call_to_read(id);
     Fs__Result *result;
@@ -202,11 +202,11 @@ int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, st
 
     if (rc != 0)
         return rc;
-    const Stamps__State *state = arena_unpack(&w->arena, &stamps__state__descriptor, fs_bytes(result->value));
+    const ObjectInfo__State *state = arena_unpack(&w->arena, &object_info__state__descriptor, fs_bytes(result->value));
 
     if (state == NULL)
         return worker_fail(w, "the gateway's response is incomplete");
-    *out = (struct stamp_state){.stamp = fs_bytes(state->stamp), .is_implicit = state->is_implicit};
+    *out = (struct info_state){.info = fs_bytes(state->info), .is_implicit = state->is_implicit};
     return 0;
 }
 
@@ -215,22 +215,22 @@ int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, st
 struct acl_comparison {
     const struct saved_binding *bindings;
     uint64_t subvolume;
-    struct stamp_acls planned, present;
+    struct inode_acls planned, present;
     struct saved_key key;
     uint64_t unknown_bound_ms; /* for a bucket that did not serve the saved files */
 };
 
 static bool agree_in_bucket(const struct acl_comparison *c, uint64_t id)
 {
-    struct stamp_bucket bucket = {.id = id, .bound_ms = c->unknown_bound_ms};
+    struct acl_scope bucket = {.id = id, .bound_ms = c->unknown_bound_ms};
 
     for (const struct saved_binding *b = c->bindings; b != NULL; b = b->next)
         if (b->bucket.id == id && b->subvolume == c->subvolume)
             bucket = b->bucket;
-    return stamp_acls_find(&c->planned, bucket, c->key.text) == stamp_acls_find(&c->present, bucket, c->key.text);
+    return inode_acls_find(&c->planned, bucket, c->key.text) == inode_acls_find(&c->present, bucket, c->key.text);
 }
 
-static bool agree_in_buckets_of(const struct acl_comparison *c, const struct stamp_acls *acls)
+static bool agree_in_buckets_of(const struct acl_comparison *c, const struct inode_acls *acls)
 {
     for (size_t i = 0; i < acls->count; i++)
         if (acls->named[i]->bucket != 0 && !agree_in_bucket(c, acls->named[i]->bucket))
@@ -241,7 +241,7 @@ static bool agree_in_buckets_of(const struct acl_comparison *c, const struct sta
 /* It compares effects and not entries, so a tie changes nothing. */
 static bool agree_in_all_buckets(const struct acl_comparison *c)
 {
-    const struct stamp_bucket any_older = {.id = UINT64_MAX};
+    const struct acl_scope any_older = {.id = UINT64_MAX};
     bool has_buckets = false;
 
     for (const struct saved_binding *b = c->bindings; b != NULL; b = b->next) {
@@ -252,23 +252,23 @@ static bool agree_in_all_buckets(const struct acl_comparison *c)
         has_buckets = true;
     }
     if (!has_buckets &&
-        stamp_acls_find(&c->planned, any_older, c->key.text) != stamp_acls_find(&c->present, any_older, c->key.text))
+        inode_acls_find(&c->planned, any_older, c->key.text) != inode_acls_find(&c->present, any_older, c->key.text))
         return false;
     return agree_in_buckets_of(c, &c->planned) && agree_in_buckets_of(c, &c->present);
 }
 
-static int read_acls(struct worker *w, const Fs__InodeRow *saved, struct stamp_state state, struct stamp_acls *out)
+static int read_acls(struct worker *w, const Fs__InodeRow *saved, struct info_state state, struct inode_acls *out)
 {
     Fs__InodeRow row = *saved;
 
-    row.stamp = fs_binary(state.stamp);
-    return stamp_acls_read(&w->arena, &row, out);
+    row.info = fs_binary(state.info);
+    return inode_acls_read(&w->arena, &row, out);
 }
 
 /* The target does not tell which of its directories have moved, or when a later bucket was bound.  For a name that exists, the
  * backup decides.  For a new link, a doubt counts as a difference. */
 static int compare_acls(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
-                        struct stamp_state planned, struct stamp_state present, bool is_new_link, bool *is_same)
+                        struct info_state planned, struct info_state present, bool is_new_link, bool *is_same)
 {
     struct acl_comparison c = {
         .bindings = t->bindings, .subvolume = saved->inode->subvolume, .unknown_bound_ms = is_new_link ? UINT64_MAX : 0};
@@ -284,23 +284,23 @@ static int compare_acls(struct worker *w, const struct tree_copy *t, const Fs__I
     if (rc != 0 || *is_same)
         return rc;
     if (is_new_link && c.present.untied != NULL)
-        rc = stamp_acls_note_name(&w->arena, &c.present, name.directory, bytes_str(name.saved.text));
+        rc = inode_acls_note_name(&w->arena, &c.present, name.directory, bytes_str(name.saved.text));
     if (rc == 0)
-        rc = stamp_acls_keep_older(&w->arena, &c.present, name.directory, c.key.text, c.key.directories,
+        rc = inode_acls_keep_older(&w->arena, &c.present, name.directory, c.key.text, c.key.directories,
                                    is_new_link ? 0 : c.key.depth);
     *is_same = rc == 0 && agree_in_all_buckets(&c);
     return rc == DFS_ETOOBIG ? 0 : rc;
 }
 
 /* A file that a mount has written counts as the same under another ETag, as it does under another inode number.  A file without a
- * stamp is what a restore of release 0.7.0 has left. */
-int stamp_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
-                       struct stamp_state planned, struct stamp_state present, bool *out)
+ * object info is what a restore of release 0.7.0 has left. */
+int info_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                       struct info_state planned, struct info_state present, bool *out)
 {
     *out = planned.is_implicit == present.is_implicit;
-    if (!*out || bytes_eq(present.stamp, fs_bytes(saved->stamp)) || (S_ISREG(saved->inode->mode) && present.stamp.n == 0))
+    if (!*out || bytes_eq(present.info, fs_bytes(saved->info)) || (S_ISREG(saved->inode->mode) && present.info.n == 0))
         return 0;
-    const S3__Object *a = decode_stamp(&w->arena, planned.stamp), *b = decode_stamp(&w->arena, present.stamp);
+    const S3__Object *a = decode_info(&w->arena, planned.info), *b = decode_info(&w->arena, present.info);
 
     if (a == NULL || b == NULL)
         return DFS_ENOMEM;
@@ -308,17 +308,17 @@ int stamp_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__In
     return *out ? compare_acls(w, t, saved, name, planned, present, false, out) : 0;
 }
 
-int stamp_copy_may_link(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
-                        struct stamp_state planned, struct stamp_state present, bool *out)
+int info_copy_may_link(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                        struct info_state planned, struct info_state present, bool *out)
 {
     return compare_acls(w, t, saved, name, planned, present, true, out);
 }
 
 /* ---- writing ---- */
 
-static int send_state(struct worker *w, const struct tree_copy *t, uint64_t id, const Stamps__State *state, struct arena *a)
+static int send_state(struct worker *w, const struct tree_copy *t, uint64_t id, const ObjectInfo__State *state, struct arena *a)
 {
-    Fs__SetXattr *set = FS_MESSAGE(SetXattr, set_xattr, .inode = id, .name = fs_binary(FS_STAMP_XATTR),
+    Fs__SetXattr *set = FS_MESSAGE(SetXattr, set_xattr, .inode = id, .name = fs_binary(FS_INFO_XATTR),
                                    .value = fs_binary(arena_pack(a, &state->base)));
 
     return a->failed ? DFS_ENOMEM : tree_call(w, t, FS_CALL(SET_XATTR, set_xattr, set), 0, NULL);
@@ -328,13 +328,13 @@ static int send_state(struct worker *w, const struct tree_copy *t, uint64_t id, 
 static int copy_some_parts(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct part_list list,
                            uint32_t first, uint64_t id)
 {
-    ProtobufCBinaryData summaries[FS_STAMP_PARTS_MAX];
-    Stamps__State state = STAMPS__STATE__INIT;
+    ProtobufCBinaryData summaries[FS_INFO_PARTS_MAX];
+    ObjectInfo__State state = OBJECT_INFO__STATE__INIT;
     struct arena arena = {0};
     int rc = 0;
 
     state.part_summaries = summaries;
-    state.n_part_summaries = min_u64(list.count - first, FS_STAMP_PARTS_MAX);
+    state.n_part_summaries = min_u64(list.count - first, FS_INFO_PARTS_MAX);
     state.part_list = fs_binary(bytes_of(list.p, (first + state.n_part_summaries) * PART_LIST_ENTRY_BYTES));
     for (uint32_t i = 0; i < state.n_part_summaries && rc == 0; i++) {
         struct bytes value = BYTES_NONE;
@@ -359,21 +359,21 @@ static int copy_parts(struct worker *w, const struct tree_copy *t, const Fs__Ino
 
     if (rc == 0)
         rc = part_list_open(value, &list);
-    for (uint32_t first = 0; first < list.count && rc == 0; first += FS_STAMP_PARTS_MAX)
+    for (uint32_t first = 0; first < list.count && rc == 0; first += FS_INFO_PARTS_MAX)
         rc = copy_some_parts(w, t, saved, list, first, id);
     return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
 }
 
-int stamp_copy_write(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct stamp_state state, uint64_t id)
+int info_copy_write(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct info_state state, uint64_t id)
 {
-    const S3__Object *stamp = decode_stamp(&w->arena, state.stamp);
-    Stamps__State message = STAMPS__STATE__INIT;
+    const S3__Object *info = decode_info(&w->arena, state.info);
+    ObjectInfo__State message = OBJECT_INFO__STATE__INIT;
 
-    if (stamp == NULL)
+    if (info == NULL)
         return DFS_ENOMEM;
-    int rc = S_ISREG(saved->inode->mode) && stamp->parts != 0 ? copy_parts(w, t, saved, id) : 0;
+    int rc = S_ISREG(saved->inode->mode) && info->parts != 0 ? copy_parts(w, t, saved, id) : 0;
 
-    message.stamp = fs_binary(state.stamp);
+    message.info = fs_binary(state.info);
     message.is_implicit = state.is_implicit;
     return rc != 0 ? rc : send_state(w, t, id, &message, &w->arena);
 }

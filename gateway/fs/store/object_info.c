@@ -1,5 +1,5 @@
-/* A file gets its parts in steps, after each of which its list agrees with its summaries.  The stamp comes last. */
-#include "gateway/fs/store/stamps.h"
+/* A file gets its parts in steps, after each of which its list agrees with its summaries.  The object info comes last. */
+#include "gateway/fs/store/object_info.h"
 
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/space.h"
@@ -20,22 +20,22 @@ static int load(struct fs_txn *t, uint64_t inode, struct fs_node **out)
     return S_ISREG((*out)->inode->mode) || S_ISDIR((*out)->inode->mode) ? 0 : EINVAL;
 }
 
-int fs_serve_get_stamp(struct fs_txn *t)
+int fs_serve_get_info(struct fs_txn *t)
 {
-    Stamps__State state = STAMPS__STATE__INIT;
+    ObjectInfo__State state = OBJECT_INFO__STATE__INIT;
     struct fs_node *n;
     int rc = load(t, t->call->get_xattr->inode, &n);
 
     if (rc != 0)
         return rc;
-    state.stamp = n->row->stamp;
+    state.info = n->row->info;
     state.is_implicit = fs_node_is_implicit(n);
     t->result.value = fs_binary(arena_pack(&t->arena, &state.base));
     return t->arena.failed ? DFS_ENOMEM : fs_node_respond(t, n);
 }
 
 /* EINVAL unless the list continues the file's present one by the summaries, and ends within the file. */
-static int check_parts(struct fs_txn *t, const struct fs_node *n, const Stamps__State *state, struct part_list *list)
+static int check_parts(struct fs_txn *t, const struct fs_node *n, const ObjectInfo__State *state, struct part_list *list)
 {
     struct bytes wanted = fs_bytes(state->part_list), present = BYTES_NONE;
     struct row_key k;
@@ -45,7 +45,7 @@ static int check_parts(struct fs_txn *t, const struct fs_node *n, const Stamps__
         present = BYTES_NONE;
     else if (rc != 0)
         return rc;
-    if (!S_ISREG(n->inode->mode) || state->n_part_summaries > FS_STAMP_PARTS_MAX || part_list_open(wanted, list) != 0)
+    if (!S_ISREG(n->inode->mode) || state->n_part_summaries > FS_INFO_PARTS_MAX || part_list_open(wanted, list) != 0)
         return EINVAL;
     if (wanted.n != present.n + state->n_part_summaries * PART_LIST_ENTRY_BYTES ||
         !bytes_eq(bytes_of(wanted.p, present.n), present))
@@ -56,7 +56,7 @@ static int check_parts(struct fs_txn *t, const struct fs_node *n, const Stamps__
     return part_list_offset(*list, list->count) <= n->inode->size ? 0 : EINVAL;
 }
 
-static int add_parts(struct fs_txn *t, struct fs_node *n, const Stamps__State *state)
+static int add_parts(struct fs_txn *t, struct fs_node *n, const ObjectInfo__State *state)
 {
     struct part_list list;
     struct row_key k;
@@ -77,7 +77,7 @@ static int add_parts(struct fs_txn *t, struct fs_node *n, const Stamps__State *s
     return 0;
 }
 
-int fs_serve_set_stamp(struct fs_txn *t)
+int fs_serve_set_info(struct fs_txn *t)
 {
     const Fs__SetXattr *set = t->call->set_xattr;
     struct fs_node *n;
@@ -85,7 +85,7 @@ int fs_serve_set_stamp(struct fs_txn *t)
 
     if (rc != 0)
         return rc;
-    const Stamps__State *state = arena_unpack(&t->arena, &stamps__state__descriptor, fs_bytes(set->value));
+    const ObjectInfo__State *state = arena_unpack(&t->arena, &object_info__state__descriptor, fs_bytes(set->value));
 
     if (state == NULL)
         return t->arena.failed ? DFS_ENOMEM : EINVAL;
@@ -93,10 +93,10 @@ int fs_serve_set_stamp(struct fs_txn *t)
         return ENOSPC;
     if (state->n_part_summaries != 0)
         return add_parts(t, n, state);
-    if (state->stamp.len > FS_STAMP_BYTES_MAX || (state->is_implicit && (!S_ISDIR(n->inode->mode) || state->stamp.len != 0)))
+    if (state->info.len > FS_INFO_BYTES_MAX || (state->is_implicit && (!S_ISDIR(n->inode->mode) || state->info.len != 0)))
         return EINVAL;
     fs_node_change(t, n);
-    n->row->stamp = state->stamp;
+    n->row->info = state->info;
     n->row->implicit_version = state->is_implicit ? n->inode->version : 0;
     return 0;
 }
