@@ -5,8 +5,8 @@
 #include <sys/stat.h>
 
 #include "cli/restore/saved_bindings.h"
-#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/base/info_xattr.h"
+#include "gateway/fs/base/inode_acls.h"
 #include "gateway/fs/store/upload_rows.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/part_list.h"
@@ -165,7 +165,7 @@ static int keep_older_acls(struct worker *w, const struct tree_copy *t, const Fs
 }
 
 int info_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
-                    size_t count, struct info_state *out)
+                   size_t count, struct info_state *out)
 {
     const Fs__Inode *inode = saved->inode;
 
@@ -295,7 +295,7 @@ static int compare_acls(struct worker *w, const struct tree_copy *t, const Fs__I
 /* A file that a mount has written counts as the same under another ETag, as it does under another inode number.  A file without a
  * object info is what a restore of release 0.7.0 has left. */
 int info_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
-                       struct info_state planned, struct info_state present, bool *out)
+                      struct info_state planned, struct info_state present, bool *out)
 {
     *out = planned.is_implicit == present.is_implicit;
     if (!*out || bytes_eq(present.info, fs_bytes(saved->info)) || (S_ISREG(saved->inode->mode) && present.info.n == 0))
@@ -309,7 +309,7 @@ int info_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__Ino
 }
 
 int info_copy_may_link(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
-                        struct info_state planned, struct info_state present, bool *out)
+                       struct info_state planned, struct info_state present, bool *out)
 {
     return compare_acls(w, t, saved, name, planned, present, true, out);
 }

@@ -12,7 +12,7 @@ struct tree_copy {
     struct saved_tree source;
     Fs__Entry target;
     const char *collection; /* for all needles, in its normal form; NULL: those that the target names */
-    bool keeps_info;      /* see info_copy.h */
+    bool keeps_info;        /* see info_copy.h */
 
     const struct saved_binding *bindings; /* of the source, if object info is kept */
 };
@@ -27,7 +27,7 @@ struct info_state {
 struct place {
     uint64_t directory;
     struct bytes name;
-    bool is_free;             /* as far as the run knows */
+    bool is_free;            /* as far as the run knows */
     struct info_state state; /* for a new inode */
 };
 

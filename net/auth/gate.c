@@ -1,23 +1,25 @@
 #include "net/auth/gate.h"
 
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
 #include "net/auth/browser.h"
-#include "net/auth/stale_proofs.h"
 #include "net/auth/tokens.h"
 #include "net/auth/watchers.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
 #include "net/keyring.h"
 #include "net/metrics.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "net/tls/tls.h"
+#include "net/wrong_clocks.h"
 
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
@@ -377,6 +379,16 @@ static bool challenge_request(const struct gate *g, struct http_req *r)
     return false;
 }
 
+/* A server whose proofs are rejected for their time cannot report its clock in any other way. */
+static void note_stale_proof(const char *host, struct bytes shown)
+{
+    uint8_t made[sizeof(uint64_t)]; /* a proof begins with its time */
+
+    if (shown.n < 2 * sizeof made || sodium_hex2bin(made, sizeof made, shown.p, 2 * sizeof made, NULL, NULL, NULL) != 0)
+        return;
+    wrong_clocks_note(host, WRONG_CLOCK_IN_PROOF, (int64_t)min_u64(be64_get(made), INT64_MAX) - (int64_t)clock_wall_s());
+}
+
 /* The proof is checked last, so that it adds no cost for clients. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q)
 {
@@ -396,7 +408,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
     if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_journal)
-        stale_proofs_note(http_req_peer(r), http_header_get(&r->head, PROOF_HEADER));
+        note_stale_proof(http_req_peer(r), http_header_get(&r->head, PROOF_HEADER));
     v.asks_for_watch_token = v.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
@@ -456,7 +468,7 @@ static bool reject_call(struct access_check *v, struct grpc_call *call)
     struct addr from;
 
     if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
-        stale_proofs_note(from.host, grpc_call_proof(call));
+        note_stale_proof(from.host, grpc_call_proof(call));
     count_rejection(v, grpc_call_peer(call));
     grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
     return false;

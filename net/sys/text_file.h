@@ -7,7 +7,7 @@
 
 #define TEXT_FILE_ERROR_MAX 512u
 /* What follows the name of a text that has a zero byte. */
-#define TEXT_IS_NOT_UTF8 "is not UTF-8, and may be UTF-16: save it as UTF-8"
+#define TEXT_IS_NOT_UTF8    "is not UTF-8, and may be UTF-16: save it as UTF-8"
 
 enum text_source {
     TEXT_REGULAR_FILE, /* a daemon reads it while it runs, and must not wait for a pipe */

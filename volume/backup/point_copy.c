@@ -16,8 +16,8 @@
 #define THREADS          8u
 #define LOOKUP_TRIES     3u /* a vacuum or a move may interfere */
 #define RETRY_MS         500u
-#define ETAGS_MS        5000u
-#define ETAGS_BYTES_MAX (64u << 20)
+#define ETAGS_MS         5000u
+#define ETAGS_BYTES_MAX  (64u << 20)
 #define ERRORS_SHOWN_MAX 10u
 
 struct server {
@@ -235,8 +235,7 @@ static int plan_volume(struct copy *c, struct backup_volume *n, const struct bac
     bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, n);
 
     n->state = VOLUME_CURRENT;
-    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && etag_of(s, n->id) == n->history.etag && !compares &&
-        !verifies)
+    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && etag_of(s, n->id) == n->history.etag && !compares && !verifies)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;

@@ -25,7 +25,7 @@ enum fs_bug_kind {
     FS_BUG_RETURN_SKIPS_BACKLOG, /* a mount returns a lease before its buffered changes are committed */
     FS_BUG_UNBOUNDED_BACKLOG,    /* a mount buffers beyond the limits of its period */
     FS_BUG_KEEPS_DATA_VERSION,   /* an overwrite counts as a change of attributes, so other mounts keep their pages */
-    FS_BUG_KEEPS_INFO,          /* a mount's change of the content leaves the ETag and the headers of an upload */
+    FS_BUG_KEEPS_INFO,           /* a mount's change of the content leaves the ETag and the headers of an upload */
     FS_BUG_KEEPS_EMPTY_PARENTS,  /* a DELETE leaves the implicit directories that it has emptied */
     FS_BUG_IGNORES_CONDITIONS,   /* a conditional PUT always succeeds */
     FS_BUG_NO_STALL_WATCH,       /* the holder keeps the data of all writes to a stalled collection */

@@ -1,4 +1,5 @@
-/* The S3 ACLs in an inode's object info.  A *named* ACL has effect for one bucket and one key, so no change of names gives it to another.
+/* The S3 ACLs in an inode's object info.  A *named* ACL has effect for one bucket and one key, so no change of names gives it to
+ * another.
  *
  * Release 0.7.0 stored an ACL without either.  Such an *untied* ACL has effect where that release served it: in the buckets that
  * were bound by then, and under the names that the inode had by then, unless a directory above them has moved.  Tying makes it a

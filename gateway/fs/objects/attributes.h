@@ -6,8 +6,8 @@
 
 #include "gateway/fs/objects/keys.h"
 
-/* A copy of the object info, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory has
- * run out. */
+/* A copy of the object info, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory
+ * has run out. */
 S3__Object *object_read_info(struct object_txn *o, const struct fs_node *n);
 
 /* Replaces the object info by what it has of the object.  The ACLs stay as they are.  DFS_ENOMEM. */

@@ -177,7 +177,8 @@ static int respond(struct object_txn *o, const struct fs_node *n)
     return o->result.object != NULL ? 0 : DFS_ENOMEM;
 }
 
-/* Gives the key the object's ACL, and its inode the object info, headers and tags, and the present time.  A directory becomes a key. */
+/* Gives the key the object's ACL, and its inode the object info, headers and tags, and the present time.  A directory becomes a
+ * key. */
 static int store_metadata(struct object_txn *o, const struct object_name *name, const S3__Object *object)
 {
     struct fs_node *n = name->node;

@@ -1,5 +1,5 @@
-/* Lets a restore give an inode what S3 had said about the saved one.  Object info makes an object public and vouches for its content,
- * so only commands may do that.  The conventions of txn.h apply. */
+/* Lets a restore give an inode what S3 had said about the saved one.  Object info makes an object public and vouches for its
+ * content, so only commands may do that.  The conventions of txn.h apply. */
 #ifndef DFS_GATEWAY_FS_STORE_OBJECT_INFO_H
 #define DFS_GATEWAY_FS_STORE_OBJECT_INFO_H
 
