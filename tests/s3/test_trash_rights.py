@@ -197,6 +197,8 @@ def the_setting(c):
     owner.delete(b, 'undo').must()
     c.equal('an operator can', (server.command('undo', f's3://{b}/undo')[0], s3.keys(b)), (0, ['undo']))
     c.equal('it needs a bucket', server.command('s3', 'bucket', '-trashRequests=false')[0], 2)
+    for switch in ('-trashRequests', '-implicitDirs'):
+        c.equal(f'other verbs reject {switch}', [server.command('s3', 'bucket', x, b, switch)[0] for x in ('remove', 'abort', 'tie')], [2] * 3)
     setting('-trashRequests')
     expect(c, 'it is turned on again', owner, b, 'k')
 
