@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A volume that the masters have not seen is not reported as absent while the Raft log says that it may exist.  With one volume server the
-log has no replica sets, but it records the data directories.  When the log is lost, the directories know their number.
+log of the previous release has no replica sets, but it records the data directories.  When the log is lost, the directories know
+their number.
 sim: yes"""
 import os
 import pathlib
@@ -11,6 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.release import released_program
 from kit.system import run, temp_dir
 
 NEVER_ASSIGNED = '4000000,01637037d6'
@@ -123,17 +125,23 @@ def a_lost_directory_without_volumes_can_be_given_up(c):
         c.ok('a cancelled drain does not put it in use again', not gives_up())
 
 
+def upgrade(s):
+    """Leaves the nodes stopped."""
+    s.end()
+    for x in s, *s.everybody():
+        x.dfs = o.dfs
+
+
 def the_sets_begin_while_a_directory_is_missing(c):
     """An empty directory takes its place, as when a disk is not mounted."""
-    with ReplicaCluster(o.dfs, servers=1) as s:
+    with ReplicaCluster(released_program(), servers=1) as s:
         server = s.volume_nodes[0]
         server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
         both = server.disks
         fid, removed = s.up(0).put(b'x', '000', 'collection=photos&disk=ssd'), s.put(b'y', '000', 'collection=photos')
-        server.end()
+        upgrade(s)
         server.use_disks(dict(list(both.items())[:1]) | {temp_dir(): 'ssd'})
-        server.start()
-        s.add_server().start()
+        s.start()
         s.wait('the sets and the finding', lambda: volume_of(removed) in s.sets() and missing_directories(s))
         s.wait('a read', lambda: server.read(removed) == b'y')
         wait_for_warm_up(s)
@@ -154,32 +162,64 @@ def the_sets_begin_while_a_directory_is_missing(c):
 def the_only_server_is_late(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         server, fid = s.volume_nodes[0], s.put(b'x', '000', 'collection=photos')
+        s.wait('its set', lambda: s.full(volume_of(fid)))
         server.kill()
         s.wait('the master to notice', lambda: lookup(s, fid) != 200)
         c.equal('a lookup while it is down', lookup(s, fid), 503)
         s[0].restart()
         wait_for_warm_up(s)
         c.equal('a lookup at a master that has not seen it', lookup(s, fid), 503)
-        c.equal('the deletion of its collection', ask(s[0].master, '/col/delete?collection=photos')[0], 503)
+        status, _, body = ask(s[0].master, '/col/ls?collection=photos')
+        c.ok('its collection is described as unavailable', b'unavailable' in body, (status, body))
+        listed = s[0].get('/vol/ls')
+        c.ok('the list of volumes has it', volume_of(fid) in [x['Id'] for x in listed['Volumes']], listed)
+        server.start()
+        s.wait('the file', lambda: lookup(s, fid) == 200 and server.read(fid) == b'x')
+
+
+def the_only_server_is_late_after_an_upgrade(c):
+    with ReplicaCluster(released_program(), servers=1).up(0) as s:
+        server, fid = s.volume_nodes[0], s.put(b'x', '000', 'collection=photos')
+        upgrade(s)
+        s[0].start()
+        wait_for_warm_up(s)
+        c.equal('a lookup', lookup(s, fid), 503)
+        c.equal('the deletion of its collection', remove_collection(s, 'photos'), 503)
         c.equal('the description of its collection', ask(s[0].master, '/col/ls?collection=photos')[0], 503)
         c.ok('the list of volumes has a warning', 'missing from the list' in s[0].get('/vol/ls').get('Warning', ''))
         server.start()
         s.wait('the file', lambda: lookup(s, fid) == 200 and server.read(fid) == b'x')
 
 
+def lose_a_directory(c, s):
+    """Returns a file in it, and the server's directories as they were."""
+    server = s.volume_nodes[0]
+    server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
+    both = server.disks
+    fid = s.up(0).put(b'x', '000', 'collection=photos&disk=ssd')
+    s.put(b'y', '000', 'collection=photos')
+    upgrade(s.converge())
+    server.use_disks(dict(list(both.items())[:1]))
+    s.up(0)
+    wait_for_warm_up(s)
+    c.equal('a lookup and a read', [lookup(s, fid), server.read(fid)], [503, 503])
+    c.ok('a delete is not reported as done', (status := server.delete(fid)) >= 500, status)
+    return fid, both
+
+
 def the_only_server_lacks_a_directory(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
-        server = s.volume_nodes[0]
-        server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
-        both = server.disks
-        fid = s.up(0).put(b'x', '000', 'collection=photos&disk=ssd')
-        s.put(b'y', '000', 'collection=photos')
+        server, (fid, both) = s.volume_nodes[0], lose_a_directory(c, s)
+        c.equal('the log records the deletion of the collection', remove_collection(s, 'photos'), 204)
         server.end()
-        server.use_disks(dict(list(both.items())[:1]))
-        s.up(0)
-        wait_for_warm_up(s)
-        c.equal('a lookup and a read', [lookup(s, fid), server.read(fid)], [503, 503])
-        c.ok('a delete is not reported as done', (status := server.delete(fid)) >= 500, status)
+        server.use_disks(both)
+        s.up(0).wait('the removal', lambda: volume_of(fid) not in server.dats())
+        c.equal('the file does not return with its directory', server.read(fid), 404)
+
+
+def the_only_server_lacks_a_directory_after_an_upgrade(c):
+    with ReplicaCluster(released_program(), servers=1) as s:
+        fid, _ = lose_a_directory(c, s)
         status, _, body = ask(s[0].master, '/col/delete?collection=photos')
         c.ok('nor is the deletion of the collection', status == 500 and b'missing' in body, body)
         s.wait('the operator to give the directory up', lambda: tool(s, 'cluster', 'repair', '-now')[0] == 0)
@@ -216,5 +256,6 @@ checks = Checks()
 run_cases(checks, [the_only_server_is_late, a_first_backup_misses_no_volume, a_server_is_late_after_a_lost_log,
                    a_server_is_given_up_after_a_lost_log, the_sets_begin_while_a_directory_is_missing, the_only_server_lacks_a_directory,
                    the_only_replica_cannot_be_opened, a_placeholder_does_not_pass_for_a_late_server,
-                   a_lost_directory_without_volumes_can_be_given_up], 7)
+                   a_lost_directory_without_volumes_can_be_given_up, the_only_server_is_late_after_an_upgrade,
+                   the_only_server_lacks_a_directory_after_an_upgrade], 7)
 checks.done()
