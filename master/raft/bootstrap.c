@@ -309,6 +309,15 @@ static bool has_counted_further(const struct peer_status *a, const struct peer_s
     return a->progress.key_high_water > b->progress.key_high_water || a->progress.max_volume_id > b->progress.max_volume_id;
 }
 
+/* Whether the log of this only voter is an old copy.  A peer that knows of several voters may instead have missed their removal,
+ * but not if this log has never had a second member: a master is promoted only after its admission is stored here. */
+static bool is_outgrown(const struct node *n, const struct peer_status *self, const struct peer_status *s)
+{
+    bool was_always_alone = n->consensus.members_index < RAFTLOG_FIRST_INDEX;
+
+    return (s->leads && s->term >= self->term) || (s->voters > 1 && (was_always_alone || has_counted_further(s, self)));
+}
+
 static void check_own_cluster(struct node *n, const struct peer_status *self, const struct peer *p)
 {
     const struct peer_status *s = &p->status;
@@ -318,7 +327,7 @@ static void check_own_cluster(struct node *n, const struct peer_status *self, co
         restart_empty(n, p,
                       s->you_were_removed ? "has added this master again"
                                           : "knows of entries that this master has lost, as after a restore from a backup");
-    else if (alone && ((s->leads && s->term >= self->term) || (s->voters > 1 && has_counted_further(s, self))))
+    else if (alone && is_outgrown(n, self, s))
         restart_empty(n, p, "has a newer state of this Raft cluster, so this directory is from a backup");
     else if (alone && has_counted_further(s, self)) /* the only voter applies every entry first */
         bootstrap_again(n, false);

@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -211,6 +212,24 @@ def used(g, w):
     return g.settled()
 
 
+def the_founder_from_a_backup_has_run_alone(c):
+    """Its term and its ids are then the highest, and the others have no leader to show that its log is outdated."""
+    with Cluster(o.dfs, 1).up() as g:
+        founder, restore = g[0], backup_of(g[0])
+        witness, _ = g.add(), g.add()
+        g.up().end()
+        restore()
+        for _ in range(3):
+            founder.start()
+            g.leader()
+            time.sleep(1)  # it reserves a block of ids
+            founder.kill()
+        g.wait('the other master', witness.start().group)
+        founder.start()
+        c.ok('it leaves its log', g.wait('its verdict', lambda: 'has a newer state of this Raft cluster' in founder.last_log_text()))
+        c.ok('it joins the others', g.start().settled())
+
+
 def the_only_voter_from_a_backup(c):
     """No volume server can tell: nothing was written and no volume made since."""
     with Cluster(o.dfs, 2) as g, Observer(g) as w:
@@ -274,6 +293,7 @@ def recover_at_another_address(c):
 
 
 run_cases(checks, [
+    the_founder_from_a_backup_has_run_alone,
     the_only_voter_from_a_backup, the_recovered_one_is_lost_too, recover_without_the_key, recover_at_another_address,
     (from_a_backup, 1, 1), (from_a_backup, 3, 3), (from_a_backup, 3, 1), each_is_wiped_in_turn, two_of_three_are_wiped,
     (the_lost_majority_returns, 'up'), (the_lost_majority_returns, 'down'), recover_without_need,
