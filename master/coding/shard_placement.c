@@ -187,7 +187,7 @@ static void list_refusals(const struct coding *c, const struct shard_placement *
 {
     static const char *const words[REFUSAL_TAKEN][2] = {
         [REFUSAL_DOWN] = {"server is down", "servers are down"},
-        [REFUSAL_LEGACY] = {"server runs SeaweedFS", "servers run SeaweedFS or an older dfs"},
+        [REFUSAL_LEGACY] = {"server runs SeaweedFS", "servers run SeaweedFS"},
         [REFUSAL_CLOSED] = {"server accepts no new data", "servers accept no new data"},
         [REFUSAL_DISK_TYPE] = {"server has no disk of the right type", "servers have no disk of the right type"},
         [REFUSAL_FULL] = {"server has no room", "servers have no room"},

@@ -4,6 +4,9 @@
 #include "net/previous_release.h"
 #include "net/sys/log.h"
 
+_Static_assert(FEATURE_LATEST == FEATURE_DISK_CLIENTS,
+               "the step waits for no master, so the previous release must support it: see Upgrades in DESIGN.md");
+
 uint32_t feature_step_entries(const struct fsm *state, struct entry out[FEATURE_STEP_ENTRIES_MAX])
 {
     bool has_volumes_without_sets = state->feature_version < FEATURE_SETS && state->ids.max_volume_id > 0;

@@ -10,9 +10,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
+from kit.full_store import take_free_space
 from kit.grpc_client import VOLUME, Peer, message
 from kit.release import released_program
-from kit.system import run, temp_dir
+from kit.system import run, small_disk, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -65,6 +66,38 @@ def it_is_reported_after_an_upgrade(c):
         lose_photos(c, s, *fids)
 
 
+def an_upgrade_loses_no_volume_and_can_be_abandoned(c):
+    with Cluster(old := released_program(), 1, 'server').up() as s:
+        kept, dropped, vacuumed = (s.put(b'precious', '000', f'collection={name}') for name in ('kept', 'dropped', 'vacuumed'))
+        s.wait('the removal', lambda: ask(s[0].master, '/col/delete?collection=dropped', 'POST')[0] == 204)
+        c.equal('a delete', s[0].delete(vacuumed), 202)
+        for path in '/vol/vacuum?garbageThreshold=0.0001', '/vol/grow?collection=empty&count=1':
+            c.equal(path, ask(s[0].master, path)[0], 200)
+        for name, program in ('this release', o.dfs), ('the previous release again', old):
+            s[0].end()
+            s[0].dfs = program
+            s.up().converge()
+            s.wait('a healthy status', lambda: status(s)[0] == 0 and read(s, dropped) == 404, explain=lambda: status(s)[1])
+            written = s.put(b'x', '000', 'collection=empty')
+            c.equal(f'{name} reads and writes', [read(s, x) for x in (kept, vacuumed, written)], [200, 404, 200])
+
+
+def an_upgrade_needs_no_free_space(c):
+    with small_disk(256 << 20) as directory, Cluster(released_program(), 1, 'server') as s:
+        s[0].mdir, s[0].data = os.path.join(directory, 'm'), os.path.join(directory, 'data')
+        os.mkdir(s[0].data)
+        photo, other = store_blobs(s.up())
+        s[0].end()
+        pathlib.Path(s[0].mdir, 'raft/reserve').unlink()
+        filler = take_free_space(directory)
+        s[0].dfs = o.dfs
+        s.start().wait('a lookup', lambda: ask(s[0].master, '/dir/lookup?volumeId=' + photo)[0] == 200)
+        s.wait('the removal', lambda: ask(s[0].master, '/col/delete?collection=other', 'POST')[0] == 204)
+        filler.unlink()
+        s.wait('a healthy status', lambda: status(s)[0] == 0 and read(s, other) == 404, explain=lambda: status(s)[1])
+        c.equal('the old blob and a new one', [read(s, photo), read(s, s.put(b'x', '000'))], [200, 200])
+
+
 def an_upgrade_does_not_begin_to_balance_disks(c):
     with ReplicaCluster(released_program(), servers=1) as s:
         s.volume_nodes[0].use_disks(dict.fromkeys([temp_dir(), temp_dir()], 'hdd'))
@@ -98,5 +131,6 @@ def a_collection_is_deleted_beside_a_stopped_server(c):
 
 
 run_cases(checks, [it_is_reported, it_is_reported_after_an_upgrade, an_upgrade_does_not_begin_to_balance_disks,
+                   an_upgrade_loses_no_volume_and_can_be_abandoned, an_upgrade_needs_no_free_space,
                    a_deleted_volume_is_not_lost, a_collection_is_deleted_beside_a_stopped_server])
 checks.done()

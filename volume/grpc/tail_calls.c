@@ -127,7 +127,7 @@ static int send_record(void *arg, const struct idx_row *row)
 {
     struct sender *s = arg;
     uint8_t room[NEEDLE_TOMBSTONE_MAX];
-    struct bytes header = bytes_of(room, NEEDLE_HEADER_BYTES), piece = missing_tombstone(s, row, room);
+    struct bytes piece = missing_tombstone(s, row, room), header = bytes_of(room, NEEDLE_HEADER_BYTES);
     uint64_t pos = needle_offset_bytes(row->offset), end = pos + record_bytes(s, row);
     struct needle n;
     if (piece.n > 0)
