@@ -14,7 +14,8 @@ def master_proxy(node, respond):
             request = self.rfile.read(int(self.headers.get('Content-Length', 0)))
 
             def forward():
-                status, _, body = ask(node.master, self.path, self.command, request or None)
+                headers = {name: self.headers[name] for name in ['Content-Type'] if name in self.headers}
+                status, _, body = ask(node.master, self.path, self.command, request or None, headers)
                 return status, body
 
             status, body = respond(self.path, forward)
