@@ -212,11 +212,9 @@ def a_backup_drops_the_records_that_were_punched_later(c):
         for fid in fids:
             s.wait('a write', lambda fid=fid: server.write(fid, SEGMENT) in (201, 204))
         back_up()
-        server.end()  # ends the pause of hole punching that follows a backup
-        server.start().wait_loaded()
         for fid in fids[:9]:
             delete(s, fid)
-        s.wait('the space', lambda: allocated(server, volume_id) < 4 * MB)
+        s.wait('the holes, without a pause', lambda: volumes_of(server.volume)[volume_id].get('PunchedByteCount', 0) > 8 * MB)
         fetched = back_up()
         c.ok('the backup has freed the space too', fetched.st_blocks * 512 < 6 * MB, fetched)
         c.equal('the next run keeps the file', back_up().st_ino, fetched.st_ino)
