@@ -1160,7 +1160,7 @@ const struct option option_table[] = {
     {"verify", NULL, IN(BACKUP), OPTION_BOOL, FILES(verify), 0, 0, 0, NULL, "false", NULL,
      "Also verify the data of earlier backups, and fetch again what differs or is corrupt.", NULL},
     {"prune", NULL, IN(BACKUP), OPTION_BOOL, FILES(prune), 0, 0, 0, NULL, "false", NULL,
-     "With -keep 0, remove volumes from the backup that no longer exist in the cluster.", NULL},
+     "Remove volumes from the backup that no longer exist in the cluster.", NULL},
     {"keep", NULL, IN(BACKUP), OPTION_TEXT, FILES(keep), 0, 0, 0, NULL, "", "time",
      "Keep the state after each run as a recovery point for this long, such as 12h, or 0 for the newest state alone. "
      "The directory remembers it, and a new one has 7d.", NULL},

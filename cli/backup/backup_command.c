@@ -133,7 +133,7 @@ static const char *check_options(struct file_tool_options *o, int argc)
     if (o->metrics_port != 0 && o->every_s == 0)
         return "-metricsPort needs -every";
     if (o->prune && o->keep_s != 0)
-        return "-prune does not go with a time for -keep: a volume is removed when the last point that has it expires";
+        return "-prune does not go with a time for -keep: leave -keep out, because the directory remembers it";
     if (o->list && (has_keep || o->every_s != 0 || o->seeds[0] != '\0' || o->accept || o->verify || o->prune))
         return "-list starts no run, so it takes no options of one";
     return NULL;

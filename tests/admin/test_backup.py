@@ -299,6 +299,10 @@ def from_seaweedfs(c):
         c.ok('what has not changed is not fetched', backup(s, directory) < 5000)
         c.equal('the earlier points have expired', len(Mirror(o.dfs, s.masters, directory).points()), 1)
         says(c, 'it can be restored', run([o.dfs, 'restore', directory, '-dir=' + temp_dir()]), 0, 'restored, with 2 files')
+        corrupt = s.put(random.Random(seed).randbytes(100), '000')
+        dat.flip_bit(server.dats()[volume_of(corrupt)], dat.last_records(server.dats()[volume_of(corrupt)])[key_of(corrupt)])
+        c.equal('a corrupt blob fails the runs', [try_backup(s, directory)[0] for _ in range(2)], [1, 1])
+        c.equal('but points still expire, except for the complete one', len(Mirror(o.dfs, s.masters, directory).points()), 2)
 
 
 run_cases(checks, [*in_both_modes(all_is_lost, a_lone_server_loses_volumes), with_keys_and_tls,

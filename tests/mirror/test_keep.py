@@ -7,7 +7,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.mirror import Mirror
+from kit.backup.mirror import Mirror, files_of, lose_volumes
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.fs.faults import DrivenMount
@@ -59,6 +59,33 @@ def a_directory_remembers_its_time(c):
             c.equal(f'the points after {days} more days', [len(m.points()) for m in backups.values()], want)
 
 
+def a_lost_volume_outlasts_the_points(c):
+    """It is too small to stop their expiry as a mass delete."""
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        s.put(bytes(10000), '000')
+        fid, m, pruned = s.put(b'only copy', '000', 'collection=lost'), Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
+
+        def a_run_after(days, *options):
+            for node in s.everybody():
+                node.end()
+            time.sleep(days * DAY_S)
+            s.up(0)
+            for backup, words in (m, options), (pruned, ['-keep=7d']):
+                s.wait('a run', lambda backup=backup, words=words: backup.command(*words)[0] == 0)
+        a_run_after(0)
+        name, = lose_volumes(s, 'lost')
+        a_run_after(8, '-keep=170h')
+        c.equal('only a repeated time implies -prune',
+                [(len(x.points()), (x.path / name).exists()) for x in (m, pruned)], [(1, True), (1, False)])
+        a_run_after(8)
+        with m.restored() as r:
+            c.equal('without it, the newest point has the blob', files_of(r, [fid]), {fid: b'only copy'})
+        a_run_after(1, '-prune')
+        c.ok('after -prune, the earlier point still has it', (m.path / name).exists())
+        a_run_after(8)
+        c.ok('and takes it along', not (m.path / name).exists())
+
+
 def keep_0_follows_a_mass_delete_and_a_purge(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         m, secret = Mirror(o.dfs, s.masters), random.Random(1).randbytes(100)
@@ -75,5 +102,5 @@ def keep_0_follows_a_mass_delete_and_a_purge(c):
 
 checks = Checks()
 run_cases(checks, [a_nightly_backup_keeps_a_file_that_was_damaged_in_place, a_directory_remembers_its_time,
-                   keep_0_follows_a_mass_delete_and_a_purge])
+                   a_lost_volume_outlasts_the_points, keep_0_follows_a_mass_delete_and_a_purge])
 checks.done()

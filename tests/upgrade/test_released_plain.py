@@ -147,17 +147,24 @@ def an_outage_outlasts_the_conversion(c):
 
 
 def damage_does_not_end_the_backup(c):
+    def shorten(path):
+        path.write_bytes(path.read_bytes()[:-1])
+
+    base = f'kept_{dat.volume_of(FIDS["first"])}'
     with running_site() as g:
-        m = g.mirror
-        (m.path / 'dfs.journals').write_bytes((m.path / 'dfs.journals').read_bytes()[:-1])
-        index = m.path / f'kept_{dat.volume_of(FIDS["first"])}.idx'
-        index.write_bytes(index.read_bytes()[:-1])
-        status, text = m.command(g.security)
-        c.ok('the run names the files of a damaged volume', status == 1 and f'{index.with_suffix("")}.*' in text, text)
-        for path in m.path.glob(index.stem + '.*'):
-            path.unlink()
-        c.ok('without them it succeeds, and names the corrupt journals', 'is corrupt' in m.must(g.security))
-        check_restore(c, 'it is whole again', m, SAVED)
+        for suffix, spoil in ('.idx', shorten), ('.dat', os.unlink), ('.backup', lambda path: path.write_text('{')):
+            m = Mirror(o.dfs, g.masters, shutil.copytree(g.mirror.path, temp_dir() + '/copy'))
+            shorten(m.path / 'dfs.journals')
+            spoil(m.path / (base + suffix))
+            damaged = {path.name: path.read_bytes() for path in m.path.glob(base + '.*')}
+            text = m.must(g.security, '-keep=36500d')
+            c.ok(f'{suffix}: the run names the volume and the journals', 'dfs.unusable' in text and 'is corrupt' in text, text)
+            c.equal('its files are kept', {path.name: path.read_bytes() for path in m.path.glob('dfs.unusable/*')}, damaged)
+            status, text = run([o.dfs, 'restore', m.path, f'-dir={temp_dir()}', f'-at={m.points()[0]}'])
+            c.ok('the first point, which lacks it, needs consent', status == 1 and 'incomplete' in text, text)
+            with m.restored() as r:
+                c.equal('the next has all blobs', files_of(r, FIDS.values()), SAVED)
+        check_restore(c, 'and all else', m, SAVED)
 
 
 o = arguments(__doc__)

@@ -22,7 +22,7 @@
 
 struct server {
     struct addr addr;
-    bool is_near;
+    bool is_near, is_legacy;
     char name[ADDR_TEXT_MAX];
     DfsPb__EtagsResponse *etags; /* NULL: it has not responded, or is one of SeaweedFS */
     uint64_t responded_ms;
@@ -94,7 +94,12 @@ static void ask_for_etags(struct copy *c, size_t index)
 
     s->addr = c->result->catalog->listed_servers[index].addr;
     s->is_near = c->result->catalog->listed_servers[index].is_near;
-    if (addr_look_up(&s->addr) != 0 || grpc_caller_call(c->result->catalog->caller, &ask, &response) != 0)
+    if (addr_look_up(&s->addr) != 0)
+        return;
+    int rc = grpc_caller_call(c->result->catalog->caller, &ask, &response);
+
+    s->is_legacy = rc == DFS_EUNSUPPORTED;
+    if (rc != 0)
         return;
     addr_format(&s->addr, s->name);
     s->etags = (DfsPb__EtagsResponse *)(void *)response;
@@ -380,6 +385,9 @@ static void report_all(struct copy *c)
     k->may_lack_volumes = catalog->has_loss && (!catalog->has_sets || catalog->unlisted_count == 0);
     for (size_t i = 0; i < catalog->unlisted_count; i++)
         k->may_lack_volumes |= find_by_id(s->volumes, s->count, catalog->unlisted[i]) == NULL;
+    if (catalog->unavailable > 0 && (k->outdated > 0 || k->may_lack_volumes))
+        console_error(console, "%s no up-to-date replica online",
+                      phrase_count(catalog->unavailable, "volume has", "volumes have").text);
     if (k->may_lack_volumes)
         console_error(console, "a volume or a data directory of the cluster cannot be read: see `dfs status`");
     catalog_report_collections(catalog, console);
@@ -403,6 +411,7 @@ int point_copy_run(struct point_copy *k)
         free(j->replicas);
     }
     for (const struct server *s = c.servers; s < c.servers + c.server_count; s++) {
+        k->has_legacy_server |= s->is_legacy;
         if (s->etags == NULL)
             continue;
         k->source_s = max_u64(k->source_s, min_u64(s->etags->now_s, UINT32_MAX) + (clock_mono_ms() - s->responded_ms) / 1000);

@@ -16,6 +16,7 @@ struct point_copy {
     bool retries_corrupt; /* fetch the files again that had no intact replica, and look for missing and truncated ones here */
 
     uint64_t source_s;          /* the time at the source when the call ended; 0 if no server has told it */
+    bool has_legacy_server;     /* one of SeaweedFS has responded, which does not tell its time */
     uint64_t outdated, corrupt; /* volumes that keep their earlier state; volumes with a file that has no intact replica */
     bool may_lack_volumes;      /* the cluster has lost volumes that the backup has never seen */
     uint64_t volumes, bytes;    /* that are up to date */

@@ -19,6 +19,7 @@
 #include "volume/backup/point_volume.h"
 
 #define DEFAULT_KEEP_S (UINT64_C(7) * 86400) /* of a new directory */
+#define UNUSABLE_NAME  "dfs.unusable"
 
 static int cannot_write(const struct point_dir *d, int rc)
 {
@@ -425,7 +426,23 @@ static int drop_fingerprints(struct backup_dir *s)
     return s->count > 0 ? backup_dir_write_info(s) : 0;
 }
 
-static int convert_volume(const struct point_dir *d, struct backup_volume *n)
+/* The files may have the last copy of some blobs, so they are not deleted.  The metadata goes last, so that the next run finds any
+ * remaining files. */
+static int move_unusable(const struct backup_dir *s, const struct backup_volume *n, const char *to_dir)
+{
+    const char *const suffixes[] = {backup_suffixes[ARRIVAL_DAT], backup_suffixes[ARRIVAL_IDX], backup_suffixes[ARRIVAL_VIF],
+                                    BACKUP_META_SUFFIX};
+    const struct backup_dir target = {.dir = to_dir};
+    char from[PATH_MAX], to[PATH_MAX];
+    int rc = disk_mkdir(to_dir);
+
+    for (size_t i = 0; i < ARRAY_LEN(suffixes) && (rc == 0 || rc == DFS_ENOTFOUND); i++)
+        rc = disk_rename(backup_dir_path(s, n, suffixes[i], from), backup_dir_path(&target, n, suffixes[i], to));
+    return rc != 0 ? rc : disk_sync_folder(to_dir);
+}
+
+/* A damaged volume leaves the directory, so that it does not stop the backup of the others. */
+static int convert_volume(const struct point_dir *d, struct backup_volume *n, bool *is_kept)
 {
     const struct backup_dir *s = &d->backup_dir;
     char path[PATH_MAX];
@@ -433,12 +450,33 @@ static int convert_volume(const struct point_dir *d, struct backup_volume *n)
 
     if (rc == 0)
         rc = n->bytes[ARRIVAL_DAT] != 0 ? point_volume_adopt(s, n) : DFS_ECORRUPT;
-    if (rc == DFS_ECORRUPT || rc == DFS_ESHORT || rc == DFS_ENOTFOUND)
-        return console_error(d->console,
-                             "cannot convert volume %u, which is damaged in the backup (%s): move the files '%s' to another "
-                             "directory, and the next run fetches it again",
-                             n->id, dfs_err_text(rc), backup_dir_path(s, n, ".*", path));
-    return rc == 0 ? 0 : console_error(d->console, "cannot convert volume %u of the backup: %s", n->id, dfs_err_text(rc));
+    *is_kept = rc != DFS_ECORRUPT && rc != DFS_ESHORT && rc != DFS_ENOTFOUND;
+    if (*is_kept)
+        return rc;
+    snprintf(path, sizeof path, "%s/" UNUSABLE_NAME, s->dir);
+    console_say(d->console,
+                "Volume %u is damaged in the backup (%s): check the backup disk. Its files are moved to '%s', and it is fetched "
+                "again if the cluster has it.",
+                n->id, dfs_err_text(rc), path);
+    return move_unusable(s, n, path);
+}
+
+static int convert_volumes(struct point_dir *d)
+{
+    struct backup_dir *s = &d->backup_dir;
+
+    for (size_t i = 0; i < s->count;) {
+        bool is_kept;
+        int rc = convert_volume(d, &s->volumes[i], &is_kept);
+
+        if (rc != 0)
+            return console_error(d->console, "cannot convert volume %u of the backup: %s", s->volumes[i].id, dfs_err_text(rc));
+        if (is_kept)
+            i++;
+        else
+            ARRAY_REMOVE(s->volumes, s->count, i);
+    }
+    return 0;
 }
 
 /* What the backup has becomes its first point.  Nothing counts until dfs.backup says so, so the points of an interrupted conversion
@@ -458,9 +496,10 @@ static int convert(struct point_dir *d, uint64_t run_s)
         rc = drop_fingerprints(s);
     if (rc != 0)
         return cannot_write(d, rc);
-    for (size_t i = 0; i < s->count; i++)
-        if (convert_volume(d, &s->volumes[i]) != 0)
-            return 1;
+    if (convert_volumes(d) != 0)
+        return 1;
+    if (s->count < s->info.volumes) /* a restore of the first point must ask for consent */
+        s->info.complete_s = 0;
     if ((s->count > 0 || is_complete) && add_first_point(d, time_s) != 0)
         return 1;
     if (s->info.failed_run != 0)

@@ -33,6 +33,7 @@ struct point_runs {
     struct point_verifier verifier;
     struct mirror_figures figures;
     bool is_foreign, has_verified;
+    bool repeats_keep; /* the command line names the time that the directory has already, which implies -prune */
     uint64_t next_retry_ms, next_say_ms;
 };
 
@@ -232,6 +233,9 @@ static void list_outdated(const struct point_runs *m, const struct run *r, char 
 static bool may_prune(struct point_runs *m, struct run *r, uint32_t volume_id)
 {
     bool was_emptied;
+
+    if (m->repeats_keep)
+        return true;
     int rc = catalog_was_emptied(&r->catalog, volume_id, &was_emptied);
 
     if (rc != 0)
@@ -239,7 +243,7 @@ static bool may_prune(struct point_runs *m, struct run *r, uint32_t volume_id)
     return was_emptied || (m->options->prune && m->console.status == 0);
 }
 
-/* A lost volume can look like a deleted one, and with -keep 0 no earlier point would have it. */
+/* A lost volume can look like a deleted one, and its only copy would expire with the earlier points. */
 static void keep_gone_volumes(struct point_runs *m, struct run *r)
 {
     struct backup_dir *s = &m->dir.backup_dir;
@@ -251,7 +255,8 @@ static void keep_gone_volumes(struct point_runs *m, struct run *r)
         if (n->state != VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || n->last_point != m->dir.newest.number || is_replaced)
             continue;
         if (may_prune(m, r, n->id)) {
-            console_say(&m->console, "The cluster no longer has volume %u. It is removed.", n->id);
+            console_say(&m->console, "The cluster no longer has volume %u. It is removed%s.", n->id,
+                        m->dir.keep_s != 0 ? " with the last recovery point that has it" : "");
         } else {
             console_say(&m->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
             n->state = VOLUME_OUTDATED;
@@ -276,7 +281,7 @@ static int add_point(struct point_runs *m, struct run *r)
         set_refused(m, refused_s);
         return 1;
     }
-    if (m->dir.keep_s == 0)
+    if (m->every_s == 0)
         keep_gone_volumes(m, r);
     bool is_complete = m->console.status == 0;
     p->key_ceiling = max_u64(max_u64(r->catalog.ids.key_ceiling, newest->key_ceiling), m->dir.backup_dir.info.key_ceiling);
@@ -365,8 +370,8 @@ static bool run_once(struct point_runs *m)
     console_clear(c);
     m->hooks->end(m->hooks->arg, r.has_point);
     uint64_t free_bytes = point_space_free_bytes(&m->dir);
-    /* Also after a failure, because the disk may be full.  The servers of SeaweedFS do not tell their time. */
-    if (r.copy.source_s != 0 || (r.has_point && c->status == 0))
+    /* Also after a failure, because the disk may be full. */
+    if (r.copy.source_s != 0 || r.copy.has_legacy_server || (r.has_point && c->status == 0))
         point_dir_tidy(&m->dir, r.copy.source_s, m->every_s != 0 ? r.began_ms + m->every_s * 1000 : UINT64_MAX);
     bool has_made_room = m->dir.is_full && point_space_free_bytes(&m->dir) > free_bytes;
     if (!has_made_room)
@@ -432,6 +437,7 @@ static int run_in(struct point_runs *m, const char *dir)
         return 1;
     if (m->every_s != 0 && m->dir.keep_s == 0)
         return console_error(&m->console, "'%s' keeps only its newest state, so -every needs -keep", dir);
+    m->repeats_keep = m->options->keep_s != 0 && m->options->keep_s == m->dir.backup_dir.info.keep_s;
     m->figures.has_point = newest->number != 0;
     m->figures.point_ms = mono_ms_at(newest->time_s);
     m->figures.complete_ms = mono_ms_at(newest->complete_s != 0 ? newest->complete_s : newest->time_s);
