@@ -292,7 +292,7 @@ static int compare_acls(struct worker *w, const struct tree_copy *t, const Fs__I
     return rc == DFS_ETOOBIG ? 0 : rc;
 }
 
-/* A file that a mount has written counts as the same under another ETag, as it does under another inode number.  A file without a
+/* A file that a mount has written counts as the same under another ETag, as it does under another inode number.  A file without
  * object info is what a restore of release 0.7.0 has left. */
 int info_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
                       struct info_state planned, struct info_state present, bool *out)

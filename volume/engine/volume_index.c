@@ -15,7 +15,7 @@
  *       44    8 Unix time in seconds after which nothing was put; 0 = unknown
  *       52    8 zero
  *       60    4 CRC-32C of bytes 0..59
- *       64      the digest state as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
+ *       64      the digest state as of these rows (replica/digest_file.c); absent for a new volume and in files of older programs
  * If it does not fit the files, the rows are checked like any others, and it is only evidence of a loss (open/load_loss.c). */
 #include <errno.h>
 #include <inttypes.h>

@@ -165,7 +165,7 @@ void manifest_read_free(struct manifest_read *g);
 /* The client is gone.  True when nothing is in flight any more. */
 bool manifest_read_stop(struct manifest_read *g);
 
-/* read_turn.c: counts the answer among the downloads under way.  False: beyond the limit, op is taken. */
+/* read_limit.c: counts the answer among the downloads under way.  False: beyond the limit, op is taken. */
 bool read_limit_acquire(struct read_op *op, uint64_t bytes);
 /* No other server answers in its place: it waits. */
 void read_limit_wait(struct http_req *r);

@@ -75,7 +75,7 @@ static uint32_t add_parts(uint32_t count, uint32_t added, uint64_t part_bytes)
     return set_value(file, arena_pack(&rig.arena, &state.base));
 }
 
-static void only_a_command_sets_a_info(void **state)
+static void only_a_command_sets_the_info(void **state)
 {
     (void)state;
     assert_int_equal(set_info(file, "saved", false), EOPNOTSUPP);
@@ -134,7 +134,7 @@ static void parts_are_added_in_steps(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(only_a_command_sets_a_info),
+        TEST(only_a_command_sets_the_info),
         TEST(a_restore_leaves_a_directory_implicit),
         TEST(parts_are_added_in_steps),
     };

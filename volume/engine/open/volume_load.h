@@ -126,7 +126,7 @@ int load_measure_table(struct load *l);
 /* What was found is on the disk, or it is not written to (unflushed).  Before anything of it is read.  DFS_ENOMEM. */
 int load_flush_found(struct load *l);
 
-/* ---- load_digest_state.c ---- */
+/* ---- load_digest.c ---- */
 /* Sets up the volume's digest state; g is about to be published.  What cannot be read leaves the digest unknown. */
 void load_digest_state(struct load *l, const struct volume_gen *g);
 
