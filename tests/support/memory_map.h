@@ -384,6 +384,12 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
     return DFS_ENOMEM;
 }
 
+struct partitions_view partitions_view(const struct partitions *p)
+{
+    (void)p;
+    return (struct partitions_view){.count = 1, .gateways = 1};
+}
+
 void partition_cancel(struct partition_call *call)
 {
     (void)call;
