@@ -1,4 +1,4 @@
-/* Splits HOST:PORT and URLs in the options that name a host. */
+/* Splits HOST:PORT and URLs in the options that name a host.  Such a port is at most a default, so it conflicts with nothing. */
 #include "conf/host_options.h"
 
 #include <stdio.h>
@@ -63,8 +63,10 @@ static int take_port(struct config *c, enum command_id cmd, const struct option 
         return option_set_in_section(c, cmd, cmd, port_name, value, host_name);
     if (o != NULL && strcmp(option_value(c, o), value) == 0)
         return 0;
-    return config_error(NULL, c->given[host - option_table].where, "-%s cannot have the port %u: -%s sets that port", host_name,
-                        port, port_name);
+    if (!c->again)
+        config_error(NULL, c->given[host - option_table].where, "note: the port %u in -%s is ignored: -%s sets that port", port,
+                     host_name, port_name);
+    return 0;
 }
 
 /* A template for both IP versions puts brackets around any host. */

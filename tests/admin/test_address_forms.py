@@ -75,15 +75,16 @@ def options_of_a_host(c):
                                (f'server -fs -fs.metricsIp={HOST}:9100 -fs.metricsPort=9100', 'fs.metricsPort', '9100')):
         status, values, text = check(line)
         c.ok(line, status == 0 and values[port] == wanted and 'note:' not in text, text)
-    for line, port in ((f'master -ip={HOST}:81 -port=82', 'port'), (f'master -ip.admin={HOST}:81', 'port.admin'),
-                       (f'volume -metricsIp={HOST}:81', 'metricsPort')):
-        status, _, text = check(line)
-        c.ok(line, status == 2 and f'-{port} sets that port' in text, text)
+    for line, port, wanted in ((f'master -ip={HOST}:81 -port=82', 'port', '82'), (f'master -ip.admin={HOST}:81', 'port.admin', '0'),
+                               (f'volume -metricsIp={HOST}:81', 'metricsPort', '0')):
+        status, values, text = check(line)
+        c.ok(line, status == 0 and values[port] == wanted and f'is ignored: -{port} sets' in text, text)
     minio = {'MINIO_ROOT_USER': 'admin', 'MINIO_ROOT_PASSWORD': 'a long secret'}
     text = run([o.dfs, 'config', 'check', 's3', '-conf=/dev/null', f'-ip.bind={HOST}:8333'], env=minio)[1]
     c.ok("the usual port overrides MinIO's", ['port', '8333'] in [x.split()[:2] for x in text.splitlines()], text)
-    says(c, f'backup -metricsIp=http://{HOST} {temp_dir()}', 'The backup is complete')
-    c.ok('a network', "'10.0.0.1/24' is not a host" in check('master -ip=10.0.0.1/24')[2])
+    says(c, f'backup -metricsIp={HOST}:9100 {temp_dir()}', 'The backup is complete')
+    status, _, text = check('master -ip=10.0.0.1/24')
+    c.ok('a network', status == 2 and "'10.0.0.1/24' is not a host" in text, text)
     c.ok('the metrics are served at a URL', b'dfs_' in urllib.request.urlopen(METRICS + 'metrics', timeout=30).read())
     result = run([o.dfs, 'node', 'ls'], env={'DFS_MASTER': '', 'DFS_IP': f'http://{MASTER}/'})
     c.ok("a command finds the master in the node's -ip", result[0] == 0 and VOLUME in result[1], result)
