@@ -654,14 +654,13 @@ static int finish_fs(struct config *c, int cmd)
     return c->again ? 0 : fs_declarations_read(o);
 }
 
-/* With -s3, an option that only SeaweedFS has is an error, because it might have restricted access. */
+/* With -s3, an option that only SeaweedFS accepts is an error, because it might have restricted access. */
 static int check_s3_options(const struct config *c)
 {
     if (c->foreign_s3_option != NULL && c->common.run_s3)
-        return config_error("server", NULL, "option '-%s': the S3 gateway of dfs has no such option", c->foreign_s3_option);
+        return config_error("server", NULL, "%s", c->foreign_s3_option);
     if (c->foreign_s3_option != NULL && !c->again)
-        config_error("server", NULL, "option '-%s': the S3 gateway of dfs has no such option; it has no effect without -s3",
-                     c->foreign_s3_option);
+        config_error("server", NULL, "%s; it has no effect without -s3", c->foreign_s3_option);
     else if (c->cmd == CMD_SERVER && !c->common.run_s3 && !c->again && config_given(c, "port", IN(S3)) &&
              config_origin(c, "port", IN(S3))->where == NULL) /* a file may give the port for `dfs s3` */
         config_error("server", NULL, "-s3.port has no effect without -s3");

@@ -82,7 +82,7 @@ struct config {
     uint32_t owned_count, owned_cap;
     char *secret;
     struct option_origin *given; /* one for each row of the table */
-    const char *foreign_s3_option; /* the last -s3.* option of `dfs server` that only SeaweedFS has, or NULL */
+    const char *foreign_s3_option; /* names the last -s3.* option that only SeaweedFS accepts, and says why; or NULL */
     bool names_https;            /* an address begins with https:// */
     /* what it was read from */
     enum command_id cmd;

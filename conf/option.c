@@ -412,16 +412,24 @@ static bool set_tolerated(struct config *c, enum command_id cmd, const struct op
     return true;
 }
 
+/* It is a mistake only if -s3 is given too, which config_finish() knows. */
+static int note_foreign_s3_option(struct config *c, const char *name, const char *why)
+{
+    char text[512];
+
+    snprintf(text, sizeof text, "option '-%s': %s", name, why);
+    c->foreign_s3_option = config_keep(c, text, strlen(text));
+    return c->foreign_s3_option != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+}
+
 /* in_ini: SeaweedFS does not read dfs.ini, so what only it accepts is a mistake there. */
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                    const char *where, bool in_ini)
 {
     char bare[4096], joined[4096], why_buf[256];
 
-    if (o->type == OPTION_REFUSED && strcmp(o->name, "s3") == 0) { /* config_finish() knows whether -s3 is given too */
-        c->foreign_s3_option = config_keep(c, name, strlen(name));
-        return c->foreign_s3_option != NULL ? 0 : config_error(NULL, NULL, "out of memory");
-    }
+    if (o->type == OPTION_REFUSED && strcmp(o->name, "s3") == 0)
+        return note_foreign_s3_option(c, name, o->help);
     if (o->type == OPTION_REFUSED && strcmp(name, o->name) == 0) {
         bool wanted = true;
 
@@ -440,6 +448,12 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         if (snprintf(joined, sizeof joined, "%s,%s", c->tool.mount_options, value) >= (int)sizeof joined)
             return config_error(command_table[cmd].name, where, "the values of option '-%s' are too long", name);
         value = joined;
+    }
+    if (!in_ini && option_suits_seaweedfs_s3(name, value)) {
+        const char *why = store_value(c, o, value, why_buf, sizeof why_buf);
+
+        if (why != NULL)
+            return note_foreign_s3_option(c, name, why);
     }
     if (!in_ini && option_is_lenient(o)) {
         const char *why;

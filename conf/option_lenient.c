@@ -38,3 +38,13 @@ const char *option_nearest_value(const struct option *o, const char *value, char
     snprintf(buf, cap, "%.15g", v < o->max ? v : o->max);
     return v < o->min ? o->dflt : buf;
 }
+
+bool option_suits_seaweedfs_s3(const char *name, const char *value)
+{
+    char *end;
+
+    if (strcmp(name, "s3.domainName") == 0)
+        return true;
+    (void)strtol(value, &end, 10);
+    return end != value && *end == '\0' && (strcmp(name, "s3.port") == 0 || strcmp(name, "s3.idleTimeout") == 0);
+}

@@ -11,4 +11,7 @@ bool option_is_lenient(const struct option *o);
  * one above the range becomes the maximum, and one below it becomes the default. */
 const char *option_nearest_value(const struct option *o, const char *value, char *buf, size_t cap);
 
+/* Whether `weed server` has this -s3.* option, and accepts a value for it that the gateway of dfs may reject. */
+bool option_suits_seaweedfs_s3(const char *name, const char *value);
+
 #endif

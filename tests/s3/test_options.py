@@ -57,7 +57,8 @@ def mistakes(c):
 def options_without_s3(c):
     for words in ('-s3.port=banana', '-s3.port', '-s3.lease=1'):
         c.equal(f'{words} is a mistake', [check(f'server {x} {words}')[0] for x in ('', '-s3')], [2, 2])
-    for words in ('-s3.config=identities.json', '-s3.tlsVerifyClientCert -s3.port 8400'):
+    for words in ('-s3.config=identities.json', '-s3.tlsVerifyClientCert -s3.port 8400', '-s3.domainName=a.test,b.test',
+                  '-s3.idleTimeout=0', '-s3.port=0'):
         status, said = check(f'server {words}')
         c.ok(f'{words} is ignored, as in SeaweedFS', status == 0 and 'no effect without -s3' in said, said)
         c.equal('but not with -s3', check(f'server {words} -s3')[0], 2)
