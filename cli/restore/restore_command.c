@@ -128,6 +128,16 @@ static void print_summary(const struct restore_run *run, const struct restore_ki
     printf("\n");
 }
 
+/* What the cluster had lost by the time of this point is still in the last complete one. */
+static void advise_complete_point(const struct restore_run *run)
+{
+    struct backup_times times = backup_reader_times(run->reader);
+
+    if (run->failed != 0 && !run->is_stopped && times.complete_s != 0 && times.complete_s < times.point_s)
+        tool_complain(RESTORE_TOOL, "this recovery point is incomplete; for what it lacks, try the last complete one with -at '%s'",
+                      phrase_time(times.complete_s).text);
+}
+
 static void print_summary_as_json(const struct restore_run *run)
 {
     struct backup_times times = backup_reader_times(run->reader);
@@ -171,6 +181,7 @@ static int run_address(const struct restore_run *shared, const struct restore_ki
         if (rc == 0)
             rc = kind->restore(&w);
         worker_report(&w, rc);
+        advise_complete_point(&run);
         print_summary(&run, kind);
         if (run.options->json)
             print_summary_as_json(&run);

@@ -13,7 +13,7 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.mirror import Mirror, lose_volumes
+from kit.backup.mirror import Mirror, lose_volumes, time_text
 from kit.backup.modes import in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, vacuum
@@ -263,6 +263,8 @@ def the_advice_after_a_loss_lets_the_backup_advance(c):
         c.ok('the earlier state stays', status == 1 and m.points()[0] == whole and 'It is removed' not in text, text)
         text = gateway.fs('check')[1]
         c.ok('the check names the files', all(f'/{name}' in text for name in contents), text)
+        status, text = run([o.dfs, 'restore', m.path, '-overwrite', f'-master={s.masters}', 'fs://home/sparse'], PATIENCE_S)
+        c.ok('a restore names the point that has the file', status == 1 and f"-at '{time_text(whole)}'" in text, text)
         for words in ['restore', m.path, '-overwrite', f'-at={whole}'], ['purge']:
             for name in contents:
                 status, text = run([o.dfs, *words, f'-master={s.masters}', f'fs://home/{name}'], PATIENCE_S)
