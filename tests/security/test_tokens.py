@@ -35,7 +35,7 @@ def bad_settings(c):
             ('security.toml', '[jwt.signing]\nother_' + key, 0o600, 'security.toml:2: jwt.signing.other_key alone'),
             ('security.toml', '[jwt.signing]\n' + key, 0o600, 'key_file'),
             ('security.toml', '[guard]\nwhite_list = "10.0.0.0/99"\n', 0o600, 'security.toml:2'),
-            ('security.toml', '#' * 200000, 0o600, 'too large'),
+            ('security.toml', '#' * 200000, 0o600, 'it is larger than'),
             ('dfs.ini', '[security]\njwt.signing.' + key, 0o604, 'all users have access'),
             ('dfs.ini', '[security]\njwt.singing.' + key, 0o600, 'dfs.ini:2: unknown setting; did you mean jwt.signing.key')):
         directory = temp_dir()
