@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
 """File systems that the last release has left in formats 1 and 2 get format 3, and its gateways, mounts and commands work beside the
-new ones, which list them.
+new ones, which list them.  A program that is too old prints why it is rejected.
 tier: slow"""
 import errno
 import json
 import os
+import pathlib
 import sys
 import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
-from kit.fs.mounts import Mount, error_of, isolate
+from kit.fs.mounts import Mount, error_of, isolate, mount_point
 from kit.fs.servers import FsGateway, FsServer
 from kit.release import released_program
 from kit.system import run, temp_dir
@@ -96,5 +97,19 @@ def both_releases_work_together(c):
                 c.equal('and serves the new format', (a / 'file').read_text(), 'b')
 
 
-run_cases(checks, [a_stopped_upgrade_migrates_each, both_releases_work_together])
+def a_rejected_program_prints_the_reason(c):
+    """No earlier release sends its number, so a copy of this program gets a lower one."""
+    too_old, key = pathlib.Path(temp_dir(), 'dfs'), f'-keyFile={temp_dir()}/key'
+    too_old.write_bytes(pathlib.Path(o.dfs).read_bytes().replace(f'{RELEASE}\0'.encode(), b'0.7.0'.ljust(len(RELEASE) + 1, b'\0')))
+    too_old.chmod(0o755)
+    with FsServer(o.dfs).up() as s:
+        s.must('key', 'new', s.create('home'), key)
+        for what, (status, text) in {'a command': tool(too_old, s, 'fs', 'info', 'home'),
+                                     'a mount': tool(too_old, s, 'mount', 'home', mount_point()),
+                                     'a mount with a key': run([too_old, 'mount', key, 'home', mount_point()])}.items():
+            c.ok(what, status == 1 and 'too old for the cluster' in text, text)
+        c.equal('none has registered', json.loads(s.must('clients', 'home', '-json'))['Clients'], [])
+
+
+run_cases(checks, [a_stopped_upgrade_migrates_each, both_releases_work_together, a_rejected_program_prints_the_reason])
 checks.done()
