@@ -310,8 +310,7 @@ static int read_root(const struct child_call *c)
         return errno;
     if (getxattr(c->arg, CLONE_MARK_XATTR, NULL, 0) != -1)
         return EINPROGRESS;
-    /* A holder of release 0.4.0 hides the mark from a key that squashes. */
-    return errno == ENODATA || errno == EACCES || errno == EPERM ? 0 : errno;
+    return errno == ENODATA ? 0 : errno;
 }
 
 static int apply_group(const struct child_call *c)

@@ -43,7 +43,7 @@ void space_update(struct journal *j, const struct journal_space *space)
     ssd_update_pause(j);
 }
 
-/* Masters of release 0.5.0 and earlier report one figure for all collections. */
+/* A room that the masters have not reported counts as unlimited. */
 static struct collection_room reported_room(const struct journal *j)
 {
     const struct journal_space *space = &j->space.reported;
@@ -53,14 +53,9 @@ static struct collection_room reported_room(const struct journal *j)
         room = j->root.kind == JOURNAL_KIND_FS ? &space->fs : &space->s3;
     if (room->smallest_disk_bytes != 0)
         return *room;
-    struct space_state state = {.room_bytes = UINT64_MAX};
-
-    if (space->data.smallest_disk_bytes == 0)
-        state = space_state_of(space);
-    return (struct collection_room){.free_bytes = state.room_bytes,
-                                    .room_bytes = state.room_bytes,
-                                    .usable_bytes = state.room_bytes,
-                                    .capacity_bytes = state.capacity_bytes,
+    return (struct collection_room){.free_bytes = UINT64_MAX,
+                                    .room_bytes = UINT64_MAX,
+                                    .usable_bytes = UINT64_MAX,
                                     .smallest_disk_bytes = space->smallest_disk_bytes};
 }
 

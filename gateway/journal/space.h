@@ -11,7 +11,7 @@
 #define DEFRAG_LIMIT   ((struct rate_limit){.bytes_per_s = 16u << 20})
 #define DEFRAG_DEBT_MS 7000u
 
-/* The report for disks.  Masters of release 0.4.0 leave out the capacity, and their smallest disk then stands for it. */
+/* The report for disks.  While the capacity is 0, the smallest disk stands for it. */
 static inline struct space_state space_state_of(const struct journal_space *space)
 {
     if (space->smallest_disk_bytes == 0)

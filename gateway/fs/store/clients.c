@@ -288,11 +288,14 @@ int fs_client_check_release(struct fs_txn *t)
     static struct log_gate gate;
     const Fs__Call *call = t->call;
     const Fs__Register *r = call->op_case == FS__CALL__OP_REGISTER_CLIENT ? call->register_client : NULL;
-    bool is_too_old = call->release[0] != '\0' ? release_is_too_old(call->release) : r != NULL && !r->knows_collections;
     char host[HOST_MAX + 1];
     uint64_t suppressed;
 
-    if (!is_too_old || (r == NULL && call->client != 0))
+    if (r == NULL && call->client != 0)
+        return 0;
+    bool is_too_old = call->release[0] != '\0' ? release_is_too_old(call->release) : r != NULL && !r->knows_collections;
+
+    if (!is_too_old)
         return 0;
     if (r != NULL && log_every(&gate, REJECTION_LOG_MS, &suppressed)) {
         label_text(bytes_str(r->host), host, sizeof host);

@@ -133,7 +133,7 @@ static int add_to_sum(struct bytes key, struct bytes value, Fs__UploadCount *sum
     return rc;
 }
 
-/* It reads the rows, because a holder of release 0.7.0 would not keep a counter of its own up to date. */
+/* It reads the rows, because the stored counters do not include the uploads. */
 int fs_serve_count_uploads(struct fs_txn *t)
 {
     const Fs__CountUploads *call = t->call->count_uploads;

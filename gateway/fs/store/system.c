@@ -71,8 +71,7 @@ static int adopt(struct fs_txn *t, const Fs__Entry *entry, Fs__State state)
     return 0;
 }
 
-/* The record that has the new format is the first that an older holder rejects, so no crash can separate the two.  The map gets the
- * same number as its version. */
+/* The map gets the same number as its version, from the same record on, so no crash can separate the two. */
 static void raise_format(struct fs_txn *t)
 {
     t->system->format = FS_FORMAT_3;

@@ -128,15 +128,10 @@ static int start_ping(struct partition *part, struct peer_call *ping, const char
     return peer_call_start(part->set, ping, ping->asks_to_forward ? through : part->address, part->index);
 }
 
-/* Any result from the holder will do, and a key gets DFS_EUNSUPPORTED.  Up to release 0.7.0, a forwarder seals the response itself,
- * and also gives one if it knows no holder, so failing calls outweigh it. */
-static bool has_reached_holder(const struct partition *part, const struct peer_call *ping, const struct peer_entry *result)
+/* Any result from the holder will do, and a key gets DFS_EUNSUPPORTED. */
+static bool has_reached_holder(const struct partition *part, const struct peer_call *ping)
 {
-    if (ping->response.header.sender == part->holder)
-        return true;
-    bool is_refuted = part->forwarding.tried_rank == 0 && part->calls.failures > 0;
-
-    return ping->asks_to_forward && result->kind == PEER_RESULT && result->rc == 0 && !is_refuted;
+    return ping->response.header.sender == part->holder;
 }
 
 static void resend_overdue(const struct partition *part)
@@ -171,8 +166,9 @@ static void on_checked(struct peer_call *c, int rc, const struct peer_entry *ent
 {
     struct partition *part = CONTAINER_OF(c, struct partition, forwarding.check);
     struct forwarding *f = &part->forwarding;
-    bool works = rc == 0 && has_reached_holder(part, c, entries), is_present_way = f->tried_rank == 0;
+    bool works = rc == 0 && has_reached_holder(part, c), is_present_way = f->tried_rank == 0;
 
+    (void)entries;
     (void)count;
     peer_call_release(c);
     if (works) {
@@ -206,7 +202,7 @@ static void check_present_way(struct partition *part)
 static void on_direct_ping(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
 {
     struct partition *part = CONTAINER_OF(c, struct partition, forwarding.direct_ping);
-    bool works = rc == 0 && c->response.header.sender == part->holder;
+    bool works = rc == 0 && has_reached_holder(part, c);
 
     (void)entries;
     (void)count;

@@ -1,5 +1,4 @@
-/* A list fetches plain rows, drops those from before the sender's right, and forms the common prefixes from the rest.  So it hides
- * the same rows if the holder is of release 0.7.0.
+/* A list fetches plain rows, drops those from before the sender's right, and forms the common prefixes from the rest.
  *
  * A row of the trash never changes, so a restore can fetch it with one call, be authorized by it, and restore it with a second. */
 #include "gateway/s3/api/trash.h"

@@ -46,7 +46,7 @@ static int next_queue(struct s3_txn *t, struct map_cursor *cursor, struct queue_
     return rc == 0 ? s3_txn_decode(t, value, &s3__queue__descriptor, out) : rc;
 }
 
-/* Only the partition's first queue brings the sentinel.  A later one could hide that it is missing. */
+/* Only the partition's first queue brings the sentinel. */
 static int prepare_first_queue(struct s3_txn *t)
 {
     struct row_key k;
