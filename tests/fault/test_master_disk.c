@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -26,6 +27,7 @@
 struct issued_ids {
     uint64_t key;
     uint32_t volume_id;
+    bool has_lost_log; /* only then may a master apply the safety margin */
 };
 
 /* Runs a master from start to stop. Returns false if an operation failed. */
@@ -36,7 +38,7 @@ static bool live(char *dir, struct issued_ids *l)
 
     if (rc != 0)
         return false;
-    assert_false(raft_cluster_fsm(m.group)->ids.unconfirmed);
+    assert_int_equal(raft_cluster_fsm(m.group)->ids.unconfirmed, l->has_lost_log);
     for (int i = 0; rc == 0 && i < 2; i++) {
         uint64_t first;
         uint32_t id;
@@ -54,8 +56,26 @@ static bool live(char *dir, struct issued_ids *l)
     return rc == 0;
 }
 
-/* Each by itself, the log and the file for programs without a log cover all that was handed out. */
-static void both_files_know(const char *dir, const struct issued_ids *l)
+/* The directory of a version without a log, which has handed out *l. */
+static void write_old_state(const char *dir, struct issued_ids *l)
+{
+    static const char text[] = "{\"format\": 1, \"cluster_id\": \"90f50494-0123-4567-89ab-0123456789ab\", "
+                               "\"key_ceiling\": \"100001\", \"max_volume_id\": 7}\n";
+    char *path = tmpdir_path(dir, "state");
+
+    assert_int_equal(disk_replace_file(path, text, strlen(text)), 0);
+    *l = (struct issued_ids){.key = 100000, .volume_id = 7};
+    free(path);
+}
+
+static void assert_covers(const struct fsm_ids *ids, const struct issued_ids *l)
+{
+    assert_true(l->key == 0 || ids->key_high_water > l->key);
+    assert_true(ids->max_volume_id >= l->volume_id);
+}
+
+/* The log covers all that was handed out.  So does `state` while it has ids, because it then stands in for a missing log. */
+static void the_directory_knows(const char *dir, const struct issued_ids *l)
 {
     struct raftlog j = {0};
     struct fsm state = {0};
@@ -68,8 +88,11 @@ static void both_files_know(const char *dir, const struct issued_ids *l)
     assert_int_equal(state_dir_read_state(&f, &found, &ids), 0);
     assert_int_equal(state_dir_read_log(&f, &j, &state, false, &damaged), 0);
     assert_false(damaged);
-    assert_true(l->key == 0 || (ids.key_high_water > l->key && state.ids.key_high_water > l->key));
-    assert_true(ids.max_volume_id >= l->volume_id && state.ids.max_volume_id >= l->volume_id);
+    assert_true(found == STATE_IDS || found == STATE_IN_LOG || (found == STATE_NONE && l->key == 0));
+    if (found == STATE_IDS)
+        assert_covers(&ids, l);
+    if (found != STATE_IDS || j.self_id != 0)
+        assert_covers(&state.ids, l);
     raftlog_release(&j);
     fsm_release(&state);
     state_dir_close(&f);
@@ -79,7 +102,7 @@ static void both_files_know(const char *dir, const struct issued_ids *l)
 enum ending { POWER_CUT, KILL, FAILED_FLUSH };
 
 /* False: the n-th call was not reached. */
-static bool crash(enum ending ending, uint64_t n)
+static bool crash(enum ending ending, bool has_old_state, uint64_t n)
 {
     char *base = tmpdir_new("master"), *dir = tmpdir_path(base, "a"), *after = tmpdir_path(base, "b");
     struct issued_ids l = {0};
@@ -87,6 +110,8 @@ static bool crash(enum ending ending, uint64_t n)
     bool whole;
 
     assert_int_equal(mkdir(dir, 0700), 0);
+    if (has_old_state)
+        write_old_state(dir, &l);
     sim = simdisk_new(dir);
     simdisk_activate(sim);
     (ending == POWER_CUT ? simdisk_crash_after : ending == KILL ? simdisk_kill_after : simdisk_fail_sync)(sim, n);
@@ -99,7 +124,7 @@ static bool crash(enum ending ending, uint64_t n)
         struct issued_ids copy = l;
 
         simdisk_crash(sim, SEED + 3 * n + i, i == 0 ? SIMDISK_DROP_ALL : SIMDISK_RANDOM, after);
-        both_files_know(after, &l);
+        the_directory_knows(after, &l);
         assert_true(i != 1 || live(after, &copy));
         tmpdir_remove(after);
     }
@@ -110,17 +135,28 @@ static bool crash(enum ending ending, uint64_t n)
     return !whole;
 }
 
-static void the_end_comes_at_each_call(void **state)
+static void end_at_each_call(bool has_old_state)
 {
-    (void)state;
     for (enum ending ending = POWER_CUT; ending <= FAILED_FLUSH; ending++) {
         uint64_t struck = 0;
 
         for (uint64_t n = 1; n < struck + 8; n++)
-            struck += crash(ending, n);
+            struck += crash(ending, has_old_state, n);
         printf("ending %d: %" PRIu64 " places\n", ending, struck);
         assert_true(struck > 8);
     }
+}
+
+static void the_end_comes_at_each_call(void **state)
+{
+    (void)state;
+    end_at_each_call(false);
+}
+
+static void the_end_comes_at_each_call_of_an_import(void **state)
+{
+    (void)state;
+    end_at_each_call(true);
 }
 
 static void each_call_fails_once(void **state)
@@ -139,7 +175,7 @@ static void each_call_fails_once(void **state)
         live(dir, &l);
         struck = fault_hits(rule) != 0;
         fault_remove();
-        both_files_know(dir, &l);
+        the_directory_knows(dir, &l);
         tmpdir_free(dir);
     }
     assert_true(n > 50);
@@ -175,7 +211,7 @@ static void a_log_that_is_removed_in_use_is_written_again(void **state)
     tmpdir_remove(raft);
     assert_int_equal(lone_master_volume_id(&m, &l.volume_id), 0);
     lone_master_close(&m);
-    both_files_know(m.dir, &l);
+    the_directory_knows(m.dir, &l);
     free(raft);
     tmpdir_free(m.dir);
 }
@@ -204,8 +240,9 @@ static void every_damage_is_noticed(void **state)
         assert_int_equal(raftlog_parse(bytes_of(file, n), &j), DFS_ECORRUPT);
     }
     assert_int_equal(truncate(path, (off_t)n - 1), 0);
-    assert_true(live(dir, &l)); /* by `state`, without a safety margin */
-    both_files_know(dir, &l);
+    l.has_lost_log = true;
+    assert_true(live(dir, &l));
+    the_directory_knows(dir, &l);
     free(file);
     free(path);
     tmpdir_free(dir);
@@ -215,6 +252,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_end_comes_at_each_call),
+        cmocka_unit_test(the_end_comes_at_each_call_of_an_import),
         cmocka_unit_test(each_call_fails_once),
         cmocka_unit_test(the_reserve_bridges_a_full_disk),
         cmocka_unit_test(a_log_that_is_removed_in_use_is_written_again),
