@@ -176,7 +176,7 @@ struct s3_totals {
     uint64_t lock_bytes;              /* of the objects and versions in buckets with object lock, retained or not */
     uint64_t full_buckets; /* have used at least S3_FULL_PERCENT of their quota */
     char full_bucket[64];  /* the name of one of those, or "" */
-    char upload_bucket[64]; /* the bucket whose open uploads take the most; "" also from release 0.4.0 */
+    char upload_bucket[64]; /* the bucket whose open uploads take the most */
     uint64_t upload_bucket_bytes;
 };
 #define S3_FULL_PERCENT 95u
