@@ -1,5 +1,5 @@
-/* A command's wait until a mount has committed its changes.  It asks the mount's process through mount_socket.h.  A mount of
- * release 0.7.0 has no such socket, and one of another network namespace cannot be reached, so those get an fsync() of their root.
+/* A command's wait until a mount has committed its changes.  It asks the mount's process through mount_socket.h.  A mount that
+ * has no such socket, or is in another network namespace, cannot be reached and gets an fsync() of its root.
  * The functions block.  Main thread. */
 #ifndef DFS_CLI_FS_MOUNT_WAIT_H
 #define DFS_CLI_FS_MOUNT_WAIT_H

@@ -97,7 +97,7 @@ int journal_admin_release(struct journal_admin *a, uint64_t id, bool force);
 /* Waits until nobody holds the disk and it has no tail.  *next_epoch lets an opening fail if that has changed.  DFS_EBUSY: it is in
  * use. */
 int journal_admin_settle(struct journal_admin *a, uint64_t id, uint64_t *next_epoch);
-/* Has the masters move to the feature version that a new name needs.  DFS_EEXIST: the name is in use. */
+/* Asks the masters whether a disk could get that name.  DFS_EEXIST: the name is in use. */
 int journal_admin_prepare_name(struct journal_admin *a, const char *name);
 /* DFS_EBUSY: the disk is in use.  DFS_EEXIST. */
 int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name);

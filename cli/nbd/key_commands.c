@@ -95,7 +95,7 @@ static int create_key(struct key_run *run)
     int rc = path != NULL && o->key_gateways[0] == '\0' ? find_gateways(run) : 0;
 
     snprintf(usual, sizeof usual, "%.*s.key", (int)min_u64(strcspn(stem, "*"), DISK_NAME_BYTES_MAX), stem);
-    /* The first key raises the feature version, which cannot be undone. */
+    /* The path is checked first, so that no key is made in vain. */
     if (rc == 0 && path != NULL && !prints_file(o) && (rc = key_file_check_new(path, why)) != 0)
         return fail_for_file(run, rc, why);
     if (rc != 0 || (rc = call_add(&run->admin, run->pattern, o->is_read_only, &key)) != 0)

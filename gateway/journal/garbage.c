@@ -31,8 +31,8 @@
 #define HANDOVER_PATIENCE_MS 500u
 #define CONTRADICTION_LOG_MS 3600000u
 
-/* Deletes that wait for a flush share it, so their rate grows with their number.  Deletes that wait for seeks, as on release 0.5.0
- * or without a version table, get no faster, and more of them would only delay the clients' reads.  So all the time of a delete
+/* Deletes that wait for a flush share it, so their rate grows with their number.  Deletes that wait for seeks, as they do
+ * without a version table, get no faster, and more of them would only delay the clients' reads.  So all the time of a delete
  * counts as delay for the window.  Each id costs the same, also if it shares a request. */
 #define ID_COST ((uint64_t)WINDOW_GROW_DIVISOR)
 #define WINDOW_MIN (24 * ID_COST)

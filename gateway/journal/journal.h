@@ -20,7 +20,7 @@
 #define JOURNAL_ERROR_MAX 640u
 #define JOURNAL_PAYLOAD_MAX ((1u << 20) + (16u << 10)) /* of a record: 1 MiB of data and its description */
 #define JOURNAL_BLOB_MAX (32u << 20)                   /* of a blob */
-#define JOURNAL_MANIFEST_MAX (240u << 20)              /* release 0.5.0 reads only JOURNAL_BLOB_MAX */
+#define JOURNAL_MANIFEST_MAX (240u << 20)              /* of a manifest */
 #define JOURNAL_LARGE_BYTES (256u << 10)
 
 /* What all journals of one loop share.  The caller fills it in, and it outlives them. */

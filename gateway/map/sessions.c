@@ -93,7 +93,7 @@ struct place {
     uint64_t idle_s;  /* UINT64_MAX: it is free */
 };
 
-/* A holder of release 0.4.0 ends a session without freeing its place. */
+/* Release 0.4.0 has ended sessions without freeing their places. */
 static int read_place(struct map_txn *t, uint32_t number, struct place *out)
 {
     char key[PLACE_KEY_BYTES];

@@ -391,7 +391,7 @@ static void take(struct journal_register *r, const struct journal_register *want
 
 static void commit(struct journal_register *r, const struct journal_change *change)
 {
-    if (!same_root(r, &change->reg)) { /* a gateway of an earlier release commits the same root when it cannot read that */
+    if (!same_root(r, &change->reg)) { /* in old logs, a gateway that could not read the root has committed it again */
         register_set_collections(r, change->reg.collection, change->reg.earlier_collections);
         r->plans = change->reg.plans;
     }

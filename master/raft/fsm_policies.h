@@ -76,8 +76,8 @@ static inline bool policy_sets(const struct collection_policy *p, uint32_t field
 /* Encodes or decodes a change.  A reader fails with DFS_EVERSION on an unknown field, and with DFS_ECORRUPT on an invalid value. */
 void policy_change_code(struct codec *c, struct policy_change *change);
 
-/* The change that creates the policy.  It names the code and the cold settings only if they are set, so that older releases can
- * read it otherwise. */
+/* The change that creates the policy.  It names the code and the cold settings only if they are set, as the snapshots of
+ * earlier releases do. */
 struct policy_change policy_as_change(const struct collection_policy *p);
 
 /* The policy of the collection with that fsm_collection_hash().  NULL if there is none; valid until the next entry is applied. */

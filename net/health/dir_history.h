@@ -34,7 +34,7 @@ struct dir_history {
     struct dir_history_unlisted unlisted[DIR_HISTORY_IDS_MAX]; /* the first ones */
 };
 
-/* What the report lacks, as that of an earlier release does, is left empty. */
+/* What the report lacks is left empty. */
 void dir_history_take(const struct json_t *report, struct dir_history *out);
 /* Whether the directory with that id is or was a journal directory. */
 bool dir_history_has_journal_dir(const struct dir_history *h, const char *uuid);

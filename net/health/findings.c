@@ -278,7 +278,7 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         finding_say(out, "%s of %s are available for new data: %s are free, plus %s of undo trash, minus %s reserved.",
                     phrase_bytes(c->available_bytes).text, phrase_bytes(c->total_bytes).text, phrase_bytes(c->free_bytes).text,
                     phrase_bytes(c->trash_bytes).text, phrase_bytes(c->reserved_bytes).text);
-    else /* an older server has not reported the details */
+    else /* the details do not add up */
         finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
                     phrase_bytes(c->total_bytes).text);
     if (c->replicas > 1 && c->available_bytes > 0)

@@ -1,5 +1,5 @@
-/* Says what a problem of the cluster means for clients.  It is derived from the kinds of the findings, so `dfs status` can also say
- * it for the report of an earlier release.  Pure; any thread. */
+/* Says what a problem of the cluster means for clients.  It is derived from the kinds of the findings, so `dfs status` needs
+ * nothing else from the report.  Pure; any thread. */
 #ifndef DFS_NET_HEALTH_IMPACT_H
 #define DFS_NET_HEALTH_IMPACT_H
 

@@ -1,4 +1,4 @@
-/* A small file whose format has no room for a checksum, because SeaweedFS or an earlier release must read it.  NAME.crc32c beside
+/* A small file whose format has no room for a checksum, because SeaweedFS or an earlier release has defined it.  NAME.crc32c beside
  * it has its CRC-32C, in 4 bytes, big-endian.
  *
  * Those programs rewrite the file and leave the checksum, so a mismatch alone is no damage.  One flipped bit is corrected, because

@@ -5,7 +5,7 @@
  * changed_ns (8); and finally the CRC-32C of all that (4).
  *
  * The row of a volume with corrupt records is followed by: zero (4), their count (4), and eight of their keys or zeros (8 each).
- * Releases up to 0.3.0 take that zero for an id that is out of order, so they ignore such a file. */
+ * No volume has the id zero. */
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 

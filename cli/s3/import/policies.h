@@ -1,7 +1,7 @@
 /* Translates MinIO's policies.  That of a key stays in MinIO's dialect (gateway/s3/auth/minio_rules.h), and only loses what dfs
- * lacks.  That of a bucket gets AWS's meaning and applies only to anonymous requests: clients read it, and release 0.7.0 would deny
- * every request to a bucket whose policy it cannot parse.  The results depend only on the meaning of the input, and not on the
- * order of its sets.  The caller checks t->is_malformed and t->failed.  Pure; any thread. */
+ * lacks.  That of a bucket gets AWS's meaning and applies only to anonymous requests, because clients read it.
+ * The results depend only on the meaning of the input, and not on the order of its sets.
+ * The caller checks t->is_malformed and t->failed.  Pure; any thread. */
 #ifndef DFS_CLI_S3_IMPORT_POLICIES_H
 #define DFS_CLI_S3_IMPORT_POLICIES_H
 

@@ -5,7 +5,7 @@
 #include "needle/bytes.h"
 #include "net/pb/object_info.pb-c.h"
 
-/* With its NUL, it is the name of no real xattr, and an earlier release rejects it instead of storing it. */
+/* With its NUL, it is the name of no real xattr. */
 #define FS_INFO_XATTR BYTES_LIT("dfs\0stamp")
 
 #define FS_INFO_BYTES_MAX (32u << 10) /* more than any object info has */

@@ -257,7 +257,7 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
         return rc;
     if (!is_source(n, put->source) || (object_has_links(n) && !put->source->has_links))
         return object_reject(o, S3_SERVICE_UNAVAILABLE, "The source has changed during the copy. Try again.");
-    if (object_has_links(n)) /* only a gateway of release 0.7.0 does not copy the content then */
+    if (object_has_links(n)) /* the sender must copy the content then */
         return object_reject(o, S3_KEY_CONFLICT, LINKS_SHARE_METADATA);
     rc = check_conditions(o, n, put->conditions);
     if (rc != 0)

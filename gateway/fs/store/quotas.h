@@ -30,7 +30,7 @@ uint64_t fs_trash_size(const Fs__Counters *c, struct fs_purged purged);
  * subvolume, or for NULL of the file system. */
 bool fs_trash_exceeds(const struct fs_txn *t, const Fs__Subvolume *row, uint64_t quota_bytes, uint64_t size);
 
-/* For counters that were just read.  If an older holder has changed them, their metadata begins again at 0. */
+/* For counters that were just read.  If release 0.4.0 has changed them, their metadata begins again at 0. */
 void fs_counters_adopt(Fs__Counters *c);
 /* For counters that are about to be written.  Metadata that was removed without ever having been counted leaves them at 0. */
 void fs_counters_seal(Fs__Counters *c);

@@ -10,8 +10,8 @@
 
 #define VERSION      1u
 #define KEY_VERSION  (0x8000u | VERSION) /* the header has the id of a key in place of the sender */
-#define OFFERS_AES   0x8000u             /* in the partition of a response, which release 0.4.0 ignores */
-#define USES_AES     0x80000000u         /* in the length, which release 0.4.0 then rejects without doubting the secret */
+#define OFFERS_AES   0x8000u             /* in the partition of a response */
+#define USES_AES     0x80000000u         /* in the length */
 #define NONCE_AT     16u
 #define TAG_AT       (NONCE_AT + PEER_NONCE_BYTES)
 #define MEMBER_BYTES (8u + PARTITIONS_MAX / 8 + 2u) /* without the address */

@@ -18,7 +18,7 @@
 enum peer_entry_kind {
     /* In a request. */
     PEER_CALL = 1,     /* ticket, payload */
-    PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge.  With a payload it is a trial (map.h), except up to 0.7.0 */
+    PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge.  With a payload it is a trial (map.h) */
     PEER_HEARTBEAT,    /* payload: the sender, as a member, and its report.  The result lists all members */
     PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds.
                           Payload: nothing, or the partition's home */
@@ -28,7 +28,7 @@ enum peer_entry_kind {
     PEER_CHALLENGE,  /* ticket.counter: the value with which to repeat PEER_OPEN_SESSION */
     PEER_NO_ROOM,    /* the call has run, but its result did not fit in this response */
     /* In a request. */
-    /* Any gateway responds, with the same payload.  ticket.counter of the result: enum ping_hint.  Release 0.7.0 sends neither. */
+    /* Any gateway responds, with the same payload.  ticket.counter of the result: enum ping_hint. */
     PEER_PING,
     PEER_MARK, /* payload: a struct mark_request */
     PEER_TASK, /* payload; only with a key.  ticket.counter, also in its result: a window of replay_filter.h */

@@ -5,7 +5,7 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-/* The first version ends before the step.  It is written until the first rotation, because release 0.3.0 knows no other. */
+/* The first version ends before the step.  It is written until the first rotation. */
 enum { VERSION_FIRST = 1, VERSION_ROTATED = 2 };
 enum { AT_COUNT = 2, AT_CURRENT = 4, AT_STEP = AT_CURRENT + PEER_SECRET_BYTES, AT_TIME = AT_STEP + 4, AT_OTHER = AT_TIME + 8 };
 

@@ -36,7 +36,7 @@ const char *policy_warning(const struct policy *p);
 bool policy_is_public(const struct policy *p);
 /* Whether it is in MinIO's dialect. */
 bool policy_is_minio(const struct policy *p);
-/* Whether it is in that dialect or has the Id POLICY_IMPORTED_ID, which release 0.7.0 accepts in the policy of a bucket. */
+/* Whether it is in that dialect or has the Id POLICY_IMPORTED_ID, which marks the imported policy of a bucket. */
 bool policy_is_imported(const struct policy *p);
 /* Whether some statement is a Deny. */
 bool policy_has_deny(const struct policy *p);

@@ -55,7 +55,7 @@ static bool is_about_trash(const S3__Call *call)
     }
 }
 
-/* A sender that has cached the bucket from before its binding, or is of release 0.6.0, must not find it empty.  A download that
+/* A sender that has cached the bucket from before its binding must not find it empty.  A download that
  * has begun before may end. */
 int binding_check_call(struct s3_txn *t, const S3__Call *call)
 {

@@ -5,7 +5,7 @@
 
 #include "gateway/s3/store/txn.h"
 
-/* The version of a map that has had a binding.  A holder of release 0.6.0 would show such a bucket as empty. */
+/* The version of a map that has had a binding. */
 #define BINDING_MAP_VERSION 3u
 
 /* Rejects a bucket that has both a binding and a setting that does not apply to files. */

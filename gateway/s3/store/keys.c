@@ -87,7 +87,7 @@ int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-/* Release 0.7.0 leaves the stamp of a right that it removes, so a stamp may have no permit. */
+/* Release 0.7.0 has left the stamps of rights that it removed, so a stamp may have no permit. */
 static int load_stamps(struct s3_txn *t, S3__AccessKey *key)
 {
     struct row_key from, to;

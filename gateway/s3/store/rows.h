@@ -16,7 +16,7 @@ enum row_type {
     ROW_ACCESS_KEY = 'K',    /* id                     AccessKey, without permits */
     ROW_KEY_NAME = 'N',      /* name                   the key's id, as text */
     ROW_KEY_NUMBER = 'L',    /* K                      the key's id, as text */
-    ROW_PERMIT_STAMP = 'L',  /* K B                    a rights stamp.  The check of release 0.7.0 rejects a new letter */
+    ROW_PERMIT_STAMP = 'L',  /* K B                    a rights stamp.  The length tells it from the above */
     ROW_PERMIT = 'P',        /* K B                    the right, as a number */
     ROW_PERMIT_INDEX = 'Q',  /* B K                    the same */
     ROW_ENTRY = 'E',         /* name                   BucketEntry */

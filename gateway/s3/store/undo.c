@@ -626,7 +626,6 @@ static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_
     return 0;
 }
 
-/* A gateway of release 0.7.0 ignores the setting. */
 static int check_requests(struct s3_txn *t)
 {
     return t->bucket->denies_trash_requests ? s3_txn_reject(t, S3_ACCESS_DENIED, S3_TRASH_REQUESTS_DENIED) : 0;

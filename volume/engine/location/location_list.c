@@ -176,7 +176,7 @@ static bool is_unfinished_versions(const struct disk_location *loc, const char *
            base_path(loc, bytes_of(name, (size_t)(infix - name)), path);
 }
 
-/* Release 0.5.0 leaves the table of a volume that it removes. */
+/* Release 0.5.0 has left the tables of volumes that it removed. */
 static bool is_orphaned_versions(const struct listing *l, const char *name)
 {
     char path[VOLUME_PATH_MAX];
