@@ -45,8 +45,8 @@ static const bool is_everyday[CMD_COUNT] = {
 
 /* The options that the help of a command shows first, if it has many.  Any other command begins with all but the general ones. */
 static const char *const usual_options[CMD_COUNT] = {
-    [CMD_SERVER] = "dir ip whiteList conf nbd s3 fs master.port master.peers master.volumeSizeLimitMB master.volumePreallocate "
-                   "master.defaultReplication volume.port volume.journalDir",
+    [CMD_SERVER] = ("dir ip whiteList conf nbd s3 fs master.port master.peers master.volumeSizeLimitMB master.volumePreallocate "
+                    "master.defaultReplication volume.port volume.journalDir"),
     [CMD_MASTER] = "ip whiteList conf port dir peers volumeSizeLimitMB volumePreallocate defaultReplication",
     [CMD_VOLUME] = "dir ip dataCenter rack whiteList conf port master max disk journalDir",
     [CMD_NBD] = "conf master listen unix dir keysOnly",

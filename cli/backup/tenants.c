@@ -32,15 +32,6 @@ uint64_t tenants_damage_of(const struct tenants *list, uint64_t id)
     return t != NULL ? t->damage : UINT64_MAX;
 }
 
-size_t tenants_count_damaged(const struct tenants *list)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < list->count; i++)
-        count += list->v[i].damage != 0;
-    return count;
-}
-
 /* The rows come in the order of the ids. */
 static int add_tenant(struct tenants *list, uint64_t id, uint64_t created_s, const char *prefix, const char *name)
 {

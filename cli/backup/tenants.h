@@ -38,7 +38,5 @@ struct tenant_source {
 int tenants_survey(const struct tenant_source *source, struct tenants *out);
 /* The damage of that tenant, or UINT64_MAX if the list lacks it. */
 uint64_t tenants_damage_of(const struct tenants *list, uint64_t id);
-/* How many of them are damaged. */
-size_t tenants_count_damaged(const struct tenants *list);
 
 #endif

@@ -235,5 +235,6 @@ def completion(c):
 
 
 run_cases(c, [values_and_sources, values_that_are_easy_to_misread, only_what_seaweedfs_accepts_is_tolerated, all_mistakes_at_once,
-              as_people_save_it, every_text_file_is_read_alike, reloading, sighup_reopens_the_log, one_loop_stands_still, which_store_a_tool_asks, completion])
+              as_people_save_it, every_text_file_is_read_alike, reloading, sighup_reopens_the_log, one_loop_stands_still,
+              which_store_a_tool_asks, completion])
 c.done()

@@ -462,6 +462,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        the_backlog_is_bounded, buffering_stops_without_contact, a_limit_bounds_the_backlog,
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
-                       a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease, a_steady_stream_fills_its_batches,
+                       a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
+                       a_steady_stream_fills_its_batches,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

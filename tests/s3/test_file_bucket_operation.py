@@ -53,7 +53,8 @@ def declaring(masters, text):
 
 def a_first_start_binds(c):
     env = {'DFS_FS_PROVISION_TEXT': '[fs home]\n',
-           'DFS_S3_PROVISION_TEXT': '[bucket home]\nfs = home\n[bucket keyed]\nfs = home\nimplicitDirs = false\n[key app]\nsecret = a-long-secret\nwrite = home\n'}
+           'DFS_S3_PROVISION_TEXT': '[bucket home]\nfs = home\n[bucket keyed]\nfs = home\nimplicitDirs = false\n'
+                                    '[key app]\nsecret = a-long-secret\nwrite = home\n'}
     with FileBucketServer(o.dfs, env=env).up() as s, s.client() as client:
         c.ok('the bucket serves the declared file system', eventually(lambda: bindings(s) == {'home': 'home', 'keyed': 'home'}),
              bindings(s))

@@ -104,7 +104,9 @@ static int list_volumes(struct catalog *k)
 static bool has_heard_all(struct catalog *k)
 {
     for (int i = 0; i < STARTING_TRIES; i++) {
-        int rc = catalog_look_up(k, UINT32_MAX);
+        struct addr replicas[CATALOG_REPLICAS_MAX];
+        size_t count;
+        int rc = catalog_locate(k, UINT32_MAX, replicas, &count);
 
         if (!dfs_err_retryable(rc))
             return true;
@@ -286,14 +288,6 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
     for (*count = 0; rc == 0 && *count < l.count; ++*count)
         out[*count] = *l.places[l.count - 1 - *count]; /* the best one first */
     return rc == DFS_ENOTFOUND && !l.is_unknown ? DFS_EUNAVAILABLE : rc;
-}
-
-int catalog_look_up(struct catalog *k, uint32_t volume_id)
-{
-    struct addr replicas[CATALOG_REPLICAS_MAX];
-    size_t count;
-
-    return catalog_locate(k, volume_id, replicas, &count);
 }
 
 /* The masters of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */

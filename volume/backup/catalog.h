@@ -51,8 +51,6 @@ const struct backup_volume *catalog_find(const struct catalog *k, uint32_t volum
 bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
 /* Looks up the servers that have an up-to-date replica now.  DFS_EUNAVAILABLE: all are offline; DFS_ENOTFOUND: no such volume. */
 int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count);
-/* The same, for the result code only. */
-int catalog_look_up(struct catalog *k, uint32_t volume_id);
 /* Sets *out to whether the masters have recorded that the volume had no live file when it left the cluster.  The first
  * call fetches all such records; masters that keep none have none.  The errors are those of the call. */
 int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out);

@@ -34,7 +34,7 @@
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `wait_ms` */
 #define FS_LIMITED        FS_LEASED   /* the same for a limit */
 #define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
-#define FS_OLD_FORMAT     EMEDIUMTYPE /* the file system lacks has_buckets, or a holder of release 0.8.0 has left it an old format */
+#define FS_OLD_FORMAT     EMEDIUMTYPE /* the file system lacks has_buckets, or a holder of 0.8.0 has left it an old format */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
 #define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})

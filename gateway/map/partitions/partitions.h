@@ -99,7 +99,7 @@ struct partitions_options {
     uint16_t peer_port;
     uint64_t cache_bytes;
     const char *holder_site; /* NULL or "", or the site (net/site.h) whose gateways the operator prefers as holders */
-    uint8_t revision; /* of the service's rules; see partitions_common_revision() */
+    uint8_t revision; /* of the service's rules; the gateways tell one another the lowest */
     /* For a tool that runs for long.  Once a call has succeeded, no call fails because no gateway is running or the masters are
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
     bool waits_out_outages;
@@ -146,9 +146,6 @@ struct partitions_view partitions_view(const struct partitions *p);
 /* For a gateway: replaces *out (net/health/gateway_faults.h) with the other gateways with which its work has failed for some
  * seconds. */
 void partitions_failing_peers(const struct partitions *p, struct failing_peers *out);
-/* For any gateway: the lowest revision of the running ones, as the holder of partition 0 has last reported it.  It is about a
- * second old, and 0 while it is unknown. */
-uint8_t partitions_common_revision(const struct partitions *p);
 
 #define PARTITIONS_KEY_BYTES 32u
 struct partitions_keys {

@@ -81,7 +81,7 @@ static void encode_self(const struct partitions *p, struct text_buffer *out)
 }
 
 /* A new holder of partition 0 keeps to what it was told, until it has heard from all. */
-uint8_t partitions_common_revision(const struct partitions *p)
+static uint8_t common_revision(const struct partitions *p)
 {
     const struct placement *s = &p->placement;
 
@@ -357,7 +357,7 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     report.release = judge_release(p, report.revision, rest);
     members_record(p, &sender, report, site);
-    s->common_revision = (uint8_t)min_u64(partitions_common_revision(p), report.revision);
+    s->common_revision = (uint8_t)min_u64(common_revision(p), report.revision);
     const uint8_t last_fields[] = {s->common_revision, (uint8_t)exclusion_relay(p, sender.address)};
 
     plan_offer(p, 0);

@@ -196,7 +196,7 @@ struct placement {
     uint32_t member_count, member_cap;
     uint64_t complete_ms; /* the holder of partition 0 may not have heard from every member before then */
     uint64_t recheck_ms;  /* nor does it look for a partition that did not exist before then */
-    uint8_t common_revision; /* see partitions_common_revision() */
+    uint8_t common_revision; /* the lowest of the running gateways, as the holder of partition 0 has reported it, or 0 */
 
     struct peer_call offer;
     struct member offered_to;
