@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "3b88cb7d5b1448e73f51d0146bd42fdae09ec3b6ba29b5b0531ca3c9b8527570"
+    checksum/pod-template: "b5c3425edf48f9c4d2fa685a6c781fa165bab32c01e63ec60a3c4272c1f3c015"
 spec:
   serviceName: dfs
   replicas: 1

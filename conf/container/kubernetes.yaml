@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "49b42fd6273305592431a5a8e4c55d7351f0b5f57f7fcb0e272f956441600ad5"
+    checksum/pod-template: "14c46cde2656e27e267a9ac5622dc2dd47cb39496c4088a66dc9d3788f59c202"
 spec:
   serviceName: dfs
   replicas: 3
