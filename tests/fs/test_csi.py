@@ -297,7 +297,7 @@ def bad_input_changes_nothing(c):
     invalid('secret', node.publish(volume, path, key=''))
     for other in '-h', f'{server.masters}:/kubernetes', 'kubernetes/none':
         fails(Code.NOT_FOUND, other, node.publish(other, path))
-    fails(Code.INTERNAL, 'the key is for', node.publish(volume, path, key=server.new_key('old')))
+    fails(Code.INTERNAL, 'the key is for', node.publish(volume, path, key=server.new_key(server.create('other'))))
     fails(Code.INTERNAL, 'No such file', node.publish(volume, path / 'below'))
     fails(Code.NOT_FOUND, 'not mounted', node.stats(volume, path.parent))
     check_nothing_is_left(c, 'afterwards', path, node)
