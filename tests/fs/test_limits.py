@@ -163,7 +163,7 @@ def rights_are_checked_after_the_wait(c):
 
 def a_dead_mount_leaves_the_queue(c):
     name, key = subvolume('dead')
-    m, _ = reads_that_wait(name, key, None)
+    m, _ = reads_that_wait(name, key)
     m.kill()
     took = seconds_of(lambda: opened(mount(name, key), 'f', os.O_RDONLY).read_direct(0))
     c.ok('the next reader does not wait for its reads', took < 6, took)
