@@ -155,7 +155,7 @@ def a_wrong_key_fails_with_one_line(c):
                                 ('mine', edited(key, r'gateways = .*', 'gateways = 127.0.0.1:1,n2'), 'gateways = HOST:PORT'),
                                 ('mine', edited(key, r'(?s).*\nid = (\w+)', r'\nid = "\1"'), 'line 2 is invalid'),
                                 ('mine', edited(key, r'(?s).*\nid = ', '\n\nid =\u00a0'), 'line 3 is invalid'),
-                                ('mine', public, 'chmod 600'), ('mine', key + '.none', 'cannot open')):
+                                ('mine', public, 'chmod 600'), ('mine', key + '.none', "key.none': No such file")):
         status, text = run([o.dfs, 'mount', '-keyFile=' + file, source, mount_point()], PATIENCE_S)
         c.ok(words, status == 1 and words in text and text.count('\n') == 1, text)
     c.equal('bad commands', [site.admin.fs('key', *x)[0] for x in (['new'], ['rm', 'mine', '5'], ['ls', 'mine', '-readOnly'], ['ls', 'none'],
