@@ -4,8 +4,12 @@
 #
 # usage: boot.sh DIR     as the first process of new namespaces of every kind but users
 set -eu
-mount -t tmpfs -o mode=755 none "$1"
-cd "$1"
+mkdir -m 755 "$1/root" "$1/state"
+mount -t tmpfs -o mode=755 none "$1/root"
+cd "$1/root"
+# A journal directory in memory would be a risk, so /var/lib is on this machine's disk.
+mkdir -p var/lib
+mount --bind ../state var/lib
 for dir in usr etc var/lib/dpkg; do
     mkdir -p "$dir" "layers/$dir/upper" "layers/$dir/work"
     mount -t overlay -o "lowerdir=/$dir,upperdir=layers/$dir/upper,workdir=layers/$dir/work" none "$dir"
