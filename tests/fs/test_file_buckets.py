@@ -21,7 +21,7 @@ def links_and_special_files_are_hidden(c):
         os.symlink('private/f', m / 'to-file')
         os.symlink('private', m / 'to-directory')
         os.mkfifo(m / 'fifo')
-    c.equal('the list', s3.keys('links'), ['hard', 'private/', 'private/f'])
+    c.equal('the list', s3.keys('links'), ['hard', 'private/f'])
     c.equal('below a link', s3.keys('links', 'to-directory/'), [])
     for key in ('to-file', 'to-directory/', 'to-directory/f', 'fifo'):
         c.equal(key, s3.get('links', key).code, 'NoSuchKey')
