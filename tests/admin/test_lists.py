@@ -256,7 +256,7 @@ def a_full_volume(c):
         s.volume_nodes[0].kill()
         becomes(c, s, 'its collection stays listed', lambda: [(r['STATE'], r['SIZE']) for r in rows(s.masters, 'collection')],
                 [('unavailable', '-')])
-        c.ok('the volumes are said to be incomplete', 'is down' in dfs(s.masters, 'volume')[2])
+        becomes(c, s, 'and so does the volume', lambda: states(entries(s.masters, 'volume'), 'Id'), {volume: 'unavailable'})
 
 
 def ids_with_large_gaps(c):
