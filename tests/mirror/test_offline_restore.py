@@ -364,8 +364,9 @@ def a_bucket_does_not_publish_earlier_files(c):
                     with Mirror(o.dfs, r.masters) as again:
                         again.must()
                         r.s3_gateway.must('s3', 'bucket', 'remove', 'site')
-                        text = r.s3_gateway.must('restore', str(again.path), 's3://site')
-                        c.ok('a restore of the bucket says so', 'suspended' in text and 'dfs s3 bucket site -fs team/web' in text, text)
+                        status, text = r.s3_gateway.command('restore', str(again.path), 's3://site')
+                        c.ok('a restore of the bucket says so',
+                             status == 1 and 'suspended' in text and 'dfs s3 bucket site -fs team/web' in text, text)
                 else:
                     c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
                 r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team/web')
