@@ -197,7 +197,7 @@ static void check_balance(const struct cluster_check *e)
     } else if (e->stats->advises_balance) {
         finding_say(f.what, "The servers or their disks are unevenly full, and automatic balancing is off.");
         finding_say(f.advice, "To turn it on: %s", advice_command("dfs balance -auto on -master %s", e->stats->master).text);
-    } else if (raft_cluster_fsm(e->monitor->raft)->balance.mode == BALANCE_MODE_UNSET && e->monitor->topology->node_count > 1) {
+    } else if (e->stats->is_balance_unset) {
         finding_say(f.what, "Automatic balancing is off, because nobody has turned it on for this cluster.");
         finding_say(f.advice, "To turn it on, or with -auto off to end this note: %s",
                     advice_command("dfs balance -auto on -master %s", e->stats->master).text);

@@ -310,6 +310,7 @@ void balancer_go_on(struct repair *r)
     r->repair_stats.balance_pause = balancer_is_running(r) ? b->pause : NULL;
     r->repair_stats.advises_balance =
         b->is_advised && !balancer_is_running(r) && !balancer_is_automatic(r) && stored(r)->mode != BALANCE_MODE_OFF;
+    r->repair_stats.is_balance_unset = stored(r)->mode == BALANCE_MODE_UNSET && r->deps.topology->node_count > 1;
 }
 
 void balancer_request(struct repair *r, const struct balance_plan *plan)

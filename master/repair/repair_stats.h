@@ -74,6 +74,7 @@ struct repair_stats {
     uint32_t balance_moves;
     const char *balance_pause; /* why the balance that is in progress waits, as a static text; or NULL */
     bool advises_balance;      /* the cluster is uneven, and no operator has turned automatic balancing off */
+    bool is_balance_unset;     /* the cluster has several servers, and nobody has turned automatic balancing on or off */
     uint64_t corrupt_records, repaired_records;
     uint64_t left_bytes, bytes_per_s; /* of the running and due backfills */
     uint64_t due_s;                   /* when the first wait ends; wall clock */

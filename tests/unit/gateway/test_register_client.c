@@ -7,7 +7,7 @@
 #include "tests/unit/net/canned_server.h"
 
 #define RENEWED "{\"result\":\"ok\",\"leaseLeftMs\":2000,\"requests\":[{\"kind\":1,\"name\":\"daily\",\"value\":\"ffffffffffffffff\"}]}"
-#define OLD_MASTER {404, "", "404 page not found\n"}
+#define NO_ROUTE {404, "", "404 page not found\n"}
 
 static struct canned_server first, second;
 static struct register_call call;
@@ -77,12 +77,12 @@ static void other_responses_are_never_taken_for_a_result(void **state)
     assert_non_null(strstr(call.error, "requires the cluster key"));
 }
 
-static void an_old_master_is_not_the_last_word(void **state)
+static void a_master_without_the_route_is_not_the_last_word(void **state)
 {
     (void)state;
-    assert_int_equal(run(REGISTER_GET, (struct canned_response)OLD_MASTER, (struct canned_response){200, "", RENEWED}), 0);
-    assert_int_equal(run(REGISTER_GET, (struct canned_response)OLD_MASTER, (struct canned_response)OLD_MASTER), DFS_EUNSUPPORTED);
-    assert_non_null(strstr(call.error, "upgrade"));
+    assert_int_equal(run(REGISTER_GET, (struct canned_response)NO_ROUTE, (struct canned_response){200, "", RENEWED}), 0);
+    assert_int_equal(run(REGISTER_GET, (struct canned_response)NO_ROUTE, (struct canned_response)NO_ROUTE), DFS_EUNSUPPORTED);
+    assert_non_null(strstr(call.error, "-disableHttp"));
 }
 
 int main(void)
@@ -91,7 +91,7 @@ int main(void)
         cmocka_unit_test(a_renewal_returns_requests),
         cmocka_unit_test(a_rejection_returns_the_register),
         cmocka_unit_test(other_responses_are_never_taken_for_a_result),
-        cmocka_unit_test(an_old_master_is_not_the_last_word),
+        cmocka_unit_test(a_master_without_the_route_is_not_the_last_word),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
