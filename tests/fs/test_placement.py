@@ -220,9 +220,12 @@ def stalled_mounts_leave_the_gateway_its_memory(c, mistake=''):
             node.freeze()
         streams = [pool.submit(stream, calls, number) for number, calls in enumerate(writers)]
         time.sleep(7)
-        others = pool.submit(write_other, other)
-        concurrent.futures.wait([others], timeout=1)
-        c.equal('whether another tenant writes at once', others.done(), not mistake)
+        for _ in range(4):  # the stalled writes fail and are sent again, which frees their memory for a moment
+            others = pool.submit(write_other, other)
+            if concurrent.futures.wait([others], timeout=1).not_done:
+                break
+            time.sleep(0.5)
+        c.equal('whether another tenant always writes at once', others.done(), not mistake)
         c.ok('they wait', not any(future.done() for future in streams))
         for node in s.ssd_nodes:
             node.thaw()

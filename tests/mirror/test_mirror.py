@@ -112,7 +112,8 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
         disks.create('vm', '512k')
         with gateway.attach('vm') as disk:
             first = vm.write(disk, 20).state()
-            at = m.add_point()
+            with m.start('-every=1h', '-keep=1h'):
+                at = m.wait('a recovery point', m.points)[0]
             vm.write(disk, 20)
             disks.snapshot('vm@later')
             time.sleep(10)
