@@ -45,6 +45,6 @@ bool option_suits_seaweedfs_s3(const char *name, const char *value)
 
     if (strcmp(name, "s3.domainName") == 0)
         return true;
-    (void)strtol(value, &end, 10);
+    (void)strtol(value, &end, 0); /* as in Go, 0x10 is a number */
     return end != value && *end == '\0' && (strcmp(name, "s3.port") == 0 || strcmp(name, "s3.idleTimeout") == 0);
 }

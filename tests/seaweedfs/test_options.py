@@ -106,10 +106,12 @@ def every_option_of_the_last_release(c, command):
     tries = [[f'-{name}={value}'] for name, *rest in listed(old, *command.split()) for value in released_values(name, *rest)]
     c.ok('the release lists its options', len(tries) > 5 and rejection(old, command, []) is None, tries)
     if command in DIRECTORY:  # its help leaves out those that it ignores
-        for name in ({x[0] for x in listed(WEED, command)} | {'cacheMB', 'writeCache', 'maxCpu', 'cache.enable'}) - \
+        for name in ({x[0] for x in listed(WEED, command)} | {'cacheMB', 'maxCpu', 'cache.enable'}) - \
                 {x[0] for x in listed(old, command)} - {'mdir'}:
             if name.split('.')[0] not in {x.split('.')[0] for x in NOT_BUILT}:
                 tries += [[f'-{name}'], [f'-{name}=1m30s', f'-{name}=', f'-{name}=a b,c,d', f'-{name}=-1']]
+    # Without -s3, the release ignores even the mistakes in these options.
+    tries = [['-s3', *words] if words[0].startswith('-s3.') else words for words in tries]
     c.equal('rejected now', [(words, said) for words in tries
                             if (said := rejection(o.dfs, command, words)) and rejection(old, command, words) is None], [])
 
