@@ -114,7 +114,7 @@ def random_points_survive_repeated_compaction(c):
     with cluster() as s:
         m, fids, states = Mirror(o.dfs, s.masters), s.put_together([b'x'] * 12, '000'), {}
         files = overwrite(s, fids, 9000)
-        m.must()
+        m.must('-keep=0')
         states[None] = dict(files)
         time.sleep(1)
         for _ in range(25):

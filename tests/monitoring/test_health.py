@@ -209,13 +209,15 @@ def a_disk_is_not_mounted(c):
     with lone(c) as (health, node, _):
         os.rename(node.kill().data, node.data + '.away')
         node.start()
-        for verdict in (UNREADABLE, AT_RISK, UNREADABLE):  # the empty one and the old one in turn: each misses the other
-            said = health.expect(verdict, 'folder_gone', 'has restarted without a data directory')
-            c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (cluster repair .*)', said)[1].split()])[0], 0)
-            health.fine(server=node.volume)
-            for old, new in (('', '.x'), ('.away', ''), ('.x', '.away')):
-                os.rename(node.kill().data + old, node.data + new)
-            node.start()
+        health.expect(UNREADABLE, 'folder_gone unreadable', 'has restarted without a data directory')
+        os.rename(node.kill().data, node.data + '.empty')
+        os.rename(node.data + '.away', node.data)
+        health.fine(server=node.start().volume)
+        os.rename(node.kill().data, node.data + '.lost')
+        node.start()
+        said = health.expect(UNREADABLE, 'folder_gone unreadable', 'has restarted without a data directory')
+        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume accept .*)', said)[1].split()])[0], 0)
+        health.fine(server=node.volume)
 
 
 def a_volume_is_broken(c):
@@ -223,10 +225,10 @@ def a_volume_is_broken(c):
         node.end()
         whole = dat_of(node, fid).read_bytes()
         dat_of(node, fid).write_bytes(b'\xff' * len(whole))
-        health.expect(UNREADABLE, 'broken', 'no other current replica', server=(node.start().volume, UNREADABLE, 'broken', 200))
+        health.expect(UNREADABLE, 'broken unreadable', 'no other current replica', server=(node.start().volume, UNREADABLE, 'broken', 200))
         c.equal('it is counted', metric(node.volume, 'dfs_volume_unreadable_volumes'), 1)
         dat_of(node.kill(), fid).unlink()
-        health.expect(AT_RISK, 'broken', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
+        health.expect(UNREADABLE, 'broken unreadable', 'only its index is left', server=(node.start().volume, AT_RISK, 'broken', 200))
         dat_of(node.kill(), fid).write_bytes(whole)
         health.fine(server=node.start().volume)
 
