@@ -263,7 +263,8 @@ def the_advice_after_a_loss_lets_the_backup_advance(c):
         c.ok('the earlier state stays', status == 1 and m.points()[0] == whole and 'It is removed' not in text, text)
         text = gateway.fs('check')[1]
         c.ok('the check names the files', all(f'/{name}' in text for name in contents), text)
-        status, text = run([o.dfs, 'restore', m.path, '-overwrite', f'-master={s.masters}', 'fs://home/sparse'], PATIENCE_S)
+        damaged = 'sparse'
+        status, text = run([o.dfs, 'restore', m.path, '-overwrite', f'-master={s.masters}', f'fs://home/{damaged}'], PATIENCE_S)
         c.ok('a restore names the point that has the file', status == 1 and f"-at '{time_text(whole)}'" in text, text)
         for words in ['restore', m.path, '-overwrite', f'-at={whole}'], ['purge']:
             for name in contents:

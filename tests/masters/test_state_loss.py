@@ -226,7 +226,7 @@ def the_founder_from_a_backup_has_run_alone(c):
             founder.kill()
         g.wait('the other master', witness.start().group)
         founder.start()
-        c.ok('it leaves its log', g.wait('its verdict', lambda: 'has a newer state of this Raft cluster' in founder.last_log_text()))
+        c.ok('it leaves its log', founder.says('has a newer state of this Raft cluster'))
         c.ok('it joins the others', g.start().settled())
 
 
