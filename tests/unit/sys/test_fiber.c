@@ -256,8 +256,13 @@ static void test_an_overflow_faults(void **state)
 
     (void)state;
     if (child == 0) {
+        sigset_t segv;
+
         setrlimit(RLIMIT_CORE, &(struct rlimit){0});
-        signal(SIGSEGV, SIG_DFL);
+        /* A fault while it is blocked kills the process, even if a sanitizer has a handler that cannot be replaced. */
+        sigemptyset(&segv);
+        sigaddset(&segv, SIGSEGV);
+        sigprocmask(SIG_BLOCK, &segv, NULL);
         if (loop_new("child", &loop) == 0) {
             start(&j, write_below_the_stack);
             start(&neighbor, procedure);
