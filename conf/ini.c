@@ -95,7 +95,7 @@ static void cut_comment(char *line)
 }
 
 /* Why the line cannot be what its writer meant; NULL: nothing is wrong.  Editors save text in forms that would be misread here
- * without an error: a file whose lines are all one comment, a folder whose name begins with an invisible blank. */
+ * without an error: a file whose lines are all one comment, a path whose name begins with an invisible blank. */
 static const char *what_is_no_text(const char *line)
 {
     const char *cr = strchr(line, '\r');

@@ -17,7 +17,7 @@ struct master_options {
     /* Appends to what -metricsPort shows, on a worker; NULL = the master's own alone.  `dfs server` shows its volume server. */
     void (*more_metrics)(struct text_buffer *out, void *arg);
     void *more_metrics_arg;
-    const char *dir;   /* state folder; made when missing */
+    const char *dir;   /* state directory; made when missing */
     const char *peers; /* comma list; itself and "none" do not count */
     /* As in struct raft_options. */
     uint32_t port_raft;

@@ -15,7 +15,7 @@
 #include "net/sys/await.h"
 
 #define HOUR_MS 3600000u
-#define CROWD   200u
+#define FIBERS  200u
 
 /* cmocka's assertions jump, so the fibers only record what they see. */
 struct job {
@@ -128,16 +128,16 @@ static void test_a_command_runs_the_loop(void **state)
 /* The second round gets the addresses of the first one's stacks. */
 static void test_fibers_run_side_by_side(void **state)
 {
-    static struct job jobs[CROWD];
+    static struct job jobs[FIBERS];
 
     (void)state;
     for (unsigned round = 1; round <= 2; round++) {
-        for (unsigned i = 0; i < CROWD; i++) {
+        for (unsigned i = 0; i < FIBERS; i++) {
             jobs[i].results[0] = (int)i;
             start(&jobs[i], procedure);
         }
         loop_run(loop);
-        for (unsigned i = 0; i < CROWD; i++) {
+        for (unsigned i = 0; i < FIBERS; i++) {
             assert_procedure(&jobs[i]);
             assert_int_equal(jobs[i].dones, round);
             assert_false(fiber_is_running(&jobs[i].fiber));
