@@ -271,6 +271,7 @@ static int write_phase(struct bench *b)
     int status = run_phase(b, REPORT_WRITE, b->o.count);
 
     list_file_close(&b->list_out);
+    b->run.written_volume_id = b->source.last_volume_id;
     b->acknowledged = b->run.phases[0].load.kinds[LOAD_WRITE].finished;
     return status;
 }

@@ -7,6 +7,7 @@
 #include "bench/load/client_size.h"
 #include "bench/report/live.h"
 #include "bench/report/run_stats.h"
+#include "net/client/sync_client.h"
 
 void bench_around_end(struct bench_run *run)
 {
@@ -69,6 +70,20 @@ static void print_resources(FILE *out, const struct bench_run *run)
     client_warn(out, r->client_cpu_share, "try -loops");
 }
 
+/* A policy or `-defaultReplication auto` may decide this, so -replication does not tell. */
+static void print_replicas(FILE *out, const struct bench_run *run)
+{
+    struct master_lookup lookup = {.volume_id = run->written_volume_id, .no_wait = true};
+    char error[SYNC_ERROR_MAX];
+    struct sync_client *c;
+
+    if (sync_client_new(run->mode_options.masters, SURROUNDINGS_ASK_MS, false, &c, error) != 0)
+        return;
+    if (sync_lookup(c, &lookup) == 0)
+        fprintf(out, "replicas of the last blob: %u\n", lookup.count);
+    sync_client_free(c);
+}
+
 void bench_around_print(FILE *out, const struct bench_run *run)
 {
     const struct surroundings *s = &run->mode.around;
@@ -79,6 +94,8 @@ void bench_around_print(FILE *out, const struct bench_run *run)
         print_resources(out, run);
     if (s->durability[0] != '\0')
         fprintf(out, "durability of the server: %s%s\n", s->durability, run->o->fsync ? ", and -fsync" : "");
+    if (run->written_volume_id != 0)
+        print_replicas(out, run);
     if (s->all_local)
         fprintf(out, "client and server shared this machine (%u cores)\n", run->mode.result.meta.cores);
     if (run->phase_count > 0)

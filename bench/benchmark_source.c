@@ -131,6 +131,7 @@ static void write_done(void *arg, uint32_t slot, const struct load_op *op, int r
     s->ended++;
     if (rc != 0)
         return;
+    s->last_volume_id = op->fid.volume_id;
     if (op->content_id != 0)
         add_content(s, op);
     if (s->delete_percent == 0 || rand_below(100) >= s->delete_percent || !delete_later(s, &op->fid, end_ns))

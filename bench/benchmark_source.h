@@ -38,6 +38,7 @@ struct benchmark_source {
     /* 0 at first */
     uint64_t begun, ended;       /* writes or reads */
     atomic_uint_least64_t deletes; /* that were or are to be done.  Any thread may read it */
+    uint32_t last_volume_id;     /* of the last acknowledged write; or 0 */
     int list_rc;                 /* why ids could not be written to the list, when they could not: nothing more is written then */
     /* private */
     struct benchmark_delete *first, **last; /* to be deleted, in the order of their time */

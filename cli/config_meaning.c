@@ -36,6 +36,10 @@ static void print_replication(struct text_buffer *out, const char *text)
     struct replica_placement rp;
     char digits[4];
 
+    if (master_replication_is_auto(text)) {
+        text_printf(out, "in a new cluster, 3 replicas of each file from the third host on; otherwise 1");
+        return;
+    }
     if (replica_placement_parse(bytes_str(text), &rp) != 0)
         return;
     replica_placement_format(rp, digits);

@@ -280,6 +280,7 @@ static int start_master(struct process *p, bool with_volume)
     struct master_options o = p->config->master;
     int rc = loop_new("dfs-master", &p->master_loop);
 
+    o.has_volume_server = with_volume;
     if (with_volume || config_runs_gateway(p->config, p->config->cmd, CMD_S3) ||
         config_runs_gateway(p->config, p->config->cmd, CMD_FS)) {
         o.more_metrics = show_more_metrics;

@@ -234,7 +234,7 @@ void help_ini(FILE *out)
 {
     fputs("; dfs.ini: options of the dfs daemons. The command line takes precedence over this file.\n"
           "; dfs reads ./dfs.ini or /etc/dfs/dfs.ini, unless -conf names another file.\n"
-          "; For three nodes, set ip in [common], and peers, key, dir and defaultReplication in [master]; see dfs.ini(5).\n"
+          "; For three nodes, set ip in [common], and peers, key and dir in [master]; see dfs.ini(5).\n"
           "; That page also describes the [security] section, for keys and certificates.\n"
           "; `dfs config check` lists errors, and shows which changes need a reload and which need a restart.\n",
           out);

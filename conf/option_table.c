@@ -40,6 +40,13 @@ static const char *check_replication(const char *value)
     return replica_placement_parse(bytes_str(value), &rp) == 0 ? NULL : "is not a replica placement such as 000, 001 or 110";
 }
 
+static const char *check_default_replication(const char *value)
+{
+    if (master_replication_is_auto(value) || check_replication(value) == NULL)
+        return NULL;
+    return "is not a replica placement such as 000, 001 or 110, or auto";
+}
+
 static const char *check_key(const char *value)
 {
     bool fine = value[0] == '\0' || strlen(value) >= 16;
@@ -297,9 +304,10 @@ const struct option option_table[] = {
     {"volumePreallocate", NULL, IN(MASTER), OPTION_BOOL, MASTER(volume_preallocate), 0, 0, 0, NULL, "false", NULL,
      "Reserve the disk space of a volume when it is created.", NULL},
     {"defaultReplication", "defaultReplicaPlacement", IN(MASTER) | LIVE, OPTION_TEXT, MASTER(default_replication), 0, 0, 0, NULL,
-     "000", "xyz",
-     "Default replica placement: x extra replicas in other data centers, y in other racks, z on other servers of the same rack.",
-     check_replication},
+     "auto", "xyz",
+     "Default replica placement: x extra replicas in other data centers, y in other racks, z on other servers of the same rack. "
+     "With auto, a new cluster keeps three replicas from its third host on, and any other keeps one.",
+     check_default_replication},
     {"raiseReplication", NULL, IN(MASTER) | LIVE, OPTION_BOOL, MASTER(raises_replication), 0, 0, 0, NULL, "false", NULL,
      "Raise existing data to -defaultReplication once the servers allow it. A collection whose policy names a replication "
      "keeps it.",

@@ -44,6 +44,8 @@ void leadership_update(void *arg)
     struct master_server *m = arg;
     const struct raft_view *v = raft_view(m->raft);
 
+    if (m->self.has_auto_replication)
+        m->self.default_placement = raft_cluster_fsm(m->raft)->replication.value;
     if (master_leads(&m->self) && m->self.leader_epoch != v->leader_epoch) {
         m->self.leader_epoch = 0;
         on_lost(m);

@@ -20,6 +20,7 @@
 #include "master/inventory/inventory.h"
 #include "master/journals/root_watch.h"
 #include "master/master.h"
+#include "master/policy/default_replication.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
 #include "master/sets/leader_check.h"
@@ -59,7 +60,7 @@ void master_options_init(struct master_options *o)
         .leader_data_center = "",
         .election_timeout_ms = 500,
         .volume_size_limit_bytes = 30720ull << 20,
-        .default_replication = "000",
+        .default_replication = "auto",
         .garbage_threshold = 0.3,
         .vacuum_interval_s = 840,
         .repair_delay_ms = 300000,
@@ -92,6 +93,7 @@ static void on_sweep(void *arg)
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
     server_clocks_vote(m->controller);
     policies_sweep(&m->policies);
+    default_replication_sweep(&m->policies);
     auto_raise_sweep(&m->policies);
     unseen_volumes_sweep(&m->lookups);
     heartbeat_sweep(&m->heartbeats);
@@ -133,6 +135,7 @@ struct tuning {
     struct loop_msg msg;
     struct master_server *master;
     struct replica_placement placement;
+    bool has_auto_replication;
     struct master_options options; /* its strings are gone */
 };
 
@@ -161,7 +164,8 @@ static void on_tune(struct loop_msg *msg)
     m->self.options.client_room_percent = t->options.client_room_percent;
     m->self.options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);
-    m->self.default_placement = t->placement;
+    m->self.has_auto_replication = t->has_auto_replication;
+    m->self.default_placement = t->has_auto_replication ? raft_cluster_fsm(m->raft)->replication.value : t->placement;
     m->self.options.raises_replication = t->options.raises_replication;
     if (master_leads(&m->self))
         vacuum_policy_enable(&m->vacuums, !m->vacuums.is_disabled); /* tells the servers */
@@ -177,7 +181,8 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
         return;
     }
     *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
-    CHECK(replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
+    t->has_auto_replication = master_replication_is_auto(o->default_replication);
+    CHECK(t->has_auto_replication || replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
     raft_cluster_set_leader_preference(m->raft, leader_preference_of(m->self.options.data_center, o->leader_data_center));
     loop_post(m->loop, &t->msg);
 }
@@ -254,7 +259,9 @@ static int parse_options(struct master_server *m)
     size_t n = addr_join(bytes_str(o->ip), o->port, m->self.address);
     memcpy(m->self.grpc_address, m->self.address, n);
     snprintf(m->self.grpc_address + n, sizeof m->self.grpc_address - n, ".%u", o->port_grpc);
-    if (replica_placement_parse(bytes_str(o->default_replication), &m->self.default_placement) != 0) {
+    m->self.has_auto_replication = master_replication_is_auto(o->default_replication);
+    if (!m->self.has_auto_replication &&
+        replica_placement_parse(bytes_str(o->default_replication), &m->self.default_placement) != 0) {
         log_error("default replication '%s' is invalid", o->default_replication);
         return DFS_EINVAL;
     }

@@ -184,6 +184,7 @@ static void connect_services(struct master_server *m)
         .grower = &m->grower,
         .controller = m->controller,
         .lookups = &m->lookups,
+        .min_replicas = &m->min_replicas,
     };
     m->assigner = (struct assigner){
         .loop = m->loop,

@@ -15,7 +15,6 @@
 #include "net/client/sync_client.h"
 #include "net/sys/clock.h"
 
-#define ASK_TIMEOUT_MS 2000u
 #define PROC_TEXT_MAX (1u << 20)
 #define KEY_MAX 128u
 #define IDLE_LOOK_MS 50u
@@ -312,7 +311,7 @@ void surroundings_begin(struct surroundings *s, const char *masters, bool use_pu
     memset(s, 0, sizeof *s);
     s->dirty_bytes = s->dirty_later_bytes = SURROUNDINGS_UNKNOWN;
     s->idle_s = SURROUNDINGS_UNKNOWN;
-    if (sync_client_new(masters, ASK_TIMEOUT_MS, use_public_url, &search.client, error) != 0)
+    if (sync_client_new(masters, SURROUNDINGS_ASK_MS, use_public_url, &search.client, error) != 0)
         search.client = NULL;
     if (search.client != NULL)
         addr_list_each(bytes_str(masters), ask_master, &search);
@@ -404,7 +403,7 @@ void surroundings_end(struct surroundings *s)
     if (any_local(s))
         s->dirty_bytes = dirty_bytes();
     /* Any address will do: the client speaks to servers alone. */
-    if (s->server_count > 0 && sync_client_new(NULL, ASK_TIMEOUT_MS, false, &c, error) != 0)
+    if (s->server_count > 0 && sync_client_new(NULL, SURROUNDINGS_ASK_MS, false, &c, error) != 0)
         c = NULL;
     take_counters(s, c, &s->disk_read_bytes, &s->sent_bytes);
     sync_client_free(c);

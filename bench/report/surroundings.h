@@ -16,6 +16,7 @@
 #define SURROUNDINGS_SERVERS_MAX 16u
 #define SURROUNDINGS_TEXT_MAX 64u
 #define SURROUNDINGS_UNKNOWN (-1)
+#define SURROUNDINGS_ASK_MS 2000u /* the timeout of a question to a server */
 
 struct surroundings_server {
     struct addr addr;

@@ -299,6 +299,8 @@ static void take_settings(const struct restore_source *saved, struct fsm *state)
         state->min_replicas = (enum min_replicas)saved->min_replicas;
     if (saved->balance_mode <= BALANCE_MODE_OFF)
         state->balance.mode = (enum balance_mode)saved->balance_mode;
+    if (saved->has_auto_replication) /* it chooses again, because the new servers may be fewer or in other racks */
+        state->replication.stage = REPLICATION_PENDING;
 }
 
 static int on_seed(void *restore, const struct restore_source *source, const char *master_dir)

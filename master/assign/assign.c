@@ -12,6 +12,7 @@
 #include "master/assign/spread.h"
 #include "master/lookup/collections.h"
 #include "master/lookup/lookup.h"
+#include "master/policy/default_replication.h"
 #include "master/policy/derived.h"
 #include "master/policy/policy.h"
 #include "master/raft/fsm_origin.h"
@@ -264,7 +265,7 @@ static void on_keys(struct sequencer_waiter *w, int rc)
 /* ---- one attempt ---- */
 
 /* Whether there may be volumes of the layout that no server has named yet: one made now would stay beside them.  Only a server that
- * can have such is waited for, and only for a while: others make one then. */
+ * can have such is waited for, and only for a while: others make one then.  The same goes for the default replication. */
 static bool volumes_may_come(const struct assigner *assigner, const struct volume_layout *l)
 {
     uint64_t now_ms = loop_now_ms(assigner->loop);
@@ -272,7 +273,7 @@ static bool volumes_may_come(const struct assigner *assigner, const struct volum
     for (const struct data_node *n = assigner->topology->nodes; n != NULL && assigner->topology->nodes_loading > 0; n = n->next)
         if (n->up && now_ms < n->up_ms + MASTER_LOADING_MS && data_node_may_name(n, l->collection))
             return true;
-    return lookup_starting(assigner->lookups);
+    return lookup_starting(assigner->lookups) || default_replication_is_imminent(assigner->policies);
 }
 
 /* Whether a server has just come whose name is being looked up: it may have the room that others lack. */

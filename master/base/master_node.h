@@ -38,6 +38,7 @@ struct master_node {
     char address[ADDR_TEXT_MAX + 8];      /* "ip:port" */
     char grpc_address[ADDR_TEXT_MAX + 8]; /* "ip:port.grpcPort" */
     struct replica_placement default_placement;
+    bool has_auto_replication;         /* default_placement is that of the Raft log */
     const struct sequencer *sequencer; /* for the fencing token */
     uint64_t leader_epoch;             /* these two: of the view that leadership.c has acted on */
     char leader[ADDR_TEXT_MAX];

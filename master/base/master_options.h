@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 struct text_buffer;
 
@@ -30,7 +31,8 @@ struct master_options {
 
     uint64_t volume_size_limit_bytes;
     bool volume_preallocate;
-    const char *default_replication; /* "xyz" */
+    const char *default_replication; /* "xyz", or see master_replication_is_auto() */
+    bool has_volume_server;          /* in the same process */
     bool raises_replication;         /* master/policy/auto_raise.h */
     double garbage_threshold;        /* 0 .. 1 */
     bool is_garbage_threshold_set;   /* by the operator */
@@ -52,5 +54,10 @@ struct master_options {
     const char *ip_admin;
     uint16_t port_admin; /* 0 = none */
 };
+
+static inline bool master_replication_is_auto(const char *default_replication)
+{
+    return default_replication[0] == '\0' || strcmp(default_replication, "auto") == 0;
+}
 
 #endif

@@ -70,6 +70,7 @@ static void put_group(const struct monitor *monitor, struct jsonw *w)
     jsonw_put_u64(w, "Level", a->feature_version);
     jsonw_put_str(w, "MinReplicas", min_replicas_name(a->min_replicas));
     jsonw_put_u64(w, "BalanceMode", a->balance.mode);
+    jsonw_put_bool(w, "AutoReplication", a->replication.stage != REPLICATION_UNMANAGED);
     jsonw_put_u64(w, "OpenPlans", a->plan_count);
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/growth/volume_growth.h"
+#include "master/policy/default_replication.h"
 #include "master/policy/policy.h"
 #include "master/policy/redundancy.h"
 #include "master/topology/volume_layout.h"
@@ -123,7 +124,7 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
     if (!s->has_unconverted)
         finding_say(f.doing, "The volumes are being converted.");
     else if (obstacle != NULL && obstacle[0] != '\0')
-        finding_say(f.doing, "-raiseReplication waits, because %s.", obstacle);
+        finding_say(f.doing, "The automatic conversion waits, because %s.", obstacle);
     if (s->has_unconverted && s->example != NULL)
         finding_say(f.advice, "If a collection is meant to have fewer replicas, give it a policy that says so.");
     finding_say(f.advice, "%s: %s", s->has_unconverted ? "To raise the replication of the existing data" : "To follow the progress",
@@ -134,14 +135,12 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
 /* The default if that has several replicas.  Otherwise three replicas, or else two, in a placement that the servers allow. */
 static struct replica_placement suggested_replication(struct monitor *monitor)
 {
-    static const struct replica_placement usual[] = {{0, 0, 2}, {0, 2, 0}, {2, 0, 0}, {0, 0, 1}, {0, 1, 0}, {1, 0, 0}};
+    struct replica_placement rp = monitor->self->default_placement;
+    uint32_t hosts;
 
-    if (replica_placement_copies(monitor->self->default_placement) > 1)
-        return monitor->self->default_placement;
-    for (size_t i = 0; i < ARRAY_LEN(usual); i++)
-        if (volume_growth_can_place(monitor->grower, usual[i], DISK_TYPE_ANY, &(struct placement_filter){.role = COLLECTION_S3}))
-            return usual[i];
-    return (struct replica_placement){0, 0, 1};
+    for (unsigned replicas = 3; replicas > 1 && replica_placement_copies(rp) == 1; replicas--)
+        rp = default_replication_that_fits(monitor->policies, replicas, &hosts);
+    return replica_placement_copies(rp) > 1 ? rp : (struct replica_placement){0, 0, 1};
 }
 
 static void report_single_replicas(const struct cluster_check *e, const struct survey *s)
@@ -153,6 +152,8 @@ static void report_single_replicas(const struct cluster_check *e, const struct s
     replica_placement_format(suggested_replication(e->monitor), replication);
     finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any server that stores it.",
                 gateway_data_phrase(e->files, "or").text);
+    if (default_replication_stage(e->monitor->policies) == REPLICATION_PENDING)
+        finding_say(f.doing, "All data gets three replicas once three hosts run dfs and have room for it.");
     if (replica_placement_copies(e->monitor->self->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
     if (s->single_by_policy != NULL)

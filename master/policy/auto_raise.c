@@ -6,9 +6,16 @@
 #include <stdlib.h>
 
 #include "master/lookup/lookup.h"
+#include "master/policy/default_replication.h"
 #include "master/policy/policy.h"
 #include "master/policy/raise.h"
+#include "master/topology/volume_layout.h"
 #include "net/sys/log.h"
+
+static bool is_wanted(const struct policies *policies)
+{
+    return policies->self->options.raises_replication || default_replication_stage(policies) == REPLICATION_RAISING;
+}
 
 static void skip_step(struct auto_raise *r, const char *why)
 {
@@ -29,7 +36,15 @@ static void on_committed(void *arg, int rc, const char *why)
         return;
     }
     replica_placement_format(p->replication, replication);
-    log_info("-raiseReplication has given collection '%s' a policy with replication %s", p->collection, replication);
+    log_info("collection '%s' has got a policy with replication %s, which raises its data", p->collection, replication);
+}
+
+/* If this entry is lost, the policy merely stays. */
+static void on_marked(void *arg, int rc, const char *why)
+{
+    (void)arg;
+    (void)rc;
+    (void)why;
 }
 
 /* The plan also evens out the two journal collections above the default, which would undo what an operator has just lowered. */
@@ -62,28 +77,49 @@ static void take_step(struct policies *policies, const struct raise_step *step)
     snprintf(commit->change.to.collection, sizeof commit->change.to.collection, "%s", step->collection);
     policy_effect_of(policies, &commit->change, &effect);
     if (policy_effect_check(policies, &effect, why) != 0 || policy_effect_needs_force(&effect, why) ||
-        policy_commit(policies, commit, why) != 0)
+        policy_commit(policies, commit, why) != 0) {
         skip_step(r, why);
-    else
-        r->is_committing = true;
+        return;
+    }
+    r->is_committing = true;
+    if (!policies->self->options.raises_replication && !policy_sets(&effect.before, POLICY_REPLICATION))
+        (void)raft_cluster_propose(policies->raft, &ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, effect.after.hash), on_marked,
+                                   NULL);
+}
+
+/* A layout follows a volume's first replica, but the others take the new replication only while the policy lasts. */
+static bool do_all_replicas_agree(const struct topology *t)
+{
+    for (const struct data_node *n = t->nodes; n != NULL; n = n->next)
+        for (struct topo_volume **v = n->volumes; v < n->volumes + n->volume_count; v++)
+            for (uint32_t i = 0; i < (*v)->replica_count; i++)
+                if (replica_placement_to_byte((*v)->replicas[i].placement) != replica_placement_to_byte((*v)->layout->placement))
+                    return false;
+    return t->nodes_away == 0;
 }
 
 /* Returns false at the end of a pass. */
 static bool take_next_step(struct policies *policies)
 {
     uint32_t count, skipped = 0;
+    uint64_t volumes = 0; /* left to convert */
     struct raise_step *steps;
     const struct raise_step *next = NULL;
 
     if (raise_plan(policies, policies->self->default_placement, true, &steps, &count) != 0)
         return false;
-    for (uint32_t i = 0; i < count && next == NULL; i++)
+    for (uint32_t i = 0; i < count && next == NULL; i++) {
+        volumes += steps[i].volumes;
         if (is_needed(policies, &steps[i]) && skipped++ == policies->raise.rejected)
             next = &steps[i];
+    }
     bool has_step = next != NULL;
 
     if (has_step)
         take_step(policies, next);
+    else if (default_replication_stage(policies) == REPLICATION_RAISING && skipped == 0 && volumes == 0 &&
+             do_all_replicas_agree(policies->topology))
+        default_replication_end_raise(policies);
     free(steps);
     return has_step;
 }
@@ -93,7 +129,7 @@ void auto_raise_sweep(struct policies *policies)
     struct auto_raise *r = &policies->raise;
     uint64_t now_ms = loop_now_ms(policies->loop);
 
-    if (!policies->self->options.raises_replication || replica_placement_copies(policies->self->default_placement) == 1)
+    if (!is_wanted(policies) || replica_placement_copies(policies->self->default_placement) == 1)
         return;
     if (r->is_committing || now_ms < r->due_ms || !master_leads(policies->self) || policies->self->draining ||
         lookup_may_miss(policies->lookups))
@@ -110,5 +146,5 @@ void auto_raise_sweep(struct policies *policies)
 
 const char *auto_raise_obstacle(const struct policies *policies)
 {
-    return policies->self->options.raises_replication ? policies->raise.obstacle : NULL;
+    return is_wanted(policies) ? policies->raise.obstacle : NULL;
 }

@@ -1,5 +1,6 @@
 /* -raiseReplication: the leader itself sets the policies that `dfs collection set -all -keepPolicies` would set, so that the data
- * of a cluster that has grown gets the default replication without an operator (DESIGN.md).
+ * of a cluster that has grown gets the default replication without an operator (DESIGN.md).  `-defaultReplication auto` does the
+ * same once, with temporary policies.
  *
  * Runs on the leader's loop. */
 #ifndef DFS_MASTER_POLICY_AUTO_RAISE_H
@@ -22,7 +23,8 @@ struct auto_raise {
 
 /* Sets at most one policy.  Call it every MASTER_SWEEP_MS. */
 void auto_raise_sweep(struct policies *policies);
-/* NULL without the option.  Otherwise why a collection has to wait, as a clause, or "".  Valid for the current step of the loop. */
+/* NULL unless the leader raises by itself.  Otherwise why a collection has to wait, as a clause, or "".  Valid for the current step
+ * of the loop. */
 const char *auto_raise_obstacle(const struct policies *policies);
 
 #endif

@@ -44,6 +44,7 @@ struct policies {
     struct grower *grower;
     struct controller *controller;
     struct lookups *lookups;
+    const struct min_replicas_setting *min_replicas;
 
     struct policy_state *states; /* by ascending hash; empty on a follower */
     uint32_t count, cap;
@@ -53,6 +54,7 @@ struct policies {
     struct policy_rooms rooms;
     struct auto_raise raise;
     struct policy_commit raise_commit; /* belongs to `raise` */
+    bool is_choosing_replication;      /* an entry of default_replication.c is in flight */
 };
 
 /* Call it when `policies` has its parts. */

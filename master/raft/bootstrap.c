@@ -536,6 +536,7 @@ static void bootstrap_cluster(struct node *n)
         apply_safety_margin(n, &state.ids);
     state.may_lack_sets = n->was_used;
     state.balance.mode = n->was_used ? BALANCE_MODE_UNSET : BALANCE_MODE_ON;
+    state.replication.stage = n->was_used ? REPLICATION_UNMANAGED : REPLICATION_PENDING;
     if (n->list.count > 1)
         log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
     bootstrap_with(n, &state);

@@ -389,7 +389,10 @@ int fsm_apply(struct fsm *a, const struct entry *e)
             return put_emptied(a, (uint32_t)e->lock.token, (uint32_t)(e->lock.token >> 32));
         if (e->lock.time_ns >= BALANCE_FIELD_MODE && e->lock.time_ns <= BALANCE_FIELD_PIN)
             return a->brief ? 0 : fsm_balance_apply(&a->balance, e->lock.time_ns, e->lock.token);
-        drop_lock(a, &e->lock);
+        if (e->lock.time_ns >= REPLICATION_FIELD_STAGE && e->lock.time_ns <= REPLICATION_FIELD_TEMPORARY)
+            fsm_replication_apply(&a->replication, &a->policies, e->lock.time_ns, e->lock.token);
+        else
+            drop_lock(a, &e->lock);
         break;
     case ENTRY_FEATURE:
         if (e->feature_version > FEATURE_LATEST)
@@ -463,6 +466,17 @@ static void encode_balance(const struct fsm_balance *b, struct codec *out)
         entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(p->volume_id, p->location)), out);
 }
 
+static void encode_replication(const struct fsm *a, struct codec *out)
+{
+    const struct fsm_replication *r = &a->replication;
+
+    if (r->stage != REPLICATION_UNMANAGED)
+        entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(r->stage, r->value)), out);
+    for (uint32_t i = 0; i < a->policies.count; i++)
+        if (a->policies.all[i].has_temporary_replication)
+            entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, a->policies.all[i].hash), out);
+}
+
 /* These are not part of the digest, because a snapshot of an earlier release may have dropped them. */
 static void encode_optional(const struct fsm *a, struct codec *out)
 {
@@ -475,6 +489,7 @@ static void encode_optional(const struct fsm *a, struct codec *out)
     for (const struct fsm_emptied *e = id_table_next(emptied, 0); e != NULL; e = id_table_next(emptied, e->volume_id))
         entry_encode(&ENTRY_EMPTIED(e->volume_id, e->serial), out);
     encode_balance(&a->balance, out);
+    encode_replication(a, out);
 }
 
 /* Those of the volumes above `after`, up to `last`. */

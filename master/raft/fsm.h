@@ -20,6 +20,7 @@
 #include "master/raft/fsm_balance.h"
 #include "master/raft/fsm_journals.h"
 #include "master/raft/fsm_policies.h"
+#include "master/raft/fsm_replication.h"
 #include "master/raft/fsm_sets.h"
 #include "master/raft/fsm_shards.h"
 #include "net/addr.h"
@@ -157,6 +158,7 @@ struct fsm {
     struct fsm_policies policies;
     struct disk_keys disk_keys;
     struct fsm_balance balance;
+    struct fsm_replication replication;
     bool brief; /* stores no locations, plans, sets, shard sets, journals, policies or keys, which its owner does not need */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
@@ -198,6 +200,8 @@ enum entry_op {
     ((struct entry){.op = ENTRY_UNLOCK, .lock = {.token = (uint64_t)(serial) << 32 | (id), .time_ns = ENTRY_EMPTIED_TIME}})
 /* This changes fsm.balance in the same way.  No lock has an enum balance_field as its time. */
 #define ENTRY_BALANCE(field, value) ((struct entry){.op = ENTRY_UNLOCK, .lock = {.token = (value), .time_ns = (field)}})
+/* And this changes fsm.replication, with an enum replication_field. */
+#define ENTRY_REPLICATION(field, value) ENTRY_BALANCE(field, value)
 
 struct entry {
     enum entry_op op;

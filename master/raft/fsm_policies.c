@@ -121,6 +121,7 @@ struct collection_policy fsm_policies_preview(const struct fsm_policies *p, cons
     memcpy(next.collection, change->to.collection, sizeof next.collection);
     next.fields = (old != NULL ? old->fields & ~change->replaces : 0) | change->to.fields;
     next.replication = source_of(old, change, POLICY_REPLICATION)->replication;
+    next.has_temporary_replication = old != NULL && old->has_temporary_replication && (change->replaces & POLICY_REPLICATION) == 0;
     memcpy(next.disk, source_of(old, change, POLICY_DISK)->disk, sizeof next.disk);
     next.ttl = source_of(old, change, POLICY_TTL)->ttl;
     next.code = source_of(old, change, POLICY_CODE)->code;

@@ -46,6 +46,7 @@ struct collection_policy {
     uint64_t hash;   /* fsm_collection_hash() of the name */
     uint32_t fields; /* those that are set (enum policy_field) */
     struct replica_placement replication;
+    bool has_temporary_replication; /* fsm_replication.h; any change of the replication clears it */
     struct ttl ttl;
     struct code_policy code;
     uint64_t quota_bytes;

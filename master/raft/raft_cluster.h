@@ -133,6 +133,7 @@ struct raft_view {
     uint64_t last_index, applied_index;
     struct raft_member members[RAFT_MEMBERS_MAX];
     uint32_t member_count;
+    uint32_t listed_count; /* the masters in -peers, with this one */
     /* Messages for an operator, with cause and remedy; each was also logged. */
     char trouble[RAFT_TEXT_MAX];                   /* why there is no leader or nothing can be committed; "" = healthy */
     char notices[RAFT_NOTICES_MAX][RAFT_TEXT_MAX]; /* a wrong key, another list of peers, another cluster */

@@ -365,6 +365,7 @@ bool status_report_update_view(struct node *n, struct status_report *t)
     v.term = self.term;
     v.last_index = self.progress.last_index;
     v.applied_index = n->consensus.applied;
+    v.listed_count = n->list.count;
     v.refused_connections = n->peers.rejected;
     fill_leader(n, t, &self, &v);
     for (; v.member_count < r->count; v.member_count++)

@@ -27,9 +27,12 @@ SERVER_OPTIONS = ['-max=50', '-zeroAheadMB=0', '-minFreeSpace=0', '-pulseSeconds
 class Cluster:
     """`nodes` are the masters, each a `dfs master` or a `dfs server`; they have one another as peers unless there is only one.
     `volume_nodes` are the separate volume servers.  `extras` are processes that the cluster neither starts nor supervises.  Nothing runs
-    before start() or up().  Leaving a `with` block kills whatever still runs."""
+    before start() or up().  Leaving a `with` block kills whatever still runs.  Several `dfs server` keep one replica unless the options say
+    otherwise, so that a test knows which of them lack a volume."""
 
     def __init__(self, dfs, count=3, kind='master', options=(), env=None, server_options=()):
+        if kind == 'server' and count != 1 and not any('defaultReplication' in option for option in options):
+            options = ['-master.defaultReplication=000', *options]
         self.dfs, self.kind, self.options, self.env, self.server_options = dfs, kind, options, env, list(server_options)
         self.nodes, self.volume_nodes, self.extras, self.made = [], [], [], 0
         for _ in range(count):

@@ -56,6 +56,7 @@ static const struct field info_fields[] = {
     {"Volumes", offsetof(struct backup_info, volumes), 0, false, false},
     NEW_FIELD("MinReplicas", backup_info, min_replicas),
     NEW_FIELD("BalanceMode", backup_info, balance_mode),
+    NEW_FIELD("AutoReplication", backup_info, has_auto_replication),
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
     NEW_FIELD("Promotion", backup_info, promotion),
@@ -209,6 +210,7 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     info->max_volume_id = max_u64(info->max_volume_id, cluster->max_volume_id);
     info->min_replicas = cluster->min_replicas;
     info->balance_mode = cluster->balance_mode;
+    info->has_auto_replication = cluster->has_auto_replication;
     return 0;
 }
 

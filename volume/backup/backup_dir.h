@@ -38,6 +38,7 @@ struct backup_info {
     char restored_id[UUID_BYTES + 1]; /* id of the restored cluster, the same on all machines; "" = dfs.backup is missing */
     uint64_t key_ceiling, max_volume_id;
     uint64_t min_replicas, balance_mode; /* the cluster's at the last run, as its Raft log stores them */
+    uint64_t has_auto_replication;       /* likewise: it chooses its default replication, or has done so */
     uint64_t complete_s;                 /* start time of the last complete run; 0 = none */
     uint64_t volumes;                    /* without points: the backup holds at least this many */
     uint64_t has_points; /* 0: release 0.8.0 or an earlier one has written it without -keep, and no run has converted it */

@@ -229,13 +229,14 @@ void catalog_recheck_loss(struct catalog *k)
     query_health(k);
 }
 
-/* The masters of SeaweedFS report neither setting. */
+/* The masters of SeaweedFS report none of these settings. */
 static void take_settings(const json_t *group, struct backup_info *out)
 {
     for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
         if (strcmp(survey_text(group, "MinReplicas"), min_replicas_name(value)) == 0)
             out->min_replicas = value;
     out->balance_mode = (uint64_t)json_integer_value(json_object_get(group, "BalanceMode"));
+    out->has_auto_replication = json_is_true(json_object_get(group, "AutoReplication"));
 }
 
 int catalog_open(struct catalog *k, const char *masters)

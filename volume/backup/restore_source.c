@@ -178,6 +178,7 @@ int restore_source_init(struct restore_source *s, const struct backup_dir *backu
                                  .max_volume_id = (uint32_t)backup_dir->info.max_volume_id,
                                  .min_replicas = backup_dir->info.min_replicas,
                                  .balance_mode = backup_dir->info.balance_mode,
+                                 .has_auto_replication = backup_dir->info.has_auto_replication != 0,
                                  .volumes = calloc(backup_dir->count + 1, sizeof *s->volumes),
                                  .backup_dir = backup_dir,
                                  .indexes = calloc(backup_dir->count + 1, sizeof *s->indexes)};

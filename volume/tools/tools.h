@@ -149,6 +149,7 @@ struct restore_source {
     uint64_t key_ceiling;
     uint32_t max_volume_id;
     uint64_t min_replicas, balance_mode; /* as in struct backup_info */
+    bool has_auto_replication;           /* likewise */
     struct restore_volume *volumes;      /* by id */
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */

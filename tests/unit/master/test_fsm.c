@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "master/raft/fsm.h"
+#include "needle/check.h"
 #include "needle/err.h"
 
 static struct fsm a;
@@ -202,6 +203,51 @@ static void the_state_of_balancing_is_bounded_and_invisible_to_older_masters(voi
     assert_int_equal(a.balance.mode, BALANCE_MODE_UNSET);
 }
 
+static void set_replication(const char *collection, uint32_t more_fields)
+{
+    struct entry e = {.op = ENTRY_POLICY, .policy_change.replaces = POLICY_REPLICATION | more_fields};
+
+    e.policy_change.to = (struct collection_policy){.fields = e.policy_change.replaces, .replication.same_rack = 2};
+    e.policy_change.to.quota_bytes = more_fields == POLICY_QUOTA;
+    snprintf(e.policy_change.to.collection, sizeof e.policy_change.to.collection, "%s", collection);
+    assert_int_equal(fsm_apply(&a, &e), 0);
+}
+
+static uint32_t fields_of(const char *collection)
+{
+    const struct collection_policy *p = fsm_policies_find(&a.policies, fsm_collection_hash(collection));
+
+    return p != NULL ? p->fields : 0;
+}
+
+static void the_end_of_a_raise_removes_only_the_temporary_replications(void **state)
+{
+    static const char *const marked[] = {"plain", "limited", "confirmed", "absent"};
+    const struct replica_placement three = {.same_rack = 2};
+    struct codec snapshot = {0};
+
+    (void)state;
+    APPLY(ENTRY_FEATURE, .feature_version = FEATURE_LATEST);
+    assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(REPLICATION_RAISING, three))), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, UINT64_MAX)), 0);
+    set_replication("own", 0);
+    set_replication("plain", 0);
+    set_replication("limited", POLICY_QUOTA);
+    set_replication("confirmed", 0);
+    for (size_t i = 0; i < ARRAY_LEN(marked); i++)
+        assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, fsm_collection_hash(marked[i]))), 0);
+    set_replication("confirmed", 0);
+    fsm_encode(&a, &snapshot);
+    fsm_release(&a);
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&snapshot)), 0);
+    codec_release(&snapshot);
+    assert_true(a.replication.stage == REPLICATION_RAISING && a.replication.value.same_rack == 2 && a.policies.count == 4);
+    assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(REPLICATION_CHOSEN, three))), 0);
+    assert_int_equal(fields_of("plain") | fields_of("absent"), 0);
+    assert_int_equal(fields_of("limited"), POLICY_QUOTA);
+    assert_int_equal(fields_of("own") & fields_of("confirmed"), POLICY_REPLICATION);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 
 int main(void)
@@ -213,6 +259,7 @@ int main(void)
         TEST(min_replicas_needs_its_feature_version), TEST(a_cluster_is_new_until_it_meets_older_data),
         TEST(the_log_records_that_it_may_lack_sets),
         TEST(the_state_of_balancing_is_bounded_and_invisible_to_older_masters),
+        TEST(the_end_of_a_raise_removes_only_the_temporary_replications),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;

@@ -1,0 +1,133 @@
+/* Chooses the default replication of a new cluster. */
+#include "master/policy/default_replication.h"
+
+#include "master/growth/volume_growth.h"
+#include "master/lookup/lookup.h"
+#include "master/policy/policy.h"
+#include "master/raft/fsm_origin.h"
+#include "master/sets/min_replicas_setting.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+
+#define REPLICAS 3u
+
+enum replication_stage default_replication_stage(const struct policies *policies)
+{
+    return policies->self->has_auto_replication ? raft_cluster_fsm(policies->raft)->replication.stage : REPLICATION_UNMANAGED;
+}
+
+struct replica_placement default_replication_that_fits(struct policies *policies, unsigned replicas, uint32_t *hosts)
+{
+    /* Those within one data center come first, because a write waits for all its replicas. */
+    static const struct replica_placement ranked[] = {{0, 2, 0}, {0, 1, 1}, {0, 0, 2}, {2, 0, 0}, {1, 1, 0},
+                                                      {1, 0, 1}, {0, 1, 0}, {0, 0, 1}, {1, 0, 0}};
+    const struct placement_filter of_dfs = {.role = COLLECTION_S3};
+    struct replica_placement best = {0};
+
+    *hosts = 0;
+    for (const struct replica_placement *rp = ranked; rp < ranked + ARRAY_LEN(ranked); rp++) {
+        struct data_node *nodes[GROWTH_REPLICAS_MAX];
+        uint32_t count;
+        char reason[256];
+
+        if (replica_placement_copies(*rp) == replicas &&
+            volume_growth_place(policies->grower, *rp, DISK_TYPE_ANY, &of_dfs, nodes, &count, reason, sizeof reason) == 0 &&
+            placement_hosts(nodes, count) > *hosts) {
+            best = *rp;
+            *hosts = placement_hosts(nodes, count);
+        }
+    }
+    return best;
+}
+
+/* Whether three `dfs server` name one another as peers.  They count as three hosts, so a trial on one machine behaves alike. */
+static bool has_three_nodes(const struct policies *policies)
+{
+    return policies->self->options.has_volume_server && raft_view(policies->raft)->listed_count >= REPLICAS;
+}
+
+bool default_replication_is_imminent(const struct policies *policies)
+{
+    if (default_replication_stage(policies) != REPLICATION_PENDING)
+        return false;
+    bool is_founding = has_three_nodes(policies) && raft_cluster_fsm(policies->raft)->ids.max_volume_id == 0 &&
+                       loop_now_ms(policies->loop) < policies->lookups->warm_up_since_ms + MASTER_WARM_UP_MS;
+
+    return is_founding || policies->is_choosing_replication;
+}
+
+struct existing_data {
+    uint64_t bytes; /* of one replica of the volumes that have fewer than three */
+    bool is_growing;
+};
+
+static int add_layout(struct volume_layout *l, void *arg)
+{
+    struct existing_data *data = arg;
+
+    data->bytes += replica_placement_copies(l->placement) < REPLICAS ? l->usage.bytes : 0;
+    data->is_growing |= volume_growth_active(l);
+    return 0;
+}
+
+/* A server takes at most one replica of each volume.  Without this check, two small disks would stop the writes to a large one. */
+static bool has_room_for(const struct topology *t, uint64_t bytes)
+{
+    uint64_t room = 0;
+
+    for (const struct data_node *n = t->nodes; n != NULL; n = n->next)
+        room += n->up && n->keeps_sets ? min_u64(n->disk_free_bytes + n->stored_bytes, bytes) : 0;
+    return room >= REPLICAS * bytes;
+}
+
+static void on_committed(void *arg, int rc, const char *why)
+{
+    struct policies *policies = arg;
+
+    (void)rc; /* the next sweep tries again, and the Raft view reports a log that cannot be written */
+    (void)why;
+    policies->is_choosing_replication = false;
+}
+
+static void propose(struct policies *policies, enum replication_stage stage, struct replica_placement value)
+{
+    struct entry e = ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(stage, value));
+
+    policies->is_choosing_replication = raft_cluster_propose(policies->raft, &e, on_committed, policies) == 0;
+}
+
+static void choose(struct policies *policies)
+{
+    struct existing_data data = {0};
+    char text[4];
+    uint32_t hosts;
+    struct replica_placement value = default_replication_that_fits(policies, REPLICAS, &hosts);
+
+    if (hosts == 0 || (hosts < REPLICAS && !has_three_nodes(policies)))
+        return;
+    volume_layout_each(policies->topology, add_layout, &data);
+    if (data.is_growing || !has_room_for(policies->topology, data.bytes)) /* the raise could end before that volume exists */
+        return;
+    replica_placement_format(value, text);
+    log_info("three replicas fit, so the default replication becomes %s", text);
+    propose(policies, raft_cluster_fsm(policies->raft)->ids.max_volume_id > 0 ? REPLICATION_RAISING : REPLICATION_CHOSEN, value);
+}
+
+void default_replication_sweep(struct policies *policies)
+{
+    const struct fsm *state = raft_cluster_fsm(policies->raft);
+
+    if (state->replication.stage != REPLICATION_PENDING || !master_leads(policies->self) || policies->is_choosing_replication)
+        return;
+    if (policies->min_replicas->adopted_volumes && !cluster_is_restored(state))
+        propose(policies, REPLICATION_UNMANAGED, (struct replica_placement){0});
+    else if (policies->self->has_auto_replication && policies->topology->nodes_up >= REPLICAS &&
+             !lookup_may_miss(policies->lookups))
+        choose(policies);
+}
+
+void default_replication_end_raise(struct policies *policies)
+{
+    if (!policies->is_choosing_replication)
+        propose(policies, REPLICATION_CHOSEN, policies->self->default_placement);
+}

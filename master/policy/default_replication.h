@@ -1,0 +1,24 @@
+/* `-defaultReplication auto`: a new cluster keeps one replica until three fit on different hosts, and three from then on.  The
+ * value changes once, and is in the Raft log (DESIGN.md).
+ *
+ * Runs on the master's loop. */
+#ifndef DFS_MASTER_POLICY_DEFAULT_REPLICATION_H
+#define DFS_MASTER_POLICY_DEFAULT_REPLICATION_H
+
+#include "master/raft/fsm_replication.h"
+
+struct policies;
+
+/* The stage, if this master's option is `auto`, and otherwise REPLICATION_UNMANAGED. */
+enum replication_stage default_replication_stage(const struct policies *policies);
+/* The safest placement of so many replicas, two or three, for which the servers of dfs have a slot now.  000 if there is none.
+ * *hosts gets the number of its hosts. */
+struct replica_placement default_replication_that_fits(struct policies *policies, unsigned replicas, uint32_t *hosts);
+/* Whether a new volume should wait, because the default is about to change. */
+bool default_replication_is_imminent(const struct policies *policies);
+/* On the leader, chooses the value if that is due.  Call it every MASTER_SWEEP_MS. */
+void default_replication_sweep(struct policies *policies);
+/* Reports, in the stage REPLICATION_RAISING, that all data has the chosen replication. */
+void default_replication_end_raise(struct policies *policies);
+
+#endif

@@ -1,0 +1,161 @@
+#!/usr/bin/env python3
+"""-defaultReplication auto: a new cluster keeps three replicas from its third host on, and every other cluster keeps what it has.
+sim: yes"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import Cluster, ReplicaCluster
+from kit.dat import volume_of
+from kit.s3.servers import S3Cluster
+from kit.system import run, small_disk, temp_dir
+
+o = arguments(__doc__)
+AUTO = '-master.defaultReplication=auto'
+SMALL = [AUTO, '-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=20', '-volume.minFreeSpace=0']
+SETTLE_S = 8  # several sweeps of the leader, and a pause of the raise
+
+
+def dfs(s, *words):
+    return run([o.dfs, *words, '-master=' + s.masters])
+
+
+def policies(s):
+    return {p['Collection']: p['Policy'].get('Replication') for p in s.ask_leader('/col/policy')['Policies']}
+
+
+def store(s, query=''):
+    """Returns the id of a new blob."""
+    def attempt():
+        node = s.awake()[0]
+        assigned = node.assign(query)
+        return 'fid' in assigned and s.at(assigned['url']).write(assigned['fid'], b'blob') == 201 and assigned['fid']
+    return s.wait('an upload', attempt)
+
+
+def replication_of(s, fid):
+    return s.wait('its replica set', lambda: s.sets().get(volume_of(fid)))['Replication']
+
+
+def of_a_new_collection(s, name):
+    return replication_of(s, store(s, f'collection={name}'))
+
+
+def separate_servers(places, options=()):
+    """A master, and a volume server for each (rack, last byte of the host)."""
+    s = ReplicaCluster(o.dfs, 1, 0, options)
+    for rack, host in places:
+        s.add_server(rack, f'127.0.0.{host}')
+    return s
+
+
+def three_founders_survive_the_loss_of_one(c):
+    with Cluster(o.dfs, 3, 'server', SMALL).start() as s:
+        first = store(s)
+        c.equal('the very first blob', replication_of(s, first), '002')
+        c.equal('a client may ask for one replica', replication_of(s, store(s, 'replication=000')), '000')
+        for asked, replicas in ([], 3), (['-replication=000'], 1):
+            said = run([o.dfs, 'benchmark', '-server=' + s.masters, '-n=4', '-c=1', f'-list={temp_dir()}/ids', *asked])[1]
+            c.ok(f'the benchmark with {asked} says what it got', f'replicas of the last blob: {replicas}\n' in said, said)
+        c.equal('no policy was needed', policies(s), {})
+        s.leader().kill()
+        c.ok('the blob is read', s.wait('a read', lambda: s.awake()[0].read(first) == b'blob'))
+        c.equal('the next leader keeps the value with two hosts', of_a_new_collection(s, 'later'), '002')
+        s.end()
+        c.equal('and so does a restart', of_a_new_collection(s.up(), 'restarted'), '002')
+
+
+def a_single_node_grows(c):
+    with S3Cluster(o.dfs, [AUTO]) as s:
+        first, second, _ = s.nodes
+        first.peers = []
+        with first.up().client() as s3:
+            s3.create_bucket('photos')
+            s3.put('photos', 'old', b'old' * 9000).must()
+        first.must('collection', 'set', 'scratch', '-replication=000')
+        first.must('collection', 'set', 'limited', '-quota=1g')
+        fids = {name: first.assign(f'collection={name}')['fid'] for name in ('scratch', 'limited', 'plain')}
+        c.equal('the uploads', {first.write(fid, b'x') for fid in fids.values()}, {201})
+        first.end()
+        s.write_lists()
+        s.up()
+        s.wait('the end of the raise', lambda: replication_of(s, fids['plain']) == '002' and policies(s) == {'scratch': '000', 'limited': None},
+               explain=lambda: f'{policies(s)} {s.sets()}')
+        s.wait('a green status', lambda: dfs(s, 'status')[0] == 0, explain=lambda: dfs(s, 'status')[1])
+        c.equal("only the tenant's choice keeps one replica", [x for x, members in s.sets().items() if len(members['Full']) < 3],
+                [volume_of(fids['scratch'])])
+        asked = store(s, 'collection=plain&replication=000')
+        c.ok('the raise does not run again', s.holds(lambda: replication_of(s, asked) == '000', SETTLE_S))
+        first.kill()
+        with second.client() as s3:
+            c.ok('the object outlives the first node', s.wait('the object', lambda: s3.get('photos', 'old').body == b'old' * 9000))
+
+
+def the_servers_decide(c, places, expected, options=()):
+    with separate_servers(places, options).up() as s:
+        c.ok('the master has had time', s.holds(lambda: s.leader_now(), 2))
+        c.equal('the replication', of_a_new_collection(s, 'new'), expected)
+
+
+def the_policy_of_an_operator_stays(c):
+    with separate_servers([('r1', 1), ('r1', 2)]).up() as s:
+        fids = [store(s, f'collection={name}') for name in ('kept', 'plain')]
+        s.add_server('r1', '127.0.0.3').start()
+        s.wait('a temporary policy', lambda: policies(s).get('kept') == '002')
+        s.wait('the operator', lambda: dfs(s, 'collection', 'set', 'kept', '-replication=001')[0] == 0)
+        s[0].restart()
+        s.wait('the end of the raise', lambda: policies(s) == {'kept': '001'}, explain=lambda: str(policies(s)))
+        s.wait('the conversions', lambda: [replication_of(s, fid) for fid in fids] == ['001', '002'])
+        c.equal('the default', of_a_new_collection(s, 'new'), '002')
+
+
+def small_disks_do_not_count(c):
+    with separate_servers([('r1', 1)], ['-volumeSizeLimitMB=8']).up() as s, small_disk('20m') as second, small_disk('20m') as third:
+        for _ in range(24):
+            fid = s.put(os.urandom(1 << 20), '')
+        s.wait('the sizes', lambda: 'All 24 blobs' in dfs(s, 'status')[1])
+        for host, disk in (2, second), (3, third):
+            s.add_server('r1', f'127.0.0.{host}').data = disk
+        c.ok('the data keeps one replica', s.up().holds(lambda: replication_of(s, fid) == '000', SETTLE_S))
+        c.equal('and so does new data', of_a_new_collection(s, 'new'), '000')
+        for host in 4, 5:
+            s.add_server('r1', f'127.0.0.{host}').start()
+        c.ok('until larger ones join', s.wait('the raise', lambda: replication_of(s, fid) == '002'))
+        s.end()
+
+
+def found_volumes_keep_their_replication(c):
+    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)], ['-defaultReplication=000']).up() as s:
+        fid = store(s)
+        s[0].wipe().options.remove('-defaultReplication=000')
+        s.up()
+        c.ok('the old volume', s.holds(lambda: replication_of(s, fid) == '000', SETTLE_S))
+        c.equal('a new one', of_a_new_collection(s, 'new'), '000')
+
+
+def a_restored_cluster_chooses_again(c):
+    backup = temp_dir() + '/backup'
+    with Cluster(o.dfs, 1, 'server', SMALL).up() as s:
+        fid = store(s)
+        s.wait('a backup', lambda: dfs(s, 'backup', backup)[0] == 0)
+    with Cluster(o.dfs, 1, 'server', SMALL) as s:
+        s[0].mdir = None
+        c.equal('the restore', run([o.dfs, 'restore', backup, f'-dir={s[0].data}'])[0], 0)
+        for host in 2, 3:
+            s.add_server('DefaultDataCenter/DefaultRack', f'127.0.0.{host}').options = ['-max=20', '-minFreeSpace=0']
+        s.up()
+        c.ok('the blob gets three replicas', s.wait('the raise', lambda: replication_of(s, fid) == '002'))
+
+
+checks = Checks()
+run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, the_policy_of_an_operator_stays,
+                   found_volumes_keep_their_replication, a_restored_cluster_chooses_again, small_disks_do_not_count,
+                   (the_servers_decide, [('r1', 1), ('r1', 1), ('r1', 1)], '000'),
+                   (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 2)], '000'),
+                   (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 3)], '002'),
+                   (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 3)], '000', ['-defaultReplication=000']),
+                   (the_servers_decide, [('r1', 1), ('r2', 2), ('r3', 3)], '020'),
+                   (the_servers_decide, [('r1', 1), ('r1', 2), ('r2', 3)], '011'),
+                   (the_servers_decide, [('a/r1', 1), ('b/r1', 2), ('c/r1', 3)], '200')], at_once=3)
+checks.done()
