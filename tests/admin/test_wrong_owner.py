@@ -20,8 +20,8 @@ o = arguments(__doc__)
 NOBODY = 65534
 AS_NOBODY = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups']
 REMEDY = 'change the owner as root: '
-FILES = ['state', 'state.lock', 'raft', 'raft/log', 'dfs.lock', 'vol_dir.uuid', 'dfs.cluster', '1.dat', '1.idx', '1.vif',
-         '**/fs.lock', '.']
+FILES = ['state', 'state.lock', 'raft', 'raft/log', 'dfs.lock', 'vol_dir.uuid', 'dfs.cluster', '{vid}.dat', '{vid}.idx',
+         '{vid}.vif', '**/fs.lock', '.']
 
 
 def store_blob(node):
@@ -73,7 +73,8 @@ def after_a_start_by_root(c):
 def each_file_in_turn(c):
     node, blob = used_directory()
     data = pathlib.Path(node.data)
-    for name in FILES:
+    vid = blob[1:].split(',')[0]  # the file system's gateway may have asked for a volume first
+    for name in (pattern.format(vid=vid) for pattern in FILES):
         os.chown(data if name == '.' else next(data.glob(name)), 0, 0)
         follow_the_advice(c, node, name)
     check_service(c, node, blob)
