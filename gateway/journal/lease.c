@@ -17,7 +17,8 @@
 #define EAGER_MS 1000u
 #define RETRY_MS 100u
 #define DRIFT_PERCENT 2u
-#define TARGET_STALL_MS    5000u /* for which the target of a migration may make the source wait without progress */
+#define NEEDED_STALL_MS    5000u /* for which a holder may make the gateway that has the guest wait without progress */
+#define DEAF_MS            5000u /* without a response, after which the holder for a relay stops renewing */
 
 bool journal_has_lease(const struct journal *j)
 {
@@ -82,19 +83,21 @@ static bool accepts(const struct journal *j, const struct journal_request *reque
     return j->phase == PHASE_SERVING && j->goal == GOAL_SERVE;
 }
 
-/* A stalled journal cannot close, so a target that reaches only the masters would keep the disk from the running guest for good.
- * A failed opening returns the lease at once.  Later the lease must end, and the user repeats its requests as after a takeover. */
-static void give_up_if_stalled_target(struct journal *j)
+/* A stalled journal cannot close, so a target that reaches only the masters would keep the disk from the running guest forever.  An
+ * opening that its relay has left would keep it for the time of a lease.  A failed opening returns the lease at once.  Later the
+ * lease must end, and the user repeats its requests as after a takeover. */
+static void give_up_if_stalled(struct journal *j)
 {
     const struct attachment *a = &j->reg.attachment;
     bool is_for_guest = j->takeover.attachment == ATTACHMENT_OPEN || j->takeover.attachment == ATTACHMENT_RESUME ||
                         name_is_client(&j->client->gateway);
+    bool is_left = j->client->gateway.can_move && j->phase < PHASE_SERVING && !attachment_is_shared(a);
     struct journal_report report;
 
-    if (!is_for_guest || !attachment_is_active(a) || attachment_role(a, &j->client->gateway) == ROLE_ATTACHED)
+    if (!is_for_guest || !attachment_is_active(a) || (attachment_role(a, &j->client->gateway) == ROLE_ATTACHED && !is_left))
         return;
     report_fill(j, &report);
-    if (report.waiting_ms >= TARGET_STALL_MS)
+    if (report.waiting_ms >= NEEDED_STALL_MS)
         journal_fail(j, j->phase < PHASE_SERVING ? DFS_EDENIED : DFS_ESTALE, "%s needs the disk, and here %s", a->gateway.text,
                      report.waiting);
 }
@@ -119,8 +122,18 @@ static void renewed(struct journal *j, const struct register_call *call)
         if (accepts(j, r))
             journal_apply_request(j, r);
         if (r->kind == JOURNAL_REQUEST_RELEASE && r->value != 0 && !j->is_ending) /* by a gateway with a role */
-            give_up_if_stalled_target(j);
+            give_up_if_stalled(j);
     }
+}
+
+/* Renewals whose responses are lost extend the lease only at the leader, and so delay the gateway to which a relay will turn. */
+static void note_response(struct journal *j, int rc)
+{
+    struct lease *l = &j->lease;
+
+    if (!repeated_call_is_unanswered(rc))
+        l->heard_ms = journal_now_ms(j);
+    l->is_deaf = j->client->gateway.can_move && journal_now_ms(j) >= l->heard_ms + DEAF_MS;
 }
 
 static void on_response(struct register_call *call, int rc)
@@ -128,8 +141,10 @@ static void on_response(struct register_call *call, int rc)
     struct journal *j = call->arg;
 
     j->lease.is_renewing = false;
+    note_response(j, rc);
     if (rc == 0) {
-        renewed(j, call);
+        if (call->op == REGISTER_RENEW)
+            renewed(j, call);
     } else if (rc == DFS_ESTALE || rc == DFS_ENOTFOUND) {
         journal_fail(j, DFS_ESTALE, "another holder has taken '%s'", j->reg.name);
     } else {
@@ -140,12 +155,10 @@ static void on_response(struct register_call *call, int rc)
     journal_wake(j);
 }
 
-void lease_step(struct journal *j)
+static void prepare_renewal(struct journal *j)
 {
     struct lease *l = &j->lease;
 
-    if (j->phase == PHASE_TAKING || j->phase > PHASE_SERVING || l->is_renewing || !journal_time_has_come(j, l->next_ms))
-        return;
     l->call = (struct register_call){.op = REGISTER_RENEW, .reg = j->reg, .arg = j, .done = on_response};
     if (name_is_client(&j->client->gateway))
         l->call.gateway = j->client->gateway;
@@ -153,6 +166,18 @@ void lease_step(struct journal *j)
     snprintf(l->call.report.release, sizeof l->call.report.release, DFS_VERSION);
     l->call.report.knows_limits = l->call.report.knows_collections = PREVIOUS_GATEWAY_CAN;
     room_watch_choose(&j->space.watch, journal_now_ms(j), &l->call.rooms);
+}
+
+void lease_step(struct journal *j)
+{
+    struct lease *l = &j->lease;
+
+    if (j->phase == PHASE_TAKING || j->phase > PHASE_SERVING || l->is_renewing || !journal_time_has_come(j, l->next_ms))
+        return;
+    if (l->is_deaf)
+        l->call = (struct register_call){.op = REGISTER_GET, .reg.id = j->reg.id, .is_poll = true, .arg = j, .done = on_response};
+    else
+        prepare_renewal(j);
     l->sent_ms = clock_mono_ms();
     l->is_renewing = true;
 

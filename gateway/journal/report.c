@@ -1,9 +1,11 @@
 /* Tells the masters and the log how much space a journal uses, and why it waits. */
-#include "gateway/journal/state.h"
+#include "gateway/journal/report.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "gateway/journal/state.h"
+#include "net/health/placement_error.h"
 #include "net/sys/log.h"
 #include "net/text/reporter.h"
 #include "net/wire_phrases.h"
@@ -62,12 +64,18 @@ static void find_reason(const struct journal *j, struct journal_report *out)
     consider_read(j, out, j->rollback.is_reading ? &j->rollback.fetch : reads_oldest(j), "a read");
 }
 
-bool journal_is_stalled(const struct journal *j)
+struct journal_stall journal_stall(const struct journal *j)
 {
     struct journal_report report = {0};
 
     find_reason(j, &report);
-    return report.waiting[0] != '\0';
+    return (struct journal_stall){.ms = report.waiting_ms,
+                                  .is_anywhere = journal_is_full(j) || placement_error_of(report.waiting) != PLACEMENT_OTHER};
+}
+
+bool journal_is_stalled(const struct journal *j)
+{
+    return journal_stall(j).ms != 0;
 }
 
 /* The root describes only its checkpoint.  Until the user has the predecessor's tail, the register has the better figures. */

@@ -71,7 +71,8 @@ struct range_write {
 struct lease {
     struct register_call call;
     bool is_renewing;
-    uint64_t sent_ms, next_ms, ends_ms;
+    bool is_deaf; /* the masters' responses do not arrive, so `call` only reads the register */
+    uint64_t sent_ms, next_ms, ends_ms, heard_ms;
     uint64_t granted;               /* the count of successful renewals */
     uint64_t eager_until_ms;        /* a tool is at work, so renewals are more frequent */
     char error[REGISTER_ERROR_MAX]; /* of the last renewal that failed */

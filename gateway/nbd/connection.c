@@ -15,6 +15,7 @@
 #include "gateway/nbd/key_table.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/excluded_servers.h"
 #include "net/health/request_results.h"
 #include "net/sys/clock.h"
 #include "net/text/text_buffer.h"
@@ -35,6 +36,7 @@
 /* After so long without an acknowledgement, the host of a named client counts as dead.  The masters then keep its disk for another
  * minute.  Other clients get more time, because they may be unable to reconnect. */
 #define NAMED_CLIENT_SILENCE_S 18u
+#define EXCLUDED_MS 3000u /* for which a renewal's word that this node is excluded counts */
 
 _Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
 
@@ -89,6 +91,10 @@ struct connection {
     struct request_list submitted, replies;
     size_t sent_bytes; /* of the first reply */
 
+    struct loop_timer notice;
+    uint64_t stalled_since_ms; /* of a relay that was stalled before; 0 once it has got a part of a reply */
+    uint64_t total_sent_bytes;
+
     bool has_disconnect; /* the client's NBD_CMD_DISC has been read, or is in the backlog */
     bool is_deaf;        /* and it takes no replies */
     bool has_predecessor;
@@ -134,7 +140,7 @@ static int request_new(struct connection *c, uint32_t capacity, struct request *
 {
     char *data;
 
-    if (c->request_count == REQUESTS_MAX || c->memory.bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
+    if (c->request_count >= REQUESTS_MAX || c->memory.bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
         return DFS_EAGAIN;
     int rc = payload_get(c->set->budget, &c->memory, capacity, &data);
     if (rc != 0)
@@ -331,6 +337,7 @@ static void connection_free(struct connection *c)
     export_detach(&c->export);
     text_release(&c->backlog);
     loop_timer_release(&c->watch);
+    loop_timer_release(&c->notice);
     LIST_REMOVE(c, entry);
     c->set->metrics->connections--;
     free(c);
@@ -377,6 +384,7 @@ static void free_sent_replies(struct connection *c, size_t sent)
     struct request *r = TAILQ_FIRST(&c->replies), *next;
 
     c->sent_bytes += sent;
+    c->total_sent_bytes += sent;
     for (; r != NULL && c->sent_bytes >= r->reply_header_bytes + r->reply_data_bytes; r = next) {
         next = TAILQ_NEXT(r, entry);
         c->sent_bytes -= r->reply_header_bytes + r->reply_data_bytes;
@@ -786,6 +794,49 @@ static void on_watch(void *arg)
         loop_timer_set(&c->watch, WATCH_MS);
 }
 
+/* ---- notices for a relay ---- */
+
+static bool is_on_excluded_node(const struct connection *c)
+{
+    struct sockaddr_storage own;
+    uint64_t now_ms = clock_mono_ms();
+
+    return sock_name(c->sock.fd, &own) == 0 && own.ss_family != AF_UNIX &&
+           excluded_servers_has_host_since((const struct sockaddr *)&own, now_ms - min_u64(now_ms, EXCLUDED_MS));
+}
+
+/* It takes no part in the limits, because it must not wait behind the request that it explains. */
+static void queue_notice(struct connection *c, uint32_t flags)
+{
+    struct request *r = malloc(sizeof *r);
+
+    if (r == NULL)
+        return;
+    *r = (struct request){
+        .connection = c, .wire = {.cookie = NBD_NOTICE_COOKIE, .command = NBD_CMD_FLUSH}, .error = (enum nbd_error)flags};
+    c->request_count++;
+    queue_reply(r);
+}
+
+static void on_notice_due(void *arg)
+{
+    struct connection *c = arg;
+
+    if (!accepts_requests(c))
+        return;
+    loop_timer_set(&c->notice, NBD_NOTICE_MS);
+    if (c->stalled_since_ms != 0 && (ssize_t)c->total_sent_bytes > sock_under_way(&c->sock))
+        c->stalled_since_ms = 0;
+    if (c->stalled_since_ms != 0 && c->export.disk != NULL)
+        vdisk_note_stalled_client(c->export.disk, c->stalled_since_ms);
+
+    bool is_waiting = (c->awaits_limit || !TAILQ_EMPTY(&c->submitted)) && export_would_wait_anywhere(&c->export, c->awaits_limit);
+    uint32_t flags = (is_waiting ? NBD_NOTICE_WAITING : 0) | (is_on_excluded_node(c) ? NBD_NOTICE_EXCLUDED : 0);
+
+    if (flags != 0 && TAILQ_EMPTY(&c->replies))
+        queue_notice(c, flags);
+}
+
 /* ---- the set ---- */
 
 int connection_start(struct connections *set, struct sock *sock, const char *client, const struct nbd_session *session,
@@ -812,6 +863,11 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     TAILQ_INIT(&c->submitted);
     TAILQ_INIT(&c->replies);
     loop_timer_init(&c->watch, set->loop, on_watch, c);
+    loop_timer_init(&c->notice, set->loop, on_notice_due, c);
+    if (session->takes_notices)
+        loop_timer_set(&c->notice, NBD_NOTICE_MS);
+    if (session->was_stalled)
+        c->stalled_since_ms = max_u64(loop_now_ms(set->loop), NBD_RELAY_PATIENCE_MS + 1) - NBD_RELAY_PATIENCE_MS;
     export_share(&c->export, export);
     c->base.lost = on_base_lost;
     if (session->bitmap)

@@ -179,6 +179,13 @@ bool export_has_lease(const struct export *e)
     return journal != NULL && journal_has_lease(journal);
 }
 
+struct journal_stall export_stall(const struct export *e)
+{
+    const struct journal *journal = e->disk != NULL ? vdisk_journal(e->disk) : NULL;
+
+    return journal != NULL ? journal_stall(journal) : (struct journal_stall){0};
+}
+
 /* The lease alone protects a client while the masters are unavailable, so it does not wait long for them. */
 bool export_is_ready(const struct export *e, uint64_t attempt_ms)
 {
@@ -214,6 +221,14 @@ uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
         token_bucket_claim(&e->tokens, &u->claim, now_ms(e));
     }
     return token_bucket_wait_ms(&e->tokens, &u->claim, now_ms(e));
+}
+
+bool export_would_wait_anywhere(const struct export_user *u, bool awaits_limit)
+{
+    const struct export *e = u->export;
+    struct journal_stall stall = export_stall(e);
+
+    return stall.is_anywhere || (stall.ms == 0 && (awaits_limit || (e->disk != NULL && vdisk_is_loading(e->disk))));
 }
 
 static void pass_to_disk(struct export *e, struct export_request *r)

@@ -3,6 +3,7 @@
 #ifndef DFS_GATEWAY_NBD_EXPORT_H
 #define DFS_GATEWAY_NBD_EXPORT_H
 
+#include "gateway/journal/report.h"
 #include "gateway/nbd/exports.h"
 #include "net/cluster/attachment.h"
 #include "net/load/tenant.h"
@@ -61,6 +62,8 @@ void export_learn(struct export *e, const struct attachment *attachment);
 bool export_is_joinable(const struct export *e);
 bool export_is_ready(const struct export *e, uint64_t attempt_ms);
 bool export_has_lease(const struct export *e);
+/* Zeroed while the disk is closed. */
+struct journal_stall export_stall(const struct export *e);
 /* Whether the user may share the export: both have the same named client, or none. */
 bool export_is_for(const struct export *e, const struct export_user *u);
 /* A named client's user supersedes the earlier ones. */

@@ -17,6 +17,7 @@
 /* A client that reconnects is sent on after so long without the lease.  Its last gateway may be back, which needs no wait, or
  * this one may be cut off from the masters. */
 #define RECONNECT_WAIT_MS 3000u
+#define STALLED_OPENING_MS 8000u /* after which a client that knows other gateways is sent on, although this one has the lease */
 #define ERROR_MAX    (JOURNAL_ERROR_MAX + 2 * EXPORT_NAME_MAX)
 
 /* A user on its way to an export. */
@@ -67,18 +68,22 @@ static void fail_to_open(struct export_user *u, int rc, const char *why)
     end_attempt(u, rc, error);
 }
 
-/* With the lease, the export only has to load its block map, which no other gateway would do sooner. */
+/* With the lease, the export only has to load its block map, which no other gateway would do sooner unless this one is
+ * stalled. */
 static void on_give_up(void *arg)
 {
     struct export_user *u = arg;
+    bool has_lease = u->export != NULL && export_has_lease(u->export);
+    struct journal_stall stall = has_lease && u->client.can_move ? export_stall(u->export) : (struct journal_stall){0};
 
-    if (u->export != NULL && export_has_lease(u->export)) {
+    if (has_lease && (stall.ms < STALLED_OPENING_MS || stall.is_anywhere)) {
         loop_timer_set(&u->attempt->give_up, RECONNECT_WAIT_MS);
         return;
     }
     if (u->export != NULL)
         export_leave(u);
     fail_to_open(u, DFS_EUNAVAILABLE,
+                 has_lease ? "the gateway waits for the volume servers; `dfs status` may say why" :
                  u->attempt->has_looked_up ? "the gateway waits for the lease of the disk's last holder"
                                            : "the gateway cannot reach the masters");
 }

@@ -94,6 +94,9 @@ const char *export_tenant(const struct export_user *u);
  * before export_submit().  Asking again for the same request charges nothing.  A user that detaches meanwhile gives up
  * its place. */
 uint64_t export_await_limit(struct export_user *u, uint64_t bytes);
+/* Whether the user's requests wait only for what no other gateway would have sooner: space, the block map, or with `awaits_limit`
+ * the limit of the disk. */
+bool export_would_wait_anywhere(const struct export_user *u, bool awaits_limit);
 /* Whether two users have the same export. */
 bool export_is_same(const struct export_user *a, const struct export_user *b);
 /* As vdisk_submit() and vdisk_cancel(), but a request also waits while another process has borrowed the disk. */

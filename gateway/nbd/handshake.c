@@ -177,6 +177,8 @@ static void accept_export(struct handshake *h)
     h->session.size_bytes = h->export.size_bytes;
     h->session.read_only = h->export.read_only;
     h->session.key_id = h->key.id;
+    h->session.takes_notices = h->stream.option.takes_notices && name_is_client(&h->relay);
+    h->session.was_stalled = h->stream.option.was_stalled;
     if (h->stream.option.type == NBD_OPT_EXPORT_NAME) {
         nbd_put_export_name_reply(&h->output.text, &h->session, h->stream.no_zeroes);
     } else {

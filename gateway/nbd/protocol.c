@@ -33,7 +33,7 @@ enum {
     NBD_FLAG_SEND_FAST_ZERO = 1 << 11,
 };
 enum { CLIENT_RECONNECTS = 1, CLIENT_CAN_MOVE = 2 };
-enum { NBD_INFO_EXPORT = 0, NBD_INFO_BLOCK_SIZE = 3 };
+enum { NBD_INFO_EXPORT = 0, NBD_INFO_BLOCK_SIZE = 3, NBD_INFO_DFS_NOTICES = 0x6401, NBD_INFO_DFS_STALLED = 0x6402 };
 enum { NBD_REPLY_FLAG_DONE = 1 };
 enum { NBD_REPLY_TYPE_OFFSET_DATA = 1, NBD_REPLY_TYPE_BLOCK_STATUS = 5, NBD_REPLY_TYPE_ERROR = 0x8001 };
 enum { NBD_STATE_HOLE = 1, NBD_STATE_ZERO = 2, NBD_STATE_DIRTY = 1 };
@@ -73,9 +73,15 @@ static bool take_string(struct bytes *rest, struct bytes *out)
 /* The client's information requests are not looked at, because the reply always has all that there is. */
 static bool parse_info(struct nbd_option *o, struct bytes rest)
 {
-    struct bytes count;
+    struct bytes count, request;
 
-    return take_string(&rest, &o->name) && take(&rest, 2, &count) && rest.n == (size_t)2 * be16_get(count.p);
+    if (!take_string(&rest, &o->name) || !take(&rest, 2, &count) || rest.n != (size_t)2 * be16_get(count.p))
+        return false;
+    while (take(&rest, 2, &request)) {
+        o->takes_notices |= be16_get(request.p) == NBD_INFO_DFS_NOTICES;
+        o->was_stalled |= be16_get(request.p) == NBD_INFO_DFS_STALLED;
+    }
+    return true;
 }
 
 static bool parse_meta_context(struct nbd_option *o, struct bytes rest)
@@ -405,12 +411,17 @@ void nbd_put_client(struct text_buffer *out, const struct nbd_client *client)
     text_append(out, bytes_str(client->host));
 }
 
-void nbd_put_go(struct text_buffer *out, const char *name)
+void nbd_put_go(struct text_buffer *out, const char *name, bool was_stalled)
 {
-    put_option_header(out, NBD_OPT_GO, 4 + strlen(name) + 2);
+    size_t requests = was_stalled ? 2 : 1;
+
+    put_option_header(out, NBD_OPT_GO, 4 + strlen(name) + 2 + 2 * requests);
     put_number(out, strlen(name), 4);
     text_append(out, bytes_str(name));
-    put_number(out, 0, 2);
+    put_number(out, requests, 2);
+    put_number(out, NBD_INFO_DFS_NOTICES, 2);
+    if (was_stalled)
+        put_number(out, NBD_INFO_DFS_STALLED, 2);
 }
 
 void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r)

@@ -25,6 +25,9 @@ struct nbd_session {
     bool bitmap;     /* a dirty bitmap */
     bool is_relayed; /* the server is a relay, which serves one connection */
     uint64_t key_id; /* that the client has proved, or 0 */
+    /* A relay says these two with private information requests in NBD_OPT_GO, which other servers ignore. */
+    bool takes_notices;
+    bool was_stalled; /* its requests have made no progress on an earlier connection */
 };
 
 /* ---- the handshake ---- */
@@ -84,6 +87,7 @@ struct nbd_option {
     bool asks_allocation; /* the queries of a metadata option match base:allocation */
     bool lists_all, lists_bitmaps; /* a listing has no query; or one that matches all dirty bitmaps */
     struct bytes bitmap;           /* the name of the first dirty bitmap that a query names, within the data; or empty */
+    bool takes_notices, was_stalled; /* as in a session */
     struct nbd_client client;
 };
 
@@ -135,6 +139,18 @@ enum nbd_command_flag {
 
 enum nbd_error { NBD_OK = 0, NBD_EPERM = 1, NBD_EIO = 5, NBD_EINVAL = 22, NBD_ENOSPC = 28, NBD_EOVERFLOW = 75 };
 
+/* A notice is a simple reply with this cookie, which belongs to no request.  Its error is the sum of the flags that hold.  A gateway
+ * sends one in each period in which any does. */
+#define NBD_NOTICE_COOKIE UINT64_MAX
+#define NBD_NOTICE_MS     1000u
+enum nbd_notice {
+    NBD_NOTICE_WAITING = 1,  /* requests wait for a reason that every gateway would have */
+    NBD_NOTICE_EXCLUDED = 2, /* the leader has excluded the gateway's node */
+};
+/* For how long a relay first waits for its oldest request.  That is more than the fault of another node stalls a gateway, and with
+ * the default lease leaves time to move within a minute. */
+#define NBD_RELAY_PATIENCE_MS 18000u
+
 struct nbd_request {
     uint64_t cookie, offset;
     uint32_t length;
@@ -172,7 +188,7 @@ struct nbd_option_reply {
 void nbd_put_client_flags(struct text_buffer *out);
 void nbd_put_empty_option(struct text_buffer *out, enum nbd_option_type type);
 void nbd_put_client(struct text_buffer *out, const struct nbd_client *client);
-void nbd_put_go(struct text_buffer *out, const char *name);
+void nbd_put_go(struct text_buffer *out, const char *name, bool was_stalled); /* it asks for notices */
 void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r);
 
 /* Each returns false if the connection must be closed.  The data of an option's reply has at most NBD_STRING_MAX bytes. */

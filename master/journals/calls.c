@@ -439,9 +439,12 @@ static int run_renew(struct journal_call *call)
     lease = registry_lease(call->journals, reg);
     if (lease == NULL)
         return out_of_memory(call);
+    if (lease_is_abandoned(lease, &call->request.gateway, clock_mono_ms()))
+        return fail(call, DFS_EBUSY, "the disk's relay has turned to another gateway");
     rc = grant_lease(call, reg, lease);
     if (rc != 0)
         return rc;
+    lease_note_client(lease, &call->request.gateway);
     attachments_note_clients(call, reg);
     verdict_list_excluded_servers(call->journals->controller, call->response.excluded_servers);
     lease->report = call->request.report;
@@ -473,9 +476,11 @@ static int run_take(struct journal_call *call)
     rc = attachments_check_take(call, reg, lease, &change.reg.attachment);
     if (rc != 0)
         return rc;
-    if (lease_begin_take(lease, reg, change.reg.holder, call->request.force, clock_mono_ms()) != 0)
-        return fail(call, DFS_EBUSY, "the journal is held by %s", reg->address);
-    return await_commit(call, &change);
+    if (lease_begin_take(lease, reg, change.reg.holder, call->request.force, clock_mono_ms()) == 0)
+        return await_commit(call, &change);
+    if (call->request.attachment == ATTACHMENT_RECONNECT && !name_is_direct_client(&call->request.gateway))
+        lease_note_move(lease, &call->request.gateway, clock_mono_ms());
+    return fail(call, DFS_EBUSY, "the journal is held by %s", reg->address);
 }
 
 static int run_commit(struct journal_call *call)

@@ -60,6 +60,31 @@ void lease_settle_takes(struct lease *l, uint64_t takes_proposed)
     l->takes_settled = max_u64(l->takes_settled, min_u64(takes_proposed, l->takes_proposed));
 }
 
+void lease_note_move(struct lease *l, const struct gateway_name *client, uint64_t now_ms)
+{
+    struct lease_move *m = &l->move;
+
+    if (now_ms >= m->until_ms || client->id != m->client_id)
+        *m = (struct lease_move){.client_id = client->id, .since_ms = now_ms};
+    m->connection = max_u64(m->connection, client->connection);
+    m->until_ms = max_u64(l->until_ms, now_ms) + LEASE_MOVE_MS;
+}
+
+bool lease_is_abandoned(const struct lease *l, const struct gateway_name *client, uint64_t now_ms)
+{
+    const struct lease_move *m = &l->move;
+
+    return m->is_announced && now_ms < m->until_ms && client->id == m->client_id && client->connection < m->connection;
+}
+
+void lease_note_client(struct lease *l, const struct gateway_name *client)
+{
+    if (client->id == l->move.client_id && client->connection >= l->move.connection)
+        l->move = (struct lease_move){0};
+    else
+        l->move.is_announced = true;
+}
+
 static bool same_request(const struct journal_request *a, const struct journal_request *b)
 {
     return a->kind == b->kind && a->value == b->value && strcmp(a->name, b->name) == 0 && strcmp(a->source, b->source) == 0;

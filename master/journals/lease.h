@@ -19,6 +19,17 @@
 /* A client that names itself keeps its disk from others for so long after it was last connected, or has asked to reconnect. */
 #define LEASE_CLIENT_SILENCE_MS 60000u
 
+/* A client that has left the holder for another gateway stops the renewals until this long after the lease has ended, or after its
+ * last TAKE.  Between two of those it may wait for a gateway that is down. */
+#define LEASE_MOVE_MS 10000u
+
+/* A relay has asked for its disk at a gateway that must wait for the lease.  Zeroed if none has. */
+struct lease_move {
+    uint64_t client_id, connection;
+    uint64_t since_ms, until_ms;
+    bool is_announced; /* a renewal has asked the holder to release the disk */
+};
+
 /* The last report that the journal cannot be opened (open_failures.h). */
 struct open_failure {
     enum open_failure_cause cause;
@@ -35,6 +46,7 @@ struct lease {
     uint64_t until_ms;        /* the holder may believe in the lease until then */
     uint64_t forced_until_ms; /* no renewal is granted until then */
     uint64_t source_until_ms; /* the source of a migration counts as having its guest until then */
+    struct lease_move move;
     /* These two outlast the epoch.  No gateway takes the disk from the attached one before the first.  Until the second, one that
      * tries is rejected instead of being told to wait. */
     uint64_t reserved_until_ms, expected_until_ms;
@@ -72,6 +84,14 @@ int lease_begin_take(struct lease *l, const struct journal_register *reg, uint64
 /* Reports that an entry has been committed which was proposed when takes_proposed had this value.  The log is applied in order, so
  * those TAKEs have taken effect or never will. */
 void lease_settle_takes(struct lease *l, uint64_t takes_proposed);
+
+/* Notes that the TAKE for this connection of a client must wait for the lease. */
+void lease_note_move(struct lease *l, const struct gateway_name *client, uint64_t now_ms);
+/* Whether a holder that serves this connection of a client must get no renewal, because the client has left it.  The holder first
+ * gets one more, which gives it the time to release the disk. */
+bool lease_is_abandoned(const struct lease *l, const struct gateway_name *client, uint64_t now_ms);
+/* Call it when a renewal is granted.  A client that is back at the holder ends its move. */
+void lease_note_client(struct lease *l, const struct gateway_name *client);
 
 /* Queues a request for the holder.  It is dropped if it is already queued, the queue is full or memory is short: the tool repeats
  * it. */

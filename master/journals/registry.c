@@ -121,6 +121,17 @@ struct lease *registry_lease(struct journals *journals, const struct journal_reg
     return l;
 }
 
+/* The holder that a relay has left may be unable to report that the disk is stalled. */
+static void report_move(const struct lease_move *m, struct journal_report *report)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= m->until_ms || report->waiting_ms >= JOURNAL_WAIT_SHOWN_MS)
+        return;
+    report->waiting_ms = now_ms - m->since_ms;
+    snprintf(report->waiting, sizeof report->waiting, "its relay has left that gateway, and another one waits for the lease");
+}
+
 void registry_view(const struct journals *journals, const struct journal_register *reg, struct journal_view *out)
 {
     const struct lease *l = find_lease(&journals->registry, reg->id);
@@ -131,14 +142,16 @@ void registry_view(const struct journals *journals, const struct journal_registe
         l = &inherited;
     }
     *out = (struct journal_view){.reg = *reg, .lease_left_ms = lease_left_ms(l, reg, clock_mono_ms())};
+    out->has_report = l->report_ms != 0 && out->lease_left_ms != 0;
+    if (out->has_report)
+        out->report = l->report;
+    if (out->lease_left_ms != 0)
+        report_move(&l->move, &out->report);
     if (l->report_ms == 0 || reg->holder == 0)
         return;
     out->was_unused = l->report.clients == 0;
     if (l->report_version == reg->version && l->report.usage.size_bytes != 0) /* a holder that is opening does not know it yet */
         out->reg.usage = l->report.usage;
-    out->has_report = out->lease_left_ms != 0;
-    if (out->has_report)
-        out->report = l->report;
 }
 
 uint64_t registry_longest_lease_ms(const struct journals *journals, bool trust_registers)

@@ -9,11 +9,21 @@ static struct host_times named;
 
 void excluded_servers_note(const char *urls, uint64_t now_ms)
 {
+    struct addr_sockets numeric;
     struct addr server;
 
-    for (struct bytes rest = bytes_str(urls), url; bytes_split(&rest, ',', &url);)
-        if (addr_parse(url, &server) == 0)
-            host_times_advance_key(&named, peer_key_of_server(&server), now_ms);
+    for (struct bytes rest = bytes_str(urls), url; bytes_split(&rest, ',', &url);) {
+        if (addr_parse(url, &server) != 0)
+            continue;
+        host_times_advance_key(&named, peer_key_of_server(&server), now_ms);
+        if (addr_sockets(&server, false, &numeric) == 0)
+            host_times_advance(&named, (const struct sockaddr *)numeric.v, now_ms);
+    }
+}
+
+bool excluded_servers_has_host_since(const struct sockaddr *host, uint64_t since_ms)
+{
+    return host_times_get(&named, host) > since_ms;
 }
 
 bool excluded_servers_has_since(const struct addr *server, uint64_t since_ms)

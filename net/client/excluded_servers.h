@@ -12,5 +12,7 @@
 void excluded_servers_note(const char *urls, uint64_t now_ms);
 /* Whether the server has been named after that time. */
 bool excluded_servers_has_since(const struct addr *server, uint64_t since_ms);
+/* The same for any server whose URL has this address in numbers.  A loopback address must also have the server's port. */
+bool excluded_servers_has_host_since(const struct sockaddr *host, uint64_t since_ms);
 
 #endif

@@ -247,6 +247,8 @@ static bool handle_rejection(struct dial *d)
         return fail(d, DIAL_REJECTED, "the gateway runs a version without `dfs nbd attach`; upgrade it");
     if (d->option == NBD_OPT_GO && d->reply.type == NBD_REP_ERR_DFS_DETACHED && d->client.is_reconnect)
         return fail(d, DIAL_DETACHED, "%s", text);
+    if (d->reply.type == NBD_REP_ERR_SHUTDOWN)
+        return fail(d, DIAL_NOT_YET, "%s", text);
     return fail(d, d->reply.type == NBD_REP_ERR_UNKNOWN ? DIAL_NO_DISK : DIAL_REJECTED, "%s", text);
 }
 
@@ -260,7 +262,7 @@ static bool send_next_option(struct dial *d)
         nbd_put_client(&d->output.text, &d->client);
     } else {
         d->option = NBD_OPT_GO;
-        nbd_put_go(&d->output.text, d->disk);
+        nbd_put_go(&d->output.text, d->disk, d->was_stalled);
     }
     return true;
 }

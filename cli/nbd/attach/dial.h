@@ -27,6 +27,10 @@ struct dial_plan {
         socklen_t address_bytes;
         char host[ADDR_HOST_MAX + 1]; /* for the certificate; "" for a Unix socket */
         char text[ADDR_TEXT_MAX];
+        struct dial_history {
+            uint32_t failures; /* how often the gateway has lately failed the relay */
+            uint64_t failed_ms;
+        } history; /* for the plan's owner */
     } targets[DIAL_TARGETS_MAX];
     uint32_t count;   /* 0 if no name resolves */
     bool has_several; /* gateways were listed */
@@ -46,11 +50,13 @@ enum dial_result {
     DIAL_DONE,
     DIAL_UNREACHABLE, /* or the connection broke */
     DIAL_REJECTED,    /* another attempt may succeed */
+    DIAL_NOT_YET,     /* the gateway would serve the disk, but waits for the cluster */
     DIAL_NO_DISK,
     DIAL_DETACHED, /* the disk is no longer attached to the client */
 };
 
 struct dial {
+    bool was_stalled; /* set by the owner, for the gateway: as in struct nbd_session */
     /* After DIAL_DONE for a disk, the callback takes `sock`.  Otherwise `error` has a line, which names the gateway. */
     void (*done)(struct dial *d, enum dial_result result);
     struct sock sock;

@@ -51,7 +51,8 @@ struct disk_relay {
     struct side client, gateway;
     struct request_list unused, sent, in_arena;
     uint32_t request_count;
-    uint64_t progress_ms;
+    uint64_t progress_ms, oldest_since_ms;
+    uint64_t excluded_until_ms;
     bool is_paused, has_failed;
     bool is_full; /* the client's next request has no room */
     bool has_input_ended, has_sent_disconnect;
@@ -226,7 +227,7 @@ static void queue_request(struct disk_relay *r, struct request *q)
     struct nbd_request wire = q->wire;
 
     if (!disk_relay_awaits_gateway(r))
-        r->progress_ms = loop_now_ms(r->loop);
+        r->progress_ms = r->oldest_since_ms = loop_now_ms(r->loop);
     wire.cookie = (uint64_t)(q - r->requests);
     nbd_request_put(q->header, &wire);
     q->header_bytes = NBD_REQUEST_BYTES;
@@ -358,9 +359,21 @@ static void lose_gateway(struct disk_relay *r, int error)
 
 static void complete(struct disk_relay *r, struct request *q, uint32_t error)
 {
+    if (q == TAILQ_FIRST(&r->sent))
+        r->oldest_since_ms = loop_now_ms(r->loop);
+    r->progress_ms = loop_now_ms(r->loop);
     q->is_sent = false;
     TAILQ_REMOVE(&r->sent, q, entry);
     queue_reply(r, q, error);
+}
+
+static void take_notice(struct disk_relay *r, uint32_t flags)
+{
+    if ((flags & NBD_NOTICE_WAITING) != 0)
+        r->oldest_since_ms = loop_now_ms(r->loop);
+    if ((flags & NBD_NOTICE_EXCLUDED) != 0)
+        r->excluded_until_ms = loop_now_ms(r->loop) + 2 * (uint64_t)NBD_NOTICE_MS;
+    expect_payload(&r->gateway, NULL, 0);
 }
 
 /* DFS_EAGAIN; DFS_ECLOSED, as of receive(). */
@@ -374,7 +387,13 @@ static int receive_reply(struct disk_relay *r, int *error)
     if (s->receiving == NULL) {
         if ((rc = receive(s, s->header, NBD_SIMPLE_REPLY_BYTES, &s->header_bytes, false, error)) != 0)
             return rc;
-        if (!nbd_simple_reply_parse(s->header, &cookie, &result) || cookie >= REQUESTS_MAX || !r->requests[cookie].is_sent) {
+        bool is_reply = nbd_simple_reply_parse(s->header, &cookie, &result);
+
+        if (is_reply && cookie == NBD_NOTICE_COOKIE) {
+            take_notice(r, result);
+            return 0;
+        }
+        if (!is_reply || cookie >= REQUESTS_MAX || !r->requests[cookie].is_sent) {
             *error = EPROTO;
             return DFS_ECLOSED;
         }
@@ -386,6 +405,7 @@ static int receive_reply(struct disk_relay *r, int *error)
         }
         expect_payload(s, q, q->capacity);
     }
+    r->progress_ms = loop_now_ms(r->loop);
     if ((rc = receive(s, s->receiving->data, s->receiving->capacity, &s->received_bytes, false, error)) != 0)
         return rc;
     complete(r, s->receiving, NBD_OK);
@@ -442,7 +462,6 @@ static void on_gateway(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     r->gateway.is_empty = false;
-    r->progress_ms = loop_now_ms(r->loop);
     while ((rc = receive_reply(r, &error)) == 0)
         continue;
     if (rc != DFS_EAGAIN)
@@ -525,7 +544,8 @@ void disk_relay_take_gateway(struct disk_relay *r, struct sock *sock, void (*los
     sock_wait_recv(&r->gateway.sock, true); /* if this fails, the owner sees no progress */
     r->lost = lost;
     r->gateway_arg = arg;
-    r->progress_ms = loop_now_ms(r->loop);
+    r->progress_ms = r->oldest_since_ms = loop_now_ms(r->loop);
+    r->excluded_until_ms = 0;
     loop_timer_set(&r->step, 0);
 }
 
@@ -544,6 +564,16 @@ bool disk_relay_awaits_gateway(const struct disk_relay *r)
 uint64_t disk_relay_progress_ms(const struct disk_relay *r)
 {
     return r->progress_ms;
+}
+
+uint64_t disk_relay_stalled_ms(const struct disk_relay *r)
+{
+    return disk_relay_awaits_gateway(r) ? loop_now_ms(r->loop) - r->oldest_since_ms : 0;
+}
+
+bool disk_relay_gateway_is_excluded(const struct disk_relay *r)
+{
+    return loop_now_ms(r->loop) < r->excluded_until_ms;
 }
 
 int disk_relay_new(struct loop *loop, struct disk_relay **out)

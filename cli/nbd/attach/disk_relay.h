@@ -52,7 +52,12 @@ void disk_relay_drop_gateway(struct disk_relay *r);
 void disk_relay_send_disconnect(struct disk_relay *r);
 /* Whether requests wait for a gateway. */
 bool disk_relay_awaits_gateway(const struct disk_relay *r);
-/* The loop's time at which a gateway was last taken or heard, or requests last began to wait. */
+/* The loop's time at which a gateway was last taken or heard, or requests last began to wait.  Notices do not count. */
 uint64_t disk_relay_progress_ms(const struct disk_relay *r);
+/* For how long the request that has waited longest has been the oldest at this gateway, or since the gateway last said that it
+ * would wait anywhere.  0 if none waits.  Later requests that complete do not count, because a gateway may only be able to read. */
+uint64_t disk_relay_stalled_ms(const struct disk_relay *r);
+/* Whether the gateway has just said that its node is excluded. */
+bool disk_relay_gateway_is_excluded(const struct disk_relay *r);
 
 #endif

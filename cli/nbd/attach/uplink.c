@@ -9,21 +9,59 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define REDIAL_MS   10u
-#define ROUND_MS    500u /* the pause after all gateways have failed */
-#define WATCH_MS    1000u
-#define SILENT_MS   5000u /* after which a gateway that is awaited gets a probe */
+#define REDIAL_MS     10u
+#define ROUND_MS      500u /* the pause after all gateways have failed */
+#define WATCH_MS      1000u
+#define SILENT_MS     5000u /* after which a gateway that is awaited gets a probe */
 /* The same for an idle relay.  It must leave a frozen gateway well before the masters count the client as silent. */
-#define IDLE_MS     15000u
-/* A gateway that greets may still have lost the connection in a proxy, or the volume servers.  After so long without progress, the
- * relay connects again.  The time doubles, because loading a large block map may take longer. */
-#define PATIENCE_MS 45000u
-#define REFRESH_MS  5000u /* between two readings of the credentials and names, while no gateway can be used */
-#define LOG_MS      30000u
+#define IDLE_MS       15000u
+#define OPENING_MS    45000u /* for a gateway to open the disk */
+/* A connection that breaks after its oldest request has waited so long counts as a failure of its gateway. */
+#define SUSPECT_MS    10000u
+#define AVOID_MS      60000u /* after a gateway's failure; the next one has then got the lease */
+#define MEMORY_MS     75000u /* after which a failure is forgotten; it doubles like the patience */
+#define DOUBLINGS_MAX 8u
+#define REFRESH_MS    5000u /* between two readings of the credentials and names, while no gateway can be used */
+#define LOG_MS        30000u
 
 static uint64_t now_ms(const struct uplink *u)
 {
     return loop_now_ms(u->loop);
+}
+
+/* ---- gateways that have failed ---- */
+
+static uint32_t recent_failures(const struct uplink *u, uint32_t target)
+{
+    const struct dial_history *h = &u->plan->targets[target].history;
+
+    return now_ms(u) < h->failed_ms + ((uint64_t)MEMORY_MS << h->failures) ? h->failures : 0;
+}
+
+/* The time doubles with each failure, because all gateways may be slow, and a large block map may take long to load. */
+static uint64_t patience_ms(const struct uplink *u)
+{
+    return (uint64_t)(u->is_connected ? NBD_RELAY_PATIENCE_MS : OPENING_MS) << recent_failures(u, u->target);
+}
+
+static void blame_gateway(struct uplink *u)
+{
+    uint32_t failures = (uint32_t)min_u64(recent_failures(u, u->target) + 1, DOUBLINGS_MAX);
+
+    u->plan->targets[u->target].history = (struct dial_history){.failures = failures, .failed_ms = now_ms(u)};
+    u->avoids_failed = true;
+}
+
+/* The first target from this one on that has not just failed, or else this one. */
+static uint32_t next_sound_target(const struct uplink *u, uint32_t first)
+{
+    for (uint32_t i = first; i < first + u->plan->count; i++) {
+        const struct dial_history *h = &u->plan->targets[i % u->plan->count].history;
+
+        if (h->failures == 0 || now_ms(u) >= h->failed_ms + AVOID_MS)
+            return i % u->plan->count;
+    }
+    return first % u->plan->count;
 }
 
 /* ---- the plan ---- */
@@ -59,11 +97,19 @@ static void take_next_plan(struct uplink *u)
 
     if (next == NULL || next->count == 0)
         return;
-    const struct dial_target *last = u->plan->count != 0 ? &u->plan->targets[u->target % u->plan->count] : NULL;
+    uint32_t last = u->plan->count != 0 ? u->target % u->plan->count : 0;
 
-    for (uint32_t i = 0; last != NULL && i < next->count; i++)
-        if (memcmp(&next->targets[i].address, &last->address, sizeof last->address) == 0)
-            u->target = i;
+    for (uint32_t old = 0; old < u->plan->count; old++) {
+        const struct dial_target *t = &u->plan->targets[old];
+
+        for (uint32_t i = 0; i < next->count; i++) {
+            if (memcmp(&next->targets[i].address, &t->address, sizeof t->address) != 0)
+                continue;
+            next->targets[i].history = t->history;
+            if (old == last)
+                u->target = i;
+        }
+    }
     dial_plan_free(u->plan);
     u->plan = next;
     u->next_plan = NULL;
@@ -104,6 +150,7 @@ static void note_failure(struct uplink *u, enum dial_result result, const char *
     if (u->failures < u->plan->count)
         return;
     u->failures = 0;
+    u->avoids_failed = u->best_result == DIAL_NOT_YET;
     take_next_plan(u);
     if (!u->is_refreshing && now_ms(u) >= u->refreshed_ms + REFRESH_MS)
         start_refresh(u);
@@ -131,21 +178,31 @@ static void dial_next(void *arg)
     }
     name_host(client.host);
     u->last_connection = client.connection;
-    u->target %= u->plan->count;
+    u->target = u->avoids_failed ? next_sound_target(u, u->target) : u->target % u->plan->count;
     u->dialled_ms = now_ms(u);
+    u->dial.was_stalled = disk_relay_awaits_gateway(u->relay) && recent_failures(u, u->target) != 0;
     dial_start(&u->dial, u->plan, u->target, u->disk, &client);
 }
 
-/* The same gateway comes first, because it needs no lease from another. */
+/* Unless it has failed, the same gateway comes first, because it needs no lease from another. */
+static void leave_gateway(struct uplink *u, const char *why, bool has_failed)
+{
+    if (!u->is_ending)
+        log_info("disk '%s' has left the gateway %s: %s", u->disk, u->plan->targets[u->target].text, why);
+    if (has_failed) {
+        blame_gateway(u);
+        u->target++;
+    }
+    u->is_connected = false;
+    dial_cancel(&u->probe);
+    loop_timer_set(&u->next, REDIAL_MS);
+}
+
 static void on_lost(void *arg, const char *why)
 {
     struct uplink *u = arg;
 
-    if (!u->is_ending)
-        log_info("disk '%s' has left the gateway %s: %s", u->disk, u->plan->targets[u->target].text, why);
-    u->is_connected = false;
-    dial_cancel(&u->probe);
-    loop_timer_set(&u->next, REDIAL_MS);
+    leave_gateway(u, why, disk_relay_stalled_ms(u->relay) >= SUSPECT_MS);
 }
 
 static void on_dialled(struct dial *d, enum dial_result result)
@@ -164,6 +221,7 @@ static void on_dialled(struct dial *d, enum dial_result result)
     dial_cancel(&u->probe);
     u->id = d->client.id;
     u->is_connected = true;
+    u->avoids_failed = false;
     u->failures = 0;
     u->gate = (struct log_gate){0};
     disk_relay_take_gateway(u->relay, &d->sock, on_lost, u);
@@ -178,16 +236,16 @@ static void on_dialled(struct dial *d, enum dial_result result)
 
 /* ---- watching ---- */
 
-static void give_up_gateway(struct uplink *u, const char *why, bool tries_it_again)
+static void give_up_gateway(struct uplink *u, const char *why)
 {
     char error[DIAL_ERROR_MAX];
 
     if (u->is_connected) {
         disk_relay_drop_gateway(u->relay);
-        on_lost(u, why);
-        u->target += !tries_it_again;
+        leave_gateway(u, why, true);
         return;
     }
+    blame_gateway(u);
     dial_cancel(&u->dial);
     snprintf(error, sizeof error, "%s: %s", u->dial.target.text, why);
     note_failure(u, DIAL_UNREACHABLE, error);
@@ -199,7 +257,14 @@ static void on_probed(struct dial *d, enum dial_result result)
     bool was_heard = u->is_connected && disk_relay_progress_ms(u->relay) > u->probed_ms;
 
     if (result != DIAL_DONE && !was_heard)
-        give_up_gateway(u, "it does not respond", false);
+        give_up_gateway(u, "it does not respond");
+}
+
+/* A relay that has come back to an excluded gateway has found no better one. */
+static bool must_leave_excluded(const struct uplink *u)
+{
+    return u->is_connected && !u->is_ending && disk_relay_gateway_is_excluded(u->relay) && recent_failures(u, u->target) == 0 &&
+           next_sound_target(u, u->target + 1) != u->target;
 }
 
 static void watch(void *arg)
@@ -211,11 +276,12 @@ static void watch(void *arg)
     loop_timer_set(&u->watch, WATCH_MS);
     if (!u->is_connected && !(dial_is_running(&u->dial) && u->dial.has_greeting))
         return;
-    if (u->is_connected && !is_awaited)
-        u->patience_ms = PATIENCE_MS;
-    if (is_awaited && now_ms(u) >= since_ms + u->patience_ms) {
-        u->patience_ms *= 2;
-        give_up_gateway(u, "it runs, but makes no progress; `dfs status` may say why", true);
+    uint64_t stalled_ms = u->is_connected && !u->is_ending ? disk_relay_stalled_ms(u->relay) : now_ms(u) - since_ms;
+
+    if (stalled_ms >= patience_ms(u)) {
+        give_up_gateway(u, "it runs, but makes no progress; `dfs status` may say why");
+    } else if (must_leave_excluded(u)) {
+        give_up_gateway(u, "its node is excluded");
     } else if (!dial_is_running(&u->probe) && now_ms(u) >= max_u64(since_ms, u->probed_ms) + (is_awaited ? SILENT_MS : IDLE_MS)) {
         u->probed_ms = now_ms(u);
         dial_start(&u->probe, u->plan, u->target, NULL, NULL);
@@ -226,7 +292,6 @@ static void watch(void *arg)
 
 void uplink_start(struct uplink *u)
 {
-    u->patience_ms = PATIENCE_MS;
     u->refreshed_ms = now_ms(u);
     u->target = dial_plan_first(u->plan, u->disk);
     dial_init(&u->dial, u->loop, on_dialled);

@@ -1,8 +1,9 @@
 /* Keeps a relay connected to one of its gateways.  It names the client, so that the masters attach the disk to that, and it never
  * gives up by itself.
  *
- * A busy gateway is not a dead one, so silence alone makes it open a second connection.  Only if that gets no greeting does it
- * turn to the next gateway.  The relay's loop only; no callback runs inside a call of the owner. */
+ * It leaves a gateway that does not greet a second connection, does not complete its oldest request, or is excluded.  It then
+ * avoids that one for as long as another is likely to serve the disk.  The relay's loop only; no callback runs inside a call of the
+ * owner. */
 #ifndef DFS_CLI_NBD_ATTACH_UPLINK_H
 #define DFS_CLI_NBD_ATTACH_UPLINK_H
 
@@ -31,8 +32,9 @@ struct uplink {
     struct loop_timer next, watch;
     uint32_t target, failures; /* the latter in this round */
     bool is_connected, is_ending, is_refreshing;
+    bool avoids_failed; /* gateways, in this round */
     uint64_t dialled_ms, probed_ms, refreshed_ms;
-    uint64_t patience_ms, last_connection;
+    uint64_t last_connection;
     enum dial_result best_result;
     char best_error[DIAL_ERROR_MAX];
     struct log_gate gate;

@@ -22,6 +22,7 @@
 #define TICKS_PER_POOL_PERIOD 5u
 #define RESPONSES_PER_STEP 128u
 #define TICKS_BEFORE_WHOLE_MAP 3u /* the first reads do not compete with the loading of the rest */
+#define STALLED_CLIENT_MS      3000u
 
 enum disk_state {
     DISK_OPENING,
@@ -45,6 +46,7 @@ struct vdisk {
     uint64_t wanted_size_bytes;
     uint64_t reconnect_size_bytes; /* at which reconnect_requested() is due; 0: it is not */
     uint32_t clients, ticks;
+    uint64_t client_stalled_since_ms, client_stalled_until_ms;
     struct loop_timer tick;
 
     char journal_name[JOURNAL_NAME_MAX], snapshot[JOURNAL_NAME_MAX];
@@ -327,6 +329,11 @@ static void on_report(void *arg, struct journal_report *report)
         report->usage.live_bytes = last.live_bytes;
         report->usage.stored_bytes = last.stored_bytes;
     }
+    if (loop_now_ms(d->context.loop) < d->client_stalled_until_ms) {
+        report->waiting_ms = loop_now_ms(d->context.loop) - d->client_stalled_since_ms;
+        snprintf(report->waiting, sizeof report->waiting,
+                 "its relay connects, but gets no request through; check the network between them for lost large packets");
+    }
     vdisk_writer_report(&d->writer, report);
 }
 
@@ -573,6 +580,17 @@ uint32_t vdisk_loaded_blobs(const struct vdisk *d)
 void vdisk_set_clients(struct vdisk *d, uint32_t clients)
 {
     d->clients = clients;
+}
+
+void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms)
+{
+    d->client_stalled_since_ms = since_ms;
+    d->client_stalled_until_ms = loop_now_ms(d->context.loop) + STALLED_CLIENT_MS;
+}
+
+bool vdisk_is_loading(const struct vdisk *d)
+{
+    return d->context.layers.is_loading;
 }
 
 static void await_whole_map(struct vdisk *d, struct vdisk_request *r)

@@ -53,6 +53,10 @@ void vdisk_abort(struct vdisk *d);
 
 /* The number of connections, for the status. */
 void vdisk_set_clients(struct vdisk *d, uint32_t clients);
+/* For the status too: a client's requests have not got through since that time.  It counts for three seconds. */
+void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms);
+/* Whether requests may be waiting for the rest of the block map. */
+bool vdisk_is_loading(const struct vdisk *d);
 
 /* These are valid from opened() on; vdisk_journal() is valid at once. */
 uint64_t vdisk_size(const struct vdisk *d); /* bytes; it may grow */
