@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A relay leaves a gateway that half works within a minute, and stays with one whose disk would wait anywhere.  The timers have their
 default values.  nemesis/test_partial_failures.py has the gateway of an excluded node.
+tier: slow
 sim: yes"""
 import contextlib
 import os

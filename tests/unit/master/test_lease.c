@@ -112,6 +112,24 @@ static void requests_are_delivered_once_and_expire(void **state)
 
 #define TEST(f) cmocka_unit_test_setup(f, setup)
 
+static void a_holder_that_its_relay_has_left_gets_one_more_renewal(void **state)
+{
+    const struct gateway_name old = {.id = 7, .connection = 1}, moved = {.id = 7, .connection = 2};
+    const struct gateway_name other = {.id = 8, .connection = 1};
+    uint64_t end_ms = INHERITED_MS + LEASE_MS + LEASE_MOVE_MS;
+
+    (void)state;
+    lease_note_move(&lease, &moved, 0);
+    assert_false(lease_is_abandoned(&lease, &old, 1));
+    lease_note_client(&lease, &old);
+    assert_true(lease_is_abandoned(&lease, &old, end_ms - 1));
+    assert_false(lease_is_abandoned(&lease, &old, end_ms)); /* the other gateway has given up */
+    assert_false(lease_is_abandoned(&lease, &other, 1));    /* the other side of a migration */
+    assert_false(lease_is_abandoned(&lease, &moved, 1));
+    lease_note_client(&lease, &moved);
+    assert_int_equal(lease.move.until_ms, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +139,7 @@ int main(void)
         TEST(an_old_barrier_does_not_settle_a_take_of_the_next_epoch),
         TEST(a_released_journal_is_taken_at_once),
         TEST(a_forced_take_waits_for_the_lease),
+        TEST(a_holder_that_its_relay_has_left_gets_one_more_renewal),
         TEST(requests_are_delivered_once_and_expire),
     };
 
