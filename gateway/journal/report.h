@@ -9,6 +9,7 @@ struct journal_stall {
     bool is_anywhere; /* the masters say that the cluster lacks space or servers, so any other holder would wait too */
 };
 
+/* The wait that the journal would report to the masters now. */
 struct journal_stall journal_stall(const struct journal *j);
 
 #endif

@@ -139,8 +139,8 @@ enum nbd_command_flag {
 
 enum nbd_error { NBD_OK = 0, NBD_EPERM = 1, NBD_EIO = 5, NBD_EINVAL = 22, NBD_ENOSPC = 28, NBD_EOVERFLOW = 75 };
 
-/* A notice is a simple reply with this cookie, which belongs to no request.  Its error is the sum of the flags that hold.  A gateway
- * sends one in each period in which any does. */
+/* A notice is a simple reply with this cookie, which belongs to no request.  Its error is the sum of the flags that hold.  A
+ * gateway sends one in each period in which any does. */
 #define NBD_NOTICE_COOKIE UINT64_MAX
 #define NBD_NOTICE_MS     1000u
 enum nbd_notice {
