@@ -52,9 +52,10 @@ def set_policy():
     s3.put(B, '', json.dumps({'Statement': [
         statement('Allow', 'office', office), statement('Allow', 'banned'), statement('Deny', 'banned', office),
         statement('Allow', 'stranger', {'IpAddress': {'aws:SourceIp': STRANGER}}),
+        statement('Allow', 'inside', {'IpAddress': {'aws:SourceIp': [STRANGER, OFFICE]}}),
         statement('Allow', 'proxy', {'IpAddress': {'aws:SourceIp': ['0.0.0.0/0', '::/0']}}),
         statement('Allow', 'secure', {'Bool': {'aws:SecureTransport': 'true'}})]}).encode(), policy='').must()
-    for key in 'office', 'banned', 'stranger', 'proxy', 'secure':
+    for key in 'office', 'banned', 'stranger', 'inside', 'proxy', 'secure':
         s3.put(B, key, b'content').must()
 
 
@@ -114,11 +115,24 @@ def addresses(c):
     c.equal('Forwarded without a client changes nothing', [anybody.get(B, key, {'forwarded': 'proto=http', **more}).status
                                                            for key, more in (('proxy', {}), ('office', {REAL: OFFICE}))], [200, 200])
     c.equal('other peers are not believed', [from_stranger(server, anybody.prepare('GET', B, key, b'', {FOR: OFFICE, PROTO: 'https'})).status
-                                             for key in ('office', 'secure', 'stranger')], [403, 403, 200])
+                                             for key in ('office', 'secure')], [403, 403])
     c.ok('the access log has the addresses', eventually(lambda: {OFFICE, OFFICE6, f'{OFFICE},{ELSEWHERE}', STRANGER, 'unknown'} <= {
         line.split()[0] for line in LOG.read_text().splitlines()}))
     status, output = run([o.dfs, 's3', '-trustedProxies=proxy.example.com'], cwd=temp_dir())
     c.ok('a name in the option is rejected', status == 2 and 'list of addresses' in output, output)
+
+
+def clients_of_an_untrusted_proxy(c):
+    def get(key, headers):
+        return from_stranger(server, anybody.prepare('GET', B, key, b'', headers))
+    for headers, status in (({}, 200), ({FOR: OFFICE}, 200), ({FOR: f'{OFFICE}, {STRANGER}', REAL: OFFICE}, 200),
+                            ({'forwarded': 'proto=http'}, 200), ({FOR: ELSEWHERE}, 403), ({REAL: ELSEWHERE}, 403),
+                            ({'forwarded': f'for={ELSEWHERE}'}, 403), ({FOR: 'unknown'}, 403), ({FOR: f'{OFFICE}, {ELSEWHERE}'}, 403),
+                            ({FOR: f'{ELSEWHERE}, {OFFICE}'}, 403), ({FOR: ', '.join([ELSEWHERE, *[OFFICE] * 20])}, 403)):
+        c.equal(str(headers), get('inside', headers).status, status)
+    c.equal('a Deny meets the client', [get('banned', {FOR: x}).status for x in (OFFICE, ELSEWHERE)], [403, 200])
+    c.equal('a denial has advice only behind a proxy',
+            [b'-s3.trustedProxies' in get(key, headers).body for key, headers in (('stranger', {FOR: OFFICE}), ('office', {}))], [True, False])
 
 
 def schemes(c):
@@ -234,7 +248,7 @@ with S3Server(o.dfs, [f'-s3.trustedProxies=127.0.0.1,{OUTER_PROXY}/32', '-s3.dom
     s3, anybody = server.client(), server.client(None)
     s3.create_bucket(B)
     set_policy()
-    run_cases(checks, [addresses, schemes, location_has_the_port, most_headers, changed_requests,
+    run_cases(checks, [addresses, clients_of_an_untrusted_proxy, schemes, location_has_the_port, most_headers, changed_requests,
                        *[real_proxies] * (os.environ.get('DFS_TEST_WHOLE') == '1')])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -102,14 +102,19 @@ static bool acl_allows(const struct s3_request *r, const struct s3_access *a, co
     return IS_ONE_OF(action, "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts");
 }
 
-/* If forwarded headers name several addresses, the client has written all but one of them, so each must be allowed. */
+/* If a request has several addresses, nobody knows which of them is that of its client, so each must be allowed. */
 static enum policy_effect effect_on_all(const struct policy *policy, const struct s3_request *r, const struct action_list *actions,
                                         struct policy_request *q)
 {
     enum policy_effect effect = POLICY_ALLOW;
+    union addr_socket sources[SENDER_ADDRESSES_MAX + SENDER_CLAIMS_MAX];
+    uint32_t count = r->sender.address_count;
 
-    for (uint32_t k = 0; k < r->sender.address_count; k++) {
-        q->source = &r->sender.addresses[k].any;
+    memcpy(sources, r->sender.addresses, sizeof r->sender.addresses);
+    if ((policy_keys(policy) & KEY(SOURCE_IP)) != 0)
+        count += sender_claims(&r->sender, &r->http->head, &sources[count]);
+    for (uint32_t k = 0; k < count; k++) {
+        q->source = &sources[k].any;
         for (size_t i = 0; i < actions->count; i++) {
             q->action = actions->v[i];
             enum policy_effect one = policy_evaluate(policy, q);

@@ -47,9 +47,23 @@ static const char *resource_type(const struct s3_request *r)
     return r->bucket_name[0] != '\0' ? "BUCKET" : "SERVICE";
 }
 
+/* It depends only on the request, and so reveals nothing about a policy. */
+static void write_proxy_advice(const struct s3_request *r, struct xml_writer *w)
+{
+    union addr_socket claims[SENDER_CLAIMS_MAX];
+
+    if (sender_claims(&r->sender, &r->http->head, claims) != 0)
+        xml_text(w, "Advice",
+                 "The request has come through a proxy that is not in -s3.trustedProxies. A policy with aws:SourceIp must allow "
+                 "both that proxy and its clients.");
+}
+
 void s3_write_error_fields(const struct s3_request *r, struct xml_writer *w)
 {
     switch (r->error) {
+    case S3_ACCESS_DENIED:
+        write_proxy_advice(r, w);
+        break;
     case S3_PRECONDITION_FAILED:
         write_condition(r, w);
         break;

@@ -9,6 +9,9 @@
 
 #define HOPS_MAX 16u
 
+static const char *const client_headers[SENDER_ADDRESSES_MAX] = {"forwarded", "x-forwarded-for", "x-real-ip"};
+static const union addr_socket no_address = {.v6 = {.sin6_family = AF_UNSPEC}};
+
 /* The elements of all headers of one name, from the last to the first. */
 struct elements {
     const struct http_head *head;
@@ -121,19 +124,24 @@ struct hop {
     struct bytes element;
 };
 
+/* False: the element names no client. */
+static bool read_client(const struct elements *list, struct bytes element, union addr_socket *out)
+{
+    struct bytes client = bytes_eq(list->name, BYTES_LIT("forwarded")) ? parameter_of(element, "for") : element;
+
+    if (client.p != NULL && !parse_address(client, out))
+        *out = no_address;
+    return client.p != NULL;
+}
+
 static struct hop first_hop(const struct http_head *head, const char *name, const struct whitelist *proxies)
 {
     struct elements list = elements_of(head, name);
-    bool has_parameters = strcmp(name, "forwarded") == 0;
     struct hop hop = {0};
 
     for (uint32_t i = 0; i < HOPS_MAX && previous_element(&list, &hop.element); i++) {
-        struct bytes client = has_parameters ? parameter_of(hop.element, "for") : hop.element;
-
-        if (client.p == NULL)
+        if (!read_client(&list, hop.element, &hop.address))
             break;
-        if (!parse_address(client, &hop.address))
-            hop.address = (union addr_socket){.v6 = {.sin6_family = AF_UNSPEC}};
         hop.has_address = true;
         if (!is_trusted(proxies, &hop.address))
             break;
@@ -202,12 +210,10 @@ void sender_read(struct sender *s, const struct http_head *head, const struct so
 
     *s = (struct sender){.is_proxied = is_trusted(proxies, &direct), .is_secure = is_tls, .host = http_header_get(head, "host")};
     if (s->is_proxied) {
-        const struct hop hops[SENDER_ADDRESSES_MAX] = {
-            first_hop(head, "forwarded", proxies),
-            first_hop(head, "x-forwarded-for", proxies),
-            first_hop(head, "x-real-ip", proxies),
-        };
+        struct hop hops[SENDER_ADDRESSES_MAX];
 
+        for (uint32_t i = 0; i < SENDER_ADDRESSES_MAX; i++)
+            hops[i] = first_hop(head, client_headers[i], proxies);
         add_hops(s, hops, proxies);
         has_scheme = read_scheme(s, head, parameter_of(hops[0].element, "proto"));
         read_host(s, head, parameter_of(hops[0].element, "host"));
@@ -218,6 +224,23 @@ void sender_read(struct sender *s, const struct http_head *head, const struct so
         add_address(s, &direct);
     for (uint32_t i = 0; i < s->address_count; i++)
         s->is_local &= is_loopback(&s->addresses[i]);
+}
+
+/* Any hop may be one more proxy, so all of them count. */
+uint32_t sender_claims(const struct sender *s, const struct http_head *head, union addr_socket out[SENDER_CLAIMS_MAX])
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < SENDER_ADDRESSES_MAX && !s->is_proxied; i++) {
+        struct elements list = elements_of(head, client_headers[i]);
+        struct bytes element;
+
+        for (uint32_t hop = 0; hop < SENDER_CLAIMED_HOPS && previous_element(&list, &element); hop++)
+            count += read_client(&list, element, &out[count]);
+        if (previous_element(&list, &element))
+            out[count++] = no_address;
+    }
+    return count;
 }
 
 struct bytes sender_port_suffix(const struct sender *s)
