@@ -592,7 +592,6 @@ def settings_of_a_bucket(c):
 
 
 def a_stored_page(c):
-    """Browsers apply the opener policy only over HTTPS and on loopback addresses."""
     s3.create_bucket('site')
     s3.put('site', 'page', b'<iframe src="/-/ui/"></iframe>', {'content-type': 'text/html', 'x-amz-acl': 'public-read'}).must()
     s3.put('site', 'script', b'document.title = "ran"', {'content-type': 'text/javascript', 'x-amz-acl': 'public-read'}).must()
@@ -601,7 +600,10 @@ def a_stored_page(c):
             '{src: "/site/script", onerror: () => document.title = "blocked"}))')
     title = server.wait('a title', lambda: b.value('document.title.match(/^(ran|blocked)$/)?.[0]'))
     c.equal('the page runs no stored script', title, 'blocked')
-    b.open(f'http://{server.s3}/site/page')
+    b.open(f'http://{HOST}:{server.s3_port}/site/page')  # here the browser ignores the opener policy
+    c.equal('a stored page has no origin', b.value('origin'), 'null')
+    c.equal('and cannot show the address of the UI', b.value('try { history.pushState(0, "", "/-/ui/") } catch {}; location.pathname'),
+            '/site/page')
     c.equal('a stored page cannot frame it', b.each('iframe', 'contentDocument'), [None])
     b.call('Runtime.evaluate', expression='void (opened = open("/-/ui/"))', userGesture=True)
     state = server.wait('the window', lambda: b.value('try { opened.closed ? "separate" : opened.document.querySelector("#secret")?.id } '

@@ -177,6 +177,36 @@ bool s3_check_overrides(struct s3_request *r)
     return true;
 }
 
+/* Whether no browser runs the scripts of such content.  Any "+xml" may have scripts, a browser takes the last type of a list, and
+ * it guesses the type from the content if the header is malformed. */
+static bool is_passive_type(const char *type)
+{
+    static const char *const prefixes[] = {
+        "binary/octet-stream", "application/octet-stream", "application/json", "application/pdf", "text/plain", "image/", "audio/",
+        "video/",
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
+        if (strncmp(type, prefixes[i], strlen(prefixes[i])) != 0)
+            continue;
+        const char *subtype = type + strcspn(type, "/") + 1;
+        size_t n = strspn(subtype, "abcdefghijklmnopqrstuvwxyz0123456789.-");
+
+        return n != 0 && n == strcspn(subtype, ";") && strchr(subtype, ',') == NULL;
+    }
+    return false;
+}
+
+/* A host that names no bucket also serves the web UI, so a stored page gets an origin of its own there (ui/DESIGN.md).  Passive
+ * content is spared, because the viewers of some browsers do not work in a sandbox. */
+static void put_sandbox(struct s3_request *r, const char *type)
+{
+    if (!r->is_host_style && !is_passive_type(type))
+        http_reply_own_header(r->http, BYTES_LIT("Content-Security-Policy"),
+                              BYTES_LIT("sandbox allow-scripts allow-forms allow-modals allow-downloads allow-popups "
+                                        "allow-popups-to-escape-sandbox"));
+}
+
 void s3_put_stored_headers(struct s3_request *r, const S3__Object *object, bool is_not_modified)
 {
     for (const struct s3_content_header *h = s3_content_headers; h < s3_content_headers + S3_CONTENT_HEADERS; h++) {
@@ -187,6 +217,8 @@ void s3_put_stored_headers(struct s3_request *r, const S3__Object *object, bool 
         }
         if (value != NULL && (h->is_for_caches || !is_not_modified))
             http_reply_header(r->http, h->sent, bytes_str(value));
+        if (value != NULL && strcmp(h->stored, "content-type") == 0)
+            put_sandbox(r, value);
     }
     if (object->storage_class != S3__STORAGE_CLASS__STANDARD && !is_not_modified)
         http_reply_header(r->http, "x-amz-storage-class", bytes_str(s3_storage_class_name(object)));
