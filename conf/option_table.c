@@ -502,7 +502,7 @@ const struct option option_table[] = {
      check_domain},
     {"trustedProxies", NULL, IN(S3), OPTION_TEXT, S3(trusted_proxies), 0, 0, 0, NULL, "", "address[,network]",
      "Reverse proxies whose headers, such as X-Forwarded-For and X-Forwarded-Proto, give the client's address and scheme. If "
-     "empty, these headers are ignored.",
+     "a peer is not listed, a policy must allow both it and the clients that it names.",
      check_networks},
     {"region", NULL, IN(S3), OPTION_TEXT, S3(service.region), 0, 0, 0, NULL, "us-east-1", "name",
      "Region that the gateway reports. It accepts signatures for any region.", check_run_name},
@@ -953,6 +953,8 @@ const struct option option_table[] = {
      "Also change the keys and buckets that exist, so that they match the exports.", NULL},
     {"rootUser", NULL, IN(S3_IMPORT), OPTION_TEXT, TOOL(root_user), 0, 0, 0, NULL, "", "name",
      "MinIO's root user, whose service accounts are otherwise imported only if an admin key has that id.", NULL},
+    {"assumeNoExpiry", NULL, IN(S3_IMPORT), OPTION_BOOL, TOOL(assumes_no_expiry), 0, 0, 0, NULL, "false", NULL,
+     "Do not disable the service accounts whose expiry the export lacks. They then never expire.", NULL},
     {"expireExisting", NULL, IN(S3_IMPORT), OPTION_BOOL, TOOL(expires_existing), 0, 0, 0, NULL, "false", NULL,
      "With -overwrite, accept that a new or shorter lifecycle rule deletes objects that its bucket already has.", NULL},
     {"quota", NULL, IN(FS_CREATE) | IN(FS_SET) | IN(FS_CLONE), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",

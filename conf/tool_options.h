@@ -52,7 +52,7 @@ struct tool_options {
     const char *file_system;                 /* s3 bucket: -fs, or "" */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
-    bool expires_existing;                                /* s3 import */
+    bool expires_existing, assumes_no_expiry;             /* s3 import */
     uint64_t quota_files;                    /* fs create, fs set */
     uint64_t rate_bytes; /* per second */
     uint32_t iops;

@@ -113,7 +113,7 @@ def every_layout_is_read(c):
         s3.copy('copies', name, 'layouts', name).must()
         c.equal(name + ': its copy in an ordinary bucket', etag('copies', name), etag_of(content))
     c.ok('a file is its own first part', s3.get('layouts', 'odd', partNumber=1).body == files['odd'])
-    c.equal('and has no second one', s3.get('layouts', 'odd', partNumber=2).code, 'InvalidPart')
+    c.equal('and has no second one', s3.get('layouts', 'odd', partNumber=2).code, 'InvalidPartNumber')
 
 
 def a_damaged_needle_is_an_error(c):

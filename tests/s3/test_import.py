@@ -264,6 +264,18 @@ def a_killed_run_is_repeated(c):
     c.ok('the log has no secret', SECRET not in server.log_text())
 
 
+def an_export_without_policies(c):
+    c.equal('only it gets the note', [reasons(imported('-dryRun', x), '*') for x in (zipped(bucket('site')), str(RECORDED))],
+            [['policies_unknown'], []])
+
+
+def the_limit_of_memory(c):
+    """Four million empty objects would take 900 MiB.  The allocator of a sanitizer does not report its size."""
+    export = zipped({'iam-assets/users.json': '[' + '{},' * (4 << 20) + '{}]'})
+    status, output = server.command('s3', 'import', export)
+    c.ok('a small file is rejected at it', status == 1 and 'at most 768 MiB' in output and 'nothing was changed' in output, output)
+
+
 def the_limit_of_buckets(c):
     before = buckets()
     status, output = server.command('s3', 'import', zipped({f'more-{i}/quota.json': NO_QUOTA for i in range(10001)}))
@@ -273,5 +285,5 @@ def the_limit_of_buckets(c):
 checks = Checks()
 with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
     run_cases(checks, [a_real_export, bad_files_change_nothing, what_dfs_lacks, buckets_that_exist, a_killed_run_is_repeated,
-                       the_limit_of_buckets])
+                       an_export_without_policies, the_limit_of_buckets, *[the_limit_of_memory] * (o.scale == 'full')])
 checks.done()

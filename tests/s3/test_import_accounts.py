@@ -134,6 +134,39 @@ def states_are_kept(c):
     c.equal('after the expiry, and once they are enabled', working(), ['on', 'off', 'member', 'endless', 'of-member'])
 
 
+def an_unknown_expiry_disables(c):
+    """Such is the export of MinIO before RELEASE.2024-04-18."""
+    b = s3.create_bucket('undated')
+    account = {name: value for name, value in service('employer').items() if name != 'expiration'}
+    path = export({'employer': [allow('s3:*', 'undated/*')]}, {'contractor': account, 'dismissed': {**account, 'status': 'off'}})
+
+    def after_import(*options):
+        report = imported(*options, path)
+        return 'expiry_unknown' in reasons(report, 'contractor'), [client(x).get(b).outcome for x in ('contractor', 'dismissed')]
+    c.equal('it is disabled, with a note', after_import(), (True, [REJECTED] * 2))
+    server.must('s3', 'key', 'set', 'contractor', '-disabled=false', '-expires', '2100-01-01')
+    c.equal('the advice gives it its rights, and a second run keeps them', after_import(), (True, [(200, None), REJECTED]))
+    c.equal('but not with -overwrite', after_import('-overwrite'), (True, [REJECTED] * 2))
+    c.equal('-assumeNoExpiry', after_import('-overwrite', '-assumeNoExpiry'), (True, [(200, None), REJECTED]))
+
+
+def limits_on_links_are_kept(c):
+    b = s3.create_bucket('links')
+    s3.put(b, 'k').must()
+    report = imported(export({
+        'not-old': [allow('s3:*', 'links/*'), deny('s3:*', 'links/*', Condition={'NumericGreaterThan': {'s3:signatureAge': [3600000]}})],
+        'only-new': [allow('s3:*', 'links/*', Condition={'NumericLessThan': {'s3:signatureAge': [3600000]}})],
+        'no-links': [allow('s3:*', 'links/*', Condition={'StringEquals': {'s3:authType': ['REST-HEADER']}})]}))
+
+    def statuses(key, method):
+        links = [key.link(method, b, 'k', expires_s=86400, now=time.time() - age_s) for age_s in (0, 7200)]
+        return [key.request(method, b, 'k').status, *(key.follow(method, x).status for x in links)]
+    for name, reads, writes in (('not-old', [200, 200, 403], [200, 200, 403]), ('no-links', [200, 403, 403], [200, 403, 403]),
+                                ('only-new', [403, 200, 403], [403, 403, 403])):  # for MinIO, the link of an upload has no age
+        c.equal(f'{name}: a header, a new link and an old one', [statuses(client(name), x) for x in ('GET', 'PUT')], [reads, writes])
+        c.equal(f'{name}: nothing is lost', reasons(report, name), [])
+
+
 def names_and_strangers(c):
     b = s3.create_bucket('names')
     s3.put(b, '', policy(allow('s3:GetObject', 'names/*', Principal={'AWS': 'admin'})).encode(), policy='').must()
@@ -296,7 +329,7 @@ checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_account_follows_its_parent, an_account_has_its_parents_limit, states_are_kept, names_and_strangers,
                        sessions_gain_nothing, values_that_dfs_compares_otherwise, keys_that_exist, large_policies,
-                       what_the_recorded_release_cannot_export, bad_exports_change_nothing])
+                       an_unknown_expiry_disables, limits_on_links_are_kept, what_the_recorded_release_cannot_export, bad_exports_change_nothing])
 run_cases(checks, [a_restore,
                    *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
 checks.done()

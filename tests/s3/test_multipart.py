@@ -48,7 +48,7 @@ def parts_in_any_order_make_one_object(c):
     r = s3.get(B, 'order', partNumber=3)
     c.equal('the third part', (r.status, r.headers['content-range'], r.headers['x-amz-mp-parts-count'], r.body),
             (206, f'bytes {len(WHOLE) - 7}-{len(WHOLE) - 1}/{len(WHOLE)}', '3', PARTS[2]))
-    c.equal('a fourth part', s3.get(B, 'order', partNumber=4).outcome, (400, 'InvalidPart'))
+    c.equal('a fourth part', s3.get(B, 'order', partNumber=4).outcome, (416, 'InvalidPartNumber'))
     s3.put(B, 'order', b'new', {'if-match': multipart_etag_of(PARTS)}).must()
     c.equal('a completion after an overwrite', (s3.complete(B, 'order', upload, etags).outcome, s3.get(B, 'order').body), (NO_UPLOAD, b'new'))
 

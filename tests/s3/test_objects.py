@@ -82,6 +82,21 @@ def content_encoding_is_only_metadata(c):
         c.equal(f'gzip is not unpacked for a client that accepts {accepted}', s3.get(B, 'packed', {'accept-encoding': accepted}).body, packed)
 
 
+def a_page_has_an_origin_of_its_own(c):
+    def is_sandboxed(r):
+        words = r.headers.get('content-security-policy', '').split()
+        return words[:1] == ['sandbox'] and 'allow-scripts' in words and 'allow-same-origin' not in words
+    active = ['text/html', 'TEXT/HTML; charset=utf-8', 'image/svg+xml', 'application/xml', 'image/png;a, text/html', 'image/', 'image/(', '*/*']
+    for kind in *active, 'image/png', 'video/mp4', 'application/pdf', 'text/plain; charset=utf-8':
+        s3.put(B, 'page', b'<script></script>', {'content-type': kind}).must()
+        c.equal(kind, is_sandboxed(s3.get(B, 'page')), kind in active)
+    c.ok('a type from the query', is_sandboxed(s3.request('GET', B, 'page', query={'response-content-type': 'text/html'})))
+    etag = s3.put(B, 'page', b'<script></script>', {'content-type': 'text/html'}).must().headers['etag']
+    c.ok('a cached copy', is_sandboxed(s3.get(B, 'page', {'if-none-match': etag})))
+    r = s3.request('GET', headers={'host': f'{B}.s3.test'}, path='/page').must()
+    c.ok("but not at the bucket's own host", 'content-security-policy' not in r.headers, r)
+
+
 def ranges_and_parts_are_selected(c):
     s3.put(B, 'range', TEXT).must()
     s3.put(B, 'range-empty').must()
@@ -107,7 +122,7 @@ def ranges_and_parts_are_selected(c):
     r = s3.get(B, 'range', partNumber=1)
     c.equal('part 1 of a plain object', (r.status, r.headers['content-range'], r.body), (206, 'bytes 0-9/10', TEXT))
     c.equal('part 2 and part 0', [s3.get(B, 'range', partNumber=n).outcome for n in (2, 0)],
-            [(400, 'InvalidPart'), (400, 'InvalidArgument')])
+            [(416, 'InvalidPartNumber'), (400, 'InvalidArgument')])
     c.equal('a part and a range', s3.get(B, 'range', {'range': 'bytes=0-1'}, partNumber=1).outcome, (400, 'InvalidRequest'))
 
 
@@ -283,11 +298,12 @@ def a_batch_delete_reports_each_key(c):
 
 
 checks = Checks()
-with S3Server(o.dfs).up() as server, server.client() as s3:
+with S3Server(o.dfs, ['-s3.domain=s3.test']).up() as server, server.client() as s3:
     s3.create_bucket(B)
     run_cases(checks, [an_object_is_stored_replaced_and_deleted, keys_are_never_cleaned, metadata_is_returned_as_it_was_given,
                        content_encoding_is_only_metadata, ranges_and_parts_are_selected, reads_have_conditions, writes_have_conditions,
                        a_bad_upload_is_rejected_before_its_body, storage_classes_are_reported, a_checksum_is_returned_only_on_request,
-                       tags_have_limits, only_keys_keep_what_xml_forbids, a_batch_delete_reports_each_key, errors_have_the_elements_of_aws])
+                       tags_have_limits, only_keys_keep_what_xml_forbids, a_batch_delete_reports_each_key, errors_have_the_elements_of_aws,
+                       a_page_has_an_origin_of_its_own])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -11,6 +11,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.client import ADMIN, Key, encode_query
 from kit.s3.servers import S3Gateway, S3Server
+from kit.s3.sts import deny, policy
 
 o = arguments(__doc__)
 B = 'signed'
@@ -72,8 +73,9 @@ def times_are_limited(c):
     c.equal('a clock that is off by 10 minutes', [s3.request('GET', B, 'k', now=now + x).status for x in (-600, 600)], [200] * 2)
     c.equal('by 20 minutes', [s3.request('GET', B, 'k', now=now + x).outcome for x in (-1200, 1200)], [(403, 'RequestTimeTooSkewed')] * 2)
     c.equal('a link on its seventh day', s3.follow('GET', s3.link('GET', B, 'k', expires_s=7 * DAY_S, now=now - 6.5 * DAY_S)).body, b'old')
-    for what, lifetime_s, made in (('for more than 7 days', 7 * DAY_S + 1, now), ('that has expired', 60, now - 61),
-                                   ('from tomorrow', 60, now + DAY_S)):
+    c.equal('a link for more than 7 days', s3.follow('GET', s3.link('GET', B, 'k', expires_s=7 * DAY_S + 1)).outcome,
+            (400, 'AuthorizationQueryParametersError'))
+    for what, lifetime_s, made in ('that has expired', 60, now - 61), ('from tomorrow', 60, now + DAY_S):
         c.equal(f'a link {what}', s3.follow('GET', s3.link('GET', B, 'k', expires_s=lifetime_s, now=made)).outcome, DENIED)
 
 
@@ -157,6 +159,25 @@ def version_2_headers(c):
     c.equal('a list', s3.follow('GET', f'/{B}?prefix=date', headers=v2_headers('GET', f'/{B}/')).texts('Contents/Key'), ['date'])
 
 
+def policies_see_the_signature(c):
+    def statuses(name, condition):
+        """Of a header, a link, an old link and a form of Version 4, and of a header and a link of Version 2."""
+        b = s3.create_bucket(name)
+        s3.put(b, '', policy(deny('s3:PutObject', b + '/*', Principal='*', Condition=condition)).encode(), policy='').must()
+        path, form = f'/{b}/k', {'key': 'k', **s3.form_signature([{'bucket': b}, {'key': 'k'}])}
+        links = [s3.link('PUT', b, 'k', expires_s=DAY_S, now=time.time() - age_s) for age_s in (0, 7200)]
+        return [x.status for x in (s3.put(b, 'k'), *(s3.follow('PUT', x) for x in links), s3.post_form(b, form, b''),
+                                   s3.follow('PUT', path, b'', v2_headers('PUT', path)), s3.follow('PUT', f'{path}?{v2_query("PUT", path)}'))]
+    for name, condition, want in (('old', {'NumericGreaterThan': {'s3:signatureAge': 3600000}}, [200, 200, 403, 204, 200, 200]),
+                                  ('young', {'NumericLessThan': {'s3:signatureAge': 3600000}}, [200, 403, 200, 403, 200, 200]),
+                                  ('links', {'StringEquals': {'s3:authType': 'REST-QUERY-STRING'}}, [200, 403, 403, 204, 200, 403]),
+                                  ('forms', {'StringEquals': {'s3:authType': 'POST'}}, [200, 200, 200, 403, 200, 200]),
+                                  ('headers', {'StringEquals': {'s3:authType': 'REST-HEADER'}}, [403, 200, 200, 204, 403, 200]),
+                                  ('two', {'StringEquals': {'s3:signatureversion': 'AWS'}}, [200, 200, 200, 204, 403, 403]),
+                                  ('four', {'StringEquals': {'s3:signatureversion': 'AWS4-HMAC-SHA256'}}, [403] * 4 + [200] * 2)):
+        c.equal(f'a Deny with {condition}', statuses(name, condition), want)
+
+
 def version_2_can_be_turned_off(c):
     def outcomes(client):
         def form(version):
@@ -177,6 +198,6 @@ with S3Server(o.dfs, ['-s3.domain=s3.test']).up() as server:
     s3.put(s3.create_bucket(B), 'k', b'old').must()
     run_cases(checks, [a_wrong_key_is_rejected, any_region_is_accepted, the_path_is_tried_in_two_forms, the_host_is_signed_as_sent,
                        times_are_limited, the_digest_of_the_body, a_signature_serves_one_operation, parameters_of_a_link_act_as_headers,
-                       version_2_links, version_2_headers, requests_of_curl_7, version_2_can_be_turned_off])
+                       version_2_links, version_2_headers, requests_of_curl_7, policies_see_the_signature, version_2_can_be_turned_off])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

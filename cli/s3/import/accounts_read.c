@@ -351,6 +351,18 @@ static bool has_external_parent(json_t *entry)
     return json_array_size(json_object_get(entry, "groups")) != 0;
 }
 
+/* An account that has expired in MinIO, or is about to, must not live forever. */
+static void guard_unknown_expiry(struct reader *r, struct imported_account *a)
+{
+    bool never_expires = r->im->run.options->assumes_no_expiry;
+
+    a->key.is_disabled |= !never_expires;
+    note(r, a, "expiry_unknown", "MinIO before RELEASE.2024-04-18 does not export its expiry, so it is imported %s",
+         never_expires ? "without one, as -assumeNoExpiry says."
+                       : "as disabled. Look the expiry up with `mc admin user svcacct info`, and run `dfs s3 key set NAME "
+                         "-disabled=false -expires TIME`. If no account expires, import with -assumeNoExpiry.");
+}
+
 static int read_service_account(struct reader *r, const char *id, json_t *entry)
 {
     struct imported_account *a = add_account(r, REPORT_SERVICE_ACCOUNT, id, entry);
@@ -365,6 +377,8 @@ static int read_service_account(struct reader *r, const char *id, json_t *entry)
     if (a->outcome == REPORT_LEFT_OUT)
         return 0;
     (void)read_expiry(entry, &a->key.expires_s);
+    if (!json_is_string(json_object_get(entry, "expiration")))
+        guard_unknown_expiry(r, a);
     a->needs_root = place == NULL;
     if (a->needs_root) {
         a->key.user_name = text_of(entry, "parent");
@@ -374,7 +388,7 @@ static int read_service_account(struct reader *r, const char *id, json_t *entry)
     }
     if (!inherits(document))
         return read_own_policy(r, a, document);
-    if (a->key.is_disabled) {
+    if (is_off(entry)) {
         a->key.policy = (char *)DENIES_ALL;
         note(
             r, a, "policy_erased",
@@ -463,8 +477,8 @@ static int read_all(struct reader *r)
             &r->im->report, REPORT_POLICY, "*", "general",
             "Unlike in MinIO, a write or delete with If-Match also needs s3:GetObject, and every change of a retention needs "
             "s3:PutObjectRetention. Conditions also see the tags of a copy's source, the upload of a part, the days of a new "
-            "object's retention, a new legal hold, and the versions in a DeleteObjects. "
-            "They see a client behind a proxy only with -s3.trustedProxies. Review the policies of the keys that this concerns.");
+            "object's retention, a new legal hold, the versions in a DeleteObjects, and the age of an upload's signature. "
+            "They must also allow a proxy that is not in -s3.trustedProxies. Review the policies of the keys that this concerns.");
     return rc;
 }
 

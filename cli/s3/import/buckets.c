@@ -55,6 +55,18 @@ static int read_bucket(struct import *im, struct imported_buckets *b, const stru
     return rc;
 }
 
+/* Nothing tells such an export from one of a later release whose buckets have no policies. */
+static void note_absent_policies(struct import *im)
+{
+    for (size_t i = 0; i < im->buckets.count; i++)
+        if (strcmp(im->buckets.files[i].name, "policy.json") == 0)
+            return;
+    note(im, "*", "policies_unknown",
+         "The export has no bucket policy. MinIO before RELEASE.2024-08-26 exports none, and its public buckets are then private "
+         "in dfs. With such a release, unpack the export, save each policy that `mc anonymous get-json` prints as "
+         "BUCKET/policy.json, and import that directory.");
+}
+
 int buckets_read(struct import *im, struct imported_buckets *b)
 {
     const struct minio_export *e = &im->buckets;
@@ -65,6 +77,8 @@ int buckets_read(struct import *im, struct imported_buckets *b)
             end++;
         rc = read_bucket(im, b, &e->files[first], end - first);
     }
+    if (b->count != 0)
+        note_absent_policies(im);
     return rc;
 }
 

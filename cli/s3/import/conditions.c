@@ -80,7 +80,7 @@ static bool is_known(const char *op)
 /* For MinIO these are empty if the request lacks them. */
 static bool is_always_present(const char *key)
 {
-    return is_one_of(bytes_str(key), NAMES("aws:Referer", "aws:UserAgent", "s3:versionid"));
+    return is_one_of(bytes_str(key), NAMES("aws:Referer", "aws:UserAgent", "s3:versionid", "s3:authType", "s3:signatureversion"));
 }
 
 /* Only the users of LDAP and OpenID have these. */
@@ -203,7 +203,8 @@ static enum verdict translate_test(struct translation *t, const struct test *c, 
     if (!is_valid(t, op, c) || !add_test(t, out, op, c->key, json_incref(c->values)))
         return INEXPRESSIBLE;
     /* In dfs, an absent number has a default, or differs from every value. */
-    bool needs_number = (begins(op, "Numeric") || begins(op, "Date")) && (bit & GLOBAL_KEYS) == 0 && judge_absent(c) == NEVER;
+    bool may_be_absent = (bit & (KEY(CURRENT_TIME) | KEY(EPOCH_TIME))) == 0;
+    bool needs_number = (begins(op, "Numeric") || begins(op, "Date")) && may_be_absent && judge_absent(c) == NEVER;
     if (separates_empty(c, action))
         translation_lose(t, "the difference between an empty and an absent %s", c->key);
     else if (!needs_number)

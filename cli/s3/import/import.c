@@ -1,5 +1,6 @@
 #include "cli/s3/import/import.h"
 
+#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -10,6 +11,9 @@
 #include "conf/option.h"
 #include "needle/check.h"
 #include "needle/label.h"
+
+#define HEAP_MAX        (768u << 20)
+#define HEAP_CHECK_STEP (4u << 20)
 
 static const char tool[] = "s3 import";
 
@@ -78,15 +82,44 @@ static int read_export(struct import *im, const char *path)
     return rc;
 }
 
+static struct {
+    size_t unchecked_bytes;
+    bool is_exhausted;
+} heap;
+
+/* Three bytes of JSON can take hundreds in memory, and a policy is copied for each of its users.  So the size of an export is no
+ * bound.  Every step of the reading allocates JSON values, and fails once the whole heap has reached its limit. */
+static void *allocate_within_limit(size_t bytes)
+{
+    heap.unchecked_bytes += bytes;
+    if (heap.unchecked_bytes >= HEAP_CHECK_STEP) {
+        struct mallinfo2 used = mallinfo2();
+
+        heap.unchecked_bytes = 0;
+        heap.is_exhausted |= used.uordblks + used.hblkhd + bytes > HEAP_MAX;
+    }
+    void *p = heap.is_exhausted ? NULL : malloc(bytes);
+
+    heap.is_exhausted = p == NULL;
+    return p;
+}
+
 static int read_all(struct parts *p, int count, char **paths)
 {
     int rc = 0;
 
+    json_set_alloc_funcs(allocate_within_limit, free);
     for (int i = 0; i < count && rc == 0; i++)
         rc = read_export(&p->im, paths[i]);
     if (rc == 0)
         rc = buckets_read(&p->im, &p->buckets);
-    return rc == 0 ? accounts_read(&p->im, &p->accounts) : rc;
+    if (rc == 0)
+        rc = accounts_read(&p->im, &p->accounts);
+    json_set_alloc_funcs(malloc, free);
+    if (heap.is_exhausted) /* the parser reports that as invalid JSON */
+        return command_fail(&p->im.run, DFS_ETOOBIG,
+                            "the exports do not fit into the memory, of which an import takes at most %u MiB", HEAP_MAX >> 20);
+    return rc;
 }
 
 /* ---- with the cluster ---- */

@@ -16,7 +16,7 @@ struct translation {
     const char *bucket; /* whose policy gets AWS's meaning; NULL: that of a key, which keeps MinIO's */
     bool is_for_root;   /* a service account of the root user has the policy */
 
-    char loss[LOSS_MAX]; /* the first thing that dfs cannot express, such as "the condition key s3:authType"; or empty */
+    char loss[LOSS_MAX]; /* the first thing that dfs cannot express, such as "the condition key s3:LocationConstraint"; or empty */
     bool names_users;    /* a statement of a bucket applies to no anonymous request, and so to none */
     bool allows_uploads; /* one allows them to everybody */
     bool is_malformed;   /* MinIO cannot have written the policy */

@@ -30,12 +30,14 @@ bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read, S3
     return s3_allows(r, &hoped);
 }
 
-/* The error says whether the request has met a delete marker. */
+/* The error says whether the request has met a delete marker.  A holder has one error for all missing parts, but S3 has another for
+ * those of a read. */
 static void fail_with_result(struct s3_request *r, const S3__Result *result)
 {
     bool is_marker = result->object != NULL && result->object->is_marker;
+    enum s3_error error = result->error == S3_INVALID_PART ? S3_INVALID_PART_NUMBER : result->error;
 
-    s3_begin(r, s3_error_info(result->error)->status);
+    s3_begin(r, s3_error_info(error)->status);
     if (is_marker || result->error == S3_NO_SUCH_KEY)
         http_reply_header(r->http, "x-amz-delete-marker", bytes_str(is_marker ? "true" : "false"));
     if (is_marker)
@@ -44,7 +46,7 @@ static void fail_with_result(struct s3_request *r, const S3__Result *result)
         http_reply_header(r->http, "Allow", BYTES_LIT("DELETE"));
         s3_put_date(r, "Last-Modified", result->object->time_s);
     }
-    s3_fail_begun(r, result->error, result->message[0] != '\0' ? result->message : NULL);
+    s3_fail_begun(r, error, result->message[0] != '\0' ? result->message : NULL);
 }
 
 /* A read of an object has not been authorized before the lookup, and reveals a missing key only to a sender who may list it. */

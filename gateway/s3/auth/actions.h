@@ -28,6 +28,9 @@ enum key_type {
     X(PRINCIPAL_ARN, "aws:PrincipalArn", TYPE_STRING | TYPE_ARN)                                                                   \
     X(CURRENT_TIME, "aws:CurrentTime", TYPE_DATE)                                                                                  \
     X(EPOCH_TIME, "aws:EpochTime", TYPE_DATE | TYPE_NUMBER)                                                                        \
+    X(AUTH_TYPE, "s3:authType", TYPE_STRING)                                                                                       \
+    X(SIGNATURE_VERSION, "s3:signatureversion", TYPE_STRING)                                                                       \
+    X(SIGNATURE_AGE, "s3:signatureAge", TYPE_NUMBER)                                                                               \
     X(PREFIX, "s3:prefix", TYPE_STRING)                                                                                            \
     X(DELIMITER, "s3:delimiter", TYPE_STRING)                                                                                      \
     X(MAX_KEYS, "s3:max-keys", TYPE_NUMBER)                                                                                        \
@@ -59,7 +62,7 @@ enum condition_key { CONDITION_KEYS_EACH(CONDITION_KEY_ENUM) CONDITION_KEYS };
 /* A set of keys is a uint64_t. */
 #define KEY_BIT(key) (UINT64_C(1) << (key))
 #define KEY(id)      KEY_BIT(CONDITION_##id)
-/* Those of "aws:", which apply to every action. */
+/* Those of "aws:" and of the signature, which apply to every action. */
 #define GLOBAL_KEYS  (KEY(PREFIX) - 1)
 #define NEW_TAG_KEYS (KEY(REQUEST_TAG) | KEY(REQUEST_TAG_KEYS))
 #define LOCK_KEYS    (KEY(LOCK_MODE) | KEY(LOCK_DATE) | KEY(LOCK_DAYS) | KEY(LEGAL_HOLD))

@@ -224,6 +224,7 @@ static void on_form_fields(struct s3_request *r, struct form *form)
         s3_failf(r, S3_INVALID_ARGUMENT, "The form needs a field named \"key\" before its file.");
     } else if (s3_accept(r, form_signature(form, &a->signature))) {
         r->key = (char *)key.p; /* it is in the request's arena */
+        signature_date_form(form_field(form, BYTES_LIT("x-amz-date")), clock_wall_s(), &a->signature);
         find_signer(r, form_field(form, BYTES_LIT("x-amz-security-token")), on_form_key);
     }
 }
@@ -430,6 +431,11 @@ void s3_authenticate(struct s3_request *r, s3_step *next)
         s3_receive_form(r, on_form_fields);
     else if (read_signature(r))
         find_signer(r, s3_header(r, "x-amz-security-token"), on_key);
+}
+
+const struct signature *s3_signature(const struct s3_request *r)
+{
+    return r->authentication != NULL && r->signer != NULL ? &r->authentication->signature : NULL;
 }
 
 static const S3__AccessKey *signing_key(const struct s3_request *r)

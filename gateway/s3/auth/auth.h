@@ -16,6 +16,8 @@ enum head_rank s3_auth_rank_head(const struct s3_auth *a, struct bytes head);
  * For a form (is_form), it receives the fields before the file, checks the policy, and sets `key`.  A request to STS must have its
  * document already. */
 void s3_authenticate(struct s3_request *r, s3_step *next);
+/* The signature that it has verified (signature.h), or NULL if the request is anonymous.  Does not respond. */
+const struct signature *s3_signature(const struct s3_request *r);
 /* Looks up the signer again, if there is one, and rejects the request if its credentials have become invalid. */
 void s3_authenticate_again(struct s3_request *r, s3_step *next);
 

@@ -98,6 +98,12 @@ struct action_list minio_translate_access(const struct s3_request *r, const stru
 
 /* ---- the request as it was sent ---- */
 
+/* MinIO authorizes an upload before it verifies the signature, whose age it therefore does not know. */
+static uint64_t same_global_keys(const struct s3_request *r)
+{
+    return (r->operation->flags & S3_TAKES_CONTENT) != 0 ? GLOBAL_KEYS & ~KEY(SIGNATURE_AGE) : GLOBAL_KEYS;
+}
+
 /* The keys for which MinIO looks at the object or at the request's document, and which *q therefore has already. */
 static uint64_t looked_up_keys(const struct s3_request *r)
 {
@@ -140,6 +146,8 @@ static struct bytes sent_lock_date(struct sent_request *sent, const struct s3_re
 static struct bytes value_as_sent(struct sent_request *sent, const struct s3_request *r, enum condition_key key)
 {
     switch (key) {
+    case CONDITION_SIGNATURE_AGE:
+        return BYTES_NONE;
     case CONDITION_VERSION_ID:
         return sent_version(r);
     case CONDITION_LOCK_MODE:
@@ -171,14 +179,14 @@ bool minio_may_differ(const struct s3_request *r, uint64_t keys)
 {
     const char *subresource = r->operation->subresource;
 
-    return (keys & ~GLOBAL_KEYS) != 0 && r->operation->target != S3_ON_SERVICE &&
+    return (keys & ~same_global_keys(r)) != 0 && r->operation->target != S3_ON_SERVICE &&
            (subresource == NULL || !is_named(subresource, S3_TRASH_SUBRESOURCE));
 }
 
 bool minio_describe_as_sent(struct sent_request *sent, const struct s3_request *r, const struct s3_access *a, uint64_t keys,
                             struct policy_request *q)
 {
-    uint64_t kept = GLOBAL_KEYS | looked_up_keys(r);
+    uint64_t kept = same_global_keys(r) | looked_up_keys(r);
 
     http_params_init(&sent->fields);
     if (is_one_of(bytes_str(a->action), NAMES("s3:ListBucket", "s3:ListBucketVersions")))

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "gateway/s3/auth/signature.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
@@ -72,6 +73,20 @@ static struct bytes arn_of(struct policy_context *c, const S3__AccessKey *signer
     return bytes_str(c->principal_arn);
 }
 
+/* A signature in a header has no age, and one of Version 2 does not say when it was made. */
+static struct bytes signature_value(struct policy_context *c, const struct s3_request *r, enum condition_key key)
+{
+    const struct signature *s = s3_signature(r);
+
+    if (s == NULL)
+        return BYTES_NONE;
+    if (key == CONDITION_AUTH_TYPE)
+        return bytes_str(r->is_form ? "POST" : s->is_link ? "REST-QUERY-STRING" : "REST-HEADER");
+    if (key == CONDITION_SIGNATURE_VERSION)
+        return bytes_str(s->kind == SIGNATURE_V4 ? SIGV4_ALGORITHM : "AWS");
+    return s->kind == SIGNATURE_V4 && (s->is_link || r->is_form) ? number_text(c->signature_age, s->age_s * 1000) : BYTES_NONE;
+}
+
 static struct bytes value_of(struct policy_context *c, const struct s3_request *r, const struct s3_access *a,
                              enum condition_key key)
 {
@@ -103,6 +118,10 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     case CONDITION_CURRENT_TIME:
     case CONDITION_EPOCH_TIME:
         return number_text(c->now, r->policy_time_s != 0 ? r->policy_time_s : clock_wall_s());
+    case CONDITION_AUTH_TYPE:
+    case CONDITION_SIGNATURE_VERSION:
+    case CONDITION_SIGNATURE_AGE:
+        return signature_value(c, r, key);
     case CONDITION_PREFIX:
         return a->prefix != NULL ? bytes_str(a->prefix) : param_or(r, "prefix", "");
     case CONDITION_DELIMITER:

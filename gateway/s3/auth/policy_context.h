@@ -23,7 +23,7 @@ struct policy_context {
 
     /* private: the values that are not part of the HTTP request */
     char now[CONTEXT_NUMBER_MAX], lock_date[CONTEXT_NUMBER_MAX], lock_days[CONTEXT_NUMBER_MAX], version[CONTEXT_NUMBER_MAX];
-    char copy_source[CONTEXT_SOURCE_MAX];
+    char signature_age[CONTEXT_NUMBER_MAX], copy_source[CONTEXT_SOURCE_MAX];
 };
 
 /* Sets all of c->request but the action and the source.  Only `keys` get values.  They point into *r, *a and *c. */

@@ -298,7 +298,7 @@ static struct verdict parse_v4_link(const struct http_params *params, uint64_t n
     if (!bytes_u64(bytes_of(expires.p + is_negative, expires.n - is_negative), &lifetime_s))
         return REJECTED(S3_AUTHORIZATION_QUERY_PARAMETERS, "X-Amz-Expires must be a number of seconds.");
     if (!is_negative && lifetime_s > SIGNATURE_LINK_MAX_S)
-        return REJECTED(S3_ACCESS_DENIED, "X-Amz-Expires must be at most 604800 seconds, which is 7 days.");
+        return REJECTED(S3_AUTHORIZATION_QUERY_PARAMETERS, "X-Amz-Expires must be at most 604800 seconds, which is 7 days.");
     now_s = credential_time_s(now_s, (struct credential_dates){.issued_s = signed_s, .expires_s = signed_s + lifetime_s});
     if (is_negative || lifetime_s == 0 || now_s >= signed_s + lifetime_s)
         return REJECTED(S3_ACCESS_DENIED, "Request has expired");
@@ -306,7 +306,15 @@ static struct verdict parse_v4_link(const struct http_params *params, uint64_t n
         return REJECTED(S3_ACCESS_DENIED, "Request is not valid yet");
     s->kind = SIGNATURE_V4;
     s->is_link = true;
+    s->age_s = now_s - min_u64(now_s, signed_s);
     return ACCEPTED;
+}
+
+void signature_date_form(struct bytes date, uint64_t now_s, struct signature *s)
+{
+    uint64_t signed_s;
+
+    s->age_s = sigv4_time_parse(date, &signed_s) == 0 ? now_s - min_u64(now_s, signed_s) : now_s;
 }
 
 static struct verdict parse_v2_link(const struct http_params *params, uint64_t now_s, struct signature *s)

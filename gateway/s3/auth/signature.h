@@ -45,10 +45,13 @@ struct signature {
     /* Version 4 */
     struct bytes scope, signed_headers;
     char time[SIGV4_TIME_BYTES + 1];
+    uint64_t age_s; /* of a link or a form, when it arrived */
 };
 
 /* Reads the Authorization header or the parameters of a link, and checks their time against now_s. */
 struct verdict signature_parse(const struct signed_request *q, uint64_t now_s, struct signature *s);
+/* Sets the age from a form's x-amz-date.  Without a valid one, the form is as old as can be. */
+void signature_date_form(struct bytes date, uint64_t now_s, struct signature *s);
 /* Sets key_id and scope from "ID/20130524/us-east-1/s3/aws4_request", with any region.  False: it is malformed. */
 bool signature_parse_credential(struct bytes credential, struct signature *s);
 

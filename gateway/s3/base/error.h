@@ -92,7 +92,8 @@
     X(S3_INVALID_IDENTITY_TOKEN, "InvalidIdentityToken", 400, "The web identity token is invalid.")                                \
     X(S3_IDP_COMMUNICATION_ERROR, "IDPCommunicationError", 400, "The gateway cannot fetch the issuer's keys. Its log says why.")   \
     X(S3_EXPIRED_WEB_TOKEN, "ExpiredTokenException", 400, "The web identity token has expired.")                                   \
-    X(S3_KEY_CONFLICT, "KeyConflict", 409, "A file, a directory or a hidden name is in the way of this key.")
+    X(S3_KEY_CONFLICT, "KeyConflict", 409, "A file, a directory or a hidden name is in the way of this key.")                    \
+    X(S3_INVALID_PART_NUMBER, "InvalidPartNumber", 416, "The object has no such part.")
 
 enum s3_error {
     S3_OK,

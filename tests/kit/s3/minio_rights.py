@@ -26,7 +26,7 @@ TAGS = [{}, {'team': 'red'}, {'team': 'blue', 'level': 'secret'}, {'Team': 'red'
 OBJECTS = {**{x + 'a.txt': {} for x in DIRECTORIES}, 'pub/é.txt': {}, 'pub/dir/': {}, 'pub/red.jpg': TAGS[1], 'blue.jpg': TAGS[2],
            'pub/other.jpg': TAGS[3]}
 # What dfs lacks.  The report may give no other reason.
-INEXPRESSIBLE = r's3:authType|s3:signatureversion|\$\{aws:UserAgent\}'
+INEXPRESSIBLE = r'\$\{aws:UserAgent\}'
 INEXPRESSIBLE_FOR_ROOT = INEXPRESSIBLE + '|aws:principaltype'
 RARE_IN_BUCKETS = 'Attributes apart from reading|only one of s3:ListBucket'  # these concern only attributes and lists of versions
 INEXPRESSIBLE_IN_BUCKETS = INEXPRESSIBLE + '|ObjectTag|s3:prefix|s3:delimiter|' + RARE_IN_BUCKETS

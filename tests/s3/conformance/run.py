@@ -2,8 +2,8 @@
 """Runs the tests of ceph/s3-tests that cover what dfs implements, on one `dfs server -s3`.  core.txt names those of buckets, objects,
 uploads, lists, signatures and CORS, and extended.txt those of versioning, lifecycle, locks, policies and encryption.  migration.txt
 names those of Signature Version 2 and storage classes.  The names are those of the suite's commit 8f0ae7b.  The exit status is 0 if exactly
-the tests of EXPECTED_FAILURES fail.  With --file-buckets those of KEY_CONFLICTS and DIRECTORIES_WITH_CONTENT fail instead, and those that
-ask for a refused feature."""
+the tests of OTHER_ERRORS and EXPECTED_FAILURES fail.  With --file-buckets those of KEY_CONFLICTS and DIRECTORIES_WITH_CONTENT fail instead
+of the latter, and those that ask for a refused feature."""
 import argparse
 import concurrent.futures
 import configparser
@@ -20,6 +20,10 @@ from kit.s3.servers import S3Server  # noqa: E402
 from kit.system import ROOT, run, temp_dir  # noqa: E402
 
 DAY_S = '10'  # of lifecycle rules
+# They expect Ceph's errors for the read of a missing part and for a link of more than 7 days.  dfs has those of AWS.
+OTHER_ERRORS = {f'test_s3.py::test_{name}' for name in (
+    'multipart_get_part', 'multipart_single_get_part', 'non_multipart_get_part', 'multipart_sse_c_get_part',
+    'non_multipart_sse_c_get_part', 'object_raw_get_x_amz_expires_out_max_range')}
 # They expect CompleteMultipartUpload to need the SSE-C key.  AWS documents that only for an upload with a checksum algorithm.
 EXPECTED_FAILURES = {f'test_s3.py::test_copy_part_enc[{source}-sse-c-STANDARD-STANDARD-8388608]' for source in ('sse-s3', 'sse-c')}
 # They store both `foo/bar` and `foo/bar/xyzzy`.
@@ -85,7 +89,7 @@ with kind(o.dfs, [f'-s3.keyFile={directory}/keys'], {'DFS_TEST_S3_DAY_S': DAY_S}
             refused = failed & {REFUSED_FORM, *re.findall(r'^REFUSED \S*?(test_\w+\.py::\S+)', output, re.M)}
         print(f'# {path.name}: {len(names) - len(failed)} of {len(names)} pass, and {len(refused)} need a refused feature; '
               f'failed: {sorted(failed - refused)}')
-        expected = KEY_CONFLICTS | DIRECTORIES_WITH_CONTENT if o.file_buckets else EXPECTED_FAILURES
+        expected = (OTHER_ERRORS - refused) | (KEY_CONFLICTS | DIRECTORIES_WITH_CONTENT if o.file_buckets else EXPECTED_FAILURES)
         c.ok(path.name, failed - refused == names & expected, ''.join(x.partition('short test summary')[0][-5000:] for x in outputs))
     c.equal('the server ends', gateway.end(), 0)
 c.done()

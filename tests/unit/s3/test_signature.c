@@ -177,7 +177,7 @@ static void changed_requests(void **state)
         {get_range, "/test.txt", "/test.txt?Signature=x", S3_INVALID_ARGUMENT},
         {list_objects, "prefix=J", "prefix=J&prefix=K", S3_INVALID_ARGUMENT},
         {v4_link, "86400", "604800", S3_SIGNATURE_DOES_NOT_MATCH},
-        {v4_link, "86400", "604801", S3_ACCESS_DENIED},
+        {v4_link, "86400", "604801", S3_AUTHORIZATION_QUERY_PARAMETERS},
         {v4_link, "86400", "-7", S3_ACCESS_DENIED},
         {v4_link, "86400", "soon", S3_AUTHORIZATION_QUERY_PARAMETERS},
         {v4_link, "&X-Amz-SignedHeaders=host", "", S3_AUTHORIZATION_QUERY_PARAMETERS},
