@@ -167,7 +167,7 @@ def conditions_of_policies(c):
     for conditions, status in (({'IpAddress': {'aws:SourceIp': '127.0.0.0/8'}}, 200), ({'IpAddress': {'aws:SourceIp': '10.0.0.0/8'}}, 403),
                                ({'Bool': {'aws:SecureTransport': 'false'}}, 200), ({'Bool': {'aws:SecureTransport': 'true'}}, 403)):
         put_policy(b, statement('Allow', 's3:GetObject', b + '/k*', **conditions)).must()
-        c.equal(f'{conditions}', anybody.get(b, 'kept', {'x-forwarded-for': '10.0.0.1', 'x-forwarded-proto': 'https'}).status, status)
+        c.equal(f'{conditions}', anybody.get(b, 'kept', {'x-forwarded-for': '127.0.0.9', 'x-forwarded-proto': 'https'}).status, status)
     put_policy(b, statement('Allow', 's3:GetObject')).must()
     c.equal('a version needs its own action', [anybody.get(b, 'kept', versionId=x).status for x in (None, 'null')], [200, 403])
     c.equal('a condition that cannot be enforced', put_policy(b, statement('Deny', StringLike={'aws:SourceVpc': '*'})).outcome,

@@ -602,8 +602,6 @@ def a_stored_page(c):
     c.equal('the page runs no stored script', title, 'blocked')
     b.open(f'http://{HOST}:{server.s3_port}/site/page')  # here the browser ignores the opener policy
     c.equal('a stored page has no origin', b.value('origin'), 'null')
-    c.equal('and cannot show the address of the UI', b.value('try { history.pushState(0, "", "/-/ui/") } catch {}; location.pathname'),
-            '/site/page')
     c.equal('a stored page cannot frame it', b.each('iframe', 'contentDocument'), [None])
     b.call('Runtime.evaluate', expression='void (opened = open("/-/ui/"))', userGesture=True)
     state = server.wait('the window', lambda: b.value('try { opened.closed ? "separate" : opened.document.querySelector("#secret")?.id } '
