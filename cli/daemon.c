@@ -151,7 +151,7 @@ static void *exit_if_a_disk_hangs(void *arg)
 
 static void limit_stop(const struct daemon *d)
 {
-    uintptr_t after_ms = 1000ul * d->config->common.stop_timeout_s + HUNG_DISK_GRACE_MS;
+    uintptr_t after_ms = 1000ul * (d->config->volume.pre_stop_s + d->config->common.stop_timeout_s) + HUNG_DISK_GRACE_MS;
     pthread_t thread;
 
     if (thread_start(&thread, exit_if_a_disk_hangs, (void *)after_ms) == 0)

@@ -18,6 +18,7 @@
 #include "cli/state_watch.h"
 #include "cli/version.h"
 #include "cli/waiting_master.h"
+#include "conf/own_address.h"
 #include "gateway/client_load.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/journal/tail_volumes.h"
@@ -39,6 +40,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/roll_call.h"
+#include "net/sys/sock_source.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
 #include "volume/engine/location/location_journal_dir.h"
@@ -107,7 +109,7 @@ static void on_drain_volume(struct loop_msg *msg)
     struct process *p = CONTAINER_OF(msg, struct process, drain_volume);
 
     if (p->volume != NULL)
-        volume_server_drain(p->volume, on_volume_drained, p);
+        volume_server_drain(p->volume, p->config->common.stop_timeout_s * 1000, on_volume_drained, p);
     else
         on_volume_drained(p);
 }
@@ -498,6 +500,17 @@ static void examine_own_name(const struct config *c, bool with_volume)
         own_name_examine(o->ip, o->ip_bind[0] != '\0' ? o->ip_bind : o->ip, server);
 }
 
+/* A daemon connects from the address at which the other servers reach it.  As in SeaweedFS, a name leaves that to the routes. */
+static void choose_source_address(const struct config *c)
+{
+    const char *host = own_address_of_cluster_ports(c);
+    struct sockaddr_storage source;
+    socklen_t len;
+
+    if (c->cmd != CMD_NBD && !addr_text_is_any(host) && !addr_text_is_loopback(host) && addr_numeric(host, 0, &source, &len) == 0)
+        sock_set_source(&source, len);
+}
+
 static bool serves_tls(void)
 {
     return tls_is_on(TLS_GRPC_MASTER) || tls_is_on(TLS_GRPC_VOLUME) || tls_is_on(TLS_HTTP_MASTER) || tls_is_on(TLS_HTTP_VOLUME) ||
@@ -589,6 +602,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         return 1;
     }
     calls.reload.found = p.config;
+    choose_source_address(c);
     examine_own_name(c, with_volume);
     name_own_daemons(p.config);
     rc = loop_new("dfs-main", &p.main_loop);

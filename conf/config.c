@@ -95,7 +95,7 @@ static int parse_min_free(const char *text, struct min_free *out)
     for (int i = 0; units[i] != '\0'; i++) {
         if (toupper((unsigned char)*end) != units[i])
             continue;
-        if (end[1] != '\0' && strcasecmp(end + 1, "b") != 0 && strcasecmp(end + 1, "ib") != 0)
+        if (end[1] != '\0' && strcasecmp(end + 1, "b") != 0 && strcasecmp(end + 1, "i") != 0 && strcasecmp(end + 1, "ib") != 0)
             return -1;
         v *= (double)(1ull << (10 * (i + 1)));
         *out = (struct min_free){.bytes = v < 9e18 ? (uint64_t)v : 0};
@@ -325,7 +325,6 @@ static int finish_volume(struct config *c, int cmd)
     v->pulse_s = c->common.pulse_s;
     v->max_connections = c->common.max_connections;
     v->connections_per_ip = c->common.client_connections;
-    v->pre_stop_s = c->common.stop_timeout_s;
     /* In `dfs server` the master has that port. */
     v->metrics_port = cmd == CMD_VOLUME || !c->common.run_master ? (uint16_t)c->common.metrics_port : 0;
     v->metrics_ip = c->common.metrics_ip;
@@ -458,6 +457,8 @@ static int finish_server(struct config *c)
         return config_error(NULL, NULL, "-master=false and -volume=false leave nothing to run");
     if (c->master.dir[0] == '\0')
         c->master.dir = c->volume.dirs[0];
+    if (!config_given(c, "fileSizeLimitMB", IN(MASTER))) /* it is not lowered, because it also bounds all uploads together */
+        c->master.file_size_limit_bytes = max_u64(c->master.file_size_limit_bytes, c->volume.file_limit_bytes);
     return config_given(c, "master", IN(VOLUME)) ? 0 : list_masters(c);
 }
 
@@ -595,19 +596,13 @@ static int read_s3_environment(struct config *c, int cmd)
     return rc;
 }
 
-/* The listen address of a gateway's peer port. */
-static const char *peer_host(const struct common_options *o)
-{
-    return o->ip_bind_cluster[0] != '\0' ? o->ip_bind_cluster : o->ip_bind[0] != '\0' ? o->ip_bind : o->ip;
-}
-
 static int finish_s3_ports(struct config *c, const char *prefix)
 {
     const struct common_options *common = &c->common;
     struct s3_server_options *o = &c->s3;
 
     o->ip = common->ip;
-    o->peer_host = peer_host(common);
+    o->peer_host = own_address_of_cluster_ports(c);
     if (o->ip_bind[0] == '\0')
         o->ip_bind = common->ip_bind[0] != '\0' ? common->ip_bind : common->ip;
     if (o->peer_port != 0)
@@ -646,7 +641,7 @@ static int finish_fs(struct config *c, int cmd)
     struct fs_server_options *o = &c->fs;
 
     o->ip = c->common.ip;
-    o->peer_host = peer_host(&c->common);
+    o->peer_host = own_address_of_cluster_ports(c);
     if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(FS)))
         o->undo_days = c->volume.undo_days;
     if (finish_gateway(c, cmd, CMD_FS, SERVICE_FS, &o->core) != 0)

@@ -16,7 +16,7 @@ bool option_is_lenient(const struct option *o)
         "compactionMBps", "concurrentDownloadLimitMB", "concurrentUploadLimitMB", "electionTimeout", "fileSizeLimitMB",
         "garbageThreshold", "growth.copy1", "growth.copy2", "growth.copy3", "growth.copy4", "idleTimeout", "index",
         "inflightDownloadDataTimeout", "inflightUploadDataTimeout", "master", "minFreeSpace", "readMode", "stopTimeout",
-        "vacuumIntervalSeconds",
+        "vacuumIntervalSeconds", "backgroundMBps", "preStopSeconds",
     };
 
     for (size_t i = 0; i < ARRAY_LEN(names); i++)
@@ -35,6 +35,8 @@ const char *option_nearest_value(const struct option *o, const char *value, char
     v = strtod(value, &end);
     if (o->max == 0 || end == value || *end != '\0' || isnan(v))
         return NULL;
+    if (v <= 0 && strcmp(o->name, "idleTimeout") == 0) /* it means never */
+        v = o->max;
     snprintf(buf, cap, "%.15g", v < o->max ? v : o->max);
     return v < o->min ? o->dflt : buf;
 }

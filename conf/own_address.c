@@ -327,3 +327,10 @@ bool own_address_wait(const struct config *c, enum command_id cmd)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return !stopped;
 }
+
+const char *own_address_of_cluster_ports(const struct config *c)
+{
+    const struct common_options *o = &c->common;
+
+    return o->ip_bind_cluster[0] != '\0' ? o->ip_bind_cluster : o->ip_bind[0] != '\0' ? o->ip_bind : o->ip;
+}

@@ -23,5 +23,7 @@ bool own_address_follows_peers(const struct config *c, enum command_id cmd);
  * be detected.  Call it before config_finish(); what is still missing afterwards fails the start in the usual way.  Returns false
  * if SIGTERM or SIGINT arrived. */
 bool own_address_wait(const struct config *c, enum command_id cmd);
+/* The listen address of the gRPC, Raft and peer ports, after own_address_choose(). */
+const char *own_address_of_cluster_ports(const struct config *c);
 
 #endif

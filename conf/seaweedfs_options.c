@@ -109,7 +109,7 @@ static const struct {
      "electionTimeout"},
     {IN(VOLUME) | IN(SERVER), "volume.",
      "port port.grpc port.public publicUrl id max disk dir.idx index readMode minFreeSpace minFreeSpacePercent fileSizeLimitMB "
-     "compactionMBps preStopSeconds concurrentUploadLimitMB concurrentDownloadLimitMB inflightUploadDataTimeout "
+     "compactionMBps maintenanceMBps preStopSeconds concurrentUploadLimitMB concurrentDownloadLimitMB inflightUploadDataTimeout "
      "inflightDownloadDataTimeout"},
 };
 

@@ -103,6 +103,7 @@ struct volume_server {
     struct loop_msg leave_msg; /* to the control loop and back */
     struct loop_timer drain_timer;
     uint64_t drain_until_ms;
+    uint32_t drain_timeout_ms;
     void (*drained)(void *arg);
     void *drained_arg;
 
@@ -709,8 +710,9 @@ static void on_drain(void *arg)
     s->drained(s->drained_arg);
 }
 
-static void close_ports(struct volume_server *s)
+static void close_ports(void *arg)
 {
+    struct volume_server *s = arg;
     struct control_stop *c = calloc(1, sizeof *c);
     atomic_store(&s->node.stopping, true);
     in_flight_close(&s->data.uploads);
@@ -726,15 +728,35 @@ static void close_ports(struct volume_server *s)
     for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
         if (s->ports[i].listener.http != NULL)
             http_server_drain(s->ports[i].listener.http);
-    s->drain_until_ms = clock_mono_ms() + 1000ull * s->node.o.pre_stop_s;
+    s->drain_until_ms = clock_mono_ms() + s->drain_timeout_ms;
     loop_timer_release(&s->drain_timer);
     loop_timer_init(&s->drain_timer, s->accept_loop, on_drain, s);
     loop_timer_set(&s->drain_timer, 0);
 }
 
+static void on_last_heartbeat(struct loop_msg *msg)
+{
+    heartbeat_stop(CONTAINER_OF(msg, struct volume_server, leave_msg)->heartbeat);
+}
+
+/* In the pause, clients and load balancers learn that the server has left, while it still serves those that have not. */
+static void pause_and_close_ports(struct volume_server *s)
+{
+    if (s->node.o.pre_stop_s == 0 || !s->control_started) {
+        close_ports(s);
+        return;
+    }
+    log_info("the ports close in %u s (-preStopSeconds)", s->node.o.pre_stop_s);
+    s->leave_msg.run = on_last_heartbeat;
+    loop_post(s->control, &s->leave_msg);
+    loop_timer_release(&s->drain_timer);
+    loop_timer_init(&s->drain_timer, s->accept_loop, close_ports, s);
+    loop_timer_set(&s->drain_timer, 1000ull * s->node.o.pre_stop_s);
+}
+
 static void on_leader_knows(struct loop_msg *msg)
 {
-    close_ports(CONTAINER_OF(msg, struct volume_server, leave_msg));
+    pause_and_close_ports(CONTAINER_OF(msg, struct volume_server, leave_msg));
 }
 
 static void on_left(void *arg)
@@ -762,15 +784,16 @@ void volume_server_reload_dirs(struct volume_server *s, struct dir_reload *r)
     disks_reload(s->disks, r);
 }
 
-void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg)
+void volume_server_drain(struct volume_server *s, uint32_t timeout_ms, void (*done)(void *arg), void *arg)
 {
+    s->drain_timeout_ms = timeout_ms;
     s->drained = done;
     s->drained_arg = arg;
     s->leave_msg.run = on_leave;
     if (heartbeat_connected(s->heartbeat) && sets_in_force(s->sets))
         loop_post(s->control, &s->leave_msg);
     else
-        close_ports(s);
+        pause_and_close_ports(s);
 }
 
 /* ---- free ---- */

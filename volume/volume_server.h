@@ -35,9 +35,9 @@ void volume_server_tune(struct volume_server *s, const struct volume_options *o)
  * borrowed until r->done() is called.  Accept loop's thread. */
 void volume_server_reload_dirs(struct volume_server *s, struct dir_reload *r);
 
-/* Leaves the master, stops accepting, lets requests in flight end (at most pre_stop_s).  `done` is called once, on the accept
- * loop, perhaps before this returns.  Accept loop's thread. */
-void volume_server_drain(struct volume_server *s, void (*done)(void *arg), void *arg);
+/* Leaves the master, stops accepting after pre_stop_s, and gives requests in flight timeout_ms to end.  `done` is called once, on
+ * the accept loop, perhaps before this returns.  Accept loop's thread. */
+void volume_server_drain(struct volume_server *s, uint32_t timeout_ms, void (*done)(void *arg), void *arg);
 
 /* Ends the loops, closes every volume cleanly (nothing to repair afterwards), frees.  Blocks.  After the accept loop has ended, or
  * on its thread; drained or not. */

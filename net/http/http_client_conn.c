@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
 #include "net/slow_links.h"
+#include "net/sys/sock_source.h"
 #include "net/tls/tls.h"
 
 static void on_recv(evutil_socket_t fd, short what, void *arg);
@@ -281,7 +282,8 @@ static bool start_tls(struct client_conn *conn)
 
 static int connect_to(struct client_conn *conn, const union addr_socket *to)
 {
-    int fd = sock_connect(&to->any, addr_socket_len(to));
+    bool is_foreign = conn->client->foreign_host != NULL;
+    int fd = is_foreign ? sock_connect_foreign(&to->any, addr_socket_len(to)) : sock_connect(&to->any, addr_socket_len(to));
     if (fd == -1)
         return DFS_EUNAVAILABLE;
     sock_init(&conn->sock, loop_base(conn->client->o.loop), fd, on_recv, on_send, conn);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "net/sys/eintr.h"
+#include "net/sys/sock_source.h"
 
 /* The buffer for a file that sendfile() cannot send. */
 #define COPY_BYTES ((size_t)128 << 10)
@@ -140,13 +141,44 @@ int sock_accept(int listening, struct sockaddr_storage *peer)
     return unmap(fd, peer);
 }
 
-int sock_connect(const struct sockaddr *to, socklen_t to_len)
+static struct sockaddr_storage source; /* AF_UNSPEC: there is none */
+static socklen_t source_len;
+
+void sock_set_source(const struct sockaddr_storage *from, socklen_t from_len)
+{
+    source = *from;
+    source_len = from_len;
+}
+
+static bool is_loopback(const struct sockaddr *a)
+{
+    if (a->sa_family == AF_INET6)
+        return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)(const void *)a)->sin6_addr);
+    return ntohl(((const struct sockaddr_in *)(const void *)a)->sin_addr.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+}
+
+static int start_connection(const struct sockaddr *to, socklen_t to_len, bool uses_source)
 {
     int fd = sock_new(to->sa_family);
     if (fd == -1)
         return -1;
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    if (uses_source) {
+        set_option(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1); /* so one port can serve several destinations */
+        if (bind(fd, (const struct sockaddr *)&source, source_len) == -1)
+            return drop_failed(fd);
+    }
     return CALL(connect, fd, to, to_len) == -1 && errno != EINPROGRESS ? drop_failed(fd) : fd;
+}
+
+int sock_connect(const struct sockaddr *to, socklen_t to_len)
+{
+    return start_connection(to, to_len, to->sa_family == source.ss_family && !is_loopback(to));
+}
+
+int sock_connect_foreign(const struct sockaddr *to, socklen_t to_len)
+{
+    return start_connection(to, to_len, false);
 }
 
 int sock_name(int fd, struct sockaddr_storage *out)

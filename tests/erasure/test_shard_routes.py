@@ -180,7 +180,7 @@ def queued_reads_take_no_memory(c):
 
 
 def a_stop_ends_requests_that_wait_for_memory(c):
-    with Holder(SMALL_POOL, '-preStopSeconds=0') as h:
+    with Holder(SMALL_POOL, '-stopTimeout=0') as h:
         h.store(1)
         for set_id in range(2, 2 + MORE_THAN_ITS_CHUNKS):
             h.begin('PUT', set_id, f'?dir={h.uuid}', length=2)
@@ -190,7 +190,7 @@ def a_stop_ends_requests_that_wait_for_memory(c):
 
 
 def a_stop_waits_for_a_read(c):
-    with Holder('-preStopSeconds=0') as h:
+    with Holder('-stopTimeout=0') as h:
         h.store(1)
         h.control.write_text('slow read .00')
         h.begin('GET', 1, '?length=100&verify=0')

@@ -161,6 +161,15 @@ def a_volume_server_announces_the_address_that_faces_its_master(c):
         c.equal('its address', list(nodes_of(f'{a.host}:9333')), [f'[{b.v6}]:8080'])
 
 
+def a_server_connects_from_its_own_address(c, *options):
+    a, b, second = machine(), machine(), new_host()
+    sh(*b.wrap, 'ip', 'address', 'add', second + '/24', 'dev', 'eth0')
+    sh(*a.wrap, 'ip', 'route', 'add', 'blackhole', b.host)
+    with daemon(a, 'master', f'-ip={a.host}'), daemon(b, 'volume', f'-master={a.host}:9333', *(x.format(second) for x in options)):
+        upload(f'{a.host}:9333')
+        c.equal('it joins, although the master cannot reach its first one', list(nodes_of(f'{a.host}:9333')), [f'{second}:8080'])
+
+
 def masters_find_themselves_in_the_peer_list(c):
     machines = {f'listed-{i}': machine() for i in range(3)}
     peers = ','.join(f'{name}:9333' for name in machines)
@@ -342,6 +351,8 @@ with network:
         *((case, x) for case in (a_wildcard_covers_both_families, a_kernel_without_ipv6) for x in ('0.0.0.0', '::')),
         *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
+        (a_server_connects_from_its_own_address, '-ip={}'), (a_server_connects_from_its_own_address, '-ip.bind={}'),
+        (a_server_connects_from_its_own_address, '-ip.bind=0.0.0.0', '-ip.bind.cluster={}'),
         *((an_upgrade_without_ip, x) for x in LAYOUTS),
         only_loopback_clients_may_write, without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,

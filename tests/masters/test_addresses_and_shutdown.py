@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Masters at host names, IPv6 addresses and high ports; a master that ends while clients are connected.
+"""Masters at host names, IPv6 addresses and high ports; a server that ends while clients are connected.
 scale: asan
 tier: quick"""
 import os
@@ -8,8 +8,10 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, form
+from kit.client import ask, form, json_of
 from kit.cluster import Cluster
+from kit.node import Server
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 checks = Checks()
@@ -57,5 +59,31 @@ def a_client_outstays_the_stop(c):
             c.equal('the master ends cleanly', g.end(), {})
 
 
-run_cases(checks, [names_and_ipv6, its_own_peer_at_a_high_port, a_client_outstays_the_stop], 4)
+def a_pause_before_the_stop(c, replication):
+    with Cluster(o.dfs, 3 if replication == '002' else 1, 'server', ['-volume.preStopSeconds=3600']).start() as g:
+        n, reply = g[0], {}
+        g.wait('an upload', lambda: reply.update(json_of(ask(n.master, '/submit?replication=' + replication, 'POST', *form(b'x'))[2])) or
+               'fid' in reply)
+        n.p.terminate()
+        g.wait('the last heartbeat', lambda: ask(n.volume, '/readyz')[0] == 503)
+        c.equal('the server still serves reads', ask(n.volume, '/' + reply['fid'])[::2], (200, b'x'))
+        for x in g.nodes:
+            x.kill()
+
+
+def a_transfer_outlasts_the_pause(c):
+    s = Server(o.dfs, options=['-volume.preStopSeconds=1', '-stopTimeout=600'])
+    fid = wait_for('an id', lambda: s.assign().get('fid'))
+    with socket.create_connection((s.host, int(s.volume.split(':')[1]))) as upload:
+        upload.sendall(f'PUT /{fid} HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nExpect: 100-continue\r\n\r\n'.encode())
+        c.ok('an upload has begun', upload.recv(99).startswith(b'HTTP/1.1 100'))
+        s.p.terminate()
+        wait_for('the end of the pause', lambda: ask(s.volume, '/healthz')[0] != 200)
+        upload.sendall(b'data')
+        c.ok('it is completed', upload.recv(99).startswith(b'HTTP/1.1 201'))
+    c.equal('the server ends cleanly', s.p.wait(), 0)
+
+
+run_cases(checks, [names_and_ipv6, its_own_peer_at_a_high_port, a_client_outstays_the_stop, a_transfer_outlasts_the_pause,
+                   (a_pause_before_the_stop, '000'), (a_pause_before_the_stop, '002')], 4)
 checks.done()

@@ -109,7 +109,7 @@ def channels_obey_the_rules_for_connections(c):
 
 
 def shutdown_finishes_the_writes_in_progress(c):
-    s = Server(o.dfs, options=['-volume.preStopSeconds=120'])
+    s = Server(o.dfs, options=['-stopTimeout=120'])
     first, last, done, late = new_fids(s, 4)
     mux = Mux(s.volume, replicated_write(first, b'1'))
     mux.send({1: replicated_write(last, b'last')[:-1], 2: replicated_write(done, b'done')})

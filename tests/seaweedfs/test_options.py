@@ -12,12 +12,12 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, form, get, get_json, volumes_of
+from kit.client import ask, form, get, get_json, raw, volumes_of
 from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Peer, message
-from kit.node import Master, VolumeServer
+from kit.node import Master, Server, VolumeServer
 from kit.release import released_program
-from kit.system import free_port, run, small_disk, temp_dir, weed_binary
+from kit.system import ROOT, free_port, run, small_disk, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -57,7 +57,10 @@ def weed_values(name, kind, description):
 def every_option_of_seaweedfs(c, command):
     options = listed(WEED, command)
     c.ok('weed lists its options', len(options) > 25, options)
+    manual = pathlib.Path(ROOT, 'docs/man/dfs-seaweedfs.7').read_text()
     for name, kind, description in options:
+        if name.split('.')[0] not in {x.split('.')[0] for x in NOT_BUILT}:
+            c.ok(f'the manual compares -{name}', re.search(rf'\bFl (\S+ , )*{re.sub("^(master|volume)[.]", "", name)}( |$)', manual, re.M))
         # The last of repeated options wins, and each is checked.
         said = rejection(o.dfs, command, [f'-{name}={value}' for value in weed_values(name, kind, description)])
         c.ok('-' + name, said is None, said)
@@ -107,7 +110,7 @@ def every_option_of_the_last_release(c, command):
     c.ok('the release lists its options', len(tries) > 5 and rejection(old, command, []) is None, tries)
     if command in DIRECTORY:  # its help leaves out those that it ignores
         for name in ({x[0] for x in listed(WEED, command)} | {'cacheMB', 'maxCpu', 'cache.enable'}) - \
-                {x[0] for x in listed(old, command)} - {'mdir'}:
+                {x[0] for x in listed(old, command)} - {'mdir', 'maintenanceMBps', 'volume.maintenanceMBps'}:  # now a limit
             if name.split('.')[0] not in {x.split('.')[0] for x in NOT_BUILT}:
                 tries += [[f'-{name}'], [f'-{name}=1m30s', f'-{name}=', f'-{name}=a b,c,d', f'-{name}=-1']]
     # Without -s3, the release ignores even the mistakes in these options.
@@ -136,6 +139,9 @@ def variables_and_files(c):
     (directory / 'own.ini').write_text('[volume]\nmax = 7\n')
     c.equal('dfs.ini overrides a variable', effective(directory, 'volume', '-conf=own.ini', env={'WEED_MAX': '6'})[0].get('max'), '7')
     c.equal('a limit beyond ours', effective(directory, 'volume', '-fileSizeLimitMB=1000000')[0].get('fileSizeLimitMB'), '2047')
+    values, _ = effective(directory, 'volume', '-idleTimeout=0', '-maintenanceMBps=7', '-preStopSeconds=1', '-minFreeSpace=5Gi')
+    c.equal('what SeaweedFS means', [values.get(x) for x in ('idleTimeout', 'backgroundMBps', 'stopTimeout', 'minFreeSpace')],
+            ['86400', '7', '10', '5Gi'])
 
     for given in ('app.example,127.0.0.2', 'app.example', ','):
         values, said = effective(directory, '-whiteList=' + given)
@@ -343,6 +349,14 @@ def maintenance_is_kept_with_the_indexes(c):
         c.equal('GetState', peer.unary(VOLUME + 'GetState', b'')[1][0], message({1: 1}))
 
 
+def one_limit_for_the_size_of_blobs(c):
+    s = Server(o.dfs, options=['-volume.fileSizeLimitMB=300'])
+    heads = [f'POST /submit HTTP/1.1\r\nHost: x\r\nContent-Length: {x << 20}\r\nExpect: 100-continue\r\n\r\n' for x in (290, 310)]
+    c.equal("/submit of `dfs server` has the volume server's",
+            [raw(s.master, x.encode(), half_close=True)[0][:12] for x in heads], [b'HTTP/1.1 100', b'HTTP/1.1 413'])
+    s.end()
+
+
 def public_urls(c):
     m = Master(o.dfs)
     for given, told in (('/store/v1', '/store/v1'), ('0.0.0.0:8080', None), ('a b:80', None)):
@@ -358,7 +372,7 @@ TOOLS = ['benchmark', 'benchmark objects', 'benchmark mix', 'benchmark records',
 run_cases(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved, disable_http, master_toml, public_urls,
                    an_index_directory_with_faults, maintenance_is_kept_with_the_indexes, replicas_without_http,
                    *((an_interrupted_move, state) for state in ('copying', 'renamed', 'vacuum', 'vacuum and a failed move')),
-                   variables_and_files, every_global_option, command_lines_of_deployments,
+                   variables_and_files, every_global_option, command_lines_of_deployments, one_limit_for_the_size_of_blobs,
                    *((every_option_of_seaweedfs, command) for command in DIRECTORY),
                    *((every_option_of_the_last_release, command) for command in [*DIRECTORY, *TOOLS])], 4)
 checks.done()

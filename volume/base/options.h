@@ -14,7 +14,7 @@
 #define VOLUME_PULSE_S_DEFAULT 5u
 #define VOLUME_IDLE_TIMEOUT_S_DEFAULT 30u
 #define VOLUME_FILE_LIMIT_BYTES_DEFAULT (256ull << 20)
-#define VOLUME_PRE_STOP_S_DEFAULT 10u
+#define VOLUME_PRE_STOP_S_DEFAULT 0u
 #define VOLUME_IN_FLIGHT_WAIT_MS_DEFAULT 60000u
 #define VOLUME_MAX_CONNECTIONS_DEFAULT 65536u
 #define VOLUME_SCRUB_DAYS_DEFAULT 14
@@ -114,7 +114,7 @@ struct volume_options {
     uint64_t download_limit_bytes; /* -concurrentDownloadLimitMB */
     uint32_t upload_wait_ms;       /* -inflightUploadDataTimeout: how long an upload over the limit may wait */
     uint32_t download_wait_ms;     /* -inflightDownloadDataTimeout */
-    uint32_t pre_stop_s;         /* -preStopSeconds: how long a stop waits for requests in flight */
+    uint32_t pre_stop_s;         /* -preStopSeconds: how long the ports stay open after the last heartbeat */
 };
 
 #endif
