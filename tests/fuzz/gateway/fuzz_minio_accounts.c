@@ -23,7 +23,8 @@ static void check_key(const S3__AccessKey *key)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct export_file files[ARRAY_LEN(names)];
-    struct import im = {.iam = {.path = "input", .files = files}};
+    static const struct tool_options defaults;
+    struct import im = {.run.options = &defaults, .iam = {.path = "input", .files = files}};
     struct imported_accounts accounts = {0};
     struct bytes input = bytes_of(data, size), text;
 
