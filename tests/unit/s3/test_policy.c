@@ -148,7 +148,8 @@ static void the_table_decides_what_is_valid(void **state)
             const char *name = condition_keys[key].name;
             snprintf(text, sizeof text, POLICY(STATEMENT("Deny", "'*'", "'s3:%s'", "'*'", IF("'Null': {'%s%s': true}"))), a->name, name,
                      name[strlen(name) - 1] == '/' ? "tag" : "");
-            assert_int_equal(parse(text, NULL) == 0, name[0] == 'a' || (a->keys & KEY_BIT(key)) != 0);
+            bool is_global = name[0] == 'a' || strstr(name, "signature") != NULL || key == CONDITION_AUTH_TYPE;
+            assert_int_equal(parse(text, NULL) == 0, is_global || (a->keys & KEY_BIT(key)) != 0);
         }
     }
 }
