@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "cli/restore/info_copy.h"
+#include "gateway/fs/base/conflict_name.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/store/xattr_rows.h"
 #include "gateway/service/outcome.h"
@@ -175,7 +176,8 @@ static int remove_unless_saved(const struct inode_pair *p, struct bytes name)
     struct bytes value;
     struct row_key k;
 
-    if (name.n == 0 || name.n > FS_NAME_MAX || bytes_eq(name, BYTES_LIT(UNFINISHED_XATTR)))
+    if (name.n == 0 || name.n > FS_NAME_MAX || bytes_eq(name, BYTES_LIT(UNFINISHED_XATTR)) ||
+        bytes_eq(name, BYTES_LIT(FS_CONFLICT_XATTR)))
         return 0;
     int rc = saved_map_get(p->tree->source.rows, row_of_key(&k, FS_ROW_XATTR, p->saved->id, name), &arena, &value);
 
@@ -540,6 +542,15 @@ static int rename_into_place(struct worker *w, const struct tree_copy *t, Protob
     return tree_call(w, t, FS_CALL(RENAME, rename, rename), EEXIST, NULL);
 }
 
+static int mark_conflict_copy(const struct inode_pair *p, struct bytes name)
+{
+    Fs__SetXattr *set = FS_MESSAGE(SetXattr, set_xattr, .inode = p->id, .name = fs_binary(BYTES_LIT(FS_CONFLICT_XATTR)));
+
+    if (fs_conflict_number(name) != fs_inode_number(p->saved->id))
+        return 0;
+    return tree_call(p->worker, p->tree, FS_CALL(SET_XATTR, set_xattr, set), 0, NULL);
+}
+
 static int fill_inode(struct inode_pair *p, uint64_t content)
 {
     if (S_ISDIR(p->saved->mode))
@@ -572,7 +583,9 @@ int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *
         return rc;
     p.id = result->inodes[0]->id;
     snprintf(p.collection, sizeof p.collection, "%s", t->collection != NULL ? t->collection : result->collection);
-    rc = fill_inode(&p, saved->content);
+    rc = mark_conflict_copy(&p, to.name);
+    if (rc == 0)
+        rc = fill_inode(&p, saved->content);
     if (rc == 0 && (to.state.info.n != 0 || to.state.is_implicit))
         rc = info_copy_write(w, t, saved, to.state, p.id);
     if (rc == 0 && !is_in_place)

@@ -287,6 +287,20 @@ def a_deleted_bucket_whose_files_are_gone(c):
     backup.fails(c, 1, 'the files that it serves are gone', 's3://site')
 
 
+def a_clone_hides_a_conflict_copy(c):
+    """The copy has another inode there, as it has after a restore."""
+    server.must('fs', 'create', 'team/late')
+    (path := mount / 'late/config').write_text('secret')
+    path.rename(f'{path}.conflict-{path.stat().st_ino}')
+    (mount / 'late/notes.conflict-1').write_text('chosen')
+    server.must('fs', 'snapshot', 'team@late')
+    server.must('fs', 'clone', 'team@late/late', 'team/later')
+    server.must('s3', 'bucket', 'later', '-fs=team/later')
+    c.equal('only the chosen name is a key', s3.keys('later'), ['notes.conflict-1'])
+    next((mount / 'later').glob('config.*')).rename(mount / 'later/config')
+    c.equal('until the copy is renamed', s3.keys('later'), ['config', 'notes.conflict-1'])
+
+
 with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, 'plain') as backup:
     server.must('fs', 'create', 'team')
     server.must('fs', 'create', 'team/web')
@@ -300,5 +314,6 @@ with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, '
         backup.take()
         run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys,
                            a_directory_that_differs, a_hard_link_gets_its_saved_acl, a_file_without_info_is_the_same, another_place,
-                           a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone])
+                           a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone,
+                           a_clone_hides_a_conflict_copy])
 checks.done()

@@ -1,5 +1,6 @@
 #include "gateway/fs/objects/inodes.h"
 
+#include "gateway/fs/base/conflict_name.h"
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/names.h"
 
@@ -16,6 +17,13 @@ static int read_plain_mode(struct fs_txn *t, const struct fs_node *directory, ui
     return rc;
 }
 
+/* The next inode would look like a conflict copy if its name happened to end with its number. */
+static void skip_number_of(struct fs_txn *t, struct bytes name)
+{
+    if (fs_conflict_number(name) == t->counters->last_number + 1)
+        (void)fs_name_reserve_ids(t, 1);
+}
+
 static int create_in(struct fs_txn *t, struct fs_node *directory, struct bytes name, bool is_directory, struct fs_node **out)
 {
     const Fs__Inode *parent = directory->inode;
@@ -29,6 +37,7 @@ static int create_in(struct fs_txn *t, struct fs_node *directory, struct bytes n
     const Fs__Create *create = FS_MESSAGE(Create, create, .mode = type | (wanted & permitted), .masked_bits = wanted & ~permitted,
                                           .uid = parent->uid, .gid = parent->gid);
 
+    skip_number_of(t, name);
     rc = fs_name_create_inode(t, create, directory, out);
     return rc != 0 ? rc : fs_name_add(t, directory, name, *out);
 }
@@ -36,6 +45,7 @@ static int create_in(struct fs_txn *t, struct fs_node *directory, struct bytes n
 /* The new content gets neither the set-ID bits nor the capabilities of the old one. */
 static int replace_in(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *old, struct fs_node **out)
 {
+    skip_number_of(t, name);
     int rc = fs_name_new_inode(t, S_IFREG | (old->inode->mode & ACCESSPERMS), out);
 
     if (rc != 0)

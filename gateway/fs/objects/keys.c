@@ -2,6 +2,7 @@
  * entries, and a read would wait for that record. */
 #include "gateway/fs/objects/keys.h"
 
+#include "gateway/fs/base/conflict_name.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/s3/base/object_key.h"
 
@@ -37,15 +38,31 @@ int object_read_name(struct object_txn *o, uint64_t directory, struct bytes name
     return rc;
 }
 
+static int check_conflict_copy(struct object_txn *o, const struct fs_name *name, bool *out)
+{
+    uint64_t number = fs_conflict_number(name->name);
+    struct row_key k;
+    struct bytes value;
+
+    *out = number == fs_inode_number(name->id);
+    if (*out || number == 0)
+        return 0;
+    int rc = map_get(o->txn->rows.map, row_of_key(&k, FS_ROW_XATTR, name->id, BYTES_LIT(FS_CONFLICT_XATTR)), &value);
+
+    *out = rc == 0;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 int object_name_is_visible(struct object_txn *o, const struct fs_name *name, bool *out)
 {
     struct fs_node *n;
+    bool is_copy;
+    int rc = check_conflict_copy(o, name, &is_copy);
 
-    *out = (S_ISREG(name->type) || S_ISDIR(name->type)) && s3_is_utf8(name->name);
+    *out = rc == 0 && !is_copy && (S_ISREG(name->type) || S_ISDIR(name->type)) && s3_is_utf8(name->name);
     if (!*out || !S_ISDIR(name->type) || name->directory != FS_ROOT_ID || !o->txn->system->has_subvolumes)
-        return 0;
-    int rc = fs_node_follow(o->txn, name->id, &n);
-
+        return rc;
+    rc = fs_node_follow(o->txn, name->id, &n);
     *out = rc == 0 && !fs_is_subvolume_root(n);
     return rc;
 }

@@ -41,7 +41,8 @@ uint64_t object_root(const struct object_txn *o);
 /* Reads the row of a name, but not its inode.  The name is borrowed.  out->id is 0 if the directory has no such name, or if no
  * directory can have it. */
 int object_read_name(struct object_txn *o, uint64_t directory, struct bytes name, struct fs_name *out);
-/* Whether the name is a part of keys.  Links, special files, other subvolumes, and names that are not UTF-8 are not. */
+/* Whether the name is a part of keys.  Links, special files, other subvolumes, conflict copies, and names that are not UTF-8
+ * are not. */
 int object_name_is_visible(struct object_txn *o, const struct fs_name *name, bool *out);
 /* Loads the inode of a visible name.  FS_LEASED. */
 int object_load(struct object_txn *o, const struct fs_name *name, struct fs_node **out);

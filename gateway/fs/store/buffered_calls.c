@@ -5,13 +5,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "gateway/fs/base/conflict_name.h"
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 
-#define SUFFIX_MAX  sizeof ".conflict-18446744073709551615"
+#define SUFFIX_MAX  sizeof(FS_CONFLICT_INFIX "18446744073709551615")
 #define PURGED_NAME "purged" /* for the copy of a file whose name is no longer known */
 #define SHARED_BITS ((uint32_t)(S_IRWXG | S_IRWXO))
 #define SET_ID_BITS ((uint32_t)(S_ISUID | S_ISGID))
@@ -77,7 +78,7 @@ static int report_skipped(struct fs_txn *t)
 static int conflict_name(struct fs_txn *t, struct bytes name, uint64_t id, struct bytes *out)
 {
     char suffix[SUFFIX_MAX];
-    size_t suffix_bytes = (size_t)snprintf(suffix, sizeof suffix, ".conflict-%" PRIu64, fs_inode_number(id));
+    size_t suffix_bytes = (size_t)snprintf(suffix, sizeof suffix, FS_CONFLICT_INFIX "%" PRIu64, fs_inode_number(id));
     size_t kept = min_u64(name.n, FS_NAME_MAX - suffix_bytes);
     char *text = arena_alloc(&t->arena, kept + suffix_bytes);
 

@@ -2,6 +2,7 @@
 #include "tests/unit/bench/unit.h"
 
 #include <endian.h>
+#include <inttypes.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 
@@ -359,6 +360,45 @@ static void bad_keys_change_nothing(void **state)
     assert_int_equal(put(arena_printf(&rig.arena, "x/%0256d", 0), 1), S3_KEY_TOO_LONG);
     assert_string_equal(keys(), "directory/x file ");
     assert_non_null(inode_at(top, "pipe"));
+}
+
+/* Returns the name that the holder would have given it as a conflict copy. */
+static const char *make_conflict_copy(uint32_t type)
+{
+    const char *name = arena_printf(&rig.arena, "f.conflict-%" PRIu64, fs_inode_number(rig_make(top, "f", type)));
+
+    rig_rename(top, "f", top, name);
+    return name;
+}
+
+static void a_conflict_copy_is_no_object_until_it_is_renamed(void **state)
+{
+    const char *file = make_conflict_copy(S_IFREG);
+    const char *directory = make_conflict_copy(S_IFDIR);
+    const char *below = arena_printf(&rig.arena, "%s/x", directory);
+
+    (void)state;
+    rig_make(rig_lookup(top, directory)->inodes[0]->id, "x", S_IFREG);
+    assert_string_equal(keys(), "");
+    assert_int_equal(get(file)->error, S3_NO_SUCH_KEY);
+    assert_int_equal(get(below)->error, S3_NO_SUCH_KEY);
+    assert_int_equal(put(file, 1), S3_KEY_CONFLICT);
+    delete_key(file);
+    delete_key(below);
+    rig_rename(top, file, top, "a");
+    rig_rename(top, directory, top, "b");
+    assert_string_equal(keys(), "a b/ b/x ");
+}
+
+static void a_name_that_resembles_a_conflict_copy_is_a_key(void **state)
+{
+    uint64_t last = fs_inode_number(rig_make(top, "a.conflict-1", S_IFREG));
+    const char *next = arena_printf(&rig.arena, "b.conflict-%" PRIu64, last + 1);
+
+    (void)state;
+    assert_int_equal(get("a.conflict-1")->error, S3_OK);
+    assert_int_equal(put(next, 1), S3_OK);
+    assert_int_equal(get(next)->error, S3_OK);
 }
 
 static void the_root_does_not_reach_into_subvolumes(void **state)
@@ -747,6 +787,8 @@ int main(void)
         TEST(a_key_returns_to_the_directory_that_has_taken_its_name),
         TEST(the_largest_keys_of_directories_fit_in_transactions),
         TEST(bad_keys_change_nothing),
+        TEST(a_conflict_copy_is_no_object_until_it_is_renamed),
+        TEST(a_name_that_resembles_a_conflict_copy_is_a_key),
         TEST(the_root_does_not_reach_into_subvolumes),
         TEST(the_largest_calls_fit_in_a_transaction),
         TEST(conditions_see_the_changes_of_a_mount),
