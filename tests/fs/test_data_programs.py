@@ -4,8 +4,6 @@ It cannot be simulated, because it runs other programs on the kernel's FUSE.
 tier: slow"""
 import contextlib
 import os
-import pathlib
-import re
 import subprocess
 import sys
 import zlib
@@ -19,7 +17,7 @@ from kit.fs.traffic import MIB, fetched_mib, isolate_network, read_costs
 from kit.s3.client import ADMIN, Client
 from kit.s3.programs import OFFLINE
 from kit.s3.servers import S3Server
-from kit.system import ROOT, temp_dir
+from kit.system import temp_dir
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
@@ -196,10 +194,9 @@ def an_lmdb_commit_beside_another_host_fails_and_changes_nothing(c, options):
         c.equal('the other host sees the commit', [reader(opening(b, 'readonly=True')), reader('keys()')], ['True', "b'ab'"])
 
 
-def mpich_writes_one_file_with_the_setting_of_the_manual(c):
-    name, value = re.search(r'`(ROMIO_\w+)=(\S+)`', pathlib.Path(ROOT, 'docs/file-system.md').read_text()).groups()
+def mpich_writes_one_file_without_a_setting(c):
     library, headers = (next(MPICH.rglob(x)) for x in ('libmpich.so.12', 'mpi.h'))
-    environment = {**ENVIRONMENT, 'LD_LIBRARY_PATH': str(library.parent), 'UCX_TLS': 'self,sm', name: value}
+    environment = {**ENVIRONMENT, 'LD_LIBRARY_PATH': str(library.parent), 'UCX_TLS': 'self,sm'}
     program = temp_dir() + '/write'
     subprocess.run(['cc', '-o', program, f'-I{headers.parent}', f'-Wl,-rpath-link,{library.parent}', '-x', 'c', '-', '-x', 'none', library],
                    input=MPI_IO, text=True, check=True)
@@ -227,5 +224,5 @@ with FsServer(o.dfs).up() as server, mounted(server, server.create('home'), 2) a
                        *((lmdb_has_many_readers_or_one_writer, x) for x in ('subdir=True', 'subdir=False', 'writemap=True')),
                        *((an_lmdb_commit_beside_another_host_fails_and_changes_nothing, x) for x in (
                            'sync=True', 'sync=False', 'writemap=True', 'writemap=True, sync=False', 'writemap=True, map_async=True')),
-                       mpich_writes_one_file_with_the_setting_of_the_manual, the_common_runtime_downloads_objects])
+                       mpich_writes_one_file_without_a_setting, the_common_runtime_downloads_objects])
 checks.done()

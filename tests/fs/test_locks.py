@@ -45,6 +45,12 @@ def read_under_lock(kind):
         return (other / 'data').read_bytes()
 
 
+def catch_up(mount):
+    """A lock brings all open files of a mount up to date."""
+    with opened(mount / 'unused') as fd:
+        fcntl.flock(fd, fcntl.LOCK_SH)
+
+
 def evict(mount):
     clients = json.loads(gateway.must('clients', 'home', '-json'))['Clients']
     gateway.must('evict', 'home', next(x['Id'] for x in clients if x['MountPoint'] == str(mount.path)))
@@ -165,6 +171,38 @@ lockf(lock, fcntl.LOCK_EX, 1, 77); os._exit(table[8])""")
     c.equal('it sees the id of the new transaction', reader.thaw().status(), 7)
 
 
+def a_reader_without_the_marker_gets_no_later_state(c, name, lock_name):
+    """As LMDB on a read-only mount.  A file whose lock file is another program's goes on showing the changes."""
+    (other / name).write_bytes(b'old')
+    (other / lock_name).write_bytes(LMDB_LOCK_FILE if name != 'log' else b'1234')
+    with opened(hosts['key'] / name, os.O_RDONLY) as fd:
+        c.equal('at first', os.pread(fd, 3, 0), b'old')
+        (other / name).chmod(0o600)
+        catch_up(hosts['key'])
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        c.equal('after a change of attributes', os.pread(fd, 3, 0), b'old')
+        with opened(other / name) as writer:
+            os.write(writer, b'new')
+        catch_up(hosts['key'])
+        if name == 'log':
+            c.equal('after a write', os.pread(fd, 3, 0), b'new')
+        else:
+            c.equal('after a write', error_of(os.pread, fd, 3, 0), errno.EIO)
+            c.equal('another descriptor would fill the same pages', error_of((hosts['key'] / name).read_bytes), errno.EIO)
+    c.ok('after the close', eventually(lambda: error_of((hosts['key'] / name).read_bytes) == 0))
+    c.equal('the new state', (hosts['key'] / name).read_bytes(), b'new')
+
+
+def a_reader_may_take_the_marker_after_its_open(c):
+    """As LMDB does with MDB_RDONLY, before it reads anything."""
+    (other / 'early').write_bytes(b'old')
+    (other / 'early-lock').write_bytes(LMDB_LOCK_FILE)
+    with opened(hosts['key'] / 'early', os.O_RDONLY) as fd, opened(hosts['key'] / 'early-lock') as lock:
+        (other / 'early').write_bytes(b'new')
+        fcntl.lockf(lock, fcntl.LOCK_SH, 1)
+        c.equal('it reads the state at the lock', os.pread(fd, 3, 0), b'new')
+
+
 def a_mapping_outlives_the_thread_that_closes_the_lock(c):
     """The lock file is mapped too, so that its release comes when that thread has ended."""
     user = job(hosts['plain'], 'flock', f"""
@@ -258,6 +296,8 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
                            closing_duplicates_during_reads_keeps_no_request_waiting,
                            each_host_has_its_own_table_of_lmdb_readers, a_table_of_readers_outlasts_many_writes_and_hides_none,
                            *((a_reader_of_lmdb_follows_a_writer_that_makes_no_claim, restarts) for restarts in (False, True)),
-                           a_mapping_outlives_the_thread_that_closes_the_lock,
+                           *((a_reader_without_the_marker_gets_no_later_state, *x) for x in (
+                               ('data.mdb', 'lock.mdb'), ('flat', 'flat-lock'), ('log', 'log-lock'))),
+                           a_reader_may_take_the_marker_after_its_open, a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

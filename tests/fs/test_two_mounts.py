@@ -22,7 +22,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.fs import trees
-from kit.fs.mounts import Mount, c_call, error_of, isolate, kernels_size, mounted, opened
+from kit.fs.mounts import Mount, c_call, error_of, isolate, kernel_version, kernels_size, mounted, opened
 from kit.fs.servers import FsServer
 from kit.system import free_port, run
 from kit.wait import PATIENCE_S, eventually
@@ -351,6 +351,56 @@ def writers_of_different_bytes_share_a_page(c):
     c.ok('on both', (a / 'f').read_bytes() == (b / 'f').read_bytes() == (b'a' * 100 + b'b' * 100) * 100)
 
 
+def writers_rewrite_regions_in_turn(c):
+    """As MPI-IO does without a lock: each reads a region, adds its own pieces, and writes all of it back."""
+    a, b = directories(c)
+    piece, pieces = 5000, 12
+    with opened(a / 'f') as first:
+        os.pwrite(first, b'\1' * piece, 0)  # it is buffered when the other host opens the file
+        with opened(b / 'f') as second:
+            for n in range(1, pieces):
+                fd = (first, second)[n % 2]
+                os.pwrite(fd, os.pread(fd, n * piece, 0).ljust(n * piece, b'\0') + bytes([n + 1]) * piece, 0)
+            wanted = b''.join(bytes([n + 1]) * piece for n in range(pieces))
+            c.ok('no piece is lost', os.pread(first, 1 << 20, 0) == os.pread(second, 1 << 20, 0) == wanted)
+            os.ftruncate(second, 3)
+            c.equal('a truncation shows at once too', (os.fstat(first).st_size, os.pread(first, 10, 0)), (3, b'\1\1\1'))
+
+
+def writers_see_each_other_after_a_barrier(c):
+    """Both write to the same page at the same time, which the kernel may keep locked meanwhile."""
+    a, b = directories(c)
+    barrier = threading.Barrier(2, timeout=PATIENCE_S)
+
+    def count_misses(writer, path):
+        misses = 0
+        with opened(path) as fd:
+            barrier.wait()
+            for n in range(1, 41):
+                os.pwrite(fd, bytes([n]) * 100, n // 2 * 4096 + writer * 100)
+                barrier.wait()
+                misses += os.pread(fd, 200, n // 2 * 4096) != bytes([n]) * 200
+                barrier.wait()
+        return misses
+    c.equal('every time', at_once(count_misses, a / 'f', b / 'f'), [0, 0])
+
+
+def only_a_second_writer_ends_the_buffering(c):
+    a, b = directories(c)
+
+    def commits_of_100_writes(fd):
+        before = metric(metrics_address, 'dfs_fs_calls_total', {'kind': 'change'})
+        for n in range(100):
+            os.pwrite(fd, b'x', n)
+        return metric(metrics_address, 'dfs_fs_calls_total', {'kind': 'change'}) - before
+    with opened(a / 'f') as fd:
+        with opened(b / 'f', os.O_RDONLY), opened(b / 'f', APPEND):
+            c.ok('not a reader or an appender', commits_of_100_writes(fd) < 50)
+        with opened(b / 'f'):
+            c.ok('a writer does', commits_of_100_writes(fd) >= 100)
+        c.ok('until it has closed the file', eventually(lambda: commits_of_100_writes(fd) < 50))
+
+
 def overlapping_writes_leave_a_whole_file(c):
     a, b = directories(c)
     block, blocks = 16384, 24
@@ -471,7 +521,8 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,
-            directories_cannot_be_moved_into_each_other, a_listing_survives_changes,
+            writers_rewrite_regions_in_turn, *[writers_see_each_other_after_a_barrier] * (kernel_version() >= (6, 6)),
+            only_a_second_writer_ends_the_buffering, directories_cannot_be_moved_into_each_other, a_listing_survives_changes,
             *[a_file_shrinks_while_it_is_read, a_file_shrinks_between_locks_while_it_is_read] * WHOLE,
             *((case, kind) for case in (a_lock_guards_a_counter, a_close_releases_a_lock) for kind in ('flock', 'lockf'))])
     status, output = server.fs('check')

@@ -33,6 +33,7 @@ FILES = 100
 SILENCE_S = 10  # after which other hosts go on without a mount's backlog
 IDLE_S = 3  # after which a mount has ended its period
 GRANT_S = 60  # after which the grant of a silent mount is closed, with SHORT_INTERVALS
+WRITER_LEASE_S = 3
 THREADS = 16
 CHANGES_MAX, BYTES_MAX = 4096, 4 << 20
 _numbers = itertools.count()
@@ -411,6 +412,47 @@ def a_new_holder_gets_the_backlog(c):
         c.ok('the mount buffers again', changing_calls(lambda: [a.mkdir(f'{top}/{i}') for i in range(FILES)]) <= FILES / 10)
 
 
+def see_each_other(c, what, a, b):
+    """Both have the same short file open."""
+    for writer, reader in (a, b), (b, a), (a, b):
+        writer.write(content := rng.randbytes(8))
+        c.equal(what, reader.read(), content)
+
+
+def writers_of_one_file_see_each_other(c):
+    """The first has created the file without a call."""
+    with buffering() as a, buffering() as b:
+        name = new_directory(a) + '/shared'
+        with a.opened(name, os.O_CREAT | os.O_RDWR):
+            a.write(b'buffered')
+            with b.opened(name, os.O_RDWR):
+                c.equal('the open waits for the buffer', b.read(), b'buffered')
+                see_each_other(c, 'at once', a, b)
+                time.sleep(4 * WRITER_LEASE_S)
+                see_each_other(c, 'after a pause', a, b)
+                server.kill()
+                server.up()
+                see_each_other(c, 'at a new holder', a, b)
+                with frozen(b.mount):
+                    c.ok('a silent writer delays the other', 1 < seconds_of(lambda: a.write(b'x')) < WRITER_LEASE_S + 1)
+                    c.ok('only once', seconds_of(lambda: a.write(b'y')) < 0.1)
+                time.sleep(1)
+                see_each_other(c, 'after its return', a, b)
+
+
+def no_open_for_writing_passes_another_writer(c):
+    """An exclusive lease on the directory would let the second open the file without a call."""
+    with buffering() as a, mounted() as b:
+        a.write_file(name := (top := new_directory(a)) + '/shared', b'old')
+        with b.opened(name, os.O_RDWR):
+            for n in range(10):
+                time.sleep(1)
+                a.list(top)
+                a.write_file(f'{top}/{n}', b'')
+            with a.opened(name, os.O_RDWR):
+                see_each_other(c, 'at once', a, b)
+
+
 def a_needle_is_stored_again_if_its_grant_closes(c):
     content = rng.randbytes(100_000)
     with FsServer(o.dfs, env=SHORT_INTERVALS, name='hasty').up() as hasty:
@@ -463,6 +505,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
-                       a_steady_stream_fills_its_batches,
+                       a_steady_stream_fills_its_batches, writers_of_one_file_see_each_other, no_open_for_writing_passes_another_writer,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

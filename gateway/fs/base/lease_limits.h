@@ -18,4 +18,10 @@
 #define FS_CLIENT_DIRECTORIES_MAX (FS_LEASES_MAX / 4)
 #define FS_CLIENT_RECALLS_MAX     1024u
 
+/* The leases of writers (store/sharing.h) have a further table with those two limits.  One lasts longer than a mount's pages do
+ * when the holder is silent. */
+#define FS_WRITER_LEASE_MS    3000u
+#define FS_WRITTEN_INODES_MAX 16384u /* that one mount renews */
+#define FS_ANY_VERSION        1u     /* the lowest that a writer can await or confirm */
+
 #endif

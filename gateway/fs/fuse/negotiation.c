@@ -19,6 +19,7 @@
 #define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4)  /* an older kernel ignores it */
 #define FLAGS2_ALLOW_IDMAP          (1u << 8)  /* likewise */
 #define MINOR_WITH_EXPIRY           38u        /* of the protocol; Linux 6.2 */
+#define MINOR_WITH_DIRECT_MMAP      39u        /* Linux 6.6 */
 
 /* The body is a fuse_init_out, which has no flags2 in the headers before Linux 5.17, as on Ubuntu 22.04. */
 struct init_response {
@@ -81,6 +82,7 @@ int negotiation_run(struct fuse_channel *c, struct fuse_buf *buffer)
         return DFS_EPROTO;
     c->has_extended_setxattr = (offer->flags & FUSE_SETXATTR_EXT) != 0;
     c->expires_names = offer->minor >= MINOR_WITH_EXPIRY;
+    c->maps_any_handle = offer->minor >= MINOR_WITH_DIRECT_MMAP;
     int file = memfd_create("init", MFD_CLOEXEC);
     if (file == -1)
         return dfs_err_from_errno(errno);

@@ -453,6 +453,7 @@ static void on_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file
     if (r == NULL)
         return;
     warn_of_export(r->channel, r->core.thread);
+    r->core.maps_any_handle = r->channel->maps_any_handle;
     mount_open(r->channel->mount, &r->core, id_of(r, node), file->flags);
 }
 
@@ -460,8 +461,10 @@ static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 {
     struct fuse_request *r = request_new(req, respond_created, 0);
 
-    if (r != NULL)
-        mount_create(r->channel->mount, &r->core, id_of(r, parent), name, mode, file->flags);
+    if (r == NULL)
+        return;
+    r->core.maps_any_handle = r->channel->maps_any_handle;
+    mount_create(r->channel->mount, &r->core, id_of(r, parent), name, mode, file->flags);
 }
 
 static void on_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)

@@ -16,10 +16,11 @@ struct fuse_channel {
     struct mount *mount; /* NULL once the unmount has begun */
     uint64_t root;       /* the id that the kernel calls FUSE_ROOT_ID */
     const char *mount_point;
-    uint32_t connection; /* see kernel_connection_at() */
-    bool has_one_user;   /* see MOUNT_ONE_USER */
-    bool caches_names;   /* the kernel may */
-    bool expires_names;  /* it can end the timeout of a name without removing it */
+    uint32_t connection;  /* see kernel_connection_at() */
+    bool has_one_user;    /* see MOUNT_ONE_USER */
+    bool caches_names;    /* the kernel may */
+    bool expires_names;   /* it can end the timeout of a name without removing it */
+    bool maps_any_handle; /* see mount_request */
     bool rejects_changes;
     bool allows_id_mappings;    /* see MOUNT_IDMAP */
     bool has_extended_setxattr; /* see negotiation.c */

@@ -10,6 +10,7 @@
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/private_pages.h"
 #include "gateway/fs/mount/privileges.h"
+#include "gateway/fs/mount/sharing.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "gateway/fs/mount/writers.h"
 #include "needle/check.h"
@@ -105,6 +106,11 @@ static struct mount_attributes with_time(struct mount_attributes a, struct times
     return a;
 }
 
+static void end_resize(struct operation *op)
+{
+    operation_end(op, 0);
+}
+
 /* This must not wait for an invalidation, because the kernel holds the writes of dirty pages back during a truncation. */
 static void on_resized(struct operation *op, const struct outcome *outcome)
 {
@@ -112,9 +118,16 @@ static void on_resized(struct operation *op, const struct outcome *outcome)
         operation_send(op);
         return;
     }
-    if (outcome->error == 0)
-        op->request->entry = vnode_shown_entry(op->mount, outcome->vnode);
-    operation_end(op, outcome->error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    op->request->entry = vnode_shown_entry(op->mount, outcome->vnode);
+    if (op->vnode == NULL && outcome->vnode->file != NULL)
+        operation_use_vnode(op, outcome->vnode);
+    if (op->vnode != NULL && op->vnode->file->has_other_writers) /* they may change the size during the wait */
+        op->request->entry.timeout_ms = 0;
+    sharing_publish(op, false, end_resize);
 }
 
 static void prepare_resize(struct operation *op, uint64_t id, struct mount_attributes a, bool only_grows,
@@ -347,8 +360,10 @@ static void continue_allocation(struct operation *op)
     Fs__Punch *punch = FS_MESSAGE(Punch, punch, .inode = op->vnode->id, .offset = a->offset, .length = a->unpunched_bytes,
                                   .attributes = &attributes);
 
-    if (op->handle->error != 0 || (a->unpunched_bytes == 0 && (a->mode & FALLOC_FL_KEEP_SIZE) != 0)) {
+    if (op->handle->error != 0) {
         operation_end(op, op->handle->error);
+    } else if (a->unpunched_bytes == 0 && (a->mode & FALLOC_FL_KEEP_SIZE) != 0) {
+        sharing_publish(op, false, end_resize);
     } else if (held_writes_error(op->vnode) != 0) {
         operation_end(op, held_writes_error(op->vnode));
     } else if (a->unpunched_bytes > 0) {

@@ -8,6 +8,7 @@
 #include "gateway/fs/base/buffering.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/periods.h"
+#include "gateway/fs/mount/sharing.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -637,7 +638,10 @@ static void start_batch(struct batch_call *batch, ProtobufCBinaryData *calls)
     Fs__Call *call = FS_CALL(BATCH, batch, message);
 
     call->period = m->period.number;
+    if (batch->ends_period) /* it may have opened them without a call */
+        sharing_list_files(m, call);
     operation_call(&batch->op, call, on_batch);
+    free(call->written_inodes);
 }
 
 static void start_piece(struct batch_call *batch, const struct buffered_change *c)

@@ -26,12 +26,40 @@ struct claim {
     char data[];
 };
 
-void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *result)
+/* With MDB_RDONLY, LMDB opens the data file before it takes the marker, but reads it only afterwards. */
+static void guard_handles(const struct vnode *database, uint32_t thread)
+{
+    struct mount_handle *h;
+
+    if (database == NULL || database->file == NULL)
+        return;
+    LIST_FOREACH (h, &database->file->handles, link) {
+        if (h->thread == thread) {
+            h->is_guarded = true;
+            break; /* the newest comes first */
+        }
+    }
+}
+
+bool claims_may_have_torn_reader(const struct open_file *f)
+{
+    const struct mount_handle *h;
+
+    if (f->kind == FILE_UNCHANGED || f->kind == FILE_ORDINARY)
+        return false;
+    LIST_FOREACH (h, &f->handles, link)
+        if (h->has_missed_change && !h->is_released && !h->is_guarded)
+            return true;
+    return false;
+}
+
+void claims_note_lock(struct mount *m, struct open_file *f, uint32_t thread, const Fs__Result *result)
 {
     if (result->database == 0) {
         f->is_for_one_mount |= result->is_for_one_mount;
         return;
     }
+    guard_handles(vnode_find(m, result->database), thread);
     private_pages_begin(m, f);
     claims_forget(f);
     f->is_for_one_mount = result->is_for_one_mount;

@@ -5,8 +5,10 @@
 
 #include "gateway/fs/mount/quota.h"
 
-/* Takes in the result that has granted a lock on the file. */
-void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *result);
+/* Takes in the result that has granted that thread a lock on the file. */
+void claims_note_lock(struct mount *m, struct open_file *f, uint32_t thread, const Fs__Result *result);
+/* Whether the file may be a database that another mount has written while a handle without a marker was open. */
+bool claims_may_have_torn_reader(const struct open_file *f);
 
 /* Call it when the file has lost its last lock. */
 static inline void claims_forget(struct open_file *f)

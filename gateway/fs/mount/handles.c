@@ -18,6 +18,7 @@
 #include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/predictions.h"
+#include "gateway/fs/mount/sharing.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -31,7 +32,9 @@ struct opening {
     struct operation op;
     int flags;
     uint64_t arrived_ms;
-    bool may_be_repeated; /* by the kernel, after ESTALE */
+    uint64_t closed_notices; /* of the mount, at that time */
+    operation_step *joined;  /* what follows join_writers() */
+    bool may_be_repeated;    /* by the kernel, after ESTALE */
     uint32_t name_hash;
     struct entry_name name; /* of a new file */
     struct name_change change;
@@ -104,12 +107,30 @@ static bool writes(int flags)
 
 static bool caches_io(const struct mount_handle *h)
 {
-    return S_ISREG(h->vnode->mode) && !h->appends;
+    return S_ISREG(h->vnode->mode) && !h->bypasses_pages;
 }
 
 static bool uses_pages(const struct mount_handle *h)
 {
     return caches_io(h) || h->may_be_mapped;
+}
+
+/* The holder orders appends, and the clients of an NFS server have caches of their own. */
+static bool overwrites(const struct opening *o)
+{
+    return writes(o->flags) && (o->flags & O_APPEND) == 0 && export_server_of(o->op.mount, o->op.request) == NFS_SERVER_NONE;
+}
+
+static void count_pages(const struct mount_handle *h)
+{
+    h->vnode->file->paged_handles += uses_pages(h);
+    h->vnode->file->cached_io_handles += caches_io(h);
+}
+
+static void uncount_pages(const struct mount_handle *h)
+{
+    h->vnode->file->paged_handles -= uses_pages(h);
+    h->vnode->file->cached_io_handles -= caches_io(h);
 }
 
 /* The operation has one reference to the handle, and its caller the other. */
@@ -123,15 +144,18 @@ static int add_handle(struct opening *o, struct vnode *v)
         free(h);
         return ENOMEM;
     }
-    *h = (struct mount_handle){.vnode = v, .references = 2, .is_writable = writes(o->flags)};
+    *h = (struct mount_handle){.vnode = v, .references = 2, .is_writable = writes(o->flags), .thread = o->op.request->thread};
     h->appends = h->is_writable && (o->flags & O_APPEND) != 0;
+    h->bypasses_pages = h->appends;
+    h->overwrites = overwrites(o);
     h->is_shared = h->is_writable && export_server_of(o->op.mount, o->op.request) != NFS_SERVER_NONE;
     h->may_be_mapped = (o->flags & O_ACCMODE) == O_RDWR;
     TAILQ_INIT(&h->read_ahead.ranges);
     LIST_INSERT_HEAD(&v->file->handles, h, link);
     v->file->open_handles++;
-    v->file->paged_handles += uses_pages(h);
-    v->file->cached_io_handles += caches_io(h);
+    count_pages(h);
+    if (h->overwrites)
+        sharing_add_handle(o->op.mount, v->file);
     if (v->links == 0)
         vnode_report_unnamed(o->op.mount, v);
     o->op.handle = h;
@@ -140,10 +164,32 @@ static int add_handle(struct opening *o, struct vnode *v)
     return 0;
 }
 
+/* A write through the pages may keep one locked while it waits for the other writers, whose own writes wait for its invalidation.
+ */
+static void on_writers_joined(struct operation *op)
+{
+    if (op->vnode->file->has_other_writers && op->request->maps_any_handle) {
+        uncount_pages(op->handle);
+        op->handle->bypasses_pages = true;
+        count_pages(op->handle);
+    }
+    CONTAINER_OF(op, struct opening, op)->joined(op);
+}
+
+/* Resumes an open that has its handle, at once unless the handle overwrites and another mount may do so too. */
+static void join_writers(struct opening *o, bool has_others, operation_step *resume)
+{
+    o->joined = resume;
+    if (o->op.handle->overwrites && (has_others || o->closed_notices != o->op.mount->closed_notices))
+        sharing_await_writers(&o->op, on_writers_joined);
+    else
+        resume(&o->op);
+}
+
 static void end_opened(struct operation *op)
 {
     op->request->handle = op->handle;
-    op->request->bypasses_pages = op->handle->appends;
+    op->request->bypasses_pages = op->handle->bypasses_pages;
     op->request->keeps_pages = op->vnode->has_known_pages;
     operation_end(op, 0);
 }
@@ -206,13 +252,14 @@ static void await_kernel(struct operation *op)
 
 static void on_opened(struct operation *op, const struct outcome *outcome)
 {
+    struct opening *o = CONTAINER_OF(op, struct opening, op);
     struct file_layout *layout;
 
-    if (!admit(CONTAINER_OF(op, struct opening, op), outcome->error, outcome->vnode))
+    if (!admit(o, outcome->error, outcome->vnode))
         return;
     if (file_layout_decode(outcome->result->layout, 0, &layout) == 0)
         vnode_keep_layout(op->mount, op->vnode, outcome->result->inodes[0]->version, outcome->result->feed, layout);
-    await_kernel(op);
+    join_writers(o, outcome->result->has_other_writers, await_kernel);
 }
 
 static struct opening *begin_opening(struct mount *m, struct mount_request *r, int flags, bool creates)
@@ -224,6 +271,7 @@ static struct opening *begin_opening(struct mount *m, struct mount_request *r, i
     leased_names_note_request(&m->names, r->thread);
     o->flags = flags;
     o->arrived_ms = mount_now_ms(m);
+    o->closed_notices = m->closed_notices;
     o->may_be_repeated = m->export == NULL && is_first_attempt(m, r->thread, creates);
     if ((creates || writes(flags)) && (m->options.rejects_changes || m->is_snapshot)) {
         operation_end(&o->op, EROFS);
@@ -278,6 +326,7 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
     bool wants_extents = (flags & O_ACCMODE) != O_WRONLY && !pace_is_limited(m); /* contents in them would be charged */
     Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = wants_extents ? FIRST_EXTENTS : 0);
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, get);
+    Fs__Sharing sharing = FS__SHARING__INIT;
     Fs__DirectoryRequest request;
 
     if (o == NULL)
@@ -298,6 +347,7 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
     if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */
         o->op.vnode = v;
     call->opens = needed_rights(flags);
+    call->sharing = overwrites(o) ? &sharing : NULL;
     operation_call(&o->op, call, on_opened);
 }
 
@@ -310,6 +360,12 @@ static void end_created(struct operation *op)
     end_opened(op);
 }
 
+static void renew_taken_pages(struct operation *op)
+{
+    vnode_outdate(op->mount, op->vnode);
+    operation_await_invalidation(op, end_created);
+}
+
 static void on_taken_file_ready(struct operation *op, const struct outcome *outcome)
 {
     if (outcome->error == 0 && outcome->result->has_more) {
@@ -317,8 +373,7 @@ static void on_taken_file_ready(struct operation *op, const struct outcome *outc
     } else if (outcome->error == 0) {
         if (op->changes)
             lost_writes_remove(&op->mount->lost, op->vnode->id, 0, FS_FILE_BYTES_MAX);
-        vnode_outdate(op->mount, op->vnode);
-        operation_await_invalidation(op, end_created);
+        sharing_publish(op, false, renew_taken_pages);
     } else {
         mount_release(op->mount, op->handle);
         operation_end(op, outcome->error);
@@ -341,23 +396,40 @@ static int add_taken_handle(struct opening *o, struct vnode *v)
     return add_handle(o, v);
 }
 
+static void prepare_taken_file(struct operation *op)
+{
+    struct opening *o = CONTAINER_OF(op, struct opening, op);
+    const struct vnode *v = op->vnode;
+    Fs__Attributes attributes = commits_encode_attributes(&(struct mount_attributes){.mask = FS_SET_MTIME, .mtime = o->op.time});
+    Fs__Resize *truncation = FS_MESSAGE(Resize, resize, .inode = v->id, .attributes = &attributes);
+    Fs__Call *opening = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = v->id));
+
+    opening->opens = needed_rights(o->flags);
+    operation_prepare(&o->op, (o->flags & O_TRUNC) != 0 ? FS_CALL(RESIZE, resize, truncation) : opening, on_taken_file_ready);
+    commits_await(&o->op, send_for_taken_file);
+}
+
 /* Another host has created the file since the lookup, and the kernel would not try again.  It believes that the file is new, so it
  * neither checks the permissions nor truncates. */
 static void open_taken_file(struct opening *o, struct vnode *v)
 {
     int error = add_taken_handle(o, v);
-    Fs__Attributes attributes = commits_encode_attributes(&(struct mount_attributes){.mask = FS_SET_MTIME, .mtime = o->op.time});
-    Fs__Resize *truncation = FS_MESSAGE(Resize, resize, .inode = v->id, .attributes = &attributes);
-    Fs__Call *opening = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = v->id));
 
     if (error != 0) {
         operation_end(&o->op, error);
         return;
     }
     v->name_hash = o->name_hash;
-    opening->opens = needed_rights(o->flags);
-    operation_prepare(&o->op, (o->flags & O_TRUNC) != 0 ? FS_CALL(RESIZE, resize, truncation) : opening, on_taken_file_ready);
-    commits_await(&o->op, send_for_taken_file);
+    join_writers(o, true, prepare_taken_file);
+}
+
+/* Another mount may have written the file already, and then the entry is outdated. */
+static void end_new_file(struct operation *op)
+{
+    if (op->vnode->file->has_other_writers || op->vnode->size != 0)
+        renew_taken_pages(op);
+    else
+        end_opened(op);
 }
 
 static void on_created(struct operation *op, const struct outcome *outcome)
@@ -384,7 +456,7 @@ static void on_created(struct operation *op, const struct outcome *outcome)
     op->handle->new_until_ms = mount_now_ms(op->mount) + NEW_FILE_MS;
     op->request->entry =
         vnode_named_entry(op->mount, op->vnode, outcome->result->feed, op->request->thread, o->name.directory, o->name.text);
-    end_opened(op);
+    join_writers(o, false, end_new_file);
 }
 
 void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, uint32_t mode, int flags)
@@ -396,12 +468,15 @@ void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, 
     Fs__Create *create =
         FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)),
                    .mode = S_IFREG | (mode & ALLPERMS & ~r->umask), .masked_bits = mode & r->umask, .uid = r->uid, .gid = r->gid);
+    Fs__Call *call = FS_CALL(CREATE, create, create);
+    Fs__Sharing sharing = FS__SHARING__INIT;
 
+    call->sharing = overwrites(o) ? &sharing : NULL;
     entry_name_set(&o->name, directory, name);
     o->name_hash = vnode_name_hash(directory, name);
     o->change = (struct name_change){.kind = NAME_IS_ADDED, .directory = directory, .name = o->name.text};
     (void)directories_begin_change(&o->op, &o->change, false);
-    operation_call(&o->op, FS_CALL(CREATE, create, create), on_created);
+    operation_call(&o->op, call, on_created);
 }
 
 /* ---- releasing ---- */
@@ -413,8 +488,9 @@ void handle_end(struct mount *m, struct mount_handle *h)
     h->vnode->file->open_handles--;
     if (h->vnode->file->open_handles == 0)
         vnode_report_unnamed(m, h->vnode);
-    h->vnode->file->paged_handles -= uses_pages(h);
-    h->vnode->file->cached_io_handles -= caches_io(h);
+    uncount_pages(h);
+    if (h->overwrites)
+        sharing_remove_handle(h->vnode->file);
     read_ahead_clear(m, &h->read_ahead);
     read_window_end(&h->read_ahead.window, &m->read_account);
     directory_cursor_free(m, h->cursor);

@@ -276,7 +276,7 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
         send_lock(op);
     } else if (outcome->error == 0) {
         lock_owner_add(op->mount, a->spare, op->handle, &a->lock, a->thread);
-        claims_note_lock(op->mount, op->vnode->file, outcome->result);
+        claims_note_lock(op->mount, op->vnode->file, a->thread, outcome->result);
         a->spare = NULL;
         a->waiter_id = 0;
         operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id)), on_refreshed);

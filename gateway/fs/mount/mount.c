@@ -52,6 +52,8 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
         m->has_exclusion = m->options.exclusive_owner != 0;
         m->polled_ms = mount_now_ms(m);
         m->reported_ms = 0;
+        if (!LIST_EMPTY(&m->written_files)) /* the watch renews their leases */
+            mount_watch_leases(m, FS_WATCH_MS);
         operations_resume(&m->unregistered, 0);
     } else {
         const char *reason = outcome->result->reason;

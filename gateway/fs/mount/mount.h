@@ -151,6 +151,7 @@ struct mount_request {
     uint32_t umask;                  /* for the mode of a new inode */
     bool is_squashed, loses_group_0; /* see mount_squash() */
     bool is_privileged;              /* for mount_serve_user(): the caller has root's rights, whatever its uid is */
+    bool maps_any_handle;            /* for an open: the caller can also map a handle that bypasses the pages */
     bool keeps_set_gid;              /* for mount_set_acl(): the kernel has found the user in the file's group, or privileged */
 
     /* The results, as each function names them. */

@@ -48,6 +48,10 @@ struct operation {
     struct name_change *name_change; /* see directories_begin_change() */
     operation_step *release;         /* frees its own state; may be NULL */
 
+    /* For sharing.h. */
+    operation_step *published;
+    uint64_t sharing_notices; /* of its file, when the wait began */
+
     /* For writeback.h. */
     enum backlog_rule backlog_rule;
     uint64_t subjects[2]; /* the inodes and directories that its call names, or 0 */

@@ -75,7 +75,7 @@ void privileges_adjust(const struct mount *m, struct mount_request *r, const str
 /* Before a write through its cache, the kernel has already asked to clear the bit if the user is outside the group. */
 static bool has_kernel_checked_group(const struct mount_handle *h, int flags)
 {
-    return !h->appends && (flags & O_DIRECT) == 0;
+    return !h->bypasses_pages && (flags & O_DIRECT) == 0;
 }
 
 static void resume_write(struct operation *op)

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/needle_read.h"
@@ -158,7 +159,7 @@ static void respond(struct operation *op)
         return;
     }
     /* The kernel would return zeros up to its old size.  After an error it repeats a read-ahead. */
-    if (size < min_u64(r->running.overtaken_size, r->running.end) && !op->handle->appends) {
+    if (size < min_u64(r->running.overtaken_size, r->running.end) && !op->handle->bypasses_pages) {
         r->is_refused = true;
         operation_end(op, EIO);
         return;
@@ -238,12 +239,47 @@ static void on_located(struct operation *op, const struct outcome *outcome)
     locate(r);
 }
 
+static void on_kind(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    op->vnode->file->kind = outcome->result->database != 0 ? FILE_DATABASE : FILE_ORDINARY;
+    locate(CONTAINER_OF(op, struct file_read, op));
+}
+
+/* A reader of LMDB that has no marker would take the pages of a later state for those of its own.  All handles of a file share its
+ * pages, so none may fetch any. */
+static void judge_missed_change(struct file_read *r)
+{
+    static struct log_gate gate;
+    const struct vnode *v = r->op.vnode;
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = v->id, .checks_database = true);
+    uint64_t suppressed;
+
+    if (v->file->kind != FILE_DATABASE) {
+        r->running.is_locating = true;
+        operation_call(&r->op, FS_CALL(GET_INODE, get_inode, get), on_kind);
+        return;
+    }
+    if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &suppressed))
+        log_error("another host has written the LMDB database with the inode %" PRIu64 " while a program here was reading it "
+                  "without its lock file, so reads fail until that program closes it; read a snapshot instead",
+                  fs_inode_number(v->id));
+    operation_end(&r->op, EIO);
+}
+
 static void locate(struct file_read *r)
 {
     struct mount *m = r->op.mount;
     struct vnode *v = r->op.vnode;
     uint64_t end = r->assembly.offset + r->length;
 
+    if (claims_may_have_torn_reader(v->file)) {
+        judge_missed_change(r);
+        return;
+    }
     while (r->position < end && r->attempts == 0 && vnode_is_fresh(m, v)) {
         const struct file_layout *l = layout_cache_find(&v->layouts, r->position);
 
@@ -335,7 +371,7 @@ void mount_read(struct mount *m, struct mount_request *request, struct mount_han
 
     if (r == NULL)
         return;
-    h->vnode->has_known_pages |= !h->appends;
+    h->vnode->has_known_pages |= !h->bypasses_pages;
     h->read_ahead.running_reads++;
     h->held_back_ms = 0;
     m->running_reads++;

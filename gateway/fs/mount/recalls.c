@@ -7,6 +7,7 @@
 #include "gateway/fs/base/lease_limits.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/periods.h"
+#include "gateway/fs/mount/sharing.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -50,8 +51,12 @@ static void return_lease(struct mount_recall *r)
 {
     Fs__ReturnLease *returned =
         FS_MESSAGE(ReturnLease, return_lease, .feed_id = r->feed_id, .number = r->number, .directory = r->directory);
+    Fs__Call *call = FS_CALL(RETURN_LEASE, return_lease, returned);
 
-    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), on_returned);
+    if (r->directory != 0 && r->op.mount->options.writes_back) /* it may have opened them without a call */
+        sharing_list_files(r->op.mount, call);
+    operation_call(&r->op, call, on_returned);
+    free(call->written_inodes);
 }
 
 /* The attributes of a file need no lease, because each lookup of its name brings them. */
@@ -184,7 +189,9 @@ static void take_notices(struct mount *m, const Fs__Result *result)
         if (notice->feed_id != m->watch.feed_id || notice->number > m->watch.number) /* they come in no order */
             m->watch.number = notice->number;
         m->watch.feed_id = notice->feed_id;
-        if (notice->inode != 0 || notice->directory != 0)
+        if (notice->written_inode != 0)
+            sharing_take_notice(m, notice);
+        else if (notice->inode != 0 || notice->directory != 0)
             start_recall(m, notice);
         else
             operations_repeat_leased(m);
@@ -216,18 +223,28 @@ static void send_watch(void *arg)
     Fs__WatchLeases *watch = FS_MESSAGE(WatchLeases, watch_leases, .feed_id = w->feed_id, .number = w->number);
     Fs__Call *call = FS_CALL(WATCH_LEASES, watch_leases, watch);
 
+    if (!LIST_EMPTY(&m->written_files))
+        w->until_ms = max_u64(w->until_ms, mount_now_ms(m) + FS_WRITER_LEASE_MS);
     w->is_active = false;
     if (m->client == 0 || m->is_unregistering || mount_now_ms(m) >= w->until_ms)
         return;
     call->file_system = m->options.file_system;
     call->client = m->client;
-    CHECK(fs__call__get_packed_size(call) <= sizeof w->request);
-    size_t bytes = fs__call__pack(call, w->request);
+    if (mount_now_ms(m) - w->listed_ms >= FS_WATCH_MS / 2) { /* notices may follow one another much faster */
+        sharing_list_files(m, call);
+        w->listed_ms = mount_now_ms(m);
+    }
+    size_t bytes = fs__call__get_packed_size(call);
 
+    free(w->request);
+    w->request = malloc(bytes);
+    if (w->request != NULL)
+        fs__call__pack(call, w->request);
+    free(call->written_inodes);
     w->call = (struct partition_call){
         .index = m->options.partition, .request = bytes_of(w->request, bytes), .awaits_event = true, .done = on_watched};
     w->sent_ms = mount_now_ms(m);
-    w->is_active = partition_start(m->options.partitions, &w->call) == 0;
+    w->is_active = w->request != NULL && partition_start(m->options.partitions, &w->call) == 0;
 }
 
 void recalls_init(struct mount *m)
@@ -239,6 +256,7 @@ void recalls_init(struct mount *m)
 void recalls_release(struct mount *m)
 {
     partition_cancel(&m->watch.call);
+    free(m->watch.request);
     loop_timer_release(&m->watch.timer);
     leased_names_release(&m->names);
 }

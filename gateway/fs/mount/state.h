@@ -29,7 +29,6 @@
 #define FILE_WRITERS_MAX        8u
 #define CHANGE_SLOTS            (1u << 14)
 #define RECALL_SLOTS            256u
-#define WATCH_BYTES_MAX         64u
 #define CHANGED_DIRECTORIES_MAX 256u
 #define ID_RANGES_MAX           4u
 
@@ -157,6 +156,12 @@ struct open_file {
     uint64_t access_changed_ms; /* when the mount has learned of other permissions, or 0 */
     bool may_be_unnamed;        /* and it has open handles; the holder is told */
 
+    /* See sharing.h. */
+    uint32_t overwriting_handles;
+    LIST_ENTRY(open_file) written_link; /* while it has any */
+    bool has_other_writers;             /* or may have; each write is committed, and waits for them */
+    uint64_t sharing_notices;           /* that it has got */
+
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
     uint64_t wanted_invalidation, running_invalidation, done_invalidation;
     struct operation_queue invalidation_waiters;
@@ -196,6 +201,8 @@ struct open_file {
     bool is_for_one_mount;       /* see Result in fs.proto */
     uint64_t unclaimed_database; /* of which this is the lock file, or 0; see claims.h */
     LIST_ENTRY(open_file) unclaimed_link;
+    /* Whether it is the data file of a database.  The holder is asked only once a handle has missed a change. */
+    enum { FILE_UNCHANGED, FILE_CHANGED, FILE_ORDINARY, FILE_DATABASE } kind;
     bool has_private_pages; /* see private_pages.h */
     struct dirty private_pages;
     uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
@@ -226,10 +233,16 @@ struct mount_handle {
     LIST_ENTRY(mount_handle) link;
     uint32_t references; /* the caller's until mount_release(), and those of operations */
     bool is_writable, appends, is_released;
-    bool is_shared; /* an NFS server writes through it for all its clients, so it keeps no error */
-    bool is_fenced; /* the mount has lost its locks, so reads fail too */
-    int error;      /* of a commit that has failed while the handle was open */
-    int sync_error; /* the same also if it only reads, until its next fsync() */
+    bool overwrites;     /* it is writable, and neither only appends nor is an NFS server's */
+    bool bypasses_pages; /* except for a mapping */
+    bool is_shared;      /* an NFS server writes through it for all its clients, so it keeps no error */
+    bool is_fenced;      /* the mount has lost its locks, so reads fail too */
+    int error;           /* of a commit that has failed while the handle was open */
+    int sync_error;      /* the same also if it only reads, until its next fsync() */
+
+    uint32_t thread;        /* that has opened it */
+    bool has_missed_change; /* another mount has changed the content since then */
+    bool is_guarded;        /* that thread has the marker of the database whose data file this is */
 
     uint64_t new_until_ms;    /* it has created its file, which counts as new until then */
     bool may_be_mapped;       /* for writing */
@@ -262,7 +275,8 @@ struct lease_watch {
     struct loop_timer timer;
     uint64_t feed_id, number; /* of the last notice */
     struct partition_call call;
-    uint8_t request[WATCH_BYTES_MAX];
+    uint8_t *request;
+    uint64_t listed_ms; /* when a call last had the written files */
 };
 
 /* See unnamed_reports.h. */
@@ -395,9 +409,11 @@ struct mount {
     struct directory_cache directories;
     struct leased_names names;
     struct lease_watch watch;
-    uint64_t recalled_ms[RECALL_SLOTS]; /* by the hash of an id: a call that was sent until then brings no lease */
-    uint32_t recalls;                   /* under way */
-    uint64_t lease_returns;             /* how often the holder has reported those of other clients */
+    uint64_t recalled_ms[RECALL_SLOTS];   /* by the hash of an id: a call that was sent until then brings no lease */
+    uint32_t recalls;                     /* under way */
+    uint64_t lease_returns;               /* how often the holder has reported those of other clients */
+    LIST_HEAD(, open_file) written_files; /* those with overwriting_handles, the newest first */
+    uint64_t closed_notices;              /* for other files; each may have overtaken the result of an open */
 
     /* With `-o writeback`. */
     bool (*take_call)(struct operation *op); /* see writeback.h, which is built on operations; otherwise NULL */

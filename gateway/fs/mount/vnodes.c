@@ -638,6 +638,20 @@ static bool has_same_data(const struct vnode *v, const Fs__Inode *in, bool is_ch
     return data_version_of(in) == v->data_version;
 }
 
+/* For other content than the vnode has.  A result may show the mount's own commit before that has its response.  An NFS server
+ * keeps files open that no client uses. */
+static void note_missed_change(const struct mount *m, const struct vnode *v)
+{
+    struct mount_handle *h;
+
+    if (v->file == NULL || v->is_predicted || !TAILQ_EMPTY(&v->file->batches) || m->export != NULL)
+        return;
+    LIST_FOREACH (h, &v->file->handles, link)
+        h->has_missed_change = !h->is_writable;
+    if (v->file->kind == FILE_UNCHANGED)
+        v->file->kind = FILE_CHANGED;
+}
+
 /* The feed was not applied to the inode while it had no vnode, and may have overtaken this result. */
 static void adopt_kept_pages(struct mount *m, struct vnode *v, const Fs__Inode *in)
 {
@@ -706,6 +720,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         bool keeps_pages = v->version == 0 || has_same_data(v, inode, is_change);
         bool has_shrunk = inode->size < v->size;
 
+        if (!keeps_pages)
+            note_missed_change(m, v);
         /* The feed has caused an invalidation already, and a second one could overtake a short read. */
         if (!is_change && is_latest && !v->is_from_old_feed && inode->size <= v->size)
             keeps_pages = true;

@@ -11,6 +11,7 @@
 #include "gateway/fs/mount/private_pages.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/quota.h"
+#include "gateway/fs/mount/sharing.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "gateway/fs/mount/writers.h"
 #include "needle/check.h"
@@ -22,6 +23,7 @@
 struct file_write {
     struct operation op;
     uint64_t failures; /* of the file's commits, before this write */
+    bool is_mapped;
     operation_step *finish;
 };
 
@@ -95,7 +97,7 @@ static void outdate_pages(struct mount *m, struct vnode *v)
 /* If O_APPEND was set after the open, the kernel may split a write at the end of a page.  One batch should get all parts. */
 static bool may_be_first_part(const struct mount_handle *h, uint64_t offset, size_t bytes)
 {
-    return !h->appends && offset % PAGE_BYTES_MIN != 0 && (offset + bytes) % PAGE_BYTES_MIN == 0;
+    return !h->bypasses_pages && offset % PAGE_BYTES_MIN != 0 && (offset + bytes) % PAGE_BYTES_MIN == 0;
 }
 
 /* No close() may follow the last writes of a mapping whose descriptor is closed, but munmap() and exit() wait for them.  The kernel
@@ -142,9 +144,20 @@ static void await_pages(struct operation *op)
         end_write(op);
 }
 
+/* The kernel writes the pages of a mapping during an invalidation, for which the other writers may be waiting. */
+static void publish(struct operation *op)
+{
+    const struct file_write *w = CONTAINER_OF(op, struct file_write, op);
+
+    if (w->is_mapped)
+        w->finish(op);
+    else
+        sharing_publish(op, !op->handle->bypasses_pages, w->finish);
+}
+
 static void await_backlog(struct operation *op)
 {
-    backlog_await(op, CONTAINER_OF(op, struct file_write, op)->finish);
+    backlog_await(op, publish);
 }
 
 /* See quota_admit(). */
@@ -157,7 +170,7 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
                            int flags)
 {
     bool is_mapped = is_of_mapping(flags);
-    bool bypasses_pages = h->appends && !is_mapped;
+    bool bypasses_pages = h->bypasses_pages && !is_mapped;
 
     if (bypasses_pages && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
         return;
@@ -168,13 +181,15 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     struct operation *op = &w->op;
 
     w->failures = h->vnode->file->failures;
-    h->vnode->has_known_pages |= !h->appends;
+    h->vnode->has_known_pages |= !h->bypasses_pages;
     bool appends = (flags & O_APPEND) != 0;
     bool may_continue = appends && may_be_first_part(h, offset, data.n);
     bool may_hold_more = m->held_bytes < m->options.buffer_bytes;
+    bool is_shared = h->vnode->file->has_other_writers && !is_mapped;
     /* The kernel follows a write to its pages with an fsync(). */
-    bool awaits_commit = ((flags & O_DSYNC) != 0 || !may_hold_more) && !may_continue;
+    bool awaits_commit = ((flags & O_DSYNC) != 0 || !may_hold_more || is_shared) && !may_continue;
 
+    w->is_mapped = is_mapped;
     w->finish = bypasses_pages ? await_pages : end_write;
     if (may_continue)
         commits_make_room(m, h->vnode);

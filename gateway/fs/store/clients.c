@@ -345,6 +345,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     wake_up(&t->holder->hearing);
     fs_unnamed_expire(&t->holder->unnamed, 0, clock_mono_ms() - min_u64(clock_mono_ms(), FS_UNNAMED_EXPIRY_MS));
     fs_leases_trim(&t->holder->leases, clock_mono_ms());
+    fs_sharing_trim(&t->holder->sharing, clock_mono_ms());
     fs_directory_leases_trim(t->holder);
     report->is_counted = true;
     if (rc != 0 || t->system == NULL || t->system->state == FS__STATE__SWEPT)

@@ -1,19 +1,23 @@
 /* Knows the names and the locked bytes of SQLite and LMDB. */
 #include "gateway/fs/store/databases.h"
 
+#include <stdio.h>
+
 #include "gateway/fs/base/lmdb.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/names.h"
 
 #define SQLITE_WAL_USER_BYTE 128u
 #define LMDB_USER_BYTE       0u
+#define LMDB_DATA_NAME       "data.mdb"
+#define LMDB_LOCK_NAME       "lock.mdb"
 #define LMDB_LOCK_SUFFIX     "-lock" /* with MDB_NOSUBDIR */
 
 /* Empty if no lock file of LMDB has that name. */
 static struct bytes database_name(struct bytes lock_name)
 {
-    if (bytes_eq(lock_name, bytes_str("lock.mdb")))
-        return bytes_str("data.mdb");
+    if (bytes_eq(lock_name, bytes_str(LMDB_LOCK_NAME)))
+        return bytes_str(LMDB_DATA_NAME);
     if (fs_name_ends_with(lock_name, LMDB_LOCK_SUFFIX))
         return bytes_of(lock_name.p, lock_name.n - strlen(LMDB_LOCK_SUFFIX));
     return BYTES_NONE;
@@ -55,6 +59,30 @@ int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bo
 
     *out = first != NULL && (first->needle != 0 || lmdb_has_magic(fs_bytes(first->data)));
     return rc;
+}
+
+int fs_database_check_data_file(struct fs_txn *t, const struct fs_node *file, bool *out)
+{
+    struct bytes name = fs_bytes(file->row->name);
+    char lock_name[FS_NAME_MAX + sizeof LMDB_LOCK_SUFFIX];
+    struct fs_node *lock_file;
+
+    *out = false;
+    if (name.n == 0 || name.n > FS_NAME_MAX - strlen(LMDB_LOCK_SUFFIX))
+        return 0;
+    snprintf(lock_name, sizeof lock_name, "%.*s" LMDB_LOCK_SUFFIX, (int)name.n, name.p);
+    int rc = fs_name_find(t, file->row->directory, bytes_str(lock_name), &lock_file);
+
+    if (rc == 0 && lock_file == NULL && bytes_eq(name, bytes_str(LMDB_DATA_NAME)))
+        rc = fs_name_find(t, file->row->directory, bytes_str(LMDB_LOCK_NAME), &lock_file);
+    return rc != 0 || lock_file == NULL ? rc : fs_database_check_lock_file(t, lock_file, out);
+}
+
+int fs_database_check_file(struct fs_txn *t, const struct fs_node *file, bool *out)
+{
+    int rc = fs_database_check_lock_file(t, file, out);
+
+    return rc != 0 || *out ? rc : fs_database_check_data_file(t, file, out);
 }
 
 /* A mistake would end the mutual exclusion of another program, so here only the magic itself counts. */

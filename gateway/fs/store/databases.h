@@ -15,6 +15,9 @@ enum fs_marker {
 enum fs_marker fs_marker_of(const struct fs_node *file, const Fs__Lock *lock);
 /* Sets *out to whether the file has the name and the beginning of a lock file of LMDB. */
 int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bool *out);
+/* The same for a file that has such a lock file beside it, and for one that is either of the two. */
+int fs_database_check_data_file(struct fs_txn *t, const struct fs_node *file, bool *out);
+int fs_database_check_file(struct fs_txn *t, const struct fs_node *file, bool *out);
 /* Sets *out to whether this is the lock by which a reader of LMDB shows that its process id is in use on its host. */
 int fs_database_check_pid_lock(struct fs_txn *t, const struct fs_node *file, const Fs__Lock *lock, bool *out);
 /* The id of the LMDB database of which this is the lock file, or 0 if it is none. */

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "gateway/fs/store/acls.h"
+#include "gateway/fs/store/databases.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/placement_rows.h"
@@ -207,6 +208,7 @@ static Fs__Cleaning cleaning_of(const struct fs_txn *t, const struct fs_node *n)
 int fs_serve_get_inode(struct fs_txn *t)
 {
     const Fs__GetInode *get = t->call->get_inode;
+    bool is_database = false;
     struct fs_node *n;
 
     if (get->extent_limit != 0 && get->offset >= FS_FILE_BYTES_MAX)
@@ -217,8 +219,14 @@ int fs_serve_get_inode(struct fs_txn *t)
     rc = fs_node_respond(t, n);
     if (rc == 0 && (t->call->opens & W_OK) != 0)
         rc = fs_foreign_note_use(t, n);
+    if (rc == 0 && t->call->sharing != NULL)
+        rc = fs_sharing_serve(t, n);
+    if (rc == 0 && get->checks_database)
+        rc = fs_database_check_data_file(t, n, &is_database);
     if (rc != 0)
         return rc;
+    if (is_database)
+        t->result.database = n->id;
     if (get->was_scanned && S_ISREG(n->inode->mode))
         fs_scanned_note(t, n, get->offset);
     if (get->extent_limit == 0 || !S_ISREG(n->inode->mode))

@@ -19,6 +19,7 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
     *h = (struct fs_holder){.store = store, .index = index, .base.space.room_bytes = UINT64_MAX};
     fs_hearing_init(&h->hearing);
+    fs_sharing_init(&h->sharing);
     if (index == 0)
         return 0;
     int rc = fs_leases_init(&h->leases, &store->leases);
@@ -43,6 +44,7 @@ void fs_holder_release(struct fs_holder *h)
     fs_feed_release(&h->feed);
     fs_lock_queue_release(&h->lock_queue);
     fs_closing_locks_release(&h->closing_locks);
+    fs_sharing_release(&h->sharing);
     fs_leases_release(&h->leases);
     fs_hearing_release(&h->hearing);
     fs_tenants_release(&h->tenants);

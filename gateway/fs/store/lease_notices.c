@@ -1,4 +1,4 @@
-/* Delivers the notices of leases.h and directory_leases.h.  The event for which a call waits is the id of its client. */
+/* Delivers the notices of leases.h, directory_leases.h and sharing.h.  The event for which a call waits is its client's id. */
 #include "gateway/fs/store/lease_notices.h"
 
 #include "gateway/fs/store/clients.h"
@@ -22,6 +22,7 @@ static int respond_notice(struct fs_txn *t, const struct fs_lease_notice *notice
     message->feed_id = t->holder->feed.id;
     message->number = notice->number;
     message->inode = notice->inode;
+    message->written_inode = notice->written_inode;
     return txn_append(&t->rows, &t->result.lease_notices, &t->result.n_lease_notices, message);
 }
 
@@ -56,7 +57,9 @@ int fs_serve_return_lease(struct fs_txn *t)
 
     if (returned->feed_id != t->holder->feed.id || t->holder->is_snapshot)
         return 0;
-    if (returned->directory != 0)
+    if (returned->written_inode != 0)
+        fs_sharing_confirm(t);
+    else if (returned->directory != 0)
         fs_directory_return(t, returned->directory, returned->number);
     else
         fs_leases_return(&t->holder->leases, t->client, returned->number, clock_mono_ms());

@@ -80,14 +80,16 @@ static struct fs_lease *find_lease(const struct fs_leases *l, uint64_t inode, ui
     return lease;
 }
 
-static void note_in_directory(struct fs_lease_slot *directory, uint64_t client, uint64_t until_ms)
+void fs_leases_note_use(struct fs_leases *l, uint64_t directory, uint64_t client, uint64_t until_ms)
 {
-    if (directory->lessee != client) {
-        directory->others_until_ms = max_u64(directory->others_until_ms, directory->lessee_until_ms);
-        directory->lessee = client;
-        directory->lessee_until_ms = 0;
+    struct fs_lease_slot *slot = slot_of(l, directory);
+
+    if (slot->lessee != client) {
+        slot->others_until_ms = max_u64(slot->others_until_ms, slot->lessee_until_ms);
+        slot->lessee = client;
+        slot->lessee_until_ms = 0;
     }
-    directory->lessee_until_ms = max_u64(directory->lessee_until_ms, until_ms);
+    slot->lessee_until_ms = max_u64(slot->lessee_until_ms, until_ms);
 }
 
 bool fs_leases_are_within(const struct fs_leases *l, const struct fs_lease_request *r)
@@ -110,7 +112,7 @@ static bool extend_lease(struct fs_leases *l, const struct fs_lease_request *r, 
 {
     struct fs_lease *lease = find_lease(l, r->inode, r->client);
 
-    note_in_directory(slot_of(l, r->directory), r->client, until_ms);
+    fs_leases_note_use(l, r->directory, r->client, until_ms);
     if (lease != NULL) {
         TAILQ_REMOVE(&l->by_age, lease, age_link);
     } else {
@@ -180,7 +182,7 @@ static void add_notice(struct fs_leases *l, struct fs_lease_notice notice)
 void fs_leases_wake(struct fs_leases *l, uint64_t client, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < l->notice_count; i++)
-        if (l->notices[i].client == client && l->notices[i].inode == 0)
+        if (l->notices[i].client == client && l->notices[i].inode == 0 && l->notices[i].written_inode == 0)
             l->notices[i].until_ms = now_ms;
     drop_ended_notices(l, now_ms);
     add_notice(l, (struct fs_lease_notice){.client = client, .until_ms = now_ms + FS_LEASE_MS});
@@ -209,6 +211,26 @@ static uint32_t room_for_notices(const struct fs_leases *l, uint64_t subvolume)
     for (uint32_t i = 0; i < l->notice_count; i++)
         count += l->notices[i].subvolume == subvolume;
     return FS_SUBVOLUME_NOTICES_MAX - (uint32_t)min_u64(count, FS_SUBVOLUME_NOTICES_MAX);
+}
+
+uint64_t fs_leases_notify_writer(struct fs_leases *l, const struct fs_lease_request *r)
+{
+    uint64_t last = l->last_notice;
+
+    drop_ended_notices(l, r->now_ms);
+    if (room_for_notices(l, r->subvolume) > 0)
+        add_notice(l, (struct fs_lease_notice){.client = r->client,
+                                               .written_inode = r->inode,
+                                               .subvolume = r->subvolume,
+                                               .until_ms = r->now_ms + FS_WRITER_LEASE_MS});
+    return l->last_notice != last ? l->last_notice : 0;
+}
+
+void fs_leases_end_notice(struct fs_leases *l, uint64_t number)
+{
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (l->notices[i].number == number)
+            l->notices[i].until_ms = 0;
 }
 
 static bool is_recalled_for(const struct fs_leases *l, uint64_t inode, uint64_t waiter, uint64_t now_ms)

@@ -14,7 +14,7 @@
 
 /* See LeaseNotice in fs.proto. */
 struct fs_lease_notice {
-    uint64_t number, client, inode;
+    uint64_t number, client, inode, written_inode;
     uint64_t waiter;    /* the client whose change has caused a recall */
     uint64_t subvolume; /* of that client */
     uint64_t until_ms;  /* the end of the lease, and so of the notice */
@@ -61,6 +61,12 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
 void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uint64_t now_ms);
 /* Whether a client other than that of the request may have a lease on its inode, or on one whose home that inode is. */
 bool fs_leases_are_within(const struct fs_leases *l, const struct fs_lease_request *r);
+/* Has that hold for the directory until then, for all other clients. */
+void fs_leases_note_use(struct fs_leases *l, uint64_t directory, uint64_t client, uint64_t until_ms);
+/* Adds a notice for the request's client as a writer of its inode (sharing.h).  Returns the number, or 0 if there is no room. */
+uint64_t fs_leases_notify_writer(struct fs_leases *l, const struct fs_lease_request *r);
+/* Ends the notice with that number, if it still lasts. */
+void fs_leases_end_notice(struct fs_leases *l, uint64_t number);
 /* The number for a notice that is kept elsewhere. */
 uint64_t fs_leases_next_notice(struct fs_leases *l);
 /* Adds a notice that has the client repeat the changes that wait for leases. */

@@ -282,6 +282,8 @@ static int dispatch(struct fs_txn *t, const struct call_type *type)
     if (rc != 0)
         return rc;
     rc = type->serve(t);
+    if (rc == 0)
+        rc = fs_sharing_renew(t);
     if (rc != 0 || type->scope != TREE)
         return rc;
     return fs_buffering_update_row(t);
@@ -371,6 +373,7 @@ static int run_call(struct fs_txn *t)
     if (verify_enabled)
         fs_leases_verify_call(t, is_rejected);
     fs_open_files_note_call(t);
+    fs_sharing_note_creation(t);
     if (t->result.error == 0)
         note_success(t);
     if (t->key != NULL && t->result.layout != NULL)

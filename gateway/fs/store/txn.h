@@ -17,6 +17,7 @@
 #include "gateway/fs/store/open_files.h"
 #include "gateway/fs/store/periods.h"
 #include "gateway/fs/store/rows.h"
+#include "gateway/fs/store/sharing.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/fs/store/tenants.h"
 #include "gateway/fs/store/unnamed_files.h"
@@ -77,6 +78,7 @@ struct fs_holder {
     struct fs_closing_locks closing_locks;
     struct fs_leases leases;
     struct fs_directory_leases directories;
+    struct fs_sharing sharing;
     struct fs_periods periods;
     struct fs_hearing hearing;
     struct fs_tenants tenants;
