@@ -185,7 +185,7 @@ static int import_chunk(struct image *i, struct open_disk *d, uint64_t at, size_
 static int import_all(void *arg, struct open_disk *d)
 {
     struct image *i = arg;
-    uint64_t size_bytes = i->copy->size_bytes, bytes;
+    uint64_t size_bytes = i->copy->total_bytes, bytes;
     int rc = 0;
 
     for (uint64_t at = 0; at < size_bytes && rc == 0; at += bytes) {
@@ -213,11 +213,12 @@ static int open_image(struct image *i)
         return file_failed(i, rc, "open");
     if (!S_ISREG(st.st_mode))
         return journal_admin_fail(c->admin, DFS_EINVAL, "'%s' is not a regular file", i->path);
-    c->size_bytes = c->total_bytes = (uint64_t)st.st_size;
+    c->total_bytes = (uint64_t)st.st_size;
+    c->size_bytes = max_u64(c->size_bytes, c->total_bytes);
     memset(i->chunk, 0, RAW_IMAGE_START_BYTES);
-    if ((rc = disk_read(i->fd, i->chunk, min_u64(c->size_bytes, RAW_IMAGE_START_BYTES), 0, NULL)) != 0)
+    if ((rc = disk_read(i->fd, i->chunk, min_u64(c->total_bytes, RAW_IMAGE_START_BYTES), 0, NULL)) != 0)
         return file_failed(i, rc, "read");
-    return raw_image_check(i->chunk, c->size_bytes, why) ? 0 : journal_admin_fail(c->admin, DFS_EINVAL, "'%s' %s", i->path, why);
+    return raw_image_check(i->chunk, c->total_bytes, why) ? 0 : journal_admin_fail(c->admin, DFS_EINVAL, "'%s' %s", i->path, why);
 }
 
 int disk_import(struct disk_copy *c, const char *path, const char *name)

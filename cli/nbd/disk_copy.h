@@ -25,7 +25,7 @@ struct disk_copy {
     uint64_t began_ms, shown_ms;
 };
 
-/* DFS_EEXIST: the disk or the file exists. */
+/* DFS_EEXIST: the disk or the file exists.  An imported disk has at least c->size_bytes. */
 int disk_import(struct disk_copy *c, const char *path, const char *name);
 /* `pin` is NULL for the current state of a disk, which must not be in use. */
 int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *path);

@@ -360,6 +360,19 @@ def snapshots_of_both_kinds_are_listed(c):
     c.equal('and the reverse', controller.create('mixed', source=from_snapshot(taken[0])).code(), Code.INVALID_ARGUMENT)
 
 
+def mkfs_gets_the_newer_features_and_a_file_that_ext4_can_hold(c):
+    """The wrapper records its calls, and formats only the start of the file."""
+    wrapper = pathlib.Path(temp_dir(), 'mkfs.xfs')
+    wrapper.write_text('#!/bin/sh\necho "$* $(stat -L -c %s /proc/self/fd/3)" >>"$0.log"\nexec /sbin/mkfs.xfs -d size=300m "$@"\n')
+    wrapper.chmod(0o755)
+    with Controller(store.server, env={'PATH': f'{wrapper.parent}:/usr/bin:/bin'}) as wrapped:
+        outcome(lambda: wrapped.create('largest', parameters=CLASS, use=XFS, size=16 << 40)).result()
+    call = pathlib.Path(f'{wrapper}.log').read_text().splitlines()[0].split()
+    c.ok('they are turned off', {'metadir=0', 'exchange=0', 'parent=0'} <= set(call), call)
+    c.ok('the file is smaller than 16 TiB', int(call[-1]) < 16 << 40, call)
+    c.equal('but the disk is not', [x['SizeBytes'] for x in store.disks.ls()['Disks'] if 'largest' in x['Name']], [16 << 40])
+
+
 def bad_input_changes_nothing(c):
     volume, before = new_volume('good'), store.names()
     for parameters in {'disks': ''}, {'disks': 'a/b'}, {'disks': 'csi-deleted.'}, {'replication': '7x'}, {'mode': '755'}, {'collection': 'no'}:
@@ -421,5 +434,6 @@ with BlockStore(o.dfs) as store:
                            the_driver_and_the_relay_are_replaced_under_load, a_node_never_formats, a_class_sets_the_disk,
                            snapshots_of_both_kinds_are_listed, bad_input_changes_nothing, a_killed_node_leaks_nothing,
                            a_killed_controller_leaks_nothing, a_plan_keeps_no_deleted_claim,
+                           mkfs_gets_the_newer_features_and_a_file_that_ext4_can_hold,
                            a_snapshot_during_the_deletion_keeps_the_disk, the_log_says_whether_a_deletion_is_permanent])
 checks.done()

@@ -15,11 +15,13 @@
 #include "needle/err.h"
 #include "net/sys/eintr.h"
 
-#define WORDS_MAX   20u
-#define OUTPUT_MAX  512u
-#define IMAGE_FD    3
-#define IMAGE_PATH  "/proc/self/fd/3"
-#define SYSTEM_PATH "/sbin/" /* which the PATH of a user may lack */
+#define WORDS_MAX       24u
+#define OUTPUT_MAX      512u
+/* The largest file of ext4.  The node grows the file system to the size of its disk. */
+#define IMAGE_BYTES_MAX (VDISK_SIZE_MAX - VDISK_BLOCK_BYTES)
+#define IMAGE_FD        3
+#define IMAGE_PATH      "/proc/self/fd/3"
+#define SYSTEM_PATH     "/sbin/" /* which the PATH of a user may lack */
 
 /* A newer mkfs has newer defaults, so every feature is named. */
 static const char ext4_features[] = "-Onone,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,"
@@ -36,7 +38,8 @@ const struct disk_format disk_formats[] = {
      .least_bytes = 300u << 20,
      .magic = "XFSB",
      .mount_option = "nouuid", /* a clone has the UUID of its source */
-     .command = (const char *const[]){"mkfs.xfs", "-q", "-s", "size=4096", "-m", xfs_features, "-i", "sparse=1,nrext64=0", NULL}},
+     .command = (const char *const[]){"mkfs.xfs", "-q", "-s", "size=4096", "-m", xfs_features, "-i", "sparse=1,nrext64=0", NULL},
+     .newer_options = (const char *const[]){"-m", "metadir=0", "-i", "exchange=0", "-n", "parent=0", NULL}},
     {.type = NULL},
 };
 
@@ -63,7 +66,7 @@ const struct disk_format *disk_format_of(const char block[VDISK_BLOCK_BYTES])
 }
 
 /* Returns 0 or an errno. */
-static int start_mkfs(const struct disk_format *format, int image_fd, int output_fd, pid_t *out)
+static int start_mkfs(const struct disk_format *format, const char *const *more, int image_fd, int output_fd, pid_t *out)
 {
     char *argv[WORDS_MAX] = {0}, fallback[PATH_MAX];
     posix_spawn_file_actions_t files;
@@ -71,6 +74,8 @@ static int start_mkfs(const struct disk_format *format, int image_fd, int output
 
     for (; format->command[count] != NULL; count++)
         argv[count] = (char *)format->command[count];
+    while (more != NULL && *more != NULL)
+        argv[count++] = (char *)*more++;
     CHECK(count + 1 < WORDS_MAX);
     argv[count] = (char *)IMAGE_PATH;
     snprintf(fallback, sizeof fallback, SYSTEM_PATH "%s", format->command[0]);
@@ -102,7 +107,8 @@ static void read_output(int fd, char line[OUTPUT_MAX])
     line[strcspn(line, "\n")] = '\0';
 }
 
-static int run_mkfs(struct journal_admin *a, const struct disk_format *format, int image_fd)
+/* A program that does not know the newer options does not turn their features on either. */
+static int run_mkfs(struct journal_admin *a, const struct disk_format *format, const char *const *more, int image_fd)
 {
     char line[OUTPUT_MAX];
     int ends[2], status;
@@ -110,16 +116,18 @@ static int run_mkfs(struct journal_admin *a, const struct disk_format *format, i
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot run %s: %s", format->command[0], strerror(errno));
-    int error = start_mkfs(format, image_fd, ends[1], &child);
+    int error = start_mkfs(format, more, image_fd, ends[1], &child);
 
     close(ends[1]);
     read_output(ends[0], line);
     close(ends[0]);
     if (error != 0)
         return journal_admin_fail(a, DFS_EUNSUPPORTED, "the controller cannot run %s: %s", format->command[0], strerror(error));
-    if (RETRY_EINTR(waitpid(child, &status, 0)) == -1 || status != 0)
-        return journal_admin_fail(a, DFS_EUNSUPPORTED, "%s has failed in the controller's TMPDIR: %s", format->command[0], line);
-    return 0;
+    if (RETRY_EINTR(waitpid(child, &status, 0)) != -1 && status == 0)
+        return 0;
+    if (more != NULL && strstr(line, "unknown option") != NULL)
+        return run_mkfs(a, format, NULL, image_fd);
+    return journal_admin_fail(a, DFS_EUNSUPPORTED, "%s has failed in the controller's TMPDIR: %s", format->command[0], line);
 }
 
 static int format_and_import(struct disk_copy *c, const struct disk_format *format, const char *name)
@@ -129,10 +137,10 @@ static int format_and_import(struct disk_copy *c, const struct disk_format *form
     int rc, fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-    if (fd == -1 || ftruncate(fd, (off_t)c->size_bytes) != 0)
+    if (fd == -1 || ftruncate(fd, (off_t)min_u64(c->size_bytes, IMAGE_BYTES_MAX)) != 0)
         rc = journal_admin_fail(c->admin, DFS_EUNSUPPORTED, "cannot create a sparse file in the controller's TMPDIR '%s': %s", dir,
                                 strerror(errno));
-    else if ((rc = run_mkfs(c->admin, format, fd)) == 0)
+    else if ((rc = run_mkfs(c->admin, format, format->newer_options, fd)) == 0)
         rc = disk_import(c, path, name);
     if (fd != -1)
         close(fd);

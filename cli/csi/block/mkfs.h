@@ -10,8 +10,9 @@ struct disk_format {
     uint64_t least_bytes;
     uint32_t magic_offset; /* in the first block */
     const char *magic;
-    const char *const *command; /* ends with NULL, and lacks the file */
-    const char *mount_option;   /* or NULL */
+    const char *const *command;       /* ends with NULL, and lacks the file */
+    const char *const *newer_options; /* the same for those that an older program rejects, or NULL */
+    const char *mount_option;         /* or NULL */
 };
 
 /* The first is the default.  One without a type ends the table. */
