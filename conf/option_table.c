@@ -893,7 +893,7 @@ const struct option option_table[] = {
     {"foreground", NULL, IN(NBD_ATTACH), OPTION_BOOL, TOOL(is_foreground), 0, 0, 0, NULL, "false", NULL,
      "Stay in the foreground until the disk is detached, and log to standard error.", NULL},
     {"force", NULL, IN(NBD_DETACH), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
-     "Detach the disk even if it is mounted, or the socket has a client. Its users then get I/O errors.", NULL},
+     "Detach the disk even if it is mounted or open, or the socket has a client. Its users then get I/O errors.", NULL},
     {"admin", NULL, IN(S3_KEY), OPTION_BOOL, TOOL(is_admin), 0, 0, 0, NULL, "false", NULL,
      "Give the new key every right to every bucket.", NULL},
     {"create", NULL, IN(S3_KEY), OPTION_BOOL, TOOL(may_create), 0, 0, 0, NULL, "false", NULL,

@@ -12,6 +12,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "net/sys/cgroup.h"
+
 /* Returns the connection, or -1 if there is no such device. */
 static int ask(const char *verb, struct device *d, uint64_t size_bytes)
 {
@@ -66,6 +68,14 @@ int device_connect(struct device *d, uint64_t size_bytes, int *fd)
     return *fd != -1 && fcntl(*fd, F_SETFL, O_NONBLOCK) == 0 ? 0 : ENODEV;
 }
 
+uint64_t device_size(const struct device *d)
+{
+    char directory[64];
+
+    snprintf(directory, sizeof directory, "/sys/block/loop%" PRIu32, d->index);
+    return kernel_file_number(directory, "size", "", 0) * 512;
+}
+
 int device_resize(const struct device *d, uint64_t size_bytes)
 {
     struct device copy = *d;
@@ -78,6 +88,14 @@ int device_check_unused(const struct device *d)
     int fd = open(d->path, O_RDONLY | O_EXCL | O_CLOEXEC);
 
     return fd == -1 ? errno : close(fd);
+}
+
+/* The driver has the device open itself, so only a mount counts. */
+int device_remove_if_unused(const struct device *d)
+{
+    struct device now = *d;
+
+    return device_find(&now) && device_check_unused(d) == EBUSY ? EBUSY : device_disconnect(d);
 }
 
 int device_disconnect(const struct device *d)

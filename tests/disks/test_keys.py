@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import pathlib
+import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -116,6 +117,19 @@ def a_key_is_rotated_and_removed(c):
         c.ok('other keys keep their connections', bystander.read(0, 1) == bytes(1) and 'has left' not in other_relay.log_text())
 
 
+def a_reload_needs_a_readable_key(c):
+    with Site() as s:
+        key = Key(s.disks, 'db')
+        relay, client = s.attach(key, 'db')
+        for n, (what, spoil) in enumerate({'is open to all': lambda x: os.chmod(x, 0o644), 'is missing': os.unlink}.items(), 1):
+            spoil(key.file)
+            relay.p.send_signal(signal.SIGHUP)
+            c.ok(f'the log says so if the file {what}', eventually(lambda n=n: relay.log_text().count('cannot reload') == n), relay.describe())
+            s.gateway.restart()
+            client.write(0, b'%d' % n)
+            c.equal('and the relay goes on with the key that it has', client.read(0, 1), b'%d' % n)
+
+
 def a_relay_learns_the_gateways(c):
     with Site(options=()) as s:
         key = Key(s.disks, 'db')
@@ -168,6 +182,6 @@ def masters_and_backups_keep_the_keys(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [a_key_opens_only_its_disks, bad_input_gets_one_sentence, a_key_is_rotated_and_removed, a_relay_learns_the_gateways,
-                   masters_and_backups_keep_the_keys])
+run_cases(checks, [a_key_opens_only_its_disks, bad_input_gets_one_sentence, a_key_is_rotated_and_removed, a_reload_needs_a_readable_key,
+                   a_relay_learns_the_gateways, masters_and_backups_keep_the_keys])
 checks.done()

@@ -189,7 +189,7 @@ static enum grpc_status start_and_await(struct node_disk *d, const struct target
     for (;; clock_sleep_ms(TARGET_POLL_MS)) {
         bool has_process = mount_state_has_process(&d->state);
 
-        if (find_device(d))
+        if (find_device(d) && device_size(&d->device) != 0)
             return GRPC_OK;
         if (!has_process)
             return fail_as_relay_did(d, t, errno_fd);
@@ -249,7 +249,7 @@ enum grpc_status node_disk_attach(struct node_disk *d, const struct target *t, c
         return status;
     if (must_stop_first(d, t, key) && (status = node_disk_detach(d, t)) != GRPC_OK)
         return status;
-    if (find_device(d))
+    if (find_device(d) && device_size(&d->device) != 0)
         return join(d, t, key);
     int errno_fd = memfd_create("errno", MFD_CLOEXEC);
 

@@ -5,29 +5,41 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/mount_process.h"
 #include "cli/nbd/attach/attach_lock.h"
+#include "cli/nbd/attach/device_users.h"
 #include "cli/nbd/attach/local_server.h"
-#include "cli/nbd/attach/reexec.h"
+#include "cli/nbd/attach/own_unit.h"
+#include "cli/nbd/attach/stand_in.h"
 #include "cli/nbd/attach/uplink.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
 #define TOOL         "nbd attach"
-#define STEP_MS      10u    /* while a stop or a reload waits for the requests */
+#define STEP_MS      10u    /* while a stop, a reload or a growth waits for the requests */
 #define STOP_MS      30000u /* without progress, after which a stop gives up, so that a shutdown ends */
 #define REOFFER_MS   200u   /* until the kernel gets another socket */
+#define EXIT_MS      2000u  /* for a killed relay to release its lock */
 #define POOL_THREADS 3u     /* so that a name server that hangs delays no growth */
 /* Like STOP_MS, once the host is shutting down.  systemd sends SIGTERM only after the disk's users have ended, and waits minutes
  * for each that hangs.  A failover takes less than this. */
 #define SHUTDOWN_MS  60000u
 
-enum attach_state { STATE_STARTING, STATE_SERVING, STATE_DRAINING, STATE_ENDING };
+enum attach_state {
+    STATE_STARTING,
+    STATE_SERVING,
+    STATE_UNMOUNTING, /* it still serves, until the device's users have gone */
+    STATE_DRAINING,
+    STATE_ENDING,
+};
 
 struct attach {
     const struct tool_options *options;
@@ -45,14 +57,22 @@ struct attach {
 
     enum attach_state state;
     int status;
-    bool wants_reload, is_detached, has_given_up;
+    bool wants_reload, wants_growth, is_detached, is_shutting_down, has_given_up;
     uint64_t since_ms; /* of the state */
     struct loop_timer step, reoffer, shutdown;
 
-    uint64_t size_bytes, device_bytes; /* the latter is 0 if it is not known */
-    bool is_resizing;
+    pid_t unmounter;
+
+    uint64_t size_bytes, tried_bytes; /* the latter is the size of the last growth */
+    bool is_resizing, is_socket_broken;
+    struct stand_in stand_in;
     struct work resize;
 };
+
+static bool is_stand_in(const struct attach *a)
+{
+    return a->reexec.inherited.control_fd != -1;
+}
 
 static bool has_socket(const struct attach *a)
 {
@@ -88,11 +108,13 @@ static void on_client_ended(void *arg, bool has_sent_disconnect)
 {
     struct attach *a = arg;
 
+    if (is_stand_in(a))
+        return;
     if (has_socket(a))
         attach_lock_show_client(&a->lock, false);
     else if (has_sent_disconnect)
         stop(a);
-    else if (a->state == STATE_SERVING)
+    else if (a->state == STATE_SERVING || a->state == STATE_UNMOUNTING)
         loop_timer_set(&a->reoffer, REOFFER_MS);
 }
 
@@ -137,32 +159,53 @@ static void reoffer(void *arg)
     }
 }
 
-static void grow_device(struct attach *a);
+/* ---- growing ---- */
+
+static void log_failed_growth(const struct attach *a, const char *why)
+{
+    log_error("cannot grow %s to %s: %s; a reload tries again", a->device.path, phrase_bytes(a->tried_bytes).text, why);
+}
 
 static void run_resize(struct work *w)
 {
-    const struct attach *a = CONTAINER_OF(w, struct attach, resize);
-    int error = device_resize(&a->device, a->device_bytes);
+    struct attach *a = CONTAINER_OF(w, struct attach, resize);
+    bool is_ready = stand_in_receive(a->stand_in.fd, true) == STAND_IN_READY;
+    int error = is_ready ? device_resize(&a->device, a->tried_bytes) : 0;
 
-    if (error != 0)
-        log_error("cannot grow %s to %s: %s", a->device.path, phrase_bytes(a->device_bytes).text, strerror(error));
+    if (!is_ready || error != 0)
+        log_failed_growth(a, is_ready ? strerror(error) : "the process that is to serve it meanwhile has not started");
+    a->is_socket_broken = !stand_in_dismiss(&a->stand_in) && is_ready;
 }
 
 static void on_resized(struct work *w)
 {
     struct attach *a = CONTAINER_OF(w, struct attach, resize);
 
+    disk_close(&a->stand_in.fd);
     a->is_resizing = false;
-    grow_device(a);
+    if (a->is_socket_broken) {
+        disk_relay_close_client(a->relay);
+        on_client_ended(a, false);
+    }
+    uplink_resume(&a->uplink, uplink_target(&a->uplink));
+    set_state(a, a->state);
 }
 
+/* The relay is idle, and stays paused until on_resized(). */
 static void grow_device(struct attach *a)
 {
-    if (a->is_resizing || a->size_bytes <= a->device_bytes || a->state != STATE_SERVING)
+    const struct handover h = {
+        .lock_fd = a->lock.fd, .client_fd = disk_relay_client_fd(a->relay), .target = uplink_target(&a->uplink)};
+
+    a->wants_growth = false;
+    a->tried_bytes = a->size_bytes;
+    int error = stand_in_start(&a->stand_in, &a->reexec, h);
+    if (error != 0) {
+        log_failed_growth(a, strerror(error));
         return;
-    disk_relay_pause(a->relay, false);
+    }
+    uplink_stop(&a->uplink);
     a->is_resizing = true;
-    a->device_bytes = a->size_bytes;
     a->resize = (struct work){.loop = a->loop, .run = run_resize, .done = on_resized};
     work_submit(a->pool, &a->resize);
 }
@@ -193,7 +236,6 @@ static int begin_to_serve(struct attach *a)
         return tool_complain(TOOL, "cannot listen at '%s': %s", a->socket_path, strerror(error));
     if (!has_socket(a) && !disk_relay_has_client(a->relay) && (error = connect_device(a)) != 0)
         return tool_complain(TOOL, "the kernel rejects the device: %s; `dmesg` may say why", strerror(error));
-    a->device_bytes = a->size_bytes;
     become_ready(a);
     return 0;
 }
@@ -204,10 +246,12 @@ static void on_connected(struct uplink *u, const struct nbd_session *session)
 
     a->server.size_bytes = a->size_bytes = session->size_bytes;
     a->server.read_only = a->device.read_only = session->read_only;
-    if (a->state == STATE_STARTING && (a->status = begin_to_serve(a)) != 0)
+    if (a->state == STATE_STARTING && (a->status = begin_to_serve(a)) != 0) {
         stop(a);
-    else if (!has_socket(a))
-        grow_device(a);
+    } else if (a->device.path[0] != '\0' && a->size_bytes > max_u64(a->tried_bytes, device_size(&a->device))) {
+        a->wants_growth = true;
+        loop_timer_set(&a->step, 0);
+    }
 }
 
 static void on_failed(struct uplink *u, const char *error, bool is_final)
@@ -240,13 +284,20 @@ static void on_detached(struct uplink *u, const char *error)
 
 /* ---- reloading and stopping ---- */
 
+/* The new program would have to wait for credentials that this one still has. */
 static void reload(struct attach *a)
 {
-    int error = reexec_run(&a->reexec, a->lock.fd, disk_relay_client_fd(a->relay));
+    char why[DIAL_ERROR_MAX];
+    struct dial_plan *plan;
 
-    log_error("cannot execute '%s': %s; the old program goes on", a->reexec.program, strerror(error));
     a->wants_reload = false;
-    disk_relay_pause(a->relay, false);
+    if (dial_plan_new(&a->uplink.settings, &plan, why) != 0) {
+        log_error("cannot reload: %s; the old program goes on", why);
+        return;
+    }
+    dial_plan_free(plan);
+    int error = reexec_run(&a->reexec, a->lock.fd, disk_relay_client_fd(a->relay));
+    log_error("cannot execute '%s': %s; the old program goes on", a->reexec.program, strerror(error));
 }
 
 static void remove_client(struct attach *a)
@@ -290,45 +341,118 @@ static void watch_shutdown(void *arg)
         loop_timer_set(&a->shutdown, SHUTDOWN_MS - idle_ms);
         return;
     }
-    log_error("the requests of disk '%s' fail, because the host is shutting down and no gateway responds", a->name.disk);
+    log_error("the requests of disk '%s' fail, because %s and no gateway responds", a->name.disk,
+              a->state == STATE_UNMOUNTING ? "its relay is stopping" : "the host is shutting down");
     give_up(a);
 }
 
-/* A growth waits for the requests in the kernel's socket, so the relay does not pause meanwhile.  The time of the end does not
- * count from the last progress, because it reconnects until it is rejected. */
+static void limit_waiting(struct attach *a)
+{
+    if (a->is_shutting_down)
+        return;
+    a->is_shutting_down = true;
+    loop_timer_set(&a->shutdown, SHUTDOWN_MS);
+    if (a->is_resizing)
+        stand_in_send(a->stand_in.fd, STAND_IN_SHUTDOWN);
+}
+
+/* A second signal does not wait for the device's users, and neither does a device that has failed. */
+static void begin_to_stop(struct attach *a)
+{
+    if (a->state == STATE_UNMOUNTING)
+        kill(a->unmounter, SIGKILL);
+    if (a->state == STATE_SERVING && !has_socket(a) && !a->is_detached && !a->has_given_up &&
+        (a->unmounter = device_users_dismiss(&a->device)) != -1)
+        set_state(a, STATE_UNMOUNTING);
+    else
+        stop(a);
+    if (!has_socket(a))
+        limit_waiting(a);
+}
+
+static void step_serving(struct attach *a)
+{
+    bool grows = a->wants_growth && !a->is_detached && !a->is_shutting_down;
+
+    disk_relay_pause(a->relay, grows || a->wants_reload);
+    if (!grows && !a->wants_reload)
+        return;
+    loop_timer_set(&a->step, STEP_MS);
+    if (!disk_relay_is_idle(a->relay) && !a->has_given_up)
+        return;
+    if (a->wants_reload)
+        reload(a);
+    else if (disk_relay_has_client(a->relay))
+        grow_device(a);
+}
+
+static void step_unmounting(struct attach *a)
+{
+    disk_relay_pause(a->relay, false);
+    loop_timer_set(&a->step, STEP_MS);
+    if (waitpid(a->unmounter, NULL, WNOHANG) != 0)
+        stop(a);
+}
+
+/* The time of the end does not count from the last progress, because it reconnects until it is rejected. */
+static void step_stopping(struct attach *a)
+{
+    uint64_t since_ms = a->state == STATE_DRAINING ? max_u64(a->since_ms, disk_relay_progress_ms(a->relay)) : a->since_ms;
+
+    loop_timer_set(&a->step, STEP_MS);
+    disk_relay_pause(a->relay, true);
+    if (!a->has_given_up && loop_now_ms(a->loop) >= since_ms + STOP_MS)
+        give_up(a);
+    else if (a->state == STATE_ENDING && (a->is_detached || a->has_given_up))
+        end(a);
+    else if (a->state == STATE_DRAINING && (disk_relay_is_idle(a->relay) || a->has_given_up))
+        remove_client(a);
+}
+
+/* A killed relay ends only once the growth is over.  Its stand-in then ends at once, and leaves the device to the next relay. */
+static void step_standing_in(struct attach *a)
+{
+    enum stand_in_message message = stand_in_receive(a->reexec.inherited.control_fd, false);
+
+    loop_timer_set(&a->step, STEP_MS);
+    if (message == STAND_IN_SHUTDOWN)
+        limit_waiting(a);
+    else if (message == STAND_IN_DONE)
+        a->state = STATE_DRAINING;
+    disk_relay_pause(a->relay, a->state == STATE_DRAINING);
+    if (message == STAND_IN_CLOSED || (a->state == STATE_DRAINING && disk_relay_is_idle(a->relay)))
+        leave(a);
+}
+
 static void step(void *arg)
 {
     struct attach *a = arg;
-    uint64_t since_ms = a->state == STATE_DRAINING ? max_u64(a->since_ms, disk_relay_progress_ms(a->relay)) : a->since_ms;
 
-    if (a->state < STATE_DRAINING && !a->wants_reload)
+    if (a->is_resizing)
         return;
-    loop_timer_set(&a->step, STEP_MS);
-    disk_relay_pause(a->relay, !a->is_resizing);
-    if (a->state >= STATE_DRAINING && !a->has_given_up && loop_now_ms(a->loop) >= since_ms + STOP_MS) {
-        give_up(a);
-    } else if (a->state == STATE_ENDING) {
-        if (a->is_detached || a->has_given_up)
-            end(a);
-    } else if (!a->is_resizing && (disk_relay_is_idle(a->relay) || a->has_given_up)) {
-        if (a->state == STATE_DRAINING)
-            remove_client(a);
-        else
-            reload(a);
-    }
+    if (is_stand_in(a))
+        step_standing_in(a);
+    else if (a->state == STATE_UNMOUNTING)
+        step_unmounting(a);
+    else if (a->state >= STATE_DRAINING)
+        step_stopping(a);
+    else
+        step_serving(a);
 }
 
 static void on_signal(void *arg, int number)
 {
     struct attach *a = arg;
 
+    if (is_stand_in(a))
+        return;
     if (number == SIGHUP) {
         a->wants_reload |= a->state == STATE_SERVING || a->reexec.is_successor;
         loop_timer_set(&a->step, 0);
     } else if (number == SIGUSR1) {
-        loop_timer_set(&a->shutdown, SHUTDOWN_MS);
+        limit_waiting(a);
     } else if (a->uplink.id != 0) {
-        stop(a);
+        begin_to_stop(a);
     } else {
         a->status = tool_complain(TOOL, "interrupted before the disk was attached");
         leave(a);
@@ -351,9 +475,9 @@ static int take_lock(struct attach *a)
     pid_t holder = 0;
     int error = 0;
 
-    a->lock.fd = a->reexec.lock_fd;
+    a->lock.fd = a->reexec.inherited.lock_fd;
     if (!a->reexec.is_successor && (error = attach_lock_open(&a->lock, a->name.disk, a->socket_path, true)) == 0)
-        error = attach_lock_take(&a->lock, &holder);
+        error = attach_lock_await(&a->lock, EXIT_MS, &holder);
     if (error == EAGAIN)
         return tool_complain(TOOL, "process %d already serves '%s'; `dfs nbd detach` ends it", (int)holder,
                              has_socket(a) ? a->socket_path : a->name.disk);
@@ -361,7 +485,9 @@ static int take_lock(struct attach *a)
         return tool_complain(TOOL, "cannot lock '%s': %s", a->lock.path, strerror(error));
     struct attach_record record = attach_lock_read(&a->lock);
 
-    if (!has_socket(a))
+    if (is_stand_in(a))
+        a->uplink.id = record.client_id;
+    else if (!has_socket(a))
         a->uplink.id = attach_lock_find_device(&a->lock, a->name.disk, &a->device) ? a->device.client_id : 0;
     else if (record.phase == ATTACH_ATTACHED && strcmp(record.disk, a->name.disk) != 0)
         return tool_complain(TOOL, "'%s' still belongs to the disk '%s'; detach that first", a->socket_path, record.disk);
@@ -394,10 +520,16 @@ static void run(struct attach *a)
 {
     a->since_ms = loop_now_ms(a->loop);
     uplink_start(&a->uplink);
-    if (a->reexec.client_fd != -1)
-        admit_descriptor(a, a->reexec.client_fd);
-    if (a->device.path[0] != '\0')
+    if (a->reexec.inherited.client_fd != -1)
+        admit_descriptor(a, a->reexec.inherited.client_fd);
+    if (is_stand_in(a)) {
+        own_unit_leave_all();
+        uplink_resume(&a->uplink, a->reexec.inherited.target);
+        stand_in_send(a->reexec.inherited.control_fd, STAND_IN_READY);
+        set_state(a, STATE_SERVING);
+    } else if (a->device.path[0] != '\0') {
         a->status = begin_to_serve(a);
+    }
     if (a->status == 0)
         loop_run(a->loop);
     uplink_stop(&a->uplink);
@@ -419,20 +551,39 @@ static void release(struct attach *a)
     attach_lock_close(&a->lock);
 }
 
+/* A client that is already there would be lost if the relay ended, so it waits until the uplink can read the files.  Returns 0, or
+ * an exit status after a message. */
+static int make_plan(struct attach *a)
+{
+    char error[DIAL_ERROR_MAX];
+
+    if (dial_plan_new(&a->uplink.settings, &a->uplink.plan, error) == 0)
+        return 0;
+    bool has_client = a->reexec.is_successor || (!has_socket(a) && device_find(&(struct device){.disk = a->name.disk}));
+
+    if (is_stand_in(a) || !has_client || (a->uplink.plan = calloc(1, sizeof *a->uplink.plan)) == NULL)
+        return tool_usage(TOOL, error);
+    a->uplink.plan->is_blank = true;
+    log_error("%s; disk '%s' waits until that is corrected", error, a->name.disk);
+    return 0;
+}
+
 /* A child inherits neither the file's lock nor that of the memory, so both follow the fork. */
 static int start_process(struct attach *a)
 {
-    char error[DIAL_ERROR_MAX];
+    const struct tool_options *o = a->options;
     int rc, unprotected = has_socket(a) ? 0 : device_mark_as_flusher();
 
-    if ((rc = mount_process_start(&a->process, !a->options->is_foreground)) != 0)
+    signal(SIGCHLD, SIG_DFL); /* if the parent ignores it, waitpid() fails */
+    if ((rc = mount_process_start(&a->process, !o->is_foreground)) != 0)
         return tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));
     if (!has_socket(a) && (unprotected != 0 || (unprotected = device_lock_memory()) != 0))
         log_warning("the relay may hang when memory is short, because it cannot protect its own: %s", strerror(unprotected));
-    if (dial_plan_new(&a->uplink.settings, &a->uplink.plan, error) != 0)
-        return tool_usage(TOOL, error);
-    if (take_lock(a) != 0)
-        return 1;
+    if ((rc = make_plan(a)) != 0 || (rc = take_lock(a)) != 0)
+        return rc;
+    if (!has_socket(a) && !o->is_foreground && !a->reexec.is_successor &&
+        !own_unit_enter(a->name.disk, o->gateways[0] == '\0' && a->key_file[0] == '\0'))
+        log_warning("systemd-run has not given the relay its own scope, so unmount the disk before a logout or a suspend");
     return (rc = create_parts(a)) == 0 ? 0 : tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));
 }
 
@@ -449,7 +600,7 @@ int attach_command_run(const struct tool_options *o, int argc, char **argv)
         return status;
     if (a.tls_dir[0] != '\0' && a.key_file[0] != '\0')
         return tool_usage(TOOL, "a key needs no certificates: leave out -tls");
-    if (!has_socket(&a) && (obstacle = device_check_kernel()) != NULL)
+    if (!has_socket(&a) && !a.reexec.is_successor && (obstacle = device_check_kernel()) != NULL)
         return tool_complain(TOOL, "%s", obstacle);
     a.process = (struct mount_process){
         .signalled = on_signal, .arg = &a, .log_name = "dfs-attach", .is_in_background = a.reexec.is_successor};

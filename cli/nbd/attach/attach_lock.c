@@ -10,8 +10,10 @@
 #include "cli/admin/tool_run.h"
 #include "cli/nbd/disk_undo.h"
 #include "gateway/journal/holder_id.h"
+#include "net/sys/clock.h"
 
 #define RUN_DIR "/run/dfs-attach"
+#define POLL_MS 20u
 
 enum { RELAY_BYTE, CLIENT_BYTE };
 
@@ -63,6 +65,16 @@ int attach_lock_take(const struct attach_lock *l, pid_t *holder)
     } while (lock.l_type == F_UNLCK);
     *holder = lock.l_pid > 0 ? lock.l_pid : 0;
     return EAGAIN;
+}
+
+int attach_lock_await(const struct attach_lock *l, uint64_t wait_ms, pid_t *holder)
+{
+    uint64_t until_ms = clock_mono_ms() + wait_ms;
+    int error;
+
+    while ((error = attach_lock_take(l, holder)) == EAGAIN && clock_mono_ms() < until_ms)
+        clock_sleep_ms(POLL_MS);
+    return error;
 }
 
 void attach_lock_show_client(const struct attach_lock *l, bool has_client)

@@ -41,6 +41,8 @@ int attach_lock_open(struct attach_lock *l, const char *disk, const char *socket
 void attach_lock_close(struct attach_lock *l);
 /* EAGAIN: another process has it, and *holder is that, or 0 if it is in another PID namespace. */
 int attach_lock_take(const struct attach_lock *l, pid_t *holder);
+/* The same, but it waits so long for the other process to end. */
+int attach_lock_await(const struct attach_lock *l, uint64_t wait_ms, pid_t *holder);
 
 /* The relay shows with a second lock that its socket has a client. */
 void attach_lock_show_client(const struct attach_lock *l, bool has_client);

@@ -14,6 +14,7 @@
 #define TOOL    "nbd detach"
 #define POLL_MS 20u
 #define USER_MS 3000u   /* for a user that has just been stopped to close the device or the socket */
+#define UDEV_MS 60000u  /* the same while udev is busy, which reads a device after each writer */
 #define STOP_MS 120000u /* more than a relay takes to give up */
 
 struct detach {
@@ -36,39 +37,42 @@ static int report_not_attached(const struct detach *d)
                          d->name.disk);
 }
 
+/* A device that is not in use is gone afterwards, so that nobody can open it before its relay stops. */
 static bool is_in_use(const struct detach *d)
 {
     if (has_socket(d))
         return attach_lock_shows_client(&d->lock);
-    return d->device.path[0] != '\0' && device_check_unused(&d->device) == EBUSY;
+    return d->device.path[0] != '\0' && device_remove_if_unused(&d->device) == EBUSY;
 }
 
 static int await_unused(const struct detach *d)
 {
-    for (uint64_t until_ms = clock_mono_ms() + USER_MS; !d->options->force && is_in_use(d); clock_sleep_ms(POLL_MS)) {
+    uint64_t began_ms = clock_mono_ms(), until_ms = began_ms + USER_MS;
+    struct stat file;
+
+    for (; !d->options->force && is_in_use(d); clock_sleep_ms(POLL_MS)) {
+        if (!has_socket(d) && disk_stat("/run/udev/queue", &file) == 0 && clock_mono_ms() < began_ms + UDEV_MS)
+            until_ms = clock_mono_ms() + USER_MS;
         if (clock_mono_ms() < until_ms)
             continue;
         if (has_socket(d))
             return tool_complain(TOOL, "'%s' has a client; stop it first, or use -force", d->options->socket_path);
-        return tool_complain(TOOL, "%s is in use; unmount it first, or use -force", d->device.path);
+        return tool_complain(TOOL, "%s is in use; unmount it first, or stop the program that has it open, or use -force",
+                             d->device.path);
     }
     return 0;
 }
 
-/* Returns with the lock, unless it fails. */
+/* Returns with the lock, unless it fails.  After a second signal, the relay does not wait for the device's users. */
 static int stop_relay(const struct detach *d, pid_t relay)
 {
-    uint64_t until_ms = clock_mono_ms() + STOP_MS;
     pid_t holder;
-    int error;
 
-    if (relay == 0)
-        return tool_complain(TOOL, "the relay of '%s' runs in another container; detach the disk there", d->name.disk);
-    if (kill(relay, SIGTERM) == -1 && errno != ESRCH)
+    if ((kill(relay, SIGTERM) == -1 || (d->options->force && kill(relay, SIGINT) == -1)) && errno != ESRCH)
         return tool_complain(TOOL, "cannot stop the relay, which is process %d: %s", (int)relay, strerror(errno));
-    while ((error = attach_lock_take(&d->lock, &holder)) == EAGAIN && clock_mono_ms() < until_ms)
-        clock_sleep_ms(POLL_MS);
-    return error == 0 ? 0 : tool_complain(TOOL, "the relay, which is process %d, has not ended; its log may say why", (int)relay);
+    if (attach_lock_await(&d->lock, STOP_MS, &holder) != 0)
+        return tool_complain(TOOL, "the relay, which is process %d, has not ended; its log may say why", (int)relay);
+    return 0;
 }
 
 static int remove_remains(const struct detach *d, const struct attach_record *record)
@@ -95,6 +99,8 @@ static int detach(struct detach *d)
         return tool_complain(TOOL, "cannot lock '%s': %s", d->lock.path, strerror(error));
     if (record.phase == ATTACH_ATTACHED ? strcmp(record.disk, d->name.disk) != 0 : error == 0 && !has_device)
         return report_not_attached(d);
+    if (error == EAGAIN && relay == 0)
+        return tool_complain(TOOL, "the relay of '%s' runs in another container; detach the disk there", d->name.disk);
     if ((status = await_unused(d)) != 0 || (error == EAGAIN && (status = stop_relay(d, relay)) != 0))
         return status;
     record = attach_lock_read(&d->lock);

@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <linux/genetlink.h>
 #include <linux/nbd-netlink.h>
+#include <linux/nbd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,9 @@
 
 #include "gateway/nbd/disk_names.h"
 #include "needle/check.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/eintr.h"
+#include "net/sys/log.h"
 
 #define BACKEND_MAX       (DISK_NAME_BYTES_MAX + 32)
 #define SECTOR_BYTES      512u
@@ -196,17 +199,28 @@ bool device_find(struct device *d)
     return d->path[0] != '\0';
 }
 
-/* The driver's own event comes before the backend identifier, which the udev rule needs. */
-static void notify_udev(const struct device *d)
+static int write_attribute(const struct device *d, const char *name, const char *value)
 {
     char path[64];
 
-    snprintf(path, sizeof path, "/sys/block/nbd%" PRIu32 "/uevent", d->index);
+    snprintf(path, sizeof path, "/sys/block/nbd%" PRIu32 "/%s", d->index, name);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd == -1)
-        return;
-    (void)!write(fd, "change", strlen("change"));
+        return errno;
+    int error = write(fd, value, strlen(value)) == -1 ? errno : 0;
     close(fd);
+    return error;
+}
+
+/* Before Linux 6.14, a request whose send a signal interrupts is queued again, and a scheduler then gives it another tag than its
+ * header has.  A change of the scheduler waits for the requests, so it comes while the device has no size, and thus none. */
+static int finish_device(const struct device *d, uint64_t size_bytes)
+{
+    int error = write_attribute(d, "queue/scheduler", "none");
+
+    if (error != 0)
+        log_warning("signals may stall %s, because its I/O scheduler cannot be turned off: %s", d->path, strerror(error));
+    return device_resize(d, size_bytes);
 }
 
 static int give_socket(struct device *d, uint64_t size_bytes, uint32_t fd)
@@ -219,7 +233,7 @@ static int give_socket(struct device *d, uint64_t size_bytes, uint32_t fd)
     if (error != 0)
         return error;
     if (is_new) {
-        put_u64(&m, NBD_ATTR_SIZE_BYTES, size_bytes);
+        put_u64(&m, NBD_ATTR_SIZE_BYTES, 0);
         put_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, SECTOR_BYTES);
         put_u64(&m, NBD_ATTR_SERVER_FLAGS, d->read_only ? READ_ONLY_FLAGS : SERVER_FLAGS);
         put_u64(&m, NBD_ATTR_TIMEOUT, 0);
@@ -231,8 +245,11 @@ static int give_socket(struct device *d, uint64_t size_bytes, uint32_t fd)
     if ((error = call(&m, NBD_ATTR_INDEX, &index, sizeof index)) != 0)
         return error;
     set_index(d, index);
-    notify_udev(d);
-    return 0;
+    if (is_new)
+        error = finish_device(d, size_bytes);
+    /* The driver's own event comes before the backend identifier, which the udev rule needs. */
+    (void)write_attribute(d, "uevent", "change");
+    return error;
 }
 
 int device_connect(struct device *d, uint64_t size_bytes, int *fd)
@@ -253,6 +270,14 @@ int device_connect(struct device *d, uint64_t size_bytes, int *fd)
     return error;
 }
 
+uint64_t device_size(const struct device *d)
+{
+    char directory[64];
+
+    snprintf(directory, sizeof directory, "/sys/block/nbd%" PRIu32, d->index);
+    return kernel_file_number(directory, "size", "", 0) * SECTOR_BYTES;
+}
+
 int device_resize(const struct device *d, uint64_t size_bytes)
 {
     struct message m;
@@ -270,6 +295,33 @@ int device_check_unused(const struct device *d)
         return errno;
     close(fd);
     return 0;
+}
+
+static int set_client_flags(const struct device *d, uint64_t flags)
+{
+    struct message m;
+    int error = begin_for_device(&m, NBD_CMD_RECONFIGURE, d);
+
+    put_u64(&m, NBD_ATTR_CLIENT_FLAGS, flags);
+    return error != 0 ? error : call(&m, 0, NULL, 0);
+}
+
+/* The kernel shows nobody how often a device is open, but it can disconnect it at the last close. */
+int device_remove_if_unused(const struct device *d)
+{
+    struct device now = *d;
+    int error = device_find(&now) ? set_client_flags(d, NBD_CFLAG_DISCONNECT_ON_CLOSE) : 0;
+
+    if (error != 0 || now.path[0] == '\0')
+        return error;
+    int fd = open(d->path, O_RDONLY | O_CLOEXEC);
+    error = fd == -1 ? errno : EBUSY;
+    if (fd != -1)
+        close(fd);
+    if (!device_find(&now))
+        return 0;
+    (void)set_client_flags(d, 0);
+    return error;
 }
 
 /* The kernel does not compare the backend here, and the index may be another disk's by now. */

@@ -31,10 +31,14 @@ bool device_find(struct device *d);
 /* Creates the device if it has no path yet, and gives it a new socket.  *fd is the other end, which does not block.  The kernel
  * silently closes the socket if its last one still works. */
 int device_connect(struct device *d, uint64_t size_bytes, int *fd);
-/* Since Linux 6.9 this waits for the requests in flight, so the relay's own thread must not call it. */
+/* 0 while it is being created. */
+uint64_t device_size(const struct device *d);
+/* Since Linux 6.9 this waits uninterruptibly for the requests in flight, so another process must serve the device meanwhile. */
 int device_resize(const struct device *d, uint64_t size_bytes);
 /* EBUSY if the device is mounted, or a part of another one. */
 int device_check_unused(const struct device *d);
+/* EBUSY if anything has the device or a partition open, in any namespace.  0 if the device is gone. */
+int device_remove_if_unused(const struct device *d);
 /* Its requests fail from now on.  The caller has closed its end of the socket. */
 int device_disconnect(const struct device *d);
 

@@ -33,6 +33,7 @@ struct dial_plan {
         } history; /* for the plan's owner */
     } targets[DIAL_TARGETS_MAX];
     uint32_t count;   /* 0 if no name resolves */
+    bool is_blank;    /* it only holds the place of one whose files cannot be read */
     bool has_several; /* gateways were listed */
     struct tls_context *tls;
     struct partition_key key;     /* its id is 0 without a key */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,26 +13,33 @@
 #define ARGUMENTS_BYTES (64u << 10)
 #define WORDS_MAX       1024u
 
-static void set_inherited(int fd, bool is_inherited)
+static void set_inherited(const struct handover *h, bool is_inherited)
 {
-    if (fd != -1)
-        (void)fcntl(fd, F_SETFD, is_inherited ? 0 : FD_CLOEXEC);
+    const int fds[] = {h->lock_fd, h->client_fd, h->control_fd};
+
+    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
+        if (fds[i] != -1)
+            (void)fcntl(fds[i], F_SETFD, is_inherited ? 0 : FD_CLOEXEC);
 }
 
 void reexec_init(struct reexec *x)
 {
-    const char *inherited = getenv(VARIABLE);
+    const char *text = getenv(VARIABLE);
+    struct handover *h = &x->inherited;
     char *rest;
 
-    *x = (struct reexec){.is_successor = inherited != NULL, .lock_fd = -1, .client_fd = -1};
+    *x = (struct reexec){.is_successor = text != NULL, .inherited = {.lock_fd = -1, .client_fd = -1, .control_fd = -1}};
     if (readlink("/proc/self/exe", x->program, sizeof x->program - 1) == -1 || getcwd(x->directory, sizeof x->directory) == NULL)
         x->directory[0] = '\0';
-    if (inherited == NULL)
+    if (text == NULL)
         return;
-    x->lock_fd = (int)strtol(inherited, &rest, 10);
-    x->client_fd = (int)strtol(rest, NULL, 10);
-    set_inherited(x->lock_fd, false);
-    set_inherited(x->client_fd, false);
+    h->lock_fd = (int)strtol(text, &rest, 10);
+    h->client_fd = (int)strtol(rest, &rest, 10);
+    if (*rest != '\0') {
+        h->control_fd = (int)strtol(rest, &rest, 10);
+        h->target = (uint32_t)strtoul(rest, NULL, 10);
+    }
+    set_inherited(h, false);
     unsetenv(VARIABLE);
 }
 
@@ -62,22 +70,33 @@ static int copy_environment(char *added, char **out)
     return count < WORDS_MAX ? 0 : E2BIG;
 }
 
-int reexec_run(const struct reexec *x, int lock_fd, int client_fd)
+/* Without `child`, it replaces this process's program. */
+static int execute(const struct reexec *x, const struct handover *h, pid_t *child)
 {
     char text[ARGUMENTS_BYTES], variable[64], *words[WORDS_MAX] = {0}, *environment[WORDS_MAX] = {0};
     int error = read_arguments(text, words);
 
-    snprintf(variable, sizeof variable, VARIABLE "=%d %d", lock_fd, client_fd);
+    snprintf(variable, sizeof variable, VARIABLE "=%d %d %d %u", h->lock_fd, h->client_fd, h->control_fd, (unsigned)h->target);
     if (error != 0 || (error = copy_environment(variable, environment)) != 0)
         return error;
-    if (chdir(x->directory) == -1) /* the arguments may have relative paths */
+    if (chdir(x->directory) == -1 && child == NULL) /* the arguments may have relative paths */
         return errno;
-    set_inherited(lock_fd, true);
-    set_inherited(client_fd, true);
-    execve(x->program, words, environment);
-    error = errno;
-    set_inherited(lock_fd, false);
-    set_inherited(client_fd, false);
+    set_inherited(h, true);
+    if (child != NULL)
+        error = posix_spawn(child, "/proc/self/exe", NULL, NULL, words, environment);
+    else if (execve(x->program, words, environment) == -1)
+        error = errno;
+    set_inherited(h, false);
     (void)!chdir("/");
     return error;
+}
+
+int reexec_run(const struct reexec *x, int lock_fd, int client_fd)
+{
+    return execute(x, &(struct handover){.lock_fd = lock_fd, .client_fd = client_fd, .control_fd = -1}, NULL);
+}
+
+int reexec_spawn(const struct reexec *x, const struct handover *h, pid_t *out)
+{
+    return execute(x, h, out);
 }

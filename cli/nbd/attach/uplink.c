@@ -173,7 +173,8 @@ static void dial_next(void *arg)
                                 .can_move = u->plan->has_several};
 
     if (u->plan->count == 0) {
-        note_failure(u, DIAL_UNREACHABLE, "no name in -gateway can be resolved");
+        note_failure(u, DIAL_UNREACHABLE,
+                     u->plan->is_blank ? "its key or its certificates cannot be read" : "no name in -gateway can be resolved");
         return;
     }
     name_host(client.host);
@@ -318,6 +319,18 @@ void uplink_stop(struct uplink *u)
     dial_cancel(&u->probe);
     loop_timer_cancel(&u->next);
     loop_timer_cancel(&u->watch);
+}
+
+void uplink_resume(struct uplink *u, uint32_t target)
+{
+    u->target = target;
+    loop_timer_set(&u->next, 0);
+    loop_timer_set(&u->watch, WATCH_MS);
+}
+
+uint32_t uplink_target(const struct uplink *u)
+{
+    return u->target;
 }
 
 void uplink_release(struct uplink *u)

@@ -48,6 +48,9 @@ void uplink_start(struct uplink *u);
 void uplink_end(struct uplink *u);
 /* No callback follows.  It may be repeated. */
 void uplink_stop(struct uplink *u);
+/* Dials again after a stop, first at this target of the plan.  uplink_target() is the one that was used last. */
+void uplink_resume(struct uplink *u, uint32_t target);
+uint32_t uplink_target(const struct uplink *u);
 /* After uplink_stop(), and after the pool's work has ended. */
 void uplink_release(struct uplink *u);
 
