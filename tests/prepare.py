@@ -9,11 +9,13 @@ import subprocess
 import steps
 from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
+from kit.guest_host import host_files
 from kit.image.chart import helm_binary
 from kit.release import released_program_with_mount
 from kit.s3.programs import boto3_directory, duckdb_directory
 from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
-from kit.vdisk.guest import IS_POSSIBLE, guest_files
+from kit.systemd.guest import system_files
+from kit.vdisk.guest import IS_POSSIBLE, KERNELS, guest_files
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument('--tier', choices=steps.TIERS, help='only what the tests of this tier need')
@@ -42,3 +44,8 @@ if tier not in steps.GATE_TIERS:
     mpich_files()
     if IS_POSSIBLE:
         guest_files()
+if tier in (None, 'full') and IS_POSSIBLE:
+    system_files()
+    for kernel in KERNELS:
+        guest_files(kernel)
+        host_files(kernel)

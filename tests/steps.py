@@ -7,6 +7,7 @@ import re
 
 from kit import simulation
 from kit.release import LAST_RELEASE
+from kit.vdisk.guest import KERNELS
 
 # `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and
 # `make test-full` the last.
@@ -82,6 +83,8 @@ SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
+# The drivers of Linux 6.12 treat signals and growth differently, so these guests boot it too.
+ALSO_NEWER_KERNEL = tuple('disks/test_' + x for x in ('guest', 'kernel_client', 'attached_host', 'host_events', 'csi_guest'))
 # In the gate, these nemeses inject only a share of their kinds of fault.  `make test-slow` runs them with all.
 FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
 # The tier of the script leaves out these long cases, and the next one after the gate runs only them.  In the gate, nemesis/test_ssd has
@@ -261,6 +264,7 @@ def all_steps(root, build, asan, tsan):
     s += [step for script in integration_steps(root, dfs, '', {}, 'full') for step in split_off_releases(script)]
     s += [x.variant('rotational/', {'DFS_TEST_ROTATIONAL': '1', 'ONLY': ALSO_ROTATIONAL[x.name]}, 'gate')
           for x in s if x.name in ALSO_ROTATIONAL]
+    s += [x.variant('linux-6.12/', {'GUEST_KERNEL': KERNELS[1]}, 'full') for x in s if x.name in ALSO_NEWER_KERNEL]
     s = [part for step in s for part in split_off_slow_cases(step)]
     s = [part for step in s for part in split_off_all_faults(step)]
     s += steps_with_loops(root, dfs, '', {}, 'full')

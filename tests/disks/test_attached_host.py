@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A guest with systemd and udev attaches a disk of three remote nodes at boot as the manual says, and runs SQLite on the kernel's device.
-GUEST_KERNEL=linux-image-6.12-cloud-amd64 selects a kernel that grows devices differently.  DFS_TEST_WHOLE=1 makes the outage longer.
+DFS_TEST_WHOLE=1 makes the outage longer.
 tier: full"""
 import os
 import re

@@ -18,14 +18,13 @@ from kit.process import Process
 from kit.s3.programs import built_directory
 from kit.system import HERE, ROOT, temp_dir
 from kit.systemd.container import output
-from kit.vdisk.guest import IS_POSSIBLE
+from kit.vdisk.guest import IS_POSSIBLE, KERNEL
 from kit.wait import PATIENCE_S
 
-KERNEL = os.environ.get('GUEST_KERNEL', 'linux-image-cloud-amd64')
 PACKAGES = ('busybox-static kmod netbase nfs-kernel-server nfs-common rpcbind libtirpc-common libwrap0 libnsl2 nbd-client libnl-3-200 '
             'libnl-genl-3-200 cryptsetup-bin libcryptsetup12 libdevmapper1.02.1 libargon2-1 libjson-c5 libpopt0 udev libkmod2')
 PROGRAMS = 'exportfs rpc.nfsd rpc.mountd rpcbind mount.nfs nbd-client cryptsetup mkfs.ext4 e2fsck resize2fs udevadm'
-MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb xfs loop'
+MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb xfs loop mq-deadline'
 SHELL_PORT = 23
 GUEST_PATIENCE_S = 5 * PATIENCE_S
 COPY_LIBRARIES = '''
@@ -35,7 +34,7 @@ copy_libraries() {
 }
 '''
 BUILD = COPY_LIBRARIES + f'''
-apt-get download -qq {PACKAGES} $(LC_ALL=C apt-cache depends {KERNEL} | awk '$1 == "Depends:" {{print $2}}')
+apt-get download -qq {PACKAGES} $(LC_ALL=C apt-cache depends $kernel | awk '$1 == "Depends:" {{print $2}}')
 for package in *.deb; do dpkg-deb -x $package all; done
 mkdir -p all/lib root/bin root/sbin root/etc root/lib64 root/usr/bin
 test -d all/lib/modules || ln -s ../usr/lib/modules all/lib
@@ -78,7 +77,7 @@ export PATH=/sbin:/usr/bin:/bin PATIENCE={GUEST_PATIENCE_S}
 mount -t proc none proc; mount -t sysfs none sys; mount -t devtmpfs none dev
 ln -s /run var/run; ln -s /proc/mounts etc/mtab
 printf 'root:x:0:0::/:\\n_rpc:x:100:100::/:\\n' >etc/passwd
-modprobe -a virtio_pci virtio_net virtio_blk fuse
+modprobe -a mq-deadline virtio_pci virtio_net virtio_blk fuse
 ip link set lo up; ip link set eth0 up; ip address add $address/24 dev eth0
 nc -ll -p {SHELL_PORT} -e sh &
 until netstat -ltn | grep -q ':{SHELL_PORT} '; do sleep 0.1; done
@@ -95,11 +94,11 @@ def guest_network(checks):
     return Namespaces()
 
 
-def host_files():
+def host_files(kernel=KERNEL):
     """The directory below build/ with the kernel and the common part of the initial RAM disk.  They are fetched if they are missing."""
-    with open(os.path.join(ROOT, 'build', KERNEL + '.lock'), 'w') as lock:
+    with open(os.path.join(ROOT, 'build', kernel + '.lock'), 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        return built_directory(KERNEL, {}, BUILD)
+        return built_directory(kernel, {}, f'kernel={kernel}' + BUILD)
 
 
 def cpu_khz():

@@ -11,7 +11,10 @@ from kit.process import Process
 from kit.system import ROOT, temp_dir
 from kit.systemd.container import output
 
-MODULES = 'virtio_pci virtio_blk crc32c_generic ext4'
+# Debian's metapackages.  Unlike its standard kernels, these have their I/O scheduler as a module, so the guests load it.
+KERNELS = 'linux-image-cloud-amd64', 'linux-image-6.12-cloud-amd64'
+KERNEL = os.environ.get('GUEST_KERNEL', KERNELS[0])
+MODULES = 'mq-deadline virtio_pci virtio_blk crc32c_generic ext4'
 UNPACK = f'''
 for package in *.deb; do dpkg-deb -x $package all; done
 test -d all/lib/modules || ln -s usr/lib all/lib
@@ -21,7 +24,8 @@ cp $(find all -name busybox -type f -perm -u+x -path '*bin/*') initrd
 for name in depmod modprobe; do ln -s $(find all -name kmod -type f -path '*bin/*') $name; done
 ./depmod -b all $version
 ./modprobe -d all -S $version -a --show-depends {MODULES} |
-    awk '$1 == "insmod" && !seen[$2]++ {{print $2}}' | while read -r path; do cp $path initrd; basename $path; done >initrd/modules
+    awk '$1 == "insmod" && !seen[$2]++ {{print $2}}' | while read -r path; do cp $path initrd; basename $path .xz; done >initrd/modules
+find initrd -name '*.xz' -exec unxz {{}} +
 cp all/boot/vmlinuz-* kernel.new
 rm -r all ./*.deb depmod modprobe
 mv kernel.new kernel
@@ -65,17 +69,17 @@ def count_files(console):
     return len(re.findall(r'wrote file \d+\.', console))
 
 
-def guest_files():
+def guest_files(kernel=KERNEL):
     """The directory below build/ with the kernel and the files of the initial RAM disk.  They are fetched if they are missing."""
-    directory = pathlib.Path(ROOT, 'build', 'guest')
+    directory = pathlib.Path(ROOT, 'build', f'guest-{kernel}')
     directory.parent.mkdir(exist_ok=True)
     with open(f'{directory}.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (directory / 'kernel').exists():
             shutil.rmtree(directory, ignore_errors=True)
             directory.mkdir()
-            kernel = re.search(r'Depends: (\S+)', output('apt-cache', 'depends', 'linux-image-cloud-amd64', env={**os.environ, 'LC_ALL': 'C'}))
-            output('apt-get', 'download', '-qq', kernel[1], 'busybox-static', 'kmod', cwd=directory)
+            package = re.search(r'Depends: (\S+)', output('apt-cache', 'depends', kernel, env={**os.environ, 'LC_ALL': 'C'}))
+            output('apt-get', 'download', '-qq', package[1], 'busybox-static', 'kmod', cwd=directory)
             output('sh', '-ec', UNPACK, cwd=directory)
     return directory
 
