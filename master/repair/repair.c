@@ -115,6 +115,8 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum re
         return;
     if (cause == CAUSE_DISCOVERED || cause == CAUSE_DELETED || cause == CAUSE_BROUGHT)
         c->held_ms = planner_now_ms(r);
+    else if (cause == CAUSE_CREATED_DEGRADED)
+        c->held_ms = 0;
     else if (cause == CAUSE_PLANNED && to == ROLE_BACKFILLING)
         c->planned++;
     else if (cause == CAUSE_BACKFILLED && to == ROLE_FULL)

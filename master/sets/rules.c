@@ -427,27 +427,22 @@ static void follow_heartbeats(const struct set_view *s, struct decision *v)
         list_the_joiners(s, v);
 }
 
-static void judge_unmanaged(const struct set_view *s, struct decision *v)
-{
-    if (s->partial || manage_for_brought(s, v))
-        return;
-    follow_heartbeats(s, v);
-    if (set_record_count(&v->set, ROLE_FULL) == 0)
-        set_flag(v, SET_IS_DELETED, true);
-    else if (may_manage(s, v))
-        make_managed(s, v);
-    else if (s->wanted > 1)
-        publish_unmanaged(s, v);
-}
-
 /* Whether a growth has created the volume with fewer replicas than it wants, but with enough for puts.  A volume that has files
  * does not qualify, because it may have another replica, possibly a legacy one, on a server that is offline. */
-static bool was_created_degraded(const struct set_view *s, uint32_t holding)
+static bool was_created_degraded(const struct set_view *s)
 {
-    FOREACH_REPLICA (c, s)
-        if (!c->is_omitted && (!holds(c) || !c->attends || c->retiring || c->replica->file_count != 0))
+    uint32_t holding = 0;
+
+    FOREACH_REPLICA (c, s) {
+        if (c->is_omitted)
+            continue;
+        if (!holds(c) || !c->attends || c->retiring || c->replica->file_count != 0)
             return false;
-    return holding >= s->required && holding < s->wanted && s->set.generation == 0;
+        holding++;
+    }
+    if (s->being_made || (s->set.flags & (SET_WAS_MANAGED | SET_IS_UNCONFIRMED | SET_IS_DELETED)))
+        return false;
+    return holding >= s->required && holding < s->wanted;
 }
 
 static void create_degraded_set(const struct set_view *s, struct decision *v)
@@ -456,6 +451,23 @@ static void create_degraded_set(const struct set_view *s, struct decision *v)
         if (c->attends) /* an omitted one that is not known to would stop the puts */
             put(s, v, c, c->is_omitted ? ROLE_EXPECTED : ROLE_FULL, CAUSE_CREATED_DEGRADED);
     v->set.flags = SET_IS_PUBLISHED | SET_WAS_MANAGED;
+}
+
+static void judge_unmanaged(const struct set_view *s, struct decision *v)
+{
+    if (s->partial || manage_for_brought(s, v))
+        return;
+    if (s->set.generation != 0 && was_created_degraded(s)) { /* a replica was reported after the creation */
+        create_degraded_set(s, v);
+        return;
+    }
+    follow_heartbeats(s, v);
+    if (set_record_count(&v->set, ROLE_FULL) == 0)
+        set_flag(v, SET_IS_DELETED, true);
+    else if (may_manage(s, v))
+        make_managed(s, v);
+    else if (s->wanted > 1)
+        publish_unmanaged(s, v);
 }
 
 static void create_set(const struct set_view *s, struct decision *v)
@@ -475,7 +487,7 @@ static void create_set(const struct set_view *s, struct decision *v)
     v->again = s->being_made && holding < s->wanted;
     if (v->again)
         return;
-    if (was_created_degraded(s, holding)) {
+    if (s->set.generation == 0 && was_created_degraded(s)) {
         create_degraded_set(s, v);
         return;
     }

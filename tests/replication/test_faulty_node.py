@@ -119,6 +119,26 @@ def a_new_volume_does_not_wait_for_a_server_that_cannot_report_it(c, directories
         c.equal('the server catches up', (len(s.converge().full(volume_of(fid))), victim.read(fid)), (3, b'new'))
 
 
+def a_new_volume_whose_second_replica_is_reported_late_is_completed(c):
+    """One server is excluded, and the heartbeats of another do not arrive while the leader creates volumes."""
+    with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, ['-minReplicas=majority', '-pulseSeconds=5']) as s:
+        machines.populate(s, 1, ['r1'] * 3)
+        for node in s.volume_nodes:
+            machines.give_disks(node, ['hdd'] * 2)
+        fid = s.up().requires('majority').put(b'old', '002')
+        (healthy, unheard, excluded), leader = s.converge().volume_nodes, s.leader()
+        simulation.drop_packets(None, excluded.host, excluded.port)
+        write_until_done(s, healthy, fid)
+        simulation.drop_packets(unheard.host, leader.host, leader.grpc)
+        for number in range(4):
+            leader.assign(f'replication=002&collection=new{number}', 0.5)
+        time.sleep(30)
+        c.ok('volumes are created', new := set(unheard.made_dats()) - set(excluded.made_dats()))
+        network.heal()
+        s.wait('their third replicas', lambda: new <= set(excluded.made_dats()), 45)
+        c.equal('all are in sync', {len(s.converge().full(x)) for x in new}, {3})
+
+
 def fail_once(s, victim, fid):
     """Returns how long the victim takes to be in sync again."""
     simulation.drop_around(victim.host)
@@ -186,6 +206,6 @@ with make_network() as network:
                        deletes_work_with_one_replica, deletes_work_if_two_servers_cannot_be_called,
                        volumes_are_created_without_a_server_that_cannot_be_called,
                        *((a_new_volume_does_not_wait_for_a_server_that_cannot_report_it, n) for n in (1, 2)),
-                       a_relapse_is_held_down,
+                       a_new_volume_whose_second_replica_is_reported_late_is_completed, a_relapse_is_held_down,
                        the_hold_down_ends_when_puts_need_the_server, a_server_that_goes_silent_in_its_backfill_is_expected_back])
 checks.done()
