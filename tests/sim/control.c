@@ -42,6 +42,9 @@ EXPORT void sim_refuse_memory(int pid, int bytes);
 /* For that library.  It spares the allocations that the code at `caller` makes for the simulation itself. */
 EXPORT int sim_is_memory_refused(size_t bytes, const void *caller);
 
+/* Limits the process to so many thousandths of a CPU, or lifts the limit if that is 0. */
+EXPORT void sim_limit_cpu(int pid, int millicpus);
+
 /* Sets the wall clock of a host ahead of the others, or behind them. */
 EXPORT void sim_set_clock(const char *host, int ahead_s);
 
@@ -178,6 +181,14 @@ void sim_refuse_memory(int pid, int bytes)
 
     if (p != NULL)
         p->refused_bytes = (size_t)bytes;
+}
+
+void sim_limit_cpu(int pid, int millicpus)
+{
+    struct process *p = process_find(pid);
+
+    if (p != NULL)
+        p->millicpus = (uint32_t)millicpus;
 }
 
 int sim_is_memory_refused(size_t bytes, const void *caller)

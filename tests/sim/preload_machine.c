@@ -95,11 +95,30 @@ EXPORT int mincore(void *address, size_t n, unsigned char *resident)
 
 /* ---- the activity of the machine ---- */
 
+/* A file that shows the CPU limit of this process as control groups of version 2 do, or NULL for any other path. */
+static FILE *open_cpu_limit(const char *path)
+{
+    bool is_list = strcmp(path, "/proc/self/cgroup") == 0;
+    FILE *f = is_list || strstr(path, "/cpu.max") != NULL ? fmemopen(NULL, PATH_BYTES, "w+") : NULL;
+
+    if (f == NULL)
+        return NULL;
+    if (is_list)
+        fputs("0::/\n", f);
+    else
+        fprintf(f, "%u 1000\n", self->process->millicpus);
+    rewind(f);
+    return f;
+}
+
 /* `dfs benchmark` finds the disks of the servers by their ports, and waits until they are idle. */
 EXPORT FILE *fopen(const char *path, const char *mode)
 {
     static const char *const hidden[] = {"/proc/diskstats", "/proc/net/tcp", "/proc/net/tcp6"};
+    FILE *limit = is_simulated() && self->process->millicpus != 0 ? open_cpu_limit(path) : NULL;
 
+    if (limit != NULL)
+        return limit;
     for (size_t i = 0; is_simulated() && i < sizeof hidden / sizeof *hidden; i++)
         if (strcmp(path, hidden[i]) == 0)
             path = "/dev/null";

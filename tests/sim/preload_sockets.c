@@ -11,6 +11,8 @@
 
 #include "tests/sim/preload.h"
 
+#define HANDSHAKE_NS (1500 * US)
+
 #define SENDFILE_BYTES 65536
 
 static struct tcp_socket *socket_of(int fd)
@@ -98,6 +100,13 @@ EXPORT int listen(int fd, int backlog)
     return s != NULL ? (int)result_of(tcp_listen(s)) : REAL(listen)(fd, backlog);
 }
 
+/* Computing takes no virtual time.  But under a CPU limit, the TLS handshakes of new connections are what matters most. */
+static void pay_for_handshake(void)
+{
+    if (self->process->millicpus != 0)
+        world->now_ns += HANDSHAKE_NS;
+}
+
 EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
 {
     struct tcp_socket *s = socket_of(fd);
@@ -111,6 +120,7 @@ EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
         s->local.ip = tcp_source(s, address_of(a.__sockaddr_in__).ip);
         return 0;
     }
+    pay_for_handshake();
     int rc = tcp_connect(s, address_of(a.__sockaddr_in__));
 
     if (rc == -EINPROGRESS && descriptor_blocks(fd)) {
@@ -145,6 +155,7 @@ EXPORT int accept4(int listening_fd, __SOCKADDR_ARG out, socklen_t *size, int fl
             return -1;
     if (listener->state != SOCKET_LISTENING)
         return (int)result_of(-EINVAL);
+    pay_for_handshake();
     int fd = REAL(socket)(AF_INET, SOCK_STREAM | flags, 0);
 
     if (fd != -1) {

@@ -37,8 +37,19 @@ static void switch_threads(const char *why)
     errno = saved_errno;
 }
 
+static void await_quota(void)
+{
+    uint64_t period_ns = self->process->quota_used_ns - self->process->quota_used_ns % QUOTA_PERIOD_NS;
+
+    if (period_ns <= world->now_ns || once_depth > 0)
+        return;
+    thread_suspend(self, period_ns);
+    switch_threads("quota");
+}
+
 static void maybe_stall(void)
 {
+    await_quota();
     if (world->stall_odds == 0 || is_script() || once_depth > 0 || random_between(1, world->stall_odds) != 1)
         return;
     uint64_t least_ns = MS << random_between(0, STALL_DOUBLINGS);

@@ -326,11 +326,20 @@ static void trace_turn(const struct thread *self, const char *why, const struct 
     syscall(SYS_close, fd);
 }
 
+static void charge_quota(struct process *p, uint64_t used_ns)
+{
+    uint64_t period_began_ns = world->turn_began_ns - world->turn_began_ns % QUOTA_PERIOD_NS;
+
+    if (p->millicpus != 0)
+        p->quota_used_ns = (p->quota_used_ns > period_began_ns ? p->quota_used_ns : period_began_ns) + used_ns * 1000 / p->millicpus;
+}
+
 bool pass_turn(struct thread *self, const char *why)
 {
     if (self != NULL) {
         world->now_ns += self->process == world->processes ? SCRIPT_TURN_NS : TURN_NS;
         self->cpu_ns += world->now_ns - world->turn_began_ns;
+        charge_quota(self->process, world->now_ns - world->turn_began_ns);
     }
     struct thread *next = pick_thread();
 

@@ -40,12 +40,16 @@ struct host {
     uint64_t crossed_bytes; /* that it has sent to hosts of other sites */
 };
 
+#define QUOTA_PERIOD_NS (100 * MS)
+
 struct process {
     pid_t pid; /* 0 if the entry is free, -1 until the process exists */
     bool stopped;
     uint64_t signals; /* bit N - 1: signal N has been sent, and the main thread has yet to raise it */
     uint64_t random;
     size_t refused_bytes;   /* allocations of this size or more fail; 0: none does */
+    uint32_t millicpus;     /* its CPU limit, or 0 */
+    uint64_t quota_used_ns; /* it has used up its quota until this time */
     struct host *host;      /* NULL for the machine of the script */
     struct thread *threads; /* the main thread first */
 };

@@ -174,6 +174,11 @@ def no_memory(pid: int, from_bytes: int = 1) -> Iterator[None]:
         control.sim_refuse_memory(pid, 0)
 
 
+def limit_cpu(pid: int, millicpus: int) -> None:
+    """As a control group does, in thousandths of a CPU; 0 lifts the limit.  Each new connection then costs as much as a TLS handshake."""
+    control.sim_limit_cpu(pid, millicpus)
+
+
 def take_free_descriptors(pid: int) -> tuple[int, int]:
     """Lowers the limit to the first free descriptor, so the process can only reuse those that it closes.  Returns the former limits."""
     used, limits = set(map(int, os.listdir(f'/proc/{pid}/fd'))), resource.prlimit(pid, resource.RLIMIT_NOFILE)
