@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "needle/err.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/log.h"
 #include "net/sys/own_fault.h"
 #include "net/sys/thread.h"
@@ -88,6 +89,7 @@ static void *watchdog_main(void *arg)
         bool is_amiss = own_fault_tick(late.has_stopped ? late.name : "", tick_ms) || late.waited_ms > 0;
         const char *silent = late.has_stopped || late.waited_ms >= w->period_ms ? late.name : "";
 
+        cpu_shortage_tick();
         elapsed_ms += tick_ms;
         if (elapsed_ms >= w->period_ms) {
             elapsed_ms = 0;

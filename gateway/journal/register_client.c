@@ -67,6 +67,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
         memcpy(call->requests, m.requests, sizeof call->requests);
         call->request_count = m.request_count;
         excluded_servers_note(m.excluded_servers, clock_mono_ms());
+        excluded_servers_note_recall(m.id_recall, clock_mono_ms());
     }
     if (call->key_page != NULL) {
         call->key_page->count = m.key_count;

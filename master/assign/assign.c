@@ -373,12 +373,18 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
     bool has_only_slow_volumes = has_slow_server && l->survey.servers == 0;
     enum spread_load load = SPREAD_IDLE;
 
-    if (l->spread != 0 && !has_too_few && (is_busy || has_only_slow_volumes))
+    if (!has_too_few && (has_only_slow_volumes || (is_busy && l->spread != 0)))
         load = is_heavy(a, now_ms) ? SPREAD_HEAVY : SPREAD_LIGHT;
     return (is_due && spread_wants_volume(a->assigner->grower, l, load, where)) || has_too_few;
 }
 
-/* Whether a request for a plan now waits for a volume that widens the stripe. */
+/* Whether the client will write under these ids for long, so that they should not be of a volume on a slow server. */
+static bool must_avoid_slow_server(const struct assign *a)
+{
+    return a->count > 1 && a->assigner->topology->nodes_slow > 0;
+}
+
+/* Whether the assign now waits for a volume that widens the stripe, or that is on quicker servers. */
 static bool awaits_more_disks(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter, .can_wait = true};
@@ -655,7 +661,7 @@ static int attempt(struct assign *a)
     if (rc != 0)
         return refuse(a, rc, 406, "count %llu: %s", (unsigned long long)count, dfs_err_text(rc));
     a->keyed = true;
-    if (a->wants_plan && awaits_more_disks(a))
+    if ((a->wants_plan || must_avoid_slow_server(a)) && awaits_more_disks(a))
         return wait_for(a, ASSIGN_NEEDS_ROOM);
     do {
         a->volume = pick_preferred(a, count);

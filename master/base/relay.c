@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_client.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/wire_phrases.h"
 
 #define RETRY_MS 50u
@@ -65,7 +66,7 @@ bool relay_is_stalled(const struct relay *r)
 
     while (e != NULL && e->by >= BY_LEADER_LONG)
         e = TAILQ_NEXT(e, entry);
-    return e != NULL && loop_now_ms(r->loop) >= e->sent_ms + STALLED_MS;
+    return e != NULL && loop_now_ms(r->loop) >= e->sent_ms + STALLED_MS + cpu_shortage_grace_ms();
 }
 
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])

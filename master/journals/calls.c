@@ -447,6 +447,7 @@ static int run_renew(struct journal_call *call)
     lease_note_client(lease, &call->request.gateway);
     attachments_note_clients(call, reg);
     verdict_list_excluded_servers(call->journals->controller, call->response.excluded_servers);
+    call->response.id_recall = verdict_id_recall(call->journals->controller);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
     lease->report_version = reg->version;

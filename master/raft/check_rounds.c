@@ -25,6 +25,14 @@ static const struct check_result *find(const struct check_results *results, uint
     return NULL;
 }
 
+static bool is_excused(const struct node *n, uint64_t id)
+{
+    for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (n->observed.excused_ids[i] == id)
+            return true;
+    return false;
+}
+
 struct check_votes check_rounds_votes(const struct node *n, const struct member *m, uint64_t since_ms)
 {
     const struct member_list *r = &n->consensus.member_list;
@@ -38,7 +46,7 @@ struct check_votes check_rounds_votes(const struct node *n, const struct member 
         if (results == NULL)
             continue;
         if (result != NULL && !ports_work(result->ports))
-            v.failures++;
+            v.failures += !is_excused(n, m->id);
         else if (voter->id == m->id || (result != NULL && results->term == n->raftlog.term && result->round_ms >= since_ms))
             v.passes++;
         else

@@ -98,6 +98,7 @@ struct raft_observations {
     /* Only on the leader (master/sets/verdict.h). */
     uint64_t faulty_ids[RAFT_MEMBERS_MAX]; /* the masters on whose nodes it has a verdict; the other places are 0 */
     uint64_t unsteady_ids[RAFT_MEMBERS_MAX]; /* likewise, by verdict_finds_master_unsteady() */
+    uint64_t excused_ids[RAFT_MEMBERS_MAX];  /* likewise, by verdict_excuses_master() */
     bool is_cut_off;
 };
 

@@ -75,8 +75,10 @@ void gateway_links_note_call(struct gateway_links *all, enum gateway_service ser
 
     if (i < all->count)
         all->gateways[i].heard_ms = now_ms;
-    if (known >= census->count || (known != 0 && now_ms >= census->counted_ms + CENSUS_LIFE_MS))
-        *census = (struct gateway_census){(uint32_t)min_u64(known, UINT16_MAX), now_ms};
+    if (known >= census->count || (known != 0 && now_ms >= census->counted_ms + CENSUS_LIFE_MS)) {
+        census->count = (uint32_t)min_u64(known, UINT16_MAX);
+        census->counted_ms = now_ms;
+    }
 }
 
 /* ---- reports ---- */
@@ -205,6 +207,12 @@ static bool goes_before(const struct linked_gateway *a, const struct linked_gate
     return a->is_reported && !b->is_reported;
 }
 
+/* The gateways do not lower their count while a fault lasts, so it may include those that have ended since. */
+static uint32_t count_running(const struct gateway_census *census)
+{
+    return (uint32_t)max_u64(census->count - min_u64(census->count, census->ended), census->running);
+}
+
 /* Returns NULL if no gateway has enough broken links, if no other is better, or if fewer than half would remain. */
 static struct linked_gateway *choose_one(struct gateway_links *all, enum gateway_service service, uint32_t chosen)
 {
@@ -220,9 +228,9 @@ static struct linked_gateway *choose_one(struct gateway_links *all, enum gateway
         if (g->remains && (best == NULL || goes_before(g, best)))
             best = g;
     }
-    uint64_t left = max_u64(all->census[service].count, listed + on_faulty_nodes + chosen) - on_faulty_nodes - chosen;
+    uint64_t left = max_u64(count_running(&all->census[service]), listed + on_faulty_nodes + chosen) - on_faulty_nodes - chosen;
 
-    if (best == NULL || best->broken < (left == 2 ? 1 : 2) || left - 1 < chosen + 1)
+    if (best == NULL || best->broken < (left == 2 || best->hold_down.is_failing ? 1 : 2) || left - 1 < chosen + 1)
         return NULL;
     FOREACH_GATEWAY (g, all)
         as_broken += g->service == service && g->remains && g->broken == best->broken;
@@ -248,7 +256,7 @@ void gateway_links_review(struct gateway_links *all, uint64_t now_ms)
 
     forget_unused(all, now_ms);
     FOREACH_GATEWAY (g, all) {
-        g->remains = runs(g, now_ms) && !g->is_on_faulty_node;
+        g->remains = runs(g, now_ms) && !g->is_on_faulty_node && !g->is_excused;
         g->is_chosen = false;
     }
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++) {

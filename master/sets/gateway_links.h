@@ -1,6 +1,7 @@
 /* The reports of gateways that cannot work with one another (net/health/gateway_faults.h), and the gateways that they show to be
  * faulty.  One broken link needs no verdict, because a third gateway forwards the calls.  So a gateway is faulty if it has two, or
- * one to the only other gateway.  Times are readings of the monotonic clock.  Pure; one thread at a time. */
+ * one to the only other gateway, and stays so until the last is repaired.  Times are readings of the monotonic clock.  Pure; one
+ * thread at a time. */
 #ifndef DFS_MASTER_SETS_GATEWAY_LINKS_H
 #define DFS_MASTER_SETS_GATEWAY_LINKS_H
 
@@ -28,6 +29,7 @@ struct linked_gateway {
     uint32_t fault_count;
 
     bool is_on_faulty_node; /* the owner sets this before a review; its links then do not count */
+    bool is_excused;        /* likewise; the same holds then, because it is late for lack of CPU time */
     bool shares_process;    /* for the owner: a volume server runs beside it */
     bool is_faulty;         /* the result of the last review */
     struct evidence evidence;
@@ -45,6 +47,7 @@ struct gateway_links {
     struct gateway_census {
         uint32_t count; /* the most gateways that anyone has known recently */
         uint64_t counted_ms;
+        uint32_t running, ended; /* the owner sets these before a review: the gateways in the processes of volume servers */
     } census[GATEWAY_SERVICES];
 };
 

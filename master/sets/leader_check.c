@@ -12,6 +12,7 @@
 #include "master/sets/soft_state.h"
 #include "master/sets/verdict.h"
 #include "needle/err.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/log.h"
 #include "net/sys/own_fault.h"
 
@@ -138,13 +139,14 @@ static void start_check(struct target *t, const struct raft_member *member, cons
         return;
     t->began_ms = loop_now_ms(loop);
     t->check_round_ms = v->check_round_ms;
-    (void)port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check); /* the next tick tries again */
+    /* After a failure, the next tick tries again. */
+    (void)port_check_start(loop, &at, v->check_limit_ms + cpu_shortage_grace_ms(), on_checked, t, &t->check);
 }
 
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
     bool is_checkable = can_be_checked(member);
-    bool is_rested = loop_now_ms(t->owner->loop) >= t->ended_ms + PAUSE_MS;
+    bool is_rested = loop_now_ms(t->owner->loop) >= t->ended_ms + PAUSE_MS + cpu_shortage_grace_ms();
 
     if (!is_checkable || t->owner->self->draining || t->id != member->id || t->incarnation != member->incarnation)
         discard(t);
@@ -165,7 +167,9 @@ static void tell_raft(struct leader_check *k)
     memset(results, 0, sizeof *results); /* its padding, too: it is compared as bytes */
     results->term = k->term;
     for (const struct target *t = k->targets; t < k->targets + RAFT_MEMBERS_MAX; t++) {
-        results->has_doubt |= t->check != NULL && t->is_suspected && !has_failed(t) && now_ms >= t->began_ms + DOUBT_MS;
+        bool is_slow = t->check != NULL && now_ms >= t->began_ms + DOUBT_MS + cpu_shortage_grace_ms();
+
+        results->has_doubt |= is_slow && t->is_suspected && !has_failed(t);
         if (t->result.id == 0)
             continue;
         results->list[results->count].id = t->result.id;
@@ -203,6 +207,8 @@ static void note_verdicts(struct leader_check *k)
             is_judged && verdict_on_master(k->controller, master_name(member->address).text, NULL) ? member->id : 0;
         k->observed.unsteady_ids[i] =
             is_judged && verdict_finds_master_unsteady(k->controller, master_name(member->address).text) ? member->id : 0;
+        k->observed.excused_ids[i] =
+            is_judged && verdict_excuses_master(k->controller, master_name(member->address).text) ? member->id : 0;
     }
     k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(k->controller) || k->blocked_from[0] != '\0');
 }

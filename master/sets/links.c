@@ -12,6 +12,7 @@
 #include "net/health/peer_timing.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_check.h"
+#include "net/sys/own_fault.h"
 
 /* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
 #define RECOVERY_MS 15000u
@@ -55,13 +56,25 @@ static void take_evidence(struct session *a, struct session *peer, const DfsPb__
         evidence_offer(&peer->links.evidence, kind, true, a->node->url, callee, detail);
 }
 
-/* A former leader cannot tell its own firewall from those of the servers.  It is no worse than a leader whose pings fail too. */
+static bool has_valid_certificate(const struct controller *k)
+{
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (n->session != NULL && session_is_responsive(n->session) && !n->session->links.says_expired)
+            return true;
+    return false;
+}
+
+/* Certificates that were issued together expire together, and then no server is worse than another.  A former leader cannot tell
+ * its own firewall from those of the servers.  It is no worse than a leader whose pings fail too. */
 static void take_own_fault(struct session *a, const char *text)
 {
     struct server_links *l = &a->links;
 
     label_text(bytes_str(text), l->own_fault, sizeof l->own_fault);
     l->says_blocked = strncmp(text, OWN_FAULT_BLOCKED, strlen(OWN_FAULT_BLOCKED)) == 0;
+    l->says_expired = strcmp(text, OWN_FAULT_EXPIRED) == 0;
+    if (l->says_expired && !has_valid_certificate(a->controller))
+        l->own_fault[0] = '\0';
     if (!l->says_blocked)
         return;
     uint32_t others = 0, failing = 0;
@@ -72,6 +85,13 @@ static void take_own_fault(struct session *a, const char *text)
     }
     if (2 * failing >= others)
         l->own_fault[0] = '\0';
+}
+
+static bool is_lateness(const DfsPb__PeerFault *f)
+{
+    return f != NULL && (f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE ||
+                         f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_TIME_OUT ||
+                         f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS);
 }
 
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
@@ -93,6 +113,9 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     l->disks_are_fast = b->disks_are_fast != 0 && loop_now_ms(a->controller->loop) >= l->overloaded_until_ms;
     l->disks_recover = b->disks_recover != 0;
     l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
+    l->is_short_of_cpu = b->is_short_of_cpu != 0;
+    if (l->is_short_of_cpu)
+        l->busy_cpu_until_ms = loop_now_ms(a->controller->loop) + OVERLOAD_MS;
     take_own_fault(a, b->own_fault);
     l->unreachable_count = 0;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
@@ -100,10 +123,14 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 
         if (n == NULL || n->session == NULL || n->session == a)
             continue;
+        const DfsPb__PeerFault *fault = find_fault(b, b->unreachable[i]);
+
+        if (is_lateness(fault) && l->cause == VERDICT_NONE && links_excuses(n->session))
+            continue;
         n->session->was_faulty = true;
         a->controller->has_had_broken_link = true;
         l->unreachable[l->unreachable_count++] = n->session;
-        take_evidence(a, n->session, find_fault(b, b->unreachable[i]));
+        take_evidence(a, n->session, fault);
     }
     return l->unreachable_count < former_count || had_own_fault != (l->own_fault[0] != '\0');
 }
@@ -175,6 +202,11 @@ static bool has_failed_lately(const struct session *a)
     return a->links.own_fault[0] != '\0' || hold_down_may_relapse(&a->links.hold_down, a->controller->ticked_ms);
 }
 
+static bool was_blamed(const struct session *a)
+{
+    return a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms != 0;
+}
+
 /* The stale replicas lead a new leader to the choice of its predecessor. */
 static bool goes_before(const struct candidate *a, const struct candidate *b)
 {
@@ -184,6 +216,8 @@ static bool goes_before(const struct candidate *a, const struct candidate *b)
         return x->links.broken > y->links.broken;
     if (x->exclusion != y->exclusion)
         return x->exclusion > y->exclusion;
+    if (was_blamed(x) != was_blamed(y))
+        return was_blamed(x);
     if (has_failed_lately(x) != has_failed_lately(y))
         return has_failed_lately(x);
     if (a->stale_replicas != b->stale_replicas)
@@ -207,7 +241,8 @@ static uint32_t count_as_broken(const struct controller *k, const struct session
 }
 
 /* Returns false if no broken link carries replicated writes, if no server is better than the worst, or if too few would remain for
- * puts.  In the last case a server that has more broken links than any other is still blamed, and gives up its other roles. */
+ * puts.  In the last case a server is still blamed, and gives up its other roles, if it has more broken links than any other, or
+ * if it was blamed before a second server failed. */
 static bool choose_one(struct controller *k, uint32_t chosen)
 {
     uint32_t servers = count_links(k);
@@ -232,7 +267,7 @@ static bool choose_one(struct controller *k, uint32_t chosen)
 
     if (l->broken > 1 && equals == servers && l->cause == VERDICT_NONE)
         return false;
-    l->is_blamed = servers > best.required || equals == 1;
+    l->is_blamed = servers > best.required || equals == 1 || was_blamed(best.session);
     if (servers <= best.required)
         return false;
     CHECK(l->choice == NOT_CHOSEN && l->broken > 0);
@@ -394,7 +429,7 @@ static bool is_unheard_for(const struct session *a, uint32_t time_ms)
 static bool is_failing(const struct session *a)
 {
     if (session_is_responsive(a))
-        return a->links.cause == VERDICT_OWN_FAULT || (a->links.blamed_ms != 0 && a->links.cause == VERDICT_FAILED_WORK);
+        return a->links.cause == VERDICT_OWN_FAULT || was_blamed(a);
     return a->links.hold_down.is_failing || (a->silent && !a->leaving) || is_unheard_for(a, SESSION_SUSPECT_MS);
 }
 
@@ -408,7 +443,7 @@ static bool is_silent_without_witness(const struct session *a)
 /* What most servers have at once is the fault of none of them. */
 static void note_failures(struct controller *k)
 {
-    uint32_t working = 0, failing = 0, running = 0, unheard = 0, unwitnessed = 0;
+    uint32_t working = 0, failing = 0, running = 0, unheard = 0, unwitnessed = 0, overloaded = 0;
 
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         const struct session *a = n->session;
@@ -418,9 +453,11 @@ static void note_failures(struct controller *k)
         running++;
         unheard += is_unheard_for(a, SESSION_SUSPECT_MS);
         unwitnessed += is_silent_without_witness(a);
+        overloaded += k->ticked_ms < a->links.busy_cpu_until_ms;
         failing += is_failing(a);
         working += !is_failing(a) && session_is_responsive(a);
     }
+    k->is_overloaded = 2 * overloaded > running;
     k->is_cut_off = (2 * unheard > running && unheard > 1) || unwitnessed > 1;
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
@@ -548,6 +585,11 @@ bool links_takes_all_roles(const struct session *a)
     return a->links.cause != VERDICT_NONE;
 }
 
+bool links_excuses(const struct session *a)
+{
+    return a->controller->is_overloaded && a->links.is_short_of_cpu && a->links.cause == VERDICT_NONE && session_is_responsive(a);
+}
+
 void links_forget(struct controller *k)
 {
     TOPOLOGY_FOREACH_NODE (n, k->topology)
@@ -556,5 +598,5 @@ void links_forget(struct controller *k)
     k->gateways = (struct gateway_links){0};
     memset(k->faulty_gateways, 0, sizeof k->faulty_gateways);
     k->excluded_servers[0] = '\0';
-    k->is_cut_off = false;
+    k->is_cut_off = k->is_overloaded = false;
 }

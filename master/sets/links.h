@@ -13,6 +13,8 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b);
 void links_review(struct controller *k, void (*changed)(struct session *a));
 /* Whether there is a verdict that also takes the node's partitions and leadership.  Slow disks must first prove not to be busy. */
 bool links_takes_all_roles(const struct session *a);
+/* Whether the node is late only because of an overload that most nodes share. */
+bool links_excuses(const struct session *a);
 /* Drops all verdicts and their history, at the end of a leader epoch. */
 void links_forget(struct controller *k);
 

@@ -120,10 +120,24 @@ static void list_excluded_servers(struct controller *k)
     }
 }
 
-/* If most gateways look faulty, the leader is the likelier cause, and the few others might be overloaded. */
+/* Leaves only those in the list that were excluded before. */
+static void keep_excluded(struct faulty_gateways *f, const struct faulty_gateways *before)
+{
+    char listed[REGISTER_EXCLUDED_MAX], *rest = listed;
+
+    memcpy(listed, f->addresses, sizeof listed);
+    f->addresses[0] = '\0';
+    for (const char *address; (address = strsep(&rest, ",")) != NULL;)
+        if (faulty_gateways_has(before, address))
+            (void)append(f->addresses, address);
+}
+
+/* If most gateways look faulty, the leader is the likelier cause, and the few others might be overloaded.  No further one is
+ * excluded then. */
 static void list_faulty(struct controller *k, enum gateway_service service)
 {
     struct faulty_gateways *f = &k->faulty_gateways[service];
+    const struct faulty_gateways before = *f;
     uint32_t faulty = 0, healthy = 0;
 
     f->addresses[0] = '\0';
@@ -145,7 +159,26 @@ static void list_faulty(struct controller *k, enum gateway_service service)
         has_healthy |= g->service == service && linked_gateway_is_healthy(g, k->ticked_ms);
     }
     has_healthy |= f->called_ms != 0 && k->ticked_ms < f->called_ms + CALLED_LATELY_MS && !faulty_gateways_has(f, f->last_caller);
-    f->are_excluded = has_healthy && faulty <= max_u64(healthy, 1) && !k->is_cut_off;
+    bool are_too_many = faulty > max_u64(healthy, 1);
+
+    f->are_excluded = has_healthy && (!are_too_many || before.are_excluded) && !k->is_cut_off;
+    if (f->are_excluded && are_too_many)
+        keep_excluded(f, &before);
+}
+
+static void count_gateways_of_nodes(struct controller *k, enum gateway_service service)
+{
+    struct gateway_census *census = &k->gateways.census[service];
+
+    census->running = census->ended = 0;
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        if (n->session == NULL || address_of(n, daemon_of_service(service))[0] == '\0')
+            continue;
+        if (node_roles_is_running(n->session))
+            census->running++;
+        else
+            census->ended++;
+    }
 }
 
 void node_roles_review_gateways(struct controller *k)
@@ -155,6 +188,7 @@ void node_roles_review_gateways(struct controller *k)
         bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
 
         g->is_on_faulty_node = a != NULL && links_takes_all_roles(a) && !is_blamed_for_gateway;
+        g->is_excused = a != NULL && links_excuses(a);
         if (a == NULL && g->shares_process) /* it has ended with its node, unless it calls again */
             gateway_links_forget_verdict(g);
         g->shares_process = a != NULL;
@@ -164,6 +198,8 @@ void node_roles_review_gateways(struct controller *k)
         if (a->node->started_ms > g->hold_down.failed_ms)
             g->hold_down = (struct hold_down){0};
     }
+    for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
+        count_gateways_of_nodes(k, service);
     gateway_links_review(&k->gateways, k->ticked_ms);
     k->has_faulty_gateway = false;
     FOREACH_GATEWAY (g, &k->gateways)

@@ -13,6 +13,7 @@
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
 
 #define PING_MS      1000u
 #define GET_SETS_MAX 65536u
@@ -41,19 +42,24 @@ static const char *why_avoided(const struct session *a)
     return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
 }
 
+/* A server with an expired certificate is avoided in the same way, because puts may need it too much for an exclusion. */
 static void review_speed(struct session *a)
 {
+    struct controller *k = a->controller;
     struct data_node *n = a->node;
-    bool is_slow = server_speed_is_avoided(&a->speed, loop_now_ms(a->controller->loop));
+    bool has_expired = a->links.says_expired && a->links.cause != VERDICT_NONE;
+    bool is_slow = has_expired || server_speed_is_avoided(&a->speed, loop_now_ms(k->loop));
 
     if (is_slow == n->is_slow)
         return;
     n->is_slow = is_slow;
     if (is_slow) {
-        a->controller->topology->nodes_slow++;
-        log_warning("volume server %s is much slower than its peers, so new data goes elsewhere if possible", n->url);
+        k->topology->nodes_slow++;
+        k->id_recall = k->id_recall != 0 ? k->id_recall + 1 : 1 + rand_below(UINT32_MAX);
+        log_warning("volume server %s %s, so new data goes elsewhere if possible", n->url,
+                    has_expired ? "has an expired certificate" : "is much slower than its peers");
     } else {
-        a->controller->topology->nodes_slow--;
+        k->topology->nodes_slow--;
     }
 }
 

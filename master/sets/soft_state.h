@@ -37,8 +37,9 @@ struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
-    bool says_blocked; /* likewise, even if own_fault omits that */
+    bool says_blocked, says_expired; /* likewise, even if own_fault omits that */
     bool disks_are_slow, disks_are_fast, disks_recover, journal_dir_keeps_up;
+    bool is_short_of_cpu;
     enum verdict_cause cause;
     enum verdict_cause logged_cause; /* for which its present exclusion was last logged */
     struct evidence evidence;
@@ -50,6 +51,7 @@ struct server_links {
     uint64_t blamed_ms;     /* since when the broken links have pointed to it, or 0 */
     uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
     uint64_t overloaded_until_ms; /* until then, its disks do not count as fast */
+    uint64_t busy_cpu_until_ms;   /* until then, it counts as lately short of CPU time */
     /* During a review: */
     uint32_t broken; /* its links to the servers that are not chosen */
     bool is_reported, is_blamed;
@@ -171,6 +173,7 @@ struct controller {
     bool rules;
     bool has_had_broken_link; /* a server has reported one at some time */
     bool is_cut_off;          /* verdict_leader_is_cut_off() */
+    bool is_overloaded;       /* most servers have lately been short of CPU time */
     bool short_of_memory;     /* state is incomplete: no lease is granted until it is rebuilt */
     bool unbound;             /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
@@ -183,6 +186,7 @@ struct controller {
     } faulty_gateways[GATEWAY_SERVICES];
     bool has_faulty_gateway; /* in `gateways` */
     char excluded_servers[REGISTER_EXCLUDED_MAX]; /* verdict_list_excluded_servers() */
+    uint64_t id_recall;                           /* verdict_id_recall() */
     uint32_t last_move_id;
     struct unavailable_volumes unavailable;
     uint64_t unavailable_epoch; /* the leader_epoch of that list */

@@ -7,6 +7,7 @@
 
 #include "master/sets/links.h"
 #include "master/sets/node_roles.h"
+#include "net/health/certificate.h"
 #include "net/http/http_util.h"
 
 #define SAY(text, ...) (void)snprintf((text), sizeof(text), __VA_ARGS__)
@@ -60,7 +61,7 @@ static void describe_server(const struct session *a, struct verdict *out)
         describe_loss(a, out);
     } else if (l->cause == VERDICT_OWN_FAULT) {
         SAY(out->evidence, "%s", l->own_fault);
-        SAY(out->remedy, "See the log of that node. Fix that fault, or restart the node.");
+        SAY(out->remedy, l->says_expired ? CERTIFICATE_ADVICE : "See the log of that node. Fix that fault, or restart the node.");
     } else if (l->cause == VERDICT_SLOW) {
         SAY(out->evidence, "its disks are much slower than those of its peers");
         SAY(out->remedy, "Check the disks of that node.");
@@ -131,6 +132,13 @@ bool verdict_finds_master_unsteady(const struct controller *k, const char *addre
     return a != NULL && a->links.cause != VERDICT_NONE && is_unsteady(a);
 }
 
+bool verdict_excuses_master(const struct controller *k, const char *address)
+{
+    const struct session *a = node_roles_find(k, OWN_MASTER, address);
+
+    return a != NULL && links_excuses(a);
+}
+
 static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)
 {
     if (g == NULL || !g->is_faulty)
@@ -168,6 +176,11 @@ bool verdict_next_lone_gateway(const struct controller *k, uint32_t *cursor, str
 void verdict_list_excluded_servers(const struct controller *k, char urls[REGISTER_EXCLUDED_MAX])
 {
     (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", k->excluded_servers);
+}
+
+uint64_t verdict_id_recall(const struct controller *k)
+{
+    return k->topology->nodes_slow > 0 ? k->id_recall : 0;
 }
 
 bool verdict_hears_of_blocked_master(const struct topology *t)

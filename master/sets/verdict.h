@@ -48,10 +48,15 @@ bool verdict_on_gateway(const struct controller *k, const char *address, struct 
 bool node_is_faulty(const struct controller *k, const struct data_node *n, struct verdict *out);
 /* Whether the node of that master is held down or loses packets, so that requests to it succeed, but may each take seconds. */
 bool verdict_finds_master_unsteady(const struct controller *k, const char *address);
+/* Whether the node of that master is short of CPU time like most others, which explains why it fails their checks. */
+bool verdict_excuses_master(const struct controller *k, const char *address);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
 bool verdict_next_lone_gateway(const struct controller *k, uint32_t *cursor, struct verdict *out);
 /* Copies the URLs of the running servers that get no new data because their work fails, separated by commas, as far as they fit. */
 void verdict_list_excluded_servers(const struct controller *k, char urls[REGISTER_EXCLUDED_MAX]);
+/* A number that changes whenever this master begins to avoid a slow server, and differs from those of other masters; or 0.  Writers
+ * then replace all their ids (net/client/excluded_servers.h). */
+uint64_t verdict_id_recall(const struct controller *k);
 /* Whether a server's own fault begins with OWN_FAULT_BLOCKED. */
 bool verdict_hears_of_blocked_master(const struct topology *t);
 /* Whether this leader has lost more than half of the volume servers that are known to run, or several of which no other host

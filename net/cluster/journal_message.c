@@ -242,6 +242,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, is_new_cluster, "newCluster", FLAG),
     FIELD(journal_message, excluded_gateways, "excludedGateways", TEXT),
     FIELD(journal_message, excluded_servers, "excludedServers", TEXT),
+    FIELD(journal_message, id_recall, "idRecall", U64),
     FIELD(journal_message, keys_version, "keysVersion", ID),
     FIELD(journal_message, nbd_gateways, "nbdGateways", TEXT),
     {0},

@@ -137,6 +137,7 @@ struct journal_message {
     char excluded_gateways[REGISTER_EXCLUDED_MAX];
     /* After any RENEW: the URLs of the faulty volume servers that get no new data, likewise. */
     char excluded_servers[REGISTER_EXCLUDED_MAX];
+    uint64_t id_recall;                       /* after any RENEW: see excluded_servers_note_recall() */
     char nbd_gateways[REGISTER_GATEWAYS_MAX]; /* the TCP ports of the running NBD gateways that know keys, likewise */
     struct disk_key *keys; /* a page, or NULL.  For a decoder it is REGISTER_KEYS_PAGE_MAX entries of the caller */
     uint32_t key_count;

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_internal.h"
 #include "net/keyring.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/version.h"
 
 /* A caller that starts anew whenever a call fails must not turn into a storm of connects. */
@@ -246,6 +247,8 @@ static int start(struct grpc_channel *ch, const char *path, const struct bytes *
         return DFS_ENOMEM;
     memcpy(call->path, path, path_n + 1);
     grpc_reader_init(&call->reader, ch->message_bytes_max);
+    if (deadline_ms != 0)
+        deadline_ms = (uint32_t)min_u64((uint64_t)deadline_ms + cpu_shortage_grace_ms(), UINT32_MAX);
     rc = submit(ch, call, request, deadline_ms);
     if (rc != 0) {
         abandon(call);

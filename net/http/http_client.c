@@ -651,7 +651,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
         line_push(peer, call);
     }
     if (req->deadline_ms != 0)
-        wheel_set(&c->wheel, &call->deadline, req->deadline_ms + grace_ms(&peer->grace, loop_now_ms(c->o.loop)));
+        wheel_set(&c->wheel, &call->deadline, req->deadline_ms + client_peer_grace_ms(peer));
     c->stats.calls++;
     if (out != NULL)
         *out = call;

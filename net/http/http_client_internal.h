@@ -239,6 +239,8 @@ void client_answer_readable(struct client_conn *conn);
 
 /* ---- http_client_silence.c ---- */
 
+/* What is added to the timeouts of calls to the peer, after slow handshakes or while this process is short of CPU time. */
+uint64_t client_peer_grace_ms(const struct client_peer *peer);
 /* Begins to watch a new call, unless it has only a deadline.  The watch lasts until client_silence_stop(). */
 void client_silence_start(struct http_call *call, const struct http_call_request *req);
 /* The silence counts from now. */

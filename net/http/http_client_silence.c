@@ -9,6 +9,7 @@
 #include "net/http/http_client_internal.h"
 #include "net/http/injected_bugs.h"
 #include "net/slow_links.h"
+#include "net/sys/cpu_shortage.h"
 
 #define PERIOD_MS          200u
 #define LONG_SILENCE_MS    5000u
@@ -129,15 +130,23 @@ static void look(struct http_call *call)
         s->since_ms = now_of(call);
 }
 
+uint64_t client_peer_grace_ms(const struct client_peer *peer)
+{
+    const struct http_client *c = peer->client;
+
+    return max_u64(grace_ms(&peer->grace, loop_now_ms(c->o.loop)), c->foreign_host == NULL ? cpu_shortage_grace_ms() : 0);
+}
+
 static uint64_t allowed_ms(const struct http_call *call)
 {
-    return call->silence.limit_ms + grace_ms(&call->peer->grace, now_of(call));
+    return call->silence.limit_ms + client_peer_grace_ms(call->peer);
 }
 
 static void plan_look(struct http_call *call)
 {
     struct call_silence *s = &call->silence;
-    uint64_t left_ms = s->since_ms + allowed_ms(call) - now_of(call);
+    uint64_t due_ms = s->since_ms + allowed_ms(call); /* another thread may just have ended the grace */
+    uint64_t left_ms = due_ms - min_u64(due_ms, now_of(call));
 
     s->looked_ms = now_of(call);
     s->received_bytes = 0;

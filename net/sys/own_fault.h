@@ -7,6 +7,8 @@
 #include <stdint.h>
 
 #define OWN_FAULT_TEXT_MAX 128u
+/* A volume server reports this in place of such a fault.  It can still work over the connections that it has. */
+#define OWN_FAULT_EXPIRED  "its certificate has expired"
 
 /* Tries to get descriptors and memory, and updates the fault.  stopped_thread is a name, or "".  passed_ms is the interval that was
  * planned since the last tick.  Returns whether something is amiss, even if it is no fault yet.  One thread only. */

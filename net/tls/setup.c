@@ -160,6 +160,20 @@ const char *tls_expires_soon(int64_t *at_s)
     return setting;
 }
 
+bool tls_node_certificate_has_expired(uint64_t now_s)
+{
+    bool has_expired = false;
+
+    pthread_mutex_lock(&lock);
+    for (int use = 0; use < TLS_USES; use++) {
+        const struct tls_context *c = current[use];
+
+        has_expired |= use != TLS_NBD && use != TLS_S3 && c != NULL && c->setting != NULL && c->expires_s <= (int64_t)now_s;
+    }
+    pthread_mutex_unlock(&lock);
+    return has_expired;
+}
+
 void tls_status(struct jsonw *w)
 {
     struct expiry all[TLS_USES];

@@ -39,6 +39,8 @@ void tls_status(struct jsonw *w);
 void tls_metrics(struct text_buffer *out);
 /* The setting, a static text, whose certificate expires first, if that is soon; else NULL. */
 const char *tls_expires_soon(int64_t *at_s);
+/* Whether a certificate with which this process calls or serves other nodes has expired at that time. */
+bool tls_node_certificate_has_expired(uint64_t now_s);
 
 /* For sessions: a reference to the context of an enabled use.  It survives reloads until tls_context_put(), which accepts NULL. */
 struct tls_context *tls_context_get(enum tls_use use);

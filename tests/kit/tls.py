@@ -3,13 +3,15 @@ import contextlib
 import http.client
 import json
 import os
+import pathlib
+import shutil
 import socket
 import ssl
 import struct
 import subprocess
 
 from kit.node import Server
-from kit.system import preload, temp_dir
+from kit.system import preload, run, temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
 BYTES = {'Content-Type': 'application/octet-stream'}
@@ -19,6 +21,26 @@ H2_PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n' + bytes([0, 0, 0, 4, 0, 0, 0, 0
 def dial(addr, source=None):
     host, port = addr.rsplit(':', 1)
     return socket.create_connection((host, int(port)), PATIENCE_S, source and (source, 0))
+
+
+def own_tls_directory():
+    """A copy of the script's keys and certificates, for the WEED_CONFIG_DIR of one node."""
+    shared = os.environ['WEED_CONFIG_DIR']
+    own = shutil.copytree(shared, temp_dir(), dirs_exist_ok=True)
+    settings = pathlib.Path(own, 'security.toml')
+    settings.write_text(settings.read_text().replace(shared, own))
+    return own
+
+
+def replace_certificate(node, life_s=0):
+    """Gives a node with such a directory a new certificate.  With life_s, which is less than a day, it expires after so long."""
+    directory = pathlib.Path(node.env['WEED_CONFIG_DIR'])
+    (directory / 'shift').write_bytes(struct.pack('q', life_s - 86400 if life_s else 0))
+    status, output = run([node.dfs, 'cert', *['-days=1'] * bool(life_s), node.host], cwd=directory,
+                         env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(directory / 'shift')})
+    assert status == 0, output
+    for name in 'node.key', 'node.crt':
+        shutil.copy(directory / 'certs' / node.host / name, directory / 'tls' / name)
 
 
 class TlsDirectory:

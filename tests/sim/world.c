@@ -331,7 +331,8 @@ static void charge_quota(struct process *p, uint64_t used_ns)
     uint64_t period_began_ns = world->turn_began_ns - world->turn_began_ns % QUOTA_PERIOD_NS;
 
     if (p->millicpus != 0)
-        p->quota_used_ns = (p->quota_used_ns > period_began_ns ? p->quota_used_ns : period_began_ns) + used_ns * 1000 / p->millicpus;
+        p->quota_used_ns =
+            (p->quota_used_ns > period_began_ns ? p->quota_used_ns : period_began_ns) + used_ns * 1000 / p->millicpus;
 }
 
 bool pass_turn(struct thread *self, const char *why)

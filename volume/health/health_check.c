@@ -12,6 +12,7 @@
 #include "net/health/security.h"
 #include "net/load/load_report.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 #include "volume/disks/disks.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/store_tenants.h"
@@ -73,6 +74,23 @@ static void check_given_masters(const struct health_sources *s, struct findings 
                                    : "It follows the current ones, but commands on that node do not.");
     finding_say(f.advice, "On that node, set the masters to %s in %s.", master_map_list(&known->map, list),
                 master_list_origin(known->map.given));
+    findings_add(out, &f);
+}
+
+/* This is a note, because no data is at risk. */
+static void check_cpu(const struct health_sources *s, struct findings *out)
+{
+    uint32_t millicpus = cpu_shortage_millicpus();
+
+    if (millicpus == 0)
+        return;
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, s->node->self_url);
+
+    f.affects_clients = true;
+    finding_say(f.what, "%s is short of CPU time: it uses all of the %g CPUs that it may use.", s->node->self_url,
+                millicpus / 1000.0);
+    finding_say(f.doing, "Its requests are slow, and it waits longer for other nodes.");
+    finding_say(f.advice, "Raise its CPU limit, add nodes, or lower the load.");
     findings_add(out, &f);
 }
 
@@ -183,6 +201,7 @@ static void on_timer(void *arg)
     state_dirs_check(s, &c->next);
     check_masters(s, &c->next);
     check_given_masters(s, &c->next);
+    check_cpu(s, &c->next);
     check_results(s, now_s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/health/peer_timing.h"
 #include "net/pb/volume.pb-c.h"
+#include "net/sys/cpu_shortage.h"
 #include "volume/sets/sets.h"
 
 #define TICK_MS 50u
@@ -71,7 +72,7 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
         return;
     uint64_t now_ms = loop_now_ms(w->loop);
     /* A deadline that is noticed late means that this process stalled, not the peer. */
-    bool is_lost = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS;
+    bool is_lost = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS + cpu_shortage_grace_ms();
     bool is_silent = is_lost && !p->has_other_response && is_waited_for(p);
 
     LIST_FOREACH(c, &w->calls, link) {
@@ -149,7 +150,7 @@ static void on_tick(void *arg)
 
     LIST_FOREACH(c, &w->calls, link) {
         c->heard_ms = heard_ms(c); /* it outlasts a carrier */
-        if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
+        if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS + cpu_shortage_grace_ms())
             ping(w, c->peer);
     }
     if (has_connections || !LIST_EMPTY(&w->calls))

@@ -11,7 +11,9 @@
 #include "net/grpc/pb_text.h"
 #include "net/previous_release.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/own_fault.h"
+#include "net/tls/setup.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
@@ -131,6 +133,9 @@ static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
 {
     if (own_fault_get(b->own_fault))
         b->m.own_fault = b->own_fault;
+    else if (tls_node_certificate_has_expired(loop_wall_s(a->deps.control)))
+        b->m.own_fault = pb_text(OWN_FAULT_EXPIRED);
+    b->m.is_short_of_cpu = cpu_shortage_grace_ms() > 0;
     b->m.unreachable = b->unreachable;
     b->m.peer_faults = b->fault_pointers;
     b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(a->probes, b->faults);

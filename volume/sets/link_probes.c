@@ -14,6 +14,7 @@
 #include "net/http/http_client_tls.h"
 #include "net/loss_probe.h"
 #include "net/slow_links.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/tls/tls.h"
 #include "volume/sets/member_locations.h"
 
@@ -160,6 +161,11 @@ static uint64_t age_ms(const struct probe *p)
     return loop_now_ms(p->all->loop) - p->sent_ms;
 }
 
+static bool is_late(const struct probe *p, uint32_t allowed_ms)
+{
+    return age_ms(p) >= (uint64_t)allowed_ms + cpu_shortage_grace_ms();
+}
+
 static bool needs_probe(const struct probe *p)
 {
     return p->is_suspect || p->is_failing || p->attempts_left > 0;
@@ -299,9 +305,9 @@ static void end_probe(struct probe *p, int rc)
         p->took_ms = (uint32_t)age_ms(p);
         p->obstacle = p->heard;
     }
-    if (rc == 0 && (!p->is_suspect || age_ms(p) < PEER_TIMELY_MS || p->is_excused))
+    if (rc == 0 && (!p->is_suspect || !is_late(p, PEER_TIMELY_MS) || p->is_excused))
         set_verdict(p, 0);
-    else if (rc != 0 && p->is_suspect && (age_ms(p) < p->allowed_ms || p->is_excused))
+    else if (rc != 0 && p->is_suspect && (!is_late(p, p->allowed_ms) || p->is_excused))
         set_verdict(p, rc);
     if (rc == 0 && is_padded_probe_due(p))
         send_padded_probe(p);
@@ -484,7 +490,7 @@ static void step_probe(struct probe *p, bool has_stalled)
     }
     if (p->call != NULL) {
         p->is_excused |= slow_links_server_heard_ms(address_of(p)) > p->sent_ms;
-        if (p->is_suspect && age_ms(p) >= p->allowed_ms && !has_stalled && !p->is_excused)
+        if (p->is_suspect && is_late(p, p->allowed_ms) && !has_stalled && !p->is_excused)
             set_verdict(p, DFS_ETIMEOUT);
     } else if (p->is_suspect && (!p->is_known || !is_in_doubt(p))) {
         end_suspicion(p);

@@ -14,6 +14,7 @@
 #include "gateway/fs/store/store.h"
 #include "gateway/service/arena.h"
 #include "needle/check.h"
+#include "net/client/excluded_servers.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -410,6 +411,7 @@ static int learn_usage(struct mount *m, const Fs__Result *result)
 {
     if (result->usage == NULL)
         return 0;
+    excluded_servers_note_recall(result->usage->id_recall, mount_now_ms(m));
     m->usage = *result->usage;
     m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
     m->usage.collection = NULL;

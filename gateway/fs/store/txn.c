@@ -11,6 +11,7 @@
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
+#include "net/client/excluded_servers.h"
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 
@@ -263,6 +264,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     set_used(t, t->counters, usage);
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
+    usage->id_recall = excluded_servers_last_recall();
     fs_txn_describe_room(t, fs_current_collection(t->system, NULL), usage);
     if (t->subvolume == 0)
         return 0;

@@ -12,6 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 
 #define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
 #define BATCHES_OF_ALL_MAX 64u /* up to this many, a tenant that has none under way may send one */
@@ -273,7 +274,9 @@ static const char *trouble_of(const struct partition *part)
 
 static bool is_silent_for(const struct batch *b, uint32_t duration_ms)
 {
-    return partition_now_ms(b->part) >= max_u64(b->sent_ms, http_call_heard_ms(b->peer.http)) + duration_ms;
+    uint64_t since_ms = max_u64(b->sent_ms, http_call_heard_ms(b->peer.http));
+
+    return partition_now_ms(b->part) >= since_ms + duration_ms + cpu_shortage_grace_ms();
 }
 
 /* On a slow link, calls grow old although the holder responds.  Only the oldest batch counts, because the host of a stopped

@@ -12,6 +12,7 @@
 #include "net/health/gateway_faults.h"
 #include "net/health/peer_probe.h"
 #include "net/pb/sets.pb-c.h"
+#include "net/sys/cpu_shortage.h"
 
 #define FAULT(name) DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_##name
 
@@ -141,6 +142,8 @@ static void send_ping(struct ping_series *s)
     struct watched_peer *w = s->peer;
     struct peer_call *c = s->patient.http == NULL ? &s->patient : &s->quick;
 
+    if (c == &s->quick && cpu_shortage_grace_ms() > 0) /* its handshake would only add to the delay */
+        return;
     peer_call_release(c);
     if (c == &s->patient) {
         *c = (struct peer_call){.done = on_patient_response, .silence_ms = PATIENT_MS};

@@ -17,7 +17,7 @@ import os
 import random
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Optional
 
 from kit import simulation
@@ -313,21 +313,26 @@ class Trial:
         for at, text in self.site.events:
             print(time.strftime('%H:%M:%S', time.gmtime(at)), f'{at - self.began:+6.1f}', text.replace('\n', '\n' + 20 * ' '))
 
-    def run(self) -> None:
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
         with self.site, self.cleanup:
             try:
                 self.start()
                 self.cast_roles()
-                if self.name in FAULTS:
-                    self.run_fault(FAULTS[self.name])
-                else:
-                    self.run_harmless(HARMLESS[self.name])
-                self.verify('at the end', self.clients)
+                yield
             finally:
                 for x in self.clients:
                     x.is_stopping = x.has_stopped = True
                 if os.environ.get('SHOW'):
                     self.show()
+
+    def run(self) -> None:
+        with self.running():
+            if self.name in FAULTS:
+                self.run_fault(FAULTS[self.name])
+            else:
+                self.run_harmless(HARMLESS[self.name])
+            self.verify('at the end', self.clients)
 
 
 def run_trial(c: Checks, dfs: str, network: Network, seed: int, plan: Plan) -> None:

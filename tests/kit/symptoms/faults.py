@@ -3,8 +3,6 @@ import contextlib
 import os
 import pathlib
 import random
-import shutil
-import struct
 import time
 from collections.abc import Callable
 
@@ -14,7 +12,7 @@ from kit.full_store import MIB, take_free_space
 from kit.hosts.clients import FILE_SYSTEM, Clients, Write
 from kit.network import sh
 from kit.symptoms.site import Site
-from kit.system import preload, run, temp_dir
+from kit.tls import own_tls_directory, replace_certificate
 
 SMALL_DISK_MB = 64
 
@@ -145,24 +143,13 @@ class ExpiredCertificate(Fault):
     LIFE_S = 20
 
     def strike(self) -> None:
-        self.directory = shutil.copytree(os.environ['WEED_CONFIG_DIR'], temp_dir(), dirs_exist_ok=True)
-        settings = pathlib.Path(self.directory, 'security.toml')
-        settings.write_text(settings.read_text().replace(os.environ['WEED_CONFIG_DIR'], self.directory))
         self.node.end()
-        self.node.env['WEED_CONFIG_DIR'] = self.directory
-        self.issue('-days=1', age_s=DAY_S - self.LIFE_S)
+        self.node.env['WEED_CONFIG_DIR'] = own_tls_directory()
+        replace_certificate(self.node, self.LIFE_S)
         self.node.start()
         time.sleep(self.LIFE_S + 1)
-        self.names, self.steps = ('certificate', 'expired', self.node.host), {'Issue a new certificate': self.issue}
-
-    def issue(self, *options: str, age_s: int = 0) -> None:
-        shift = pathlib.Path(self.directory, 'shift')
-        shift.write_bytes(struct.pack('q', -age_s))
-        status, output = run([self.site.dfs, 'cert', *options, self.node.host], cwd=self.directory,
-                             env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)})
-        assert status == 0, output
-        for name in 'node.key', 'node.crt':
-            shutil.copy(pathlib.Path(self.directory, 'certs', self.node.host, name), pathlib.Path(self.directory, 'tls', name))
+        self.names = 'certificate', 'expired', self.node.host
+        self.steps = {'Issue a new certificate': lambda: replace_certificate(self.node)}
 
 
 FAULTS = {kind.__name__: kind for kind in (FailedDisk, DiskFilledByOthers, ClusterFilledByBucket, LostNode, StoppedGateways, FullQuota,

@@ -178,6 +178,23 @@ static void test_a_verdict_lasts_as_long_as_the_reports(void **state)
     assert_int_equal(links.count, 0);
 }
 
+static void test_a_verdict_outlasts_the_end_of_a_witness(void **state)
+{
+    (void)state;
+    assert_string_equal(after(3, 3, "ac bc c"), "c");
+    assert_string_equal(after(60, 3, "ac"), "c");
+    assert_string_equal(after(1, 3, "a"), "");
+}
+
+static void test_a_gateway_that_has_ended_forwards_no_calls(void **state)
+{
+    (void)state;
+    links.census[SERVICE_S3] = (struct gateway_census){.running = 3, .ended = 1};
+    assert_string_equal(after(4, 3, "ac c"), "");
+    links.census[SERVICE_S3].running = 2;
+    assert_string_equal(after(4, 3, "ac c"), "c");
+}
+
 /* The gateways forget one another when the holder of partition 0 cannot be reached. */
 static void test_one_complaint_is_not_enough_when_the_lists_have_shrunk(void **state)
 {
@@ -215,6 +232,8 @@ int main(void)
         cmocka_unit_test_setup(test_an_early_end_keeps_the_history, begin),
         cmocka_unit_test_setup(test_who_is_faulty, begin),
         cmocka_unit_test_setup(test_a_verdict_lasts_as_long_as_the_reports, begin),
+        cmocka_unit_test_setup(test_a_verdict_outlasts_the_end_of_a_witness, begin),
+        cmocka_unit_test_setup(test_a_gateway_that_has_ended_forwards_no_calls, begin),
         cmocka_unit_test_setup(test_one_complaint_is_not_enough_when_the_lists_have_shrunk, begin),
         cmocka_unit_test_setup(test_bad_reports_change_nothing, begin),
     };
