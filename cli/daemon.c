@@ -18,6 +18,7 @@
 #include "cli/reload.h"
 #include "cli/reload_socket.h"
 #include "conf/security.h"
+#include "conf/security/security_watch.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -119,8 +120,12 @@ static void on_reloaded(struct reload *r)
     if (log_access_open(access_log) != 0)
         log_warning("cannot reopen -accessLog '%s': still writing to the previous file", access_log);
     security_reload(d->config, reload_current(r));
-    if (!d->stopping)
-        notify("STATUS=%s", r->status);
+    if (d->stopping)
+        return;
+    if (security_watch_start() != 0)
+        log_warning("cannot start the thread that reloads the cluster key");
+    d->calls.secured(d->calls.reload.arg);
+    notify("STATUS=%s", r->status);
 }
 
 static void on_hang_up(struct daemon *d)

@@ -14,7 +14,8 @@ int daemon_prepare(const struct config *c);
 
 struct daemon_calls {
     void (*stop)(void *arg);    /* SIGTERM or SIGINT, once; a second signal ends the process at once */
-    struct reload_calls reload; /* SIGHUP; stop() gets the same argument */
+    void (*secured)(void *arg); /* the security settings may have changed */
+    struct reload_calls reload; /* SIGHUP; the other two get the same argument */
 };
 
 /* Handles signals on the loop.  SIGHUP also reopens the log and reloads keys.  DFS_ENOMEM, DFS_EIO. */

@@ -24,13 +24,13 @@
 #include "conf/own_address.h"
 #include "conf/seaweedfs_options.h"
 #include "conf/security.h"
+#include "conf/security/security_watch.h"
 #include "conf/settings_file.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/site.h"
 #include "net/text/ascii.h"
 #include "net/text/json_print.h"
-#include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
@@ -72,8 +72,8 @@ static int command_main(enum command_id cmd, int argc, char **argv)
         rc = 0;
     } else if (rc < 0) {
         rc = EXIT_USAGE;
-    } else if (cmd != CMD_MOUNT && cmd != CMD_NBD_ATTACH && tls_renewal_start() != 0) { /* those fork first */
-        fprintf(stderr, "dfs: cannot start the thread that reloads certificates\n");
+    } else if (cmd != CMD_MOUNT && cmd != CMD_NBD_ATTACH && security_watch_start() != 0) { /* those fork first */
+        fprintf(stderr, "dfs: cannot start the thread that reloads certificates and keys\n");
         rc = 1;
     } else {
         rc = command_run(&c, cmd, argc - rest, argv + rest);

@@ -15,6 +15,7 @@
 #include "cli/found_dirs.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/ssd_flush.h"
+#include "cli/protection_record.h"
 #include "cli/state_watch.h"
 #include "cli/version.h"
 #include "cli/waiting_master.h"
@@ -52,6 +53,8 @@ struct process {
     struct state_watch *state_watch;
     struct http_server *waiting_master;
     bool is_master_started, is_stopping;
+    bool with_volume;
+    unsigned protection; /* protection_in_effect() when it was last recorded */
     int late_rc; /* of start_awaited() */
     struct loop *main_loop, *master_loop;
     struct master_server *master;
@@ -421,7 +424,10 @@ static int start_awaited(struct process *p, const struct found_dirs *later)
         if (p->waiting_master != NULL)
             http_server_drain(p->waiting_master);
         log_info("starting the master in '%s'", p->config->master.dir);
-        rc = restore_is_unfinished(p->config->master.dir) ? DFS_EBUSY : start_master(p, true);
+        const char *dir = p->config->master.dir;
+        bool is_admitted = p->config->common.accepts_weaker_security || protection_record_admits(dir, CMD_MASTER);
+
+        rc = !is_admitted || restore_is_unfinished(dir) ? DFS_EBUSY : start_master(p, true);
         if (rc == 0)
             master_server_tune(p->master, &daemon_options(p->daemon)->master);
     }
@@ -564,6 +570,40 @@ static void warn_of_root(const struct usable_dirs *dirs)
         warn_of_root_in(dirs->master);
 }
 
+static bool admit_security(const struct process *p)
+{
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
+
+    if (p->config->common.accepts_weaker_security) {
+        log_warning("-acceptWeakerSecurity is set: remove it, so that a lost security file cannot open the directories");
+        return true;
+    }
+    for (uint32_t i = 0; i < dirs.volume_count; i++)
+        if (!protection_record_admits(dirs.volumes[i], CMD_VOLUME))
+            return false;
+    return dirs.master == NULL || protection_record_admits(dirs.master, CMD_MASTER);
+}
+
+static void record_security(struct process *p, bool forgets)
+{
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
+
+    p->protection = protection_in_effect();
+    for (uint32_t i = 0; i < dirs.volume_count; i++)
+        protection_record_update(dirs.volumes[i], CMD_VOLUME, forgets);
+    if (dirs.master != NULL)
+        protection_record_update(dirs.master, CMD_MASTER, forgets);
+}
+
+/* Most reloads only reopen the log, and must not wait for a disk that hangs. */
+static void on_secured(void *arg)
+{
+    struct process *p = arg;
+
+    if (p->protection != protection_in_effect())
+        record_security(p, false);
+}
+
 /* Returns false, after logging the cause, if the daemon cannot start. */
 static bool find_dirs(struct process *p, const struct config *listed, bool with_volume)
 {
@@ -586,8 +626,8 @@ static bool find_dirs(struct process *p, const struct config *listed, bool with_
 
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
 {
-    struct process p = {.metrics_lock = PTHREAD_MUTEX_INITIALIZER};
-    struct daemon_calls calls = {on_stop, {with_volume ? on_change_dirs : NULL, on_tune, &p, NULL}};
+    struct process p = {.with_volume = with_volume, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
+    struct daemon_calls calls = {on_stop, on_secured, {with_volume ? on_change_dirs : NULL, on_tune, &p, NULL}};
     int rc;
 
     p.nbd_stopped.run = on_nbd_stopped;
@@ -600,6 +640,10 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     if (daemon_prepare(c) != 0 || !find_dirs(&p, c, with_volume)) {
         found_dirs_free(p.dirs);
         return 1;
+    }
+    if (!admit_security(&p)) {
+        found_dirs_free(p.dirs);
+        return 2; /* as for other faults of the settings, which a restart does not cure */
     }
     calls.reload.found = p.config;
     choose_source_address(c);
@@ -620,6 +664,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         rc = for_gateways(&p, new_gateway);
     if (rc == 0)
         found_dirs_save(p.dirs);
+    if (rc == 0)
+        record_security(&p, c->common.accepts_weaker_security);
     if (rc == 0)
         rc = state_watch_new(p.main_loop, c, p.dirs, on_state_returned, &p, &p.state_watch);
     if (rc == 0 && serves_tls())

@@ -49,6 +49,7 @@ struct common_options {
     const char *conf_file;
     const char *security_file;
     bool strict_security;
+    bool accepts_weaker_security;
     uint32_t cert_days;
     bool run_master, run_volume, run_nbd, run_s3, run_fs;
     bool service;

@@ -236,7 +236,7 @@ static int rotate(FILE *remarks, const char *path, bool add, char why[KEY_FILE_W
     k.count = add ? 2 : 1;
     rc = write_keys(path, &k, true, why);
     if (rc == 0)
-        fprintf(remarks, "%s now has %s. Copy it to every server and send each server SIGHUP.%s\n", path,
+        fprintf(remarks, "%s now has %s. Copy it to every machine that has it, where dfs takes it within seconds.%s\n", path,
                 add ? "a new key and the old one" : "only the new key",
                 add ? " When the status of every server shows \"ClusterKeys\":2, run `dfs key drop`." : "");
     return rc;

@@ -252,6 +252,8 @@ const struct option option_table[] = {
     {"strictSecurity", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS | IN_MODES | IN_ADMIN | IN(BACKUP) | IN_JOURNALS, OPTION_BOOL,
      COMMON(strict_security), 0, 0, 0, NULL, "false", NULL,
      "Treat warnings about the security settings as errors, and verify host names in gRPC certificates.", NULL},
+    {"acceptWeakerSecurity", NULL, IN_DAEMONS, OPTION_BOOL, COMMON(accepts_weaker_security), 0, 0, 0, NULL, "false", NULL,
+     "Start although the security settings lack a key or TLS that has protected the directories. Use it for one start only.", NULL},
     {"options", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS, OPTION_TEXT, COMMON(options_file), 0, 0, 0, NULL, "", "file",
      "File of options as `name=value` lines. The command line takes precedence.", NULL},
     {"master", NULL, IN(SERVER), OPTION_BOOL, COMMON(run_master), 0, 0, 0, NULL, "true", NULL, "Run a master.", NULL},

@@ -31,6 +31,18 @@ uint32_t keyring_count(void)
     return atomic_load(&key_count);
 }
 
+uint32_t keyring_count_shared(const struct keyring *k)
+{
+    uint32_t shared = 0;
+
+    pthread_rwlock_rdlock(&lock);
+    for (uint32_t theirs = 0; theirs < k->count; theirs++)
+        for (uint32_t ours = 0; ours < ring->count; ours++)
+            shared += sodium_memcmp(k->keys[theirs], ring->keys[ours], KEYRING_KEY_BYTES) == 0;
+    pthread_rwlock_unlock(&lock);
+    return shared;
+}
+
 static void derive_locked(uint32_t key, struct bytes text, uint8_t *out, size_t n)
 {
     crypto_generichash(out, n, (const uint8_t *)text.p, text.n, ring->keys[min_u64(key, ring->count - 1)], KEYRING_KEY_BYTES);

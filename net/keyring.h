@@ -17,8 +17,11 @@ struct keyring {
     uint32_t count;
 };
 
-/* Replaces the keys with a copy of these, of which there is at least one.  Main thread.  DFS_ENOMEM. */
+/* Replaces the keys with a copy of these, of which there is at least one.  The first call is on the main thread.
+ * DFS_ENOMEM. */
 int keyring_set(const struct keyring *k);
+/* How many of these keys are in use.  There must be a key. */
+uint32_t keyring_count_shared(const struct keyring *k);
 /* The number of keys, which is 0 without a key file.  Costs one atomic load. */
 uint32_t keyring_count(void);
 /* Keyed BLAKE2b of text, with the key at that index, or the last key if there are fewer.  There must be a key. */

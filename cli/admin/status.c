@@ -52,16 +52,18 @@ static int fetch(const struct surveyed *m, uint32_t timeout_ms, struct findings 
     return fetch_from(&m->at, "/cluster/health", timeout_ms, out);
 }
 
-/* Adds what `best` cannot know: only m itself knows when its certificate expires. */
+/* Adds what `best` cannot know: only m itself knows when its certificate expires, or that it would not start again. */
 static void add_own_findings(const struct tool_options *o, const struct surveyed *m, struct report *l)
 {
     bool was_fine = l->now.verdict == SEVERITY_FINE;
     uint32_t timeout_ms = was_fine ? o->status_timeout_ms : (uint32_t)min_u64(o->status_timeout_ms, ADDITION_MS);
+    bool has_key = json_integer_value(json_object_get(json_object_get(m->status, "Security"), "ClusterKeys")) > 0;
 
-    if (json_object_get(m->status, "Tls") == NULL || fetch(m, timeout_ms, &l->other) != 0)
+    if ((json_object_get(m->status, "Tls") == NULL && !has_key) || fetch(m, timeout_ms, &l->other) != 0)
         return;
     for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
-        if (f->kind == FINDING_CERTIFICATE && findings_find(&l->now, f->kind, f->server) == NULL)
+        if ((f->kind == FINDING_CERTIFICATE || (f->kind == FINDING_SECURITY && f->severity != SEVERITY_FINE)) &&
+            findings_find(&l->now, f->kind, f->server) == NULL)
             findings_add(&l->now, f);
     if (was_fine && l->now.verdict != SEVERITY_FINE)
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);

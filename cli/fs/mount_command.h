@@ -5,7 +5,7 @@
 #include "conf/config.h"
 
 /* argv has the words that are not options, unchecked.  Returns the exit status.  It forks, so no other thread may be running; it
- * calls tls_renewal_start() itself. */
+ * calls security_watch_start() itself. */
 int mount_command_run(struct config *c, int argc, char **argv);
 
 #endif

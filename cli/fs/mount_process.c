@@ -12,12 +12,12 @@
 
 #include "cli/notify.h"
 #include "conf/security.h"
+#include "conf/security/security_watch.h"
 #include "needle/err.h"
 #include "net/sys/eintr.h"
 #include "net/sys/log.h"
 #include "net/sys/system_log.h"
 #include "net/text/ascii.h"
-#include "net/tls/renewal.h"
 
 static _Noreturn void wait_for_child(pid_t child, int fd)
 {
@@ -58,7 +58,7 @@ int mount_process_start(struct mount_process *p, bool detaches)
     }
     if (rc == 0)
         rc = detaches ? system_log_start_thread(p->log_name) : log_start_thread();
-    return rc != 0 ? rc : tls_renewal_start();
+    return rc != 0 ? rc : security_watch_start();
 }
 
 static void on_signal(evutil_socket_t fd, short what, void *arg)

@@ -3,6 +3,7 @@
 #include <sodium.h>
 
 #include "conf/key_file.h"
+#include "conf/security/security_watch.h"
 #include "net/addr.h"
 #include "net/auth/gate.h"
 #include "net/sys/log.h"
@@ -39,6 +40,8 @@ static int read_keys(struct security_settings *s, bool take)
         rc = -1;
     if (rc == 0 && take)
         rc = keyring_set(&k);
+    if (rc == 0 && take)
+        security_watch_key_file(file->text);
     sodium_memzero(&k, sizeof k);
     return rc == 0 ? 0 : security_settings_fail(s, "%s: %s", source->where, why);
 }

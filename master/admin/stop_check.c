@@ -37,10 +37,12 @@ enum obstacle {
     OBSTACLE_WRITES,
     OBSTACLE_MASTERS,
     OBSTACLE_GATEWAYS,
+    OBSTACLE_RESTART,
     OBSTACLES,
 };
 
-static const char *const obstacle_names[OBSTACLES] = {"unknown", "replicas", "journals", "shards", "writes", "masters", "gateways"};
+static const char *const obstacle_names[OBSTACLES] = {"unknown", "replicas", "journals", "shards",
+                                                      "writes",  "masters",  "gateways", "restart"};
 
 struct volume_group {
     uint32_t count, example_id;
@@ -204,6 +206,13 @@ static int judge_shards_in(struct check *c, const struct data_node *n, uint32_t 
     return rc;
 }
 
+static void judge_restart(const struct check *c, const struct data_node *n)
+{
+    for (uint32_t i = 0; !c->is_permanent && node_health_is_current(n) && i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_SECURITY && n->health->list[i].severity != SEVERITY_FINE)
+            add_line(object(c, OBSTACLE_RESTART), "%s", n->health->list[i].what);
+}
+
 static int judge_server(struct check *c, const struct data_node *n)
 {
     int rc = 0;
@@ -215,6 +224,7 @@ static int judge_server(struct check *c, const struct data_node *n)
     }
     if (node_health_is_starting(c->checker->loop, n) && !node_is_faulty(c->checker->controller, n, NULL))
         add_line(object(c, OBSTACLE_UNKNOWN), "%s is starting, and has not reported all its volumes yet.", n->url);
+    judge_restart(c, n);
     if (n->legacy_shards != NULL)
         add_line(c->out->notes, "%s has shards that SeaweedFS has made, which were not checked.", n->url);
     for (uint32_t i = 0; rc == 0 && i < n->volume_count; i++)

@@ -217,6 +217,7 @@ const char *node_health_words(const struct finding *f)
         [FINDING_SLOW] = "slow",
         [FINDING_SPACE] = "filling up",
         [FINDING_CERTIFICATE] = "certificate expiring",
+        [FINDING_SECURITY] = "cannot restart",
         [FINDING_UNREACHABLE] = "network fault",
         [FINDING_FAILING_REQUESTS] = "failing requests",
     };

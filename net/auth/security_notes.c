@@ -7,6 +7,7 @@
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct security_notes published[NOTES_SOURCES];
+static char obstacle[SECURITY_NOTE_BYTES];
 
 void security_notes_add(struct security_notes *notes, const char *text)
 {
@@ -39,5 +40,19 @@ void security_notes_current(struct security_notes *out)
     pthread_mutex_lock(&lock);
     for (int source = 0; source < NOTES_SOURCES; source++)
         security_notes_merge(out, &published[source]);
+    pthread_mutex_unlock(&lock);
+}
+
+void security_obstacle_publish(const char *why)
+{
+    pthread_mutex_lock(&lock);
+    snprintf(obstacle, sizeof obstacle, "%s", why);
+    pthread_mutex_unlock(&lock);
+}
+
+void security_obstacle_current(char out[SECURITY_NOTE_BYTES])
+{
+    pthread_mutex_lock(&lock);
+    memcpy(out, obstacle, sizeof obstacle);
     pthread_mutex_unlock(&lock);
 }

@@ -26,4 +26,9 @@ void security_notes_publish(enum security_notes_source source, const struct secu
 /* Copies the published notes of all sources.  Any thread. */
 void security_notes_current(struct security_notes *out);
 
+/* Says why the process would not start again as it runs now, in a clause without a secret; "" ends that.  Any thread. */
+void security_obstacle_publish(const char *why);
+/* Copies that clause.  Any thread. */
+void security_obstacle_current(char out[SECURITY_NOTE_BYTES]);
+
 #endif

@@ -24,6 +24,8 @@ static enum impact impact_of(const struct finding *f)
         return ALL_STOPPED;
     if (f->kind == FINDING_CERTIFICATE)
         return (f->faults & FAULT_EXPIRED) != 0 ? FAILURES : HARMLESS;
+    if (f->kind == FINDING_SECURITY)
+        return HARMLESS;
     if (f->severity == SEVERITY_UNREADABLE)
         return UNREADABLE;
     switch (f->kind) {

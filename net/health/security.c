@@ -8,10 +8,19 @@ void security_check(const char *server, struct findings *out)
 {
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, server);
     struct security_notes notes;
+    char obstacle[SECURITY_NOTE_BYTES];
 
     security_notes_current(&notes);
-    if ((notes.count == 0 && !gate_has_optional_key()) || findings_find(out, FINDING_SECURITY, server) != NULL)
+    security_obstacle_current(obstacle);
+    bool is_fine = notes.count == 0 && !gate_has_optional_key() && obstacle[0] == '\0';
+
+    if (is_fine || findings_find(out, FINDING_SECURITY, server) != NULL)
         return;
+    if (obstacle[0] != '\0') {
+        f.severity = SEVERITY_AT_RISK;
+        finding_say(f.what, "%s would not return after a restart: %s.", server, obstacle);
+        finding_say(f.advice, "Correct those files, or their owner. If the change is meant, send the process SIGHUP.");
+    }
     if (gate_has_optional_key()) {
         finding_say(f.what, "A key of %s is optional, so requests without it are accepted.", server);
         finding_say(f.advice, "Once every node and client has the key, remove `optional` from security.toml and send SIGHUP.");

@@ -4,7 +4,8 @@
 
 #include "net/health/findings.h"
 
-/* Adds one finding of severity "fine" if this process, which is called `server`, has any such warning or an optional key. */
+/* Adds one finding if this process, which is called `server`, has any such warning or an optional key.  It is only a note, unless
+ * the process would not start again with its present files. */
 void security_check(const char *server, struct findings *out);
 
 #endif

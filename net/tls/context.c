@@ -14,8 +14,8 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/file_etag.h"
 #include "net/sys/log.h"
-#include "net/sys/rand.h"
 #include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 #include "net/tls/ca.h"
@@ -356,20 +356,7 @@ static bool load_identity(struct tls_context *c, const struct tls_plan *p, bool 
 
 uint64_t tls_plan_etag(const struct tls_plan *p)
 {
-    const struct setting *const files[] = {p->cert, p->key, p->ca};
-    uint64_t etag = 0;
-
-    for (size_t i = 0; i < ARRAY_LEN(files); i++) {
-        struct stat st;
-
-        if (files[i]->text[0] == '\0' || disk_system_ops()->stat(files[i]->text, &st) == -1)
-            st = (struct stat){0};
-        const uint64_t parts[] = {st.st_dev, st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
-                                  (uint64_t)st.st_ctim.tv_nsec};
-        for (size_t k = 0; k < ARRAY_LEN(parts); k++)
-            etag = rand_mix64(etag + parts[k] + 1);
-    }
-    return etag;
+    return file_etag(file_etag(file_etag(0, p->cert->text), p->key->text), p->ca->text);
 }
 
 /* A zeroed context that has a copy of the plan, or NULL. */

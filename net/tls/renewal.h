@@ -2,7 +2,15 @@
 #ifndef DFS_NET_TLS_RENEWAL_H
 #define DFS_NET_TLS_RENEWAL_H
 
-/* Starts a thread that runs until the process ends; does nothing without TLS.  Once, after tls_setup().  0 or DFS_ENOTHREAD. */
-int tls_renewal_start(void);
+#include "net/tls/tls.h"
+
+/* Zeroed at first. */
+struct tls_renewal {
+    uint64_t seen[TLS_USES]; /* tls_plan_etag() at the last call */
+};
+
+/* Takes the files that have changed before the last call, and not since.  Returns NULL, or why it has rejected some, which is valid
+ * until this thread's next call of the TLS module.  Blocks on the disk; after tls_setup(). */
+const char *tls_renew(struct tls_renewal *r);
 
 #endif

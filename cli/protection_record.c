@@ -1,0 +1,132 @@
+/* Reads, compares and writes the record. */
+#include "cli/protection_record.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/auth/tokens.h"
+#include "net/keyring.h"
+#include "net/marker_files.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/text/ascii.h"
+#include "net/tls/tls.h"
+
+#define RECORD_NAME      "dfs.protection"
+#define RECORD_BYTES_MAX 256u
+
+enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOLUME, GRPC_MASTER, HTTPS_MASTER, DAMAGED };
+
+#define BIT(protection) (1u << (protection))
+#define OF_VOLUME       (BIT(CLUSTER_KEY) | BIT(WRITE_TOKENS) | BIT(READ_TOKENS) | BIT(GRPC_VOLUME) | BIT(HTTPS_VOLUME))
+#define OF_MASTER       (BIT(CLUSTER_KEY) | BIT(GRPC_MASTER) | BIT(HTTPS_MASTER))
+
+/* These names are stored. */
+static const char *const names[DAMAGED] = {
+    "cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume", "https.volume", "grpc.master", "https.master"};
+
+static unsigned concerning(enum command_id part)
+{
+    return part == CMD_MASTER ? OF_MASTER : OF_VOLUME;
+}
+
+/* An optional key is not recorded, so that its introduction can be abandoned.  It satisfies a record, because no damage of a file
+ * makes a key optional. */
+static unsigned present(bool counts_optional)
+{
+    bool (*has_tokens)(enum token_use) = counts_optional ? tokens_needed : tokens_enforced;
+    const bool is_on[DAMAGED] = {
+        [CLUSTER_KEY] = counts_optional ? keyring_count() != 0 : keyring_enforced(),
+        [WRITE_TOKENS] = has_tokens(TOKEN_WRITE),
+        [READ_TOKENS] = has_tokens(TOKEN_READ),
+        [GRPC_VOLUME] = tls_is_on(TLS_GRPC_VOLUME),
+        [HTTPS_VOLUME] = tls_is_on(TLS_HTTP_VOLUME),
+        [GRPC_MASTER] = tls_is_on(TLS_GRPC_MASTER),
+        [HTTPS_MASTER] = tls_is_on(TLS_HTTP_MASTER),
+    };
+    unsigned all = 0;
+
+    for (enum protection p = 0; p < DAMAGED; p++)
+        all |= is_on[p] ? BIT(p) : 0;
+    return all;
+}
+
+unsigned protection_in_effect(void)
+{
+    return present(false);
+}
+
+static enum protection named(struct bytes line)
+{
+    enum protection p = 0;
+
+    while (p < DAMAGED && !bytes_eq(line, bytes_str(names[p])))
+        p++;
+    return p;
+}
+
+/* A directory that cannot be searched has no record, and serves nothing either. */
+static unsigned read_record(const char *dir, char path[PATH_MAX])
+{
+    unsigned all = 0;
+    char *text = NULL;
+    size_t n;
+
+    snprintf(path, PATH_MAX, "%s/" RECORD_NAME, dir);
+    if (disk_stat(path, &(struct stat){0}) != 0)
+        return 0;
+    if (disk_read_file(path, RECORD_BYTES_MAX, &text, &n) != 0)
+        return BIT(DAMAGED);
+    for (struct bytes rest = bytes_of(text, n), line; bytes_split(&rest, '\n', &line);)
+        all |= line.n > 0 ? BIT(named(line)) : 0;
+    free(text);
+    return all != 0 ? all : BIT(DAMAGED);
+}
+
+static size_t list_names(unsigned all, const char *separator, char out[RECORD_BYTES_MAX])
+{
+    size_t n = 0;
+
+    out[0] = '\0';
+    for (enum protection p = 0; p < DAMAGED; p++)
+        if ((all & BIT(p)) != 0)
+            n += (size_t)snprintf(out + n, RECORD_BYTES_MAX - n, "%s%s", n > 0 ? separator : "", names[p]);
+    return n;
+}
+
+bool protection_record_admits(const char *dir, enum command_id part)
+{
+    char path[PATH_MAX], list[RECORD_BYTES_MAX];
+    unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
+
+    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || present(true) != 0))
+        return true;
+    list_names(lacking, ", ", list);
+    log_error("directory '%s' has been protected by %s, which the security settings now lack. Restore security.toml, or name it "
+              "with -security. To turn that protection off, start once with -acceptWeakerSecurity",
+              dir, lacking != 0 ? list : "keys or TLS");
+    return false;
+}
+
+void protection_record_update(const char *dir, enum command_id part, bool forgets)
+{
+    char path[PATH_MAX], marker[PATH_MAX], text[RECORD_BYTES_MAX];
+    unsigned recorded = read_record(dir, path), lacking = forgets ? concerning(part) & ~present(true) : 0;
+    unsigned wanted = (recorded & ~lacking & ~BIT(DAMAGED)) | (concerning(part) & present(false));
+    size_t n = list_names(wanted, "\n", text);
+
+    if (wanted == recorded || (wanted == 0 && !forgets))
+        return;
+    snprintf(marker, sizeof marker, "%s/%s", dir, part == CMD_MASTER ? MASTER_LOCK_NAME : LOCATION_LOCK_NAME);
+    if (disk_stat(marker, &(struct stat){0}) != 0) /* its disk is gone */
+        return;
+    text[n++] = '\n';
+    int rc = wanted != 0 ? disk_replace_file(path, text, n) : disk_unlink(path);
+
+    if (rc != 0)
+        log_warning("cannot update '%s', which records the protection of this directory: %s", path, dfs_err_text(rc));
+}

@@ -1,0 +1,17 @@
+/* Each directory of a master or a volume server records the keys and the TLS that have protected it, so that a lost or damaged
+ * security file cannot open it.  The file has the name of a setting on each line.  Blocks on the disk; main thread. */
+#ifndef DFS_CLI_PROTECTION_RECORD_H
+#define DFS_CLI_PROTECTION_RECORD_H
+
+#include <stdbool.h>
+
+#include "conf/option.h"
+
+/* A value that changes with the protections that are enforced. */
+unsigned protection_in_effect(void);
+/* `part` is CMD_MASTER or CMD_VOLUME.  Returns false, after logging why, if the present settings lack a recorded protection. */
+bool protection_record_admits(const char *dir, enum command_id part);
+/* Adds the protections that are enforced now, and with `forgets` removes those that are absent.  Logs a failure. */
+void protection_record_update(const char *dir, enum command_id part, bool forgets);
+
+#endif

@@ -1,0 +1,12 @@
+/* Follows the security files on disk.  It takes a renewed certificate or a step of the cluster key's rotation without a signal, and
+ * reports files with which the process would not start again (security_notes.h). */
+#ifndef DFS_CONF_SECURITY_SECURITY_WATCH_H
+#define DFS_CONF_SECURITY_SECURITY_WATCH_H
+
+/* Names the cluster key file that is in effect, or "".  The path is copied.  Main thread. */
+void security_watch_key_file(const char *path);
+/* Starts a thread that runs until the process ends; does nothing if there are no such files.  Main thread, after any fork().  0 or
+ * DFS_ENOTHREAD. */
+int security_watch_start(void);
+
+#endif
