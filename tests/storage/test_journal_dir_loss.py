@@ -11,6 +11,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.site import advice_in
 from kit.checks import Checks, arguments, run_cases
+from kit.cluster import Cluster
 from kit.gateways.ssd_operator import Snapshot, check_status, check_steps_after_loss, crash, written_site
 from kit.gateways.ssd_site import Clients, SsdSite
 from kit.system import run, small_disk, temp_dir
@@ -103,5 +104,14 @@ def in_memory(c):
         site.stop()
 
 
-run_cases(checks, [rolled_back, added_by_a_reload_after_a_rollback, no_rollback, forgotten, in_memory])
+def all_in_memory(c):
+    with small_disk('100m', source='memory') as ssd, small_disk('200m', source='memory') as data:
+        with Cluster(o.dfs, 1, 'server', [f'-volume.journalDir={ssd}', '-master.volumeSizeLimitMB=16']) as s:
+            s[0].data = data
+            s.up()
+            status, _ = s.wait('the note', lambda: (x := run([o.dfs, 'status', '-master=' + s.masters])) and 'is in memory' in x[1] and x)
+            c.equal('the journal directory adds no risk', status, 0)
+
+
+run_cases(checks, [rolled_back, added_by_a_reload_after_a_rollback, no_rollback, forgotten, in_memory, all_in_memory])
 checks.done()

@@ -282,7 +282,8 @@ static void report_journal_dir_unusable(const struct visit *v)
 /* This finding and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
 static void report_journal_dir_in_memory(const struct visit *v)
 {
-    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->server);
+    bool adds_risk = !store_is_in_memory(v->store); /* a server without any disk is not meant to survive a power failure */
+    struct finding f = finding_of(FINDING_OTHER, adds_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, v->server);
 
     finding_say(f.what,
                 "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "

@@ -95,7 +95,7 @@ struct disk_location {
     ino_t ino;
     int lock_fd;                    /* one process per folder */
     bool read_only;                 /* nothing can be written here; as found at opening */
-    bool is_in_memory;              /* a journal directory on tmpfs or ramfs */
+    bool is_in_memory;              /* on tmpfs or ramfs */
     uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
     bool max_volumes_auto;
     atomic_uint volume_count;

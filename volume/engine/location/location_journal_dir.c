@@ -212,7 +212,15 @@ static int check_serial(struct disk_location *loc, char why[DIR_WHY_MAX])
 
 bool store_journal_dir_is_in_memory(struct store *s, uint32_t index)
 {
-    return s->locations[index]->is_in_memory;
+    return disk_type_is_journal(s->locations[index]->disk_type) && s->locations[index]->is_in_memory;
+}
+
+bool store_is_in_memory(struct store *s)
+{
+    for (uint32_t i = 0; i < store_location_count(s); i++)
+        if (!s->locations[i]->is_in_memory)
+            return false;
+    return true;
 }
 
 static void start_without(struct store *s)

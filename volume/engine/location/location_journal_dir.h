@@ -41,5 +41,7 @@ const char *store_unused_journal_dir(const struct store *s);
 uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index);
 /* Whether the slot has a journal directory whose contents a reboot erases. */
 bool store_journal_dir_is_in_memory(struct store *s, uint32_t index);
+/* Whether all directories are on tmpfs or ramfs. */
+bool store_is_in_memory(struct store *s);
 
 #endif

@@ -317,7 +317,7 @@ int disk_location_open(struct store *store, const struct dir_spec *spec, struct 
     }
     read_or_make_uuid(loc);
     location_cluster_read(loc);
-    loc->is_in_memory = disk_type_is_journal(loc->disk_type) && mount_is_in_memory(loc->dir);
+    loc->is_in_memory = mount_is_in_memory(loc->dir);
     *out = loc;
     return 0;
 }
