@@ -329,7 +329,8 @@ checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_account_follows_its_parent, an_account_has_its_parents_limit, states_are_kept, names_and_strangers,
                        sessions_gain_nothing, values_that_dfs_compares_otherwise, keys_that_exist, large_policies,
-                       an_unknown_expiry_disables, limits_on_links_are_kept, what_the_recorded_release_cannot_export, bad_exports_change_nothing])
+                       an_unknown_expiry_disables, limits_on_links_are_kept, what_the_recorded_release_cannot_export,
+                       bad_exports_change_nothing])
 run_cases(checks, [a_restore,
                    *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
 checks.done()
