@@ -440,6 +440,19 @@ def writers_of_one_file_see_each_other(c):
                 see_each_other(c, 'after its return', a, b)
 
 
+def a_writer_that_has_reopened_its_file_is_asked_again(c):
+    """Its lease outlasts the close, but it no longer knows that the file was shared."""
+    with mounted() as a, mounted() as b:
+        with a.opened(name := new_directory(a) + '/shared', os.O_CREAT | os.O_RDWR):
+            with b.opened(name, os.O_RDWR):
+                see_each_other(c, 'at first', a, b)
+            time.sleep(WRITER_LEASE_S + 1)
+        with a.opened(name, os.O_RDWR):
+            a.write(b'buffered')
+            with b.opened(name, os.O_RDWR):
+                c.equal('the open waits for the buffer', b.read(), b'buffered')
+
+
 def no_open_for_writing_passes_another_writer(c):
     """An exclusive lease on the directory would let the second open the file without a call."""
     with buffering() as a, mounted() as b:
@@ -506,5 +519,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
                        a_steady_stream_fills_its_batches, writers_of_one_file_see_each_other, no_open_for_writing_passes_another_writer,
+                       a_writer_that_has_reopened_its_file_is_asked_again,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

@@ -155,6 +155,14 @@ static void end_notice(struct fs_txn *t, struct fs_writer *w)
     w->notice = 0;
 }
 
+/* The mount may buffer again, whatever it has confirmed or is about to. */
+static void note_buffering(struct fs_txn *t, struct fs_writer *w)
+{
+    end_notice(t, w);
+    w->confirmed = 0;
+    w->wanted = 0;
+}
+
 /* A mount confirms only after its invalidation, which waits for the pages that its own write holds.  Two such writes would wait for
  * each other.  Returns NULL if the waiter may go on. */
 static struct fs_writer *find_obstacle(const struct fs_sharing *s, const struct fs_writer *waiter)
@@ -254,15 +262,11 @@ int fs_sharing_serve(struct fs_txn *t, const struct fs_node *n)
     if (rc != 0)
         return rc;
     t->result.has_other_writers = !is_guarded && (inherited_ms != 0 || has_others(s, w));
-    if (call->awaited_version == 0)
-        return 0;
-    w->awaited = 0;
+    if (call->awaited_version != 0)
+        w->awaited = 0;
     w->holds_pages &= !call->holds_pages;
-    if (!t->result.has_other_writers) { /* the mount buffers again */
-        end_notice(t, w);
-        w->confirmed = 0;
-        w->wanted = 0;
-    }
+    if (!t->result.has_other_writers)
+        note_buffering(t, w);
     return 0;
 }
 
@@ -297,10 +301,13 @@ int fs_sharing_renew(struct fs_txn *t)
     for (size_t i = 0; i < call->n_written_inodes && rc == 0; i++) {
         struct fs_writer *w = find_writer(&t->holder->sharing, call->written_inodes[i], call->client);
 
-        if (w != NULL)
-            renew(t, w);
-        else
+        if (w == NULL) {
             rc = grant_unannounced(t, call->written_inodes[i]);
+            continue;
+        }
+        renew(t, w);
+        if (op != FS__CALL__OP_WATCH_LEASES && !has_others(&t->holder->sharing, w)) /* it may have reopened it without a call */
+            note_buffering(t, w);
     }
     return rc;
 }
