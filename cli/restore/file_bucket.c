@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "gateway/s3/admin/bindings.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 
@@ -53,6 +54,7 @@ static int bind_bucket(struct worker *w, const struct bucket_copy *b)
 {
     S3__Binding binding = *b->source->binding;
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
+    struct worker files;
 
     binding.bound_ms = max_u64(binding.bound_ms, 1); /* it decides which ACLs of release 0.7.0 apply, and 0 would mean now */
     bind.binding = &binding;
@@ -60,8 +62,16 @@ static int bind_bucket(struct worker *w, const struct bucket_copy *b)
         printf("would bind it to the files of '%s'\n", binding.name);
         return 0;
     }
-    if (holder_call(&w->cluster.client, &w->arena, b->target->entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), NULL) != 0)
-        return worker_call_failed(w);
+    int rc = worker_open(&files, w->run, FS_SERVICE);
+
+    if (rc != 0)
+        rc = worker_fail(w, "cannot reach the files of '%s': %s", binding.name, files.cluster.client.admin.error);
+    else if (s3_admin_bind(holder_caller(&w->cluster.client, &w->arena), fs_admin_caller(&files.cluster), b->target->entry,
+                           &bind) != 0)
+        rc = worker_call_failed(w);
+    worker_close(&files);
+    if (rc != 0)
+        return rc;
     printf("the bucket '%s' serves the files of '%s' again\n", b->to.bucket, binding.name);
     return 0;
 }

@@ -32,8 +32,7 @@ static int prepare_target(struct worker *w, struct tree_copy *t)
     if (rc == EOPNOTSUPP && w->run->options->dry_run)
         return 0;
     if (rc == EOPNOTSUPP)
-        rc = fs_admin_call(&w->cluster, &t->target,
-                           FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+        rc = fs_enable_buckets(fs_admin_caller(&w->cluster), &t->target);
     t->keeps_info = rc == 0;
     return rc == 0 ? 0 : worker_call_failed(w);
 }

@@ -1,6 +1,7 @@
 #include "cli/s3/import/buckets.h"
 
 #include "cli/s3/import/bucket_settings.h"
+#include "gateway/s3/admin/lifecycle_guard.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/public_access.h"
@@ -110,19 +111,12 @@ static const char *objection_to(const S3__Bucket *stored, const S3__Bucket *want
 static int guard_objects(struct import *im, struct imported_bucket *item, const S3__Result *stored)
 {
     for (size_t i = 0; i < item->values->n_lifecycle; i++) {
-        unsigned exposed = s3_rule_exposes(stored->bucket, stored->usage, item->values, i);
-        S3__List list = S3__LIST__INIT;
-        S3__Result *found = NULL;
+        bool exposes = false;
+        int rc = COMMAND_ADMIN(&im->run, s3_admin_rule_exposes, stored, item->values, i, &exposes);
 
-        if (exposed == 0)
-            continue;
-        list.listing = (exposed & S3_EXPOSES_NONCURRENT) != 0 ? S3__LISTING__VERSIONS : S3__LISTING__OBJECTS;
-        list.prefix = item->values->lifecycle[i]->prefix;
-        list.limit = 1;
-        int rc = command_call(&im->run, stored->bucket->entry, S3_CALL(LIST, list, &list), &found);
         if (rc != 0)
             return rc;
-        if (found->n_items == 0 && !found->is_truncated)
+        if (!exposes)
             continue;
         item->changes &= ~BIT(S3__SETTING__LIFECYCLE);
         note(im, item->name, "expire_existing",

@@ -42,6 +42,11 @@ int fs_find_subvolume(struct fs_caller c, const Fs__Entry *entry, const char *na
     return rc;
 }
 
+int fs_enable_buckets(struct fs_caller c, const Fs__Entry *entry)
+{
+    return fs_caller_call(c, entry, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+}
+
 int fs_free_name(struct fs_caller c, Fs__Entry *entry)
 {
     Fs__RemoveEntry *remove = FS_MESSAGE(RemoveEntry, remove_entry, .entry = entry);

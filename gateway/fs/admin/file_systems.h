@@ -13,6 +13,8 @@ int fs_list_entries(struct fs_caller c, Fs__Result **out);
 int fs_read_file_system(struct fs_caller c, const Fs__Entry *entry, Fs__Result **out);
 /* The ACTIVE subvolume of that name, with its counters.  ENOENT. */
 int fs_find_subvolume(struct fs_caller c, const Fs__Entry *entry, const char *name, Fs__Subvolume **out);
+/* Lets the file system store what buckets need.  That is permanent. */
+int fs_enable_buckets(struct fs_caller c, const Fs__Entry *entry);
 /* Frees the entry's name, after its partition has reported the file system as removed. */
 int fs_free_name(struct fs_caller c, Fs__Entry *entry);
 /* Sets the format and the entry of `create`.  EEXIST: it exists, perhaps with other settings.  EMFILE: the list is full. */

@@ -116,12 +116,11 @@ int s3_admin_bind(struct s3_caller c, struct fs_caller files, const S3__BucketEn
 {
     const S3__Binding *b = bind->binding;
     Fs__Entry *file_system = FS_MESSAGE(Entry, entry, .name = b->name, .id = b->file_system, .partition = b->partition);
-    Fs__Call *enable = FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets));
     int rc = check_bucket(c, entry, bind);
 
     if (rc != 0)
         return rc;
-    if (fs_caller_call(files, file_system, enable, NULL) != 0)
+    if (fs_enable_buckets(files, file_system) != 0)
         return error_line_take(c.error, DFS_EUNAVAILABLE, files.error);
     return s3_caller_call(c, entry, S3_CALL(BIND_BUCKET, bind_bucket, bind), NULL);
 }

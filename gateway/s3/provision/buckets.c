@@ -3,6 +3,7 @@
 #include "gateway/s3/admin/buckets.h"
 
 #include "gateway/journal/register_client.h"
+#include "gateway/s3/admin/lifecycle_guard.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/provision/guards.h"
 #include "gateway/s3/provision/steps.h"
@@ -37,27 +38,19 @@ static int check_collections(struct provisioner *p)
 
 /* ---- lifecycle rules ---- */
 
-/* Asks for one object under the prefix of each rule that may expire some earlier than the stored rules do. */
 static int check_lifecycle(struct provisioner *p, const S3__Result *stored)
 {
     const struct s3_declaration *d = p->item;
 
     for (size_t i = 0; i < d->values->n_lifecycle; i++) {
-        unsigned exposed = d->rules[i].expires_existing ? 0 : s3_rule_exposes(stored->bucket, stored->usage, d->values, i);
-        S3__List list = S3__LIST__INIT;
-        S3__Result *page = NULL;
+        bool exposes = false;
 
-        if (exposed == 0)
-            continue;
-        list.listing = (exposed & S3_EXPOSES_NONCURRENT) != 0 ? S3__LISTING__VERSIONS : S3__LISTING__OBJECTS;
-        list.prefix = d->values->lifecycle[i]->prefix;
-        list.limit = 1;
         p->where = d->rules[i].where;
-        int rc = s3_caller_call(p->caller, stored->bucket->entry, S3_CALL(LIST, list, &list), &page);
+        int rc = d->rules[i].expires_existing ? 0 : s3_admin_rule_exposes(p->caller, stored, d->values, i, &exposes);
 
         if (rc != 0)
             return rc;
-        if (page->n_items > 0 || page->is_truncated)
+        if (exposes)
             return provision_reject(p, "a new or shorter lifecycle rule would delete objects that it already has; to accept that, "
                                        "add `expireExisting = true` to the rule");
     }

@@ -50,67 +50,6 @@ const char *s3_objection_to_policy(const S3__Bucket *stored, const S3__Bucket *w
     return is_public ? S3_PUBLIC_POLICY_BLOCKED : NULL;
 }
 
-/* ---- lifecycle rules ---- */
-
-static bool requires_tag(const S3__LifecycleRule *rule, const S3__Pair *tag)
-{
-    for (size_t i = 0; i < rule->n_tags; i++)
-        if (strcmp(rule->tags[i]->name, tag->name) == 0 && strcmp(rule->tags[i]->value, tag->value) == 0)
-            return true;
-    return false;
-}
-
-/* Whether `wide` applies to every object that `narrow` applies to. */
-static bool includes(const S3__LifecycleRule *wide, const S3__LifecycleRule *narrow)
-{
-    if (!wide->enabled || (s3_has_size_above(wide) && (!s3_has_size_above(narrow) || narrow->size_above < wide->size_above)) ||
-        (wide->size_below != 0 && (narrow->size_below == 0 || narrow->size_below > wide->size_below)))
-        return false;
-    for (size_t i = 0; i < wide->n_tags; i++)
-        if (!requires_tag(narrow, wide->tags[i]))
-            return false;
-    return strncmp(narrow->prefix, wide->prefix, strlen(wide->prefix)) == 0;
-}
-
-static bool expires_current(const S3__LifecycleRule *rule)
-{
-    return rule->enabled && (rule->expiry_days != 0 || rule->expiry_s != 0);
-}
-
-/* Whether some rule turns current objects under the prefix into noncurrent versions, without a request of a client. */
-static bool makes_noncurrent(const S3__Bucket *wanted, const char *prefix)
-{
-    for (size_t i = 0; i < wanted->n_lifecycle; i++) {
-        const S3__LifecycleRule *rule = wanted->lifecycle[i];
-
-        if (expires_current(rule) && strncmp(rule->prefix, prefix, min_u64(strlen(rule->prefix), strlen(prefix))) == 0)
-            return true;
-    }
-    return false;
-}
-
-unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__Usage *usage, const S3__Bucket *wanted, size_t index)
-{
-    const S3__LifecycleRule *rule = wanted->lifecycle[index];
-    bool may_have_noncurrent = usage == NULL || usage->old_objects != 0 || makes_noncurrent(wanted, rule->prefix);
-    bool exposes_current = expires_current(rule);
-    bool exposes_noncurrent = rule->enabled && rule->noncurrent_days != 0 && may_have_noncurrent;
-
-    for (size_t i = 0; i < stored->n_lifecycle; i++) {
-        const S3__LifecycleRule *earlier = stored->lifecycle[i];
-
-        if (!includes(earlier, rule))
-            continue;
-        if ((earlier->expiry_days != 0 && earlier->expiry_days <= rule->expiry_days) ||
-            (earlier->expiry_s != 0 && earlier->expiry_s <= rule->expiry_s))
-            exposes_current = false;
-        if (earlier->noncurrent_days != 0 && earlier->noncurrent_days <= rule->noncurrent_days &&
-            earlier->noncurrent_kept <= rule->noncurrent_kept)
-            exposes_noncurrent = false;
-    }
-    return (exposes_current ? S3_EXPOSES_CURRENT : 0u) | (exposes_noncurrent ? S3_EXPOSES_NONCURRENT : 0u);
-}
-
 /* ---- any setting ---- */
 
 bool s3_is_same_message(struct arena *arena, const ProtobufCMessage *a, const ProtobufCMessage *b)

@@ -18,10 +18,4 @@ bool s3_setting_differs(struct arena *arena, const S3__Bucket *stored, const S3_
 const char *s3_objection_to_lock(const S3__Bucket *stored, const S3__Bucket *wanted);
 const char *s3_objection_to_policy(const S3__Bucket *stored, const S3__Bucket *wanted);
 
-enum s3_exposure { S3_EXPOSES_CURRENT = 1 << 0, S3_EXPOSES_NONCURRENT = 1 << 1 };
-
-/* The kinds of versions that the wanted rule with this index may expire earlier than the bucket's stored rules do.  Uploads and
- * lone delete markers are not objects, and do not count.  `usage` is NULL if it is unknown. */
-unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__Usage *usage, const S3__Bucket *wanted, size_t index);
-
 #endif
