@@ -83,6 +83,7 @@ static int store_key(struct command_run *run)
     key.secret = (char *)run->secret;
     key.admin = run->options->is_admin;
     key.may_create = run->options->is_admin || run->options->may_create;
+    key.origin = S3__ORIGIN__OTHER_ORIGIN;
     key.created_s = clock_wall_s();
     int rc = COMMAND_ADMIN(run, s3_admin_put_key, &key, 0);
     if (rc == 0)

@@ -40,8 +40,8 @@ cluster:
   secret: ""
   existingSecret: ""
 
-# Each start creates these, and removes none.  `man dfs-s3` and `man dfs-fs` explain the settings.  One that is omitted stays as it
-# is; an empty `policy`, `lifecycle` or `cors` removes it.
+# Each start creates these, and removes no data.  `man dfs-s3` and `man dfs-fs` explain the settings.  Access that is deleted here
+# ends.  Any other setting that is omitted stays as it is; an empty `policy`, `lifecycle` or `cors` removes it.
 buckets: []
 #  - {name: photos, quota: 100Gi, versioning: true, public: false}
 #  - {name: shared, fs: home} # serves the files of that file system
@@ -57,7 +57,7 @@ buckets: []
 users: []
 #  - name: app
 #    secretKeyRef: {name: app-s3, key: secret}
-#    write: [photos] # or read, own, none; ["*"] means all buckets
+#    write: [photos] # or read, own; ["*"] means all buckets
 #    # also id, create, admin and policy
 roles: []
 #  - {name: reader, trust: app, read: [photos]}

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "conf/provision/s3_declarations.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/auth/policy_input.h"
 #include "gateway/s3/base/bucket_name.h"
@@ -42,6 +43,15 @@ static const struct s3_declaration *find_duplicate(const struct s3_declarations 
     return key != NULL ? key : s3_find_declaration(all, S3_DECLARED_ROLE, d->key->name, NULL);
 }
 
+static S3__Declared__Source source_of(const char *where)
+{
+    if (strcmp(where, MINIO_BUCKETS) == 0)
+        return S3__DECLARED__SOURCE__MINIO_VARIABLE;
+    bool is_text = bytes_eq(bytes_of(where, strcspn(where, ":")), BYTES_LIT(S3_PROVISION_TEXT));
+
+    return is_text ? S3__DECLARED__SOURCE__TEXT_VARIABLE : S3__DECLARED__SOURCE__PROVISION_FILE;
+}
+
 int s3_add_declaration(struct s3_reader *r, struct s3_declaration d)
 {
     struct s3_declarations *all = r->out;
@@ -58,6 +68,7 @@ int s3_add_declaration(struct s3_reader *r, struct s3_declaration d)
         r->is_full = true;
         return -1;
     }
+    d.source = source_of(d.where);
     d.where = arena_text(&all->arena, bytes_str(d.where));
     if (d.bucket != NULL)
         d.bucket = arena_text(&all->arena, bytes_str(d.bucket));

@@ -36,6 +36,7 @@ struct admin_key {
 
     struct s3_credentials generated;
     char older_id[S3_ID_CHARS + 1]; /* of the key that the file had at the start, or "" */
+    bool ignores_variables;         /* they may not replace the stored key */
     bool has_older;                 /* the cluster has that key */
     bool is_saved;                  /* the file has `generated` */
     int save_errno;                 /* of a failed attempt */
@@ -48,7 +49,7 @@ static void log_usage(const struct admin_key *a)
 {
     const struct s3_server_options *o = a->options;
 
-    if (o->admin_id != NULL) {
+    if (o->admin_id != NULL && !a->ignores_variables) {
         log_info("serving S3 at %s; the admin key is that of %s", a->url,
                  o->service.acts_as_minio ? "MINIO_ROOT_USER" : "AWS_ACCESS_KEY_ID");
     } else if (a->is_saved || a->has_older) {
@@ -105,7 +106,7 @@ static int change_file(struct admin_key *a, void (*change)(struct work *w))
 
 /* ---- the cluster ---- */
 
-static int store(struct s3_caller c, const char *id, const char *secret, unsigned flags)
+static int store(struct s3_caller c, const char *id, const char *secret, S3__Origin origin, unsigned flags)
 {
     S3__AccessKey key = S3__ACCESS_KEY__INIT;
 
@@ -113,29 +114,56 @@ static int store(struct s3_caller c, const char *id, const char *secret, unsigne
     key.id = (char *)id;
     key.secret = (char *)secret;
     key.admin = key.may_create = true;
+    key.origin = origin;
     key.created_s = loop_wall_s(c.loop);
     return s3_admin_put_key(c, &key, flags);
+}
+
+/* Clients use the same variables, perhaps for another service.  Release 0.8.0 has recorded no origin, so there the form decides. */
+static bool yields_to_aws_variables(const struct admin_key *a, const S3__AccessKey *key, bool is_same)
+{
+    if (key->is_disabled || key->origin != S3__ORIGIN__UNKNOWN_ORIGIN)
+        return key->is_disabled || key->origin == S3__ORIGIN__AWS_VARIABLES;
+    return strcmp(key->id, a->older_id) != 0 && (is_same || !s3_key_looks_generated(key));
+}
+
+static void ignore_variables(struct admin_key *a, const S3__AccessKey *stored)
+{
+    log_warning("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are ignored, because they have not set the cluster's admin key; to "
+                "replace it, run `dfs s3 key remove " S3_ADMIN_NAME "` and start again");
+    a->ignores_variables = true;
+    a->has_older = strcmp(stored->id, a->older_id) == 0;
 }
 
 /* An unchanged key is not written again, so that a gateway also starts when the cluster is full. */
 static int use_key_of_environment(struct admin_key *a, struct s3_caller c)
 {
     const struct s3_server_options *o = a->options;
+    S3__Origin origin = o->service.acts_as_minio ? S3__ORIGIN__OTHER_ORIGIN : S3__ORIGIN__AWS_VARIABLES;
     S3__AccessKey *key;
-    int rc = s3_admin_get_key(c, o->admin_id, &key);
+    int rc = s3_admin_get_named_key(c, S3_ADMIN_NAME, &key);
 
     if (rc < 0)
         return rc;
-    if (key == NULL || !key->admin || !bytes_eq(s3_key_secret(key), bytes_str(o->admin_secret))) {
-        rc = store(c, o->admin_id, o->admin_secret, S3_KEY_REPLACES);
-        if (rc == 0)
-            log_info("the key of the environment is stored as '" S3_ADMIN_NAME "', and replaces any earlier key of that name");
-    }
+    bool is_same = key != NULL && key->admin && !key->is_disabled && strcmp(key->id, o->admin_id) == 0 &&
+                   bytes_eq(s3_key_secret(key), bytes_str(o->admin_secret));
+    bool may_replace = key == NULL || o->service.acts_as_minio || yields_to_aws_variables(a, key, is_same);
+
+    if (may_replace && (!is_same || key->origin != origin))
+        rc = store(c, o->admin_id, o->admin_secret, origin, key != NULL ? S3_KEY_REPLACES : 0);
+    else if (!is_same)
+        ignore_variables(a, key);
+    if (rc == 0 && may_replace && !is_same)
+        log_info("the key of the environment is stored as '" S3_ADMIN_NAME "', and replaces any earlier key of that name");
     if (rc == 0)
         log_usage(a);
     if (rc != S3_ENTITY_ALREADY_EXISTS)
         return rc;
-    log_error("the S3 admin key of the environment is ignored: another key has its id; `dfs s3 key list` shows which");
+    rc = s3_admin_get_key(c, o->admin_id, &key);
+    if (rc != 0 || strcmp(key->name, S3_ADMIN_NAME) == 0) /* another gateway was faster */
+        return rc < 0 ? rc : DFS_EAGAIN;
+    if (!key->admin || !bytes_eq(s3_key_secret(key), bytes_str(o->admin_secret)))
+        log_error("the S3 admin key of the environment is ignored: another key has its id; `dfs s3 key list` shows which");
     return 0;
 }
 
@@ -148,6 +176,8 @@ static int read_keys(struct admin_key *a, struct s3_caller c, bool *has_admin, b
     for (size_t i = 0; rc == 0 && i < keys->n_access_keys; i++) {
         const S3__AccessKey *key = keys->access_keys[i];
 
+        if (key->is_disabled)
+            continue;
         *has_admin |= key->admin || strcmp(key->name, S3_ADMIN_NAME) == 0;
         *has_generated |= strcmp(key->id, a->generated.id) == 0;
         a->has_older |= strcmp(key->id, a->older_id) == 0;
@@ -170,7 +200,7 @@ static int use_generated_key(struct admin_key *a, struct s3_caller c)
         return rc != 0 ? rc : DFS_EAGAIN;
     }
     if (!has_admin)
-        rc = store(c, a->generated.id, a->generated.secret, 0);
+        rc = store(c, a->generated.id, a->generated.secret, S3__ORIGIN__OTHER_ORIGIN, 0);
     else if (a->is_saved && !has_generated)
         rc = change_file(a, remove_file);
     if (rc == 0)
@@ -238,6 +268,8 @@ static int prepare_file(struct admin_key *a)
     if ((size_t)snprintf(a->path, sizeof a->path, "%s%s%s/" KEY_FILE, cwd, cwd[0] != '\0' ? "/" : "", dir) >= sizeof a->path)
         return DFS_ETOOBIG;
     read_older_id(a);
+    if (a->options->admin_id != NULL)
+        return 0;
     s3_credentials_generate(&a->generated);
     return work_pool_new("dfs-s3-key", 1, &a->pool);
 }
@@ -257,7 +289,7 @@ int admin_key_new(struct s3_gateway *g, const struct s3_server_options *o, void 
     addr_join(bytes_str(addr_text_is_any(o->ip_bind) ? o->ip : o->ip_bind), o->port, address);
     snprintf(a->url, sizeof a->url, "%s://%s", o->cert_file[0] != '\0' ? "https" : "http", address);
     a->fiber = (struct fiber){.run = run, .done = on_done};
-    int rc = o->admin_id == NULL ? prepare_file(a) : 0;
+    int rc = prepare_file(a);
     if (rc == 0)
         rc = fiber_start(g->loop, &a->fiber);
     if (rc != 0) {

@@ -114,9 +114,11 @@ def settings_take_effect(c):
             rules = s3.get('site', **{setting: ''}).body
             c.equal(f'a client can put the {setting} rules back', s3.put('site', '', rules, **{setting: ''}).status, 200)
 
+        restart(a, BUCKET)
         a.must('s3', 'key', 'remove', 'app')
         emptied = ('[bucket site]\npolicy = none\nlifecycle = none\ncors = none\n'
-                   '[key app]\nsecret = x\npolicy = none\n[role reader]\ntrust = app\n[role pods]\ntrust = app\nnone = *\n')
+                   '[bucket audit]\n[key app]\nsecret = x\npolicy = none\n[role reader]\ntrust = app\nread = audit\n'
+                   '[role pods]\ntrust = app\nnone = *\n')
         c.equal('none is accepted', restart(a, emptied), {})
         c.equal('and removes', [a.client().get('site', **{x: ''}).status for x in ('policy', 'lifecycle', 'cors')], [404] * 3)
         s3 = a.client(Key('app', 'x'))

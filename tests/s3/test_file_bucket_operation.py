@@ -61,9 +61,9 @@ def a_first_start_binds(c):
         client.put('home', 'f', CONTENT).must()
         c.ok('an object is a file', 'f' in s.must('ls', 'fs://home').split())
         c.equal('implicitDirs is the default', [json_of(s, 's3', 'bucket', x)['ImplicitDirs'] for x in ('home', 'keyed')], [True, False])
+        c.equal('the key has its right', {x['Name']: len(x['Rights']) for x in json_of(s, 's3', 'key', 'list')['Keys']}['app'], 1)
         with declaring(s.masters, '[bucket home]\nimplicitDirs = false\n').up():
             c.ok('which a later start changes', not json_of(s, 's3', 'bucket', 'home')['ImplicitDirs'])
-        c.equal('the key has its right', {x['Name']: len(x['Rights']) for x in json_of(s, 's3', 'key', 'list')['Keys']}['app'], 1)
 
 
 def a_declaration_is_checked(c):

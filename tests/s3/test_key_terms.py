@@ -75,7 +75,7 @@ def an_expiry(c):
 def mistakes(c):
     server.new_key('plain')
     server.must('s3', 'role', 'new', 'assumed', '-trust=plain')
-    for words, status in ((('key', 'set', 'admin', '-disabled'), 1), (('key', 'set', 'assumed', '-disabled'), 1),
+    for words, status in ((('key', 'set', 'admin', '-disabled'), 1), (('key', 'set', 'assumed', '-expires=2099-01-01T00:00:00Z'), 1),
                           (('key', 'set', 'nobody', '-disabled'), 1), (('key', 'set', 'plain', '-expires=soon'), 2),
                           (('key', 'set', 'plain', '-expires=1970-01-01T00:00:00Z'), 2), (('key', 'set', 'plain', '-expires='), 2),
                           (('key', 'new', 'other', '-disabled'), 2), (('key', 'new', '@home'), 2),

@@ -12,7 +12,8 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.manual import commands
 from kit.s3.client import ADMIN, Key, document
-from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway
+from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
+from kit.s3.sts import allow, arn, assume, deny, policy, sts
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
@@ -84,9 +85,11 @@ def declarations_are_applied(c):
         changed = (f'[key app]\nid = {APP.id}\nsecretFile = {secret_file}\ncreate = yes\nnone = downloads\n'
                    '[bucket downloads]\npublic = false\nversioning = false\n[key late]\nid = moving\nsecret = $ecret\n')
         with gateway_with(changed, MINIO_DEFAULT_BUCKETS='plain, site:download;No,photos:public').up() as gateway:
-            keys = {'app': (APP.id, False, True, {'photos': 'write'}), 'late': ('moving', False, False, {})}
+            keys = {'app': (APP.id, False, True, {}), 'late': ('moving', False, False, {})}
             buckets |= {'downloads': (False, 0, 'off'), 'plain': (False, 0, 'off'), 'site': (True, 0, 'off')}
-            c.equal('what is declared changes, and the rest stays', state(gateway), (keys, buckets))
+            c.equal('what is declared changes, a right that is not ends, and the rest stays', state(gateway), (keys, buckets))
+            gateway.must('s3', 'allow', 'app', 'photos', 'write')
+            keys['app'][3]['photos'] = 'write'
             c.equal('the secret is replaced', [gateway.client(x).get('photos', 'k').status for x in (APP, Key(APP.id, 'rotated'))], [403, 200])
             c.ok('the log has no secret', 'rotated' not in gateway.log_text())
             gateway.must('s3', 'bucket', 'site', '-public=false')
@@ -115,6 +118,61 @@ def declarations_are_applied(c):
             c.equal('the gateway stops', gateway.end(), 0)
 
 
+def access_ends_with_its_declaration(c):
+    def start(text, **env):
+        if s.running:
+            s.end()
+        s.env |= {'DFS_S3_PROVISION_TEXT': '', 'MINIO_DEFAULT_BUCKETS': '', **env}
+        path.write_text(text)
+        s.up()
+
+    def readers():
+        """The names of the keys that can list the bucket abc, and of the buckets that anybody can read."""
+        return {name for name in names if s.client(Key(name, 'x')).get('abc').status == 200} | \
+            {bucket for bucket in buckets if s.client(None).get(bucket, 'k').status == 200}
+
+    def sections(**lines):
+        return ''.join(f'[key {name}]\nsecret = x\n{line}\n' for name, line in lines.items())
+
+    def public(bucket, *more):
+        return policy(allow('s3:GetObject', bucket + '/*', Principal='*'), *more)
+    names, buckets = ('left', 'app', 'wide', 'raised', 'stopped', 'other'), ('abc', 'site', 'replaced', 'minio')
+    site_policy = public('site', deny('s3:DeleteObject', 'site/*', Principal='*'))
+    full = (f'[bucket abc]\npublic = true\n[bucket site]\npolicyFile = {file_with(site_policy)}\n'
+            f'[bucket replaced]\npolicyFile = {file_with(public("replaced"))}\n[role pods]\ntrust = admin\nread = abc\n' +
+            sections(left='write = abc', app='read = abc', wide='read = *', raised='read = abc', stopped='read = abc'))
+    path = file_with('')
+    with S3Server(o.dfs, [f'-s3.provision={path}']) as s:
+        start(full, DFS_S3_PROVISION_TEXT=sections(other='read = *'), MINIO_DEFAULT_BUCKETS='minio:download')
+        for bucket in buckets:
+            s.client().put(bucket, 'k', b'data').must()
+        session = assume(s.client(), 'pods').key
+        for words in ('key', 'remove', 'app'), ('role', 'remove', 'pods'), ('allow', 'app', 'abc', 'none'):
+            status, said = s.command('s3', *words)
+            c.ok(f'{" ".join(words)} is rejected, with the name of the file', status == 1 and f'declared in {path}' in said, said)
+        start('; nothing\n')
+        c.equal('an empty file and absent variables end nothing', readers(), {*names, *buckets})
+
+        s.must('s3', 'allow', 'raised', 'abc', 'write')
+        s.must('s3', 'key', 'set', 'stopped', '-disabled')
+        s.client().put('replaced', '', public('replaced', deny('s3:PutObject', 'replaced/*', Principal='*')).encode(), policy='').must()
+        start('[bucket abc]\n' + sections(app='', wide='', raised=''))
+        c.equal('what commands and variables have given stays', readers(), {'raised', 'other', 'replaced', 'minio'})
+        c.equal('a key and a role are disabled', [s.client(x).get('').code for x in (Key('left', 'x'), session)], ['InvalidAccessKeyId'] * 2)
+        c.equal('and the role cannot be assumed', sts(s.client(), 'AssumeRole', RoleArn=arn('pods'), RoleSessionName='test').status, 403)
+        c.equal('the objects and a Deny stay', (s.client().get('site', 'k').body, s.client(Key('raised', 'x')).get('abc', 'k').body,
+                                                [x['Effect'] for x in json.loads(s.client().get('site', policy='').body)['Statement']]),
+                (b'data', b'data', ['Deny']))
+        c.equal('the rows are sound', s.command('s3', 'check')[0], 0)
+
+        start(full, DFS_S3_PROVISION_TEXT='[bucket more]\n', MINIO_DEFAULT_BUCKETS='minio')
+        s.must('s3', 'bucket', 'abc', '-public=false')
+        c.equal('declarations return, but not a key that a command has disabled; variables end their own',
+                readers(), {'left', 'app', 'wide', 'raised', 'site', 'replaced'})
+        c.equal('the role works again', assume(s.client(), 'pods').get('abc', 'k').status, 200)
+        s.must('s3', 'key', 'remove', 'other')
+
+
 checks = Checks()
-run_cases(checks, [mistakes_end_the_start, declarations_are_applied], 2)
+run_cases(checks, [mistakes_end_the_start, declarations_are_applied, access_ends_with_its_declaration], 2)
 checks.done()

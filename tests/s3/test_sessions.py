@@ -170,6 +170,8 @@ def sessions_end_with_their_parent(c):
         return admin.with_key(Key('DECLARED', secret))
 
     key = assume(declare('one')).key
+    with S3Gateway(o.dfs, cluster.masters, env={'DFS_S3_PROVISION_TEXT': f'[bucket {B}]'}).up() as gateway:
+        gateway.end()
     first.must('s3', 'key', 'remove', 'declared')
     parent = declare('one')
     c.equal('a key that returns with the same id and secret', outcomes(key), {(403, 'InvalidAccessKeyId')})

@@ -43,6 +43,30 @@ int s3_admin_find_bucket(struct s3_caller c, const char *name, S3__Result **out)
     return rc != 0 ? rc : s3_admin_read_bucket(c, entry, out);
 }
 
+int s3_admin_get_last_removal(struct s3_caller c, const char *name, S3__RemovedEntry **out)
+{
+    S3__Name wanted = S3__NAME__INIT;
+    S3__Result *result = NULL;
+
+    wanted.name = (char *)name;
+    int rc = s3_caller_call(c, NULL, S3_CALL(GET_LAST_REMOVAL, get_last_removal, &wanted), &result);
+
+    if (rc != 0)
+        return rc;
+    *out = result->removal;
+    return *out != NULL && (*out)->entry != NULL ? 0 : s3_caller_incomplete(c);
+}
+
+int s3_admin_read_deleted_bucket(struct s3_caller c, const S3__BucketEntry *entry, S3__Bucket **out)
+{
+    S3__Result *result = NULL;
+    int rc = s3_caller_call(c, entry, S3_CALL(GET_DELETED_BUCKET, get_deleted_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+    if (rc == 0 && (rc = require_bucket(c, result)) == 0)
+        *out = result->bucket;
+    return rc;
+}
+
 int s3_admin_list_entries(struct s3_caller c, S3__Result **out)
 {
     S3__ListBuckets list = S3__LIST_BUCKETS__INIT;

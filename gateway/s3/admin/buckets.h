@@ -8,6 +8,10 @@
 int s3_admin_get_entry(struct s3_caller c, const char *name, S3__BucketEntry **out);
 int s3_admin_read_bucket(struct s3_caller c, const S3__BucketEntry *entry, S3__Result **out);
 int s3_admin_find_bucket(struct s3_caller c, const char *name, S3__Result **out);
+/* The entry and the rights of the bucket of that name that was deleted last.  S3_NO_SUCH_BUCKET. */
+int s3_admin_get_last_removal(struct s3_caller c, const char *name, S3__RemovedEntry **out);
+/* The last settings of a deleted bucket.  S3_NO_SUCH_BUCKET. */
+int s3_admin_read_deleted_bucket(struct s3_caller c, const S3__BucketEntry *entry, S3__Bucket **out);
 /* The entries of all buckets. */
 int s3_admin_list_entries(struct s3_caller c, S3__Result **out);
 

@@ -81,7 +81,7 @@ int s3_admin_set_key_policy(struct s3_caller c, const char *name, const char *po
     return s3_caller_call(c, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), out);
 }
 
-int s3_admin_set_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right)
+static int set_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right, bool is_declared)
 {
     S3__SetPermit set = S3__SET_PERMIT__INIT;
     S3__Permit permit = S3__PERMIT__INIT;
@@ -90,5 +90,25 @@ int s3_admin_set_right(struct s3_caller c, const char *name, uint64_t bucket, S3
     permit.right = right;
     set.key_name = (char *)name;
     set.permit = &permit;
+    set.is_declared = is_declared;
     return s3_caller_call(c, NULL, S3_CALL(SET_PERMIT, set_permit, &set), NULL);
+}
+
+int s3_admin_set_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right)
+{
+    return set_right(c, name, bucket, right, false);
+}
+
+int s3_admin_set_declared_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right)
+{
+    return set_right(c, name, bucket, right, true);
+}
+
+int s3_admin_enable_key(struct s3_caller c, const char *name)
+{
+    S3__SetKeyValidity set = S3__SET_KEY_VALIDITY__INIT;
+
+    set.key_name = (char *)name;
+    set.sets_disabled = true;
+    return s3_caller_call(c, NULL, S3_CALL(SET_KEY_VALIDITY, set_key_validity, &set), NULL);
 }

@@ -26,5 +26,9 @@ int s3_admin_remove_key(struct s3_caller c, const char *name);
 int s3_admin_set_key_policy(struct s3_caller c, const char *name, const char *policy, S3__Result **out);
 /* bucket: its id. */
 int s3_admin_set_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right);
+/* The same for a declaration, which may lower what an earlier one has given. */
+int s3_admin_set_declared_right(struct s3_caller c, const char *name, uint64_t bucket, S3__Right right);
+/* Enables a key or a role. */
+int s3_admin_enable_key(struct s3_caller c, const char *name);
 
 #endif

@@ -289,7 +289,8 @@ static void on_role(struct s3_request *r, S3__Result *result)
     q->parent = result->access_key;
     if (result->error != S3_OK && result->error != S3_INVALID_ACCESS_KEY_ID)
         s3_fail_with(r, result);
-    else if (trust == NULL || (is_web ? trust->issuer[0] == '\0' : trust->key_name[0] == '\0' || trust->key != r->signer->number))
+    else if (trust == NULL || q->parent->is_disabled ||
+             (is_web ? trust->issuer[0] == '\0' : trust->key_name[0] == '\0' || trust->key != r->signer->number))
         s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);
     else if (!is_web)
         grant(r);

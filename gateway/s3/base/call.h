@@ -27,6 +27,9 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_GET_NAMED_KEY:
     case S3__CALL__OP_HAS_KEY:
     case S3__CALL__OP_LIST_KEYS:
+    case S3__CALL__OP_LIST_DECLARED:
+    case S3__CALL__OP_GET_DELETED_BUCKET:
+    case S3__CALL__OP_GET_LAST_REMOVAL:
     case S3__CALL__OP_GET_ENTRY:
     case S3__CALL__OP_LIST_BUCKETS:
     case S3__CALL__OP_GET_BUCKET:

@@ -24,6 +24,12 @@ void s3_credentials_generate(struct s3_credentials *out)
     fill(out->secret, S3_SECRET_CHARS, UPPER_AND_DIGITS LOWER);
 }
 
+bool s3_key_looks_generated(const S3__AccessKey *key)
+{
+    return strlen(key->id) == S3_ID_CHARS && strspn(key->id, UPPER_AND_DIGITS) == S3_ID_CHARS &&
+           s3_key_secret(key).n == S3_SECRET_CHARS && strspn(key->secret, UPPER_AND_DIGITS LOWER) == S3_SECRET_CHARS;
+}
+
 bool s3_key_has_terms(const S3__AccessKey *key)
 {
     return key->is_disabled || key->expires_s != 0 || key->parent_name[0] != '\0' || key->user_name[0] != '\0';
@@ -62,10 +68,20 @@ const char *s3_right_name(S3__Right right)
     return (unsigned)right <= S3__RIGHT__OWN ? s3_right_names[right] : "unknown";
 }
 
+bool s3_has_same_credentials(const S3__AccessKey *a, const S3__AccessKey *b)
+{
+    return strcmp(a->id, b->id) == 0 && bytes_eq(s3_key_secret(a), s3_key_secret(b));
+}
+
+bool s3_is_same_trust(const S3__Trust *a, const S3__Trust *b)
+{
+    return a->key == b->key && strcmp(a->issuer, b->issuer) == 0 && strcmp(a->audience, b->audience) == 0 &&
+           strcmp(a->subject, b->subject) == 0;
+}
+
 bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b)
 {
-    return strcmp(a->name, b->name) == 0 && strcmp(a->id, b->id) == 0 && bytes_eq(s3_key_secret(a), s3_key_secret(b)) &&
-           a->admin == b->admin && a->may_create == b->may_create;
+    return strcmp(a->name, b->name) == 0 && s3_has_same_credentials(a, b) && a->admin == b->admin && a->may_create == b->may_create;
 }
 
 bool s3_is_key_name(const char *name)

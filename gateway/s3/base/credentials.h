@@ -24,6 +24,8 @@ struct s3_credentials {
 
 /* Generates a random id and secret. */
 void s3_credentials_generate(struct s3_credentials *out);
+/* Whether the key's id and secret have the form of generated ones. */
+bool s3_key_looks_generated(const S3__AccessKey *key);
 
 /* Release 0.2.0 ignores the policy of a key.  The stored secret of a key with a policy therefore ends with a *guard*: a line break
  * and S3_SECRET_CHARS random characters.  That release takes them for a part of the secret, and so rejects every signature. */
@@ -43,6 +45,10 @@ extern const char *const s3_right_names[];
 /* One of those, or "unknown". */
 const char *s3_right_name(S3__Right right);
 
+/* Whether the same signatures are valid for both. */
+bool s3_has_same_credentials(const S3__AccessKey *a, const S3__AccessKey *b);
+/* Whether two roles admit the same users.  An issuer's keys and certificates only verify those. */
+bool s3_is_same_trust(const S3__Trust *a, const S3__Trust *b);
 /* Whether storing one key in place of the other would change nothing. */
 bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b);
 

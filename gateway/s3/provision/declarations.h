@@ -19,7 +19,8 @@ struct s3_declared_rule {
 
 struct s3_declaration {
     enum s3_declared_kind kind;
-    const char *where;  /* "file:line", or a variable */
+    const char *where; /* "file:line", or a variable */
+    S3__Declared__Source source;
     S3__AccessKey *key; /* of a key, a role or a right; a role has a trust, and neither an id nor a secret */
     char *bucket;       /* of a bucket or a right */
     S3__Right right;    /* of a right; of a key or a role, the one to all buckets */

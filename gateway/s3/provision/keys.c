@@ -46,7 +46,7 @@ static int lower_right(struct provisioner *p, const S3__AccessKey *stored, const
     int rc = s3_admin_get_entry(c, right->bucket, &entry);
 
     if (rc == 0 && right_of(stored, entry->id) > right->right)
-        rc = s3_admin_set_right(c, stored->name, entry->id, right->right);
+        rc = s3_admin_set_declared_right(c, stored->name, entry->id, right->right);
     arena_release(&arena);
     return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }
@@ -111,15 +111,24 @@ static int store(struct provisioner *p, const S3__AccessKey *stored, bool is_sam
     return key.has_policy ? s3_admin_set_key_policy(p->caller, key.name, key.policy, NULL) : 0;
 }
 
+/* A key that was withdrawn is enabled only once it has the declared secret and policy. */
+static int store_and_enable(struct provisioner *p, const S3__AccessKey *stored, bool is_same)
+{
+    int rc = store(p, stored, is_same);
+
+    if (rc != 0 || stored == NULL || !stored->is_withdrawn || p->passes.has_failed)
+        return rc;
+    return s3_admin_enable_key(p->caller, stored->name);
+}
+
 /* A key whose id changes keeps its policy, so that is found by the name. */
 int provision_key(struct provisioner *p)
 {
     const S3__AccessKey *wanted = p->item->key;
     S3__AccessKey *stored;
-    int rc = p->item->settings[S3__SETTING__POLICY] != NULL ? s3_admin_get_named_key(p->caller, wanted->name, &stored)
-                                                            : s3_admin_get_key(p->caller, wanted->id, &stored);
+    int rc = s3_admin_get_named_key(p->caller, wanted->name, &stored);
 
-    return allow_absence(rc) != 0 ? rc : store(p, stored, stored != NULL && s3_is_same_key(stored, wanted));
+    return allow_absence(rc) != 0 ? rc : store_and_enable(p, stored, stored != NULL && s3_is_same_key(stored, wanted));
 }
 
 /* A declared key that was removed has returned with another number, which the role does not trust yet. */
@@ -136,7 +145,7 @@ static int store_role(struct provisioner *p)
     if (stored != NULL && stored->trust == NULL)
         return provision_reject(p, "a key has this name");
     trust.key = trusted != NULL ? trusted->number : 0;
-    return store(p, stored, stored != NULL && s3_is_same_message(&p->arena, &stored->trust->base, &trust.base));
+    return store_and_enable(p, stored, stored != NULL && s3_is_same_message(&p->arena, &stored->trust->base, &trust.base));
 }
 
 /* EntityAlreadyExists: another gateway has just created it. */
@@ -175,5 +184,5 @@ int provision_right(struct provisioner *p)
         return rc;
     if (!is_provisioned(d, stored))
         return provision_reject(p, "the %s is not provisioned", is_role ? "role" : "key");
-    return right_of(stored, entry->id) == d->right ? 0 : s3_admin_set_right(p->caller, d->key->name, entry->id, d->right);
+    return right_of(stored, entry->id) == d->right ? 0 : s3_admin_set_declared_right(p->caller, d->key->name, entry->id, d->right);
 }

@@ -70,7 +70,7 @@ static void describe(const struct s3_declaration *d, char out[PROVISION_SUBJECT_
         snprintf(out, PROVISION_SUBJECT_MAX, "the %s '%s'", noun, d->key->name);
 }
 
-static void apply(struct provision_passes *passes, uint32_t index)
+static void apply_declaration(struct provisioner *p, const struct s3_declaration *d)
 {
     static int (*const procedures[])(struct provisioner * p) = {
         [S3_DECLARED_KEY] = provision_key,
@@ -78,16 +78,41 @@ static void apply(struct provision_passes *passes, uint32_t index)
         [S3_DECLARED_BUCKET] = provision_bucket,
         [S3_DECLARED_RIGHT] = provision_right,
     };
+
+    p->item = d;
+    p->where = p->passes.where = d->where;
+    describe(d, p->passes.subject);
+    if (procedures[d->kind](p) != 0)
+        provision_report(p, p->error);
+}
+
+/* A holder of the previous release is waited for in silence, because an upgrade goes on only while the status is good. */
+static void withdraw(struct provisioner *p)
+{
+    p->item = NULL;
+    p->where = p->passes.where = p->declared->items[0].where;
+    snprintf(p->passes.subject, sizeof p->passes.subject, "the end of earlier declarations");
+    int rc = provision_withdraw(p);
+
+    p->passes.has_changed = false; /* it logs its own changes */
+    if (rc == S3_NOT_IMPLEMENTED)
+        p->passes.has_failed = true;
+    else if (rc != 0)
+        provision_report(p, p->error);
+}
+
+/* The withdrawal is the first step, so that a new secret never has a right that is no longer declared. */
+static void apply(struct provision_passes *passes, uint32_t index)
+{
     struct provisioner *p = CONTAINER_OF(passes, struct provisioner, passes);
 
-    p->item = &p->declared->items[index];
-    p->where = passes->where = p->item->where;
-    describe(p->item, passes->subject);
     p->caller = s3_caller_of_gateway(p->gateway, &p->arena, p->error);
     p->caller.send = send_call;
     p->caller.arg = p;
-    if (procedures[p->item->kind](p) != 0)
-        provision_report(p, p->error);
+    if (index == 0)
+        withdraw(p);
+    else
+        apply_declaration(p, &p->declared->items[index - 1]);
     arena_release(&p->arena);
 }
 
@@ -114,7 +139,7 @@ int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared
     p->arg = arg;
     p->passes.apply = apply;
     p->passes.on_pass_ended = on_pass_ended;
-    int rc = provision_passes_init(&p->passes, g->loop, declared->count);
+    int rc = provision_passes_init(&p->passes, g->loop, declared->count != 0 ? declared->count + 1 : 0);
 
     if (rc != 0) {
         free(p);

@@ -16,8 +16,8 @@ struct provisioner {
     uint32_t pauses; /* of this pass, so that a missing gateway delays the start only once */
 
     /* The present declaration. */
-    const struct s3_declaration *item;
-    const char *where; /* the line that a failure is reported for */
+    const struct s3_declaration *item; /* NULL during the withdrawal */
+    const char *where;                 /* the line that a failure is reported for */
     struct s3_caller caller;
     struct arena arena;
     char error[ERROR_LINE_MAX];
@@ -34,6 +34,10 @@ void provision_report(struct provisioner *p, const char *why);
  * that does not exist.  `found` keeps its file system of 0 unless provision_bind() is to follow. */
 int provision_prepare_binding(struct provisioner *p, S3__Result **stored, S3__Binding *found);
 int provision_bind(struct provisioner *p, const S3__BucketEntry *entry, S3__Binding *found);
+
+/* withdrawal.c.  Ends the access that is no longer declared, and records that which is.  S3_NOT_IMPLEMENTED: the first partition's
+ * holder is of release 0.8.0. */
+int provision_withdraw(struct provisioner *p);
 
 /* One for each kind of declaration: keys.c has three of them, and buckets.c the last. */
 int provision_key(struct provisioner *p);

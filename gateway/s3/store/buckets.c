@@ -111,6 +111,14 @@ int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
     return s3_serve_get_usage(t, call);
 }
 
+int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    int rc = bucket_find_deleted(t, &t->result.bucket);
+
+    (void)call;
+    return rc == 0 && t->result.bucket == NULL ? S3_NO_SUCH_BUCKET : rc;
+}
+
 static int set_collections(struct s3_txn *t, const S3__Bucket *values)
 {
     int rc = s3_txn_load_usage(t);

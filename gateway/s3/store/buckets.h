@@ -10,6 +10,7 @@ int bucket_find_deleted(struct s3_txn *t, S3__Bucket **out);
 /* The calls of net/pb/s3.proto. */
 int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call);

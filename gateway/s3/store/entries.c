@@ -148,7 +148,10 @@ int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
     garbage.key = expected->name;
     garbage.ignores_space = expected->had_collections;
     struct trash_stamp stamp = {.time_ms = t->rows.date_ms, .number = map_unique(t->map)};
+    removed.number = stamp.number;
     rc = s3_txn_put(t, row_of_trash(&k, ROW_REMOVED_ENTRY, 0, name, stamp), &removed.base);
+    if (rc == 0)
+        rc = s3_txn_put(t, row_of_last_removal(&k, expected->name), &removed.base);
     if (rc == 0)
         rc = s3_txn_queue(t, stamp, &garbage);
     return rc == 0 ? catalog_save(t, catalog) : rc;
@@ -159,6 +162,50 @@ static int decode_removed(struct s3_txn *t, struct bytes value, S3__RemovedEntry
     int rc = s3_txn_decode(t, value, &s3__removed_entry__descriptor, out);
 
     return rc == 0 && (*out)->entry == NULL ? DFS_ECORRUPT : rc;
+}
+
+static int note_withheld(struct s3_txn *t, S3__AccessKey *key, S3__Right right)
+{
+    S3__Permit *permit = arena_message(&t->arena, &s3__permit__descriptor);
+    int rc = s3_txn_append(t, &key->permits, &key->n_permits, permit);
+
+    if (rc != 0)
+        return rc;
+    permit->right = right;
+    return s3_txn_append(t, &t->result.access_keys, &t->result.n_access_keys, key);
+}
+
+/* Leaves the rights that may return with a bucket whose removal has this number.  A key whose rights were reset since then goes to
+ * the result instead. */
+static int keep_valid_rights(struct s3_txn *t, S3__RemovedEntry *removed, uint64_t number)
+{
+    size_t kept = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < removed->n_rights && rc == 0; i++) {
+        S3__AccessKey *key = NULL;
+
+        rc = access_key_find_numbered(t, removed->rights[i]->key, &key);
+        if (key != NULL && key->rights_reset > number)
+            rc = note_withheld(t, key, removed->rights[i]->right);
+        else if (key != NULL)
+            removed->rights[kept++] = removed->rights[i];
+    }
+    removed->n_rights = kept;
+    return rc;
+}
+
+int s3_serve_get_last_removal(struct s3_txn *t, const S3__Call *call)
+{
+    struct row_key k;
+    struct bytes value;
+
+    if (!s3_is_bucket_name(call->get_last_removal->name))
+        return S3_INVALID_BUCKET_NAME;
+    int rc = map_get(t->map, row_of_last_removal(&k, call->get_last_removal->name), &value);
+    if (rc != 0 || (rc = decode_removed(t, value, &t->result.removal)) != 0)
+        return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
+    return keep_valid_rights(t, t->result.removal, t->result.removal->number);
 }
 
 int s3_serve_list_deleted(struct s3_txn *t, const S3__Call *call)
@@ -224,12 +271,12 @@ static int restore_right(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Ri
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int restore_rights(struct s3_txn *t, const S3__RemovedEntry *removed)
+static int restore_rights(struct s3_txn *t, S3__RemovedEntry *removed, uint64_t number)
 {
-    int rc = 0;
+    int rc = keep_valid_rights(t, removed, number);
 
     for (size_t i = 0; i < removed->n_rights && rc == 0; i++)
-        rc = restore_right(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right, removed->rights[i]->stamp);
+        permit_set(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right, removed->rights[i]->stamp);
     return rc;
 }
 
@@ -245,7 +292,7 @@ int s3_serve_restore_entry(struct s3_txn *t, const S3__Call *call)
     if (rc == 0)
         rc = catalog_load(t, &catalog);
     if (rc == 0)
-        rc = restore_rights(t, removed);
+        rc = restore_rights(t, removed, call->restore_entry->number);
     if (rc != 0)
         return rc;
     removed->entry->generation++;
@@ -273,7 +320,7 @@ static int recover_rights(struct s3_txn *t, const S3__BucketEntry *entry)
             continue;
         map_delete(t->map, row);
         map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
-        return restore_rights(t, removed);
+        return restore_rights(t, removed, fields.stamp.number);
     }
     if (rc != DFS_ENOTFOUND || entry->gave_no_right)
         return rc != DFS_ENOTFOUND ? rc : 0;

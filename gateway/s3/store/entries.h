@@ -8,6 +8,7 @@
 int s3_serve_get_entry(struct s3_txn *t, const S3__Call *call);
 int s3_serve_add_entry(struct s3_txn *t, const S3__Call *call);
 int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call);
+int s3_serve_get_last_removal(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_deleted(struct s3_txn *t, const S3__Call *call);
 int s3_serve_purge_entry(struct s3_txn *t, const S3__Call *call);
 int s3_serve_relist_entry(struct s3_txn *t, const S3__Call *call);

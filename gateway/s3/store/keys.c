@@ -6,6 +6,7 @@
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/store/buckets.h"
+#include "gateway/s3/store/declared.h"
 #include "gateway/s3/store/rights_history.h"
 #include "needle/order.h"
 
@@ -146,6 +147,43 @@ static int find_named(struct s3_txn *t, const char *name, S3__AccessKey **out)
     return *out != NULL && bytes_eq(bytes_str((*out)->id), id) && strcmp((*out)->name, name) == 0 ? 0 : DFS_ECORRUPT;
 }
 
+/* Decodes a key without its secret and its large fields, which one arena could not hold for all keys. */
+static int decode_listed(struct s3_txn *t, struct bytes value, S3__AccessKey **out)
+{
+    struct arena scratch = {0};
+    S3__AccessKey *key = arena_unpack(&scratch, &s3__access_key__descriptor, value);
+    struct bytes packed = BYTES_NONE;
+
+    if (key != NULL) {
+        key->has_policy = key->policy[0] != '\0';
+        key->secret = key->policy = (char *)protobuf_c_empty_string;
+        key->n_earlier_policies = 0;
+        if (key->trust != NULL) {
+            key->trust->n_public_keys = 0;
+            key->trust->ca = (char *)protobuf_c_empty_string;
+        }
+        packed = arena_pack(&scratch, &key->base);
+    }
+    int rc = packed.p != NULL ? s3_txn_decode(t, packed, &s3__access_key__descriptor, out)
+             : scratch.failed ? DFS_ENOMEM
+                              : DFS_ECORRUPT;
+    arena_release(&scratch);
+    return rc;
+}
+
+int access_key_find_numbered(struct s3_txn *t, uint64_t number, S3__AccessKey **out)
+{
+    struct row_key k;
+    struct bytes id, value;
+    int rc = map_get(t->map, row_of_number(&k, ROW_KEY_NUMBER, number), &id);
+
+    *out = NULL;
+    if (rc != 0 || id.n > S3_CREDENTIAL_MAX)
+        return rc == DFS_ENOTFOUND ? 0 : rc != 0 ? rc : DFS_ECORRUPT;
+    rc = map_get(t->map, row_of_text(&k, ROW_ACCESS_KEY, id), &value);
+    return rc == 0 ? decode_listed(t, value, out) : rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+}
+
 static int load_rights(struct s3_txn *t, S3__AccessKey *key)
 {
     int rc = access_key_load_permits(t, key);
@@ -265,8 +303,10 @@ static int set_validity(struct s3_txn *t, S3__AccessKey *key, bool is_disabled, 
 
     if (expires_s > S3_KEY_EXPIRY_MAX_S)
         return S3_INVALID_ARGUMENT;
-    if (key->trust != NULL || strcmp(key->name, S3_ADMIN_NAME) == 0)
-        return s3_txn_reject(t, S3_INVALID_REQUEST, "Neither a role nor the key 'admin' can be disabled or expire.");
+    if (strcmp(key->name, S3_ADMIN_NAME) == 0 && (is_disabled || expires_s != 0))
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "The key 'admin' cannot be disabled or expire.");
+    if (key->trust != NULL && expires_s != 0)
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "A role cannot expire.");
     key->is_disabled = is_disabled;
     key->expires_s = expires_s;
     return !could_sign && can_sign(t, key) ? begin_history(t, key) : 0;
@@ -288,6 +328,7 @@ static int set_terms(struct s3_txn *t, S3__AccessKey *key, const S3__AccessKey *
     key->parent_name = wanted->parent_name;
     key->parent_number = parent_number;
     key->user_name = wanted->user_name;
+    key->is_withdrawn = false;
     rc = acts_as_other ? begin_history(t, key) : 0;
     return rc == 0 ? set_validity(t, key, wanted->is_disabled, wanted->expires_s) : rc;
 }
@@ -303,7 +344,7 @@ static int remove_permits(struct s3_txn *t, S3__AccessKey *key)
 }
 
 /* A key that is replaced keeps its rights unless the call sets its terms, and its policy unless `wanted` has one.  A role is never
- * replaced. */
+ * replaced.  If a restore has disabled the key 'admin', a new one may always take its place. */
 static int put_key(struct s3_txn *t, const S3__PutKey *put)
 {
     const S3__AccessKey *wanted = put->key;
@@ -320,7 +361,9 @@ static int put_key(struct s3_txn *t, const S3__PutKey *put)
         return rc;
     if (key != NULL && key->trust != NULL)
         return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "A role has this name.");
-    if (key != NULL && !put->replaces)
+    if (key != NULL && key->is_disabled && strcmp(key->name, S3_ADMIN_NAME) == 0)
+        key->is_disabled = false;
+    else if (key != NULL && !put->replaces)
         return S3_ENTITY_ALREADY_EXISTS;
     if (same_id != NULL && strcmp(same_id->name, wanted->name) != 0)
         return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "Another access key has this id.");
@@ -331,8 +374,10 @@ static int put_key(struct s3_txn *t, const S3__PutKey *put)
         map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
     else if ((rc = count_new_key(t, &key)) != 0)
         return rc;
-    if (t->result.existed && put->sets_terms)
+    if (t->result.existed && put->sets_terms) {
+        key->rights_reset = map_unique(t->map);
         rc = remove_permits(t, key);
+    }
     if (rc == 0 && wanted->has_policy)
         rc = policy_replace_in_key(t, key, wanted->policy);
     if (rc == 0 && strcmp(key->id, wanted->id) != 0)
@@ -344,6 +389,7 @@ static int put_key(struct s3_txn *t, const S3__PutKey *put)
     key->admin = wanted->admin;
     key->may_create = wanted->may_create;
     key->trust = wanted->trust;
+    key->origin = wanted->origin;
     if (put->sets_terms && (rc = set_terms(t, key, wanted)) != 0)
         return rc;
     t->result.access_key = key;
@@ -381,13 +427,6 @@ static int resolve_trust(struct s3_txn *t, S3__Trust *trust)
     return trusted->trust == NULL ? 0 : s3_txn_reject(t, S3_INVALID_REQUEST, "A role cannot trust another role.");
 }
 
-/* An issuer's keys and certificates only verify the same users. */
-static bool admits_same_users(const S3__Trust *a, const S3__Trust *b)
-{
-    return a->key == b->key && strcmp(a->issuer, b->issuer) == 0 && strcmp(a->audience, b->audience) == 0 &&
-           strcmp(a->subject, b->subject) == 0;
-}
-
 int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
 {
     S3__AccessKey *wanted = call->put_role->key, *role = NULL;
@@ -405,7 +444,7 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
         return s3_txn_reject(t, S3_INVALID_REQUEST, "This is the name of a key, and not of a role.");
     if (wanted->has_policy)
         rc = policy_replace_in_key(t, role, wanted->policy);
-    if (rc == 0 && !admits_same_users(role->trust, wanted->trust))
+    if (rc == 0 && !s3_is_same_trust(role->trust, wanted->trust))
         rc = begin_history(t, role);
     if (rc != 0)
         return rc;
@@ -445,9 +484,25 @@ int s3_serve_set_key_validity(struct s3_txn *t, const S3__Call *call)
     if (rc != 0)
         return rc;
     struct bytes secret = s3_key_secret(key);
+    if (set->sets_disabled)
+        key->is_withdrawn = false;
     rc = set_validity(t, key, set->sets_disabled ? set->is_disabled : key->is_disabled,
                       set->sets_expiry ? set->expires_s : key->expires_s);
     return rc == 0 ? save_and_respond(t, key, secret) : rc;
+}
+
+int access_key_withdraw(struct s3_txn *t, const char *name, bool is_role)
+{
+    S3__AccessKey *key = NULL;
+    int rc = find_named(t, name, &key);
+
+    if (rc != 0 || key->is_disabled || (key->trust != NULL) != is_role)
+        return rc < 0 ? rc : 0;
+    struct bytes secret = s3_key_secret(key);
+
+    key->is_withdrawn = true;
+    rc = set_validity(t, key, true, key->expires_s);
+    return rc == 0 ? save_key(t, key, secret) : rc;
 }
 
 /* Finds a key that is to get a right or a limit.  Those of a service account would have no effect. */
@@ -482,6 +537,8 @@ int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
     struct row_key k;
     int rc = find_named(t, call->remove_key->name, &key);
 
+    if (rc == 0)
+        rc = declared_check_removal(t, key);
     if (rc == 0)
         rc = catalog_load(t, &catalog);
     if (rc == 0)
@@ -523,30 +580,6 @@ static int distribute_permits(struct s3_txn *t)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-/* Decodes a key without its secret and its large fields, which one arena could not hold for all keys. */
-static int decode_listed(struct s3_txn *t, struct bytes value, S3__AccessKey **out)
-{
-    struct arena scratch = {0};
-    S3__AccessKey *key = arena_unpack(&scratch, &s3__access_key__descriptor, value);
-    struct bytes packed = BYTES_NONE;
-
-    if (key != NULL) {
-        key->has_policy = key->policy[0] != '\0';
-        key->secret = key->policy = (char *)protobuf_c_empty_string;
-        key->n_earlier_policies = 0;
-        if (key->trust != NULL) {
-            key->trust->n_public_keys = 0;
-            key->trust->ca = (char *)protobuf_c_empty_string;
-        }
-        packed = arena_pack(&scratch, &key->base);
-    }
-    int rc = packed.p != NULL ? s3_txn_decode(t, packed, &s3__access_key__descriptor, out)
-             : scratch.failed ? DFS_ENOMEM
-                              : DFS_ECORRUPT;
-    arena_release(&scratch);
-    return rc;
-}
-
 int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
 {
     S3__Result *result = &t->result;
@@ -584,11 +617,36 @@ int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
     int rc = (permit->right != S3__RIGHT__NO_RIGHT ? find_grantee : find_named)(t, call->set_permit->key_name, &key);
     if (rc == 0)
         rc = map_get(t->map, row_of_number(&k, ROW_ENTRY_ID, permit->bucket), &name);
-    if (rc == 0 && permit->right != S3__RIGHT__NO_RIGHT)
+    if (rc == 0)
         rc = s3_txn_get_number(t, row_of_pair(&k, ROW_PERMIT, key->number, permit->bucket), &present);
+    if (rc == 0 && (uint64_t)permit->right < present && !call->set_permit->is_declared)
+        rc = declared_check_lowering(t, key, name, permit->right);
     if (rc == 0 && (uint64_t)permit->right > present)
         rc = rights_stamp_next(t, &stamp);
     if (rc == 0)
         permit_set(t, key->number, permit->bucket, permit->right, stamp);
     return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
+}
+
+int permit_withdraw(struct s3_txn *t, const S3__Declared *declared)
+{
+    S3__AccessKey *key = NULL;
+    S3__BucketEntry *entry = NULL;
+    struct row_key k;
+    uint64_t present = 0;
+    int rc = find_named(t, declared->key, &key);
+
+    if (rc != 0 || (key->trust != NULL) != declared->is_role)
+        return rc < 0 ? rc : 0;
+    rc = s3_txn_get(t, row_of_text(&k, ROW_ENTRY, bytes_str(declared->bucket)), &s3__bucket_entry__descriptor, &entry);
+    if (rc != 0)
+        return rc;
+    if (entry == NULL) { /* an undo of the bucket would give the right back */
+        key->rights_reset = map_unique(t->map);
+        return save_key(t, key, s3_key_secret(key));
+    }
+    rc = s3_txn_get_number(t, row_of_pair(&k, ROW_PERMIT, key->number, entry->id), &present);
+    if (rc == 0 && present <= (uint64_t)declared->right)
+        permit_set(t, key->number, entry->id, S3__RIGHT__NO_RIGHT, 0);
+    return rc;
 }

@@ -18,6 +18,12 @@ int catalog_save(struct s3_txn *t, const S3__Catalog *catalog);
 
 /* The key with this id, without its permits.  S3_INVALID_ACCESS_KEY_ID. */
 int access_key_find(struct s3_txn *t, const char *id, S3__AccessKey **out);
+/* The key with this number as a list has it, or NULL. */
+int access_key_find_numbered(struct s3_txn *t, uint64_t number, S3__AccessKey **out);
+/* Disables the key or the role of that name until it is declared again.  It does nothing if there is none, or it is disabled. */
+int access_key_withdraw(struct s3_txn *t, const char *name, bool is_role);
+/* Removes a declared right, unless a command has raised it. */
+int permit_withdraw(struct s3_txn *t, const S3__Declared *declared);
 /* Reads the permits of a key that was found. */
 int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key);
 /* Writes, or for NO_RIGHT deletes, the rows of the right that the key with this number has to a bucket.  With a `stamp` of 0, a

@@ -34,6 +34,12 @@ struct bytes row_of_trash(struct row_key *k, enum row_type type, uint64_t bucket
     return row_add_number(k, ~stamp.number);
 }
 
+struct bytes row_of_last_removal(struct row_key *k, const char *name)
+{
+    row_of_text(k, ROW_LAST_REMOVAL, bytes_of("\0", 2));
+    return row_add_text(k, bytes_str(name));
+}
+
 int row_parse(struct bytes row, struct row_fields *out)
 {
     if (row.n <= ROW_HEAD_BYTES)

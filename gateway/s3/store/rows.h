@@ -13,6 +13,8 @@
 enum row_type {
     /* In the first partition. */
     ROW_CATALOG = 'C',       /* (no fields)            Catalog */
+    ROW_DECLARED = 'C',      /* name 0 name            Declared, by its key and its bucket.  The length tells it from the above */
+    ROW_LAST_REMOVAL = 'C',  /* 0 0 name               RemovedEntry: the latest of that name, which outlasts the trash */
     ROW_ACCESS_KEY = 'K',    /* id                     AccessKey, without permits */
     ROW_KEY_NAME = 'N',      /* name                   the key's id, as text */
     ROW_KEY_NUMBER = 'L',    /* K                      the key's id, as text */
@@ -59,6 +61,9 @@ struct bytes row_of_upload(struct row_key *k, uint64_t bucket, struct bytes key,
 struct bytes row_of_part(struct row_key *k, enum row_type type, uint64_t bucket, uint64_t body, uint32_t number);
 /* For ROW_TRASH, and with bucket 0 for ROW_REMOVED_ENTRY. */
 struct bytes row_of_trash(struct row_key *k, enum row_type type, uint64_t bucket, struct bytes key, struct trash_stamp stamp);
+
+/* `name` is a valid one of a bucket. */
+struct bytes row_of_last_removal(struct row_key *k, const char *name);
 
 /* The fields of a row that has an object's key.  Inverted numbers are inverted back. */
 struct row_fields {

@@ -11,6 +11,7 @@
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/collections.h"
+#include "gateway/s3/store/declared.h"
 #include "gateway/s3/store/entries.h"
 #include "gateway/s3/store/event_sender.h"
 #include "gateway/s3/store/events.h"
@@ -58,11 +59,15 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_REMOVE_KEY] = {s3_serve_remove_key, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_KEYS] = {s3_serve_list_keys, FIRST_PARTITION, false},
     [S3__CALL__OP_SET_PERMIT] = {s3_serve_set_permit, FIRST_PARTITION, false},
+    [S3__CALL__OP_LIST_DECLARED] = {s3_serve_list_declared, FIRST_PARTITION, false},
+    [S3__CALL__OP_PUT_DECLARED] = {s3_serve_put_declared, FIRST_PARTITION, false},
+    [S3__CALL__OP_WITHDRAW] = {s3_serve_withdraw, FIRST_PARTITION, false},
     [S3__CALL__OP_GET_ENTRY] = {s3_serve_get_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_ADD_ENTRY] = {s3_serve_add_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_REMOVE_ENTRY] = {s3_serve_remove_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_BUCKETS] = {s3_serve_list_buckets, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_DELETED] = {s3_serve_list_deleted, FIRST_PARTITION, false},
+    [S3__CALL__OP_GET_LAST_REMOVAL] = {s3_serve_get_last_removal, FIRST_PARTITION, false},
     [S3__CALL__OP_RESTORE_ENTRY] = {s3_serve_restore_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_PURGE_ENTRY] = {s3_serve_purge_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_RELIST_ENTRY] = {s3_serve_relist_entry, FIRST_PARTITION, false},
@@ -74,6 +79,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_LIST_TARGETS] = {s3_serve_list_targets, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
+    [S3__CALL__OP_GET_DELETED_BUCKET] = {s3_serve_get_deleted_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_USAGE] = {s3_serve_get_usage, OBJECTS, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
     [S3__CALL__OP_SET_BUCKET_LIMIT] = {s3_serve_set_bucket_limit, BUCKET, false},
