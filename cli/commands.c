@@ -24,6 +24,7 @@
 #include "cli/probe.h"
 #include "cli/restore/clone_command.h"
 #include "cli/restore/offline/offline_tenants.h"
+#include "cli/restore/offline/revocations.h"
 #include "cli/restore/restore_command.h"
 #include "cli/restore/saved_check.h"
 #include "cli/s3/address.h"
@@ -139,7 +140,7 @@ static int restore_cluster(const struct config *c, int argc, char **argv)
 {
     struct earlier_tenants earlier = {0};
     const struct saved_hooks hooks = {saved_check, offline_tenants_roll_back, offline_tenants_limit_access, offline_tenants_name,
-                                      &earlier};
+                                      revocations_apply, &earlier};
     int status = tool_restore(&c->files, &hooks, argc, argv);
 
     free(earlier.v);

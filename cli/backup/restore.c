@@ -24,6 +24,7 @@
 struct journal_restore {
     const struct saved_hooks *hooks;
     struct restore_source *source;
+    bool has_time; /* -at has chosen the point, so later ones may know of revocations */
     struct saved_journals saved;
     struct key_runs garbage;
     struct restore_needle *needles; /* the new roots and tables; their keys follow the backup's highest */
@@ -191,6 +192,9 @@ static void settle_all(struct journal_restore *r)
         for (struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count; root++)
             if (!root->is_removed && turn_of(root) == turn)
                 settle_damage(r, root, &access);
+    for (struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count && r->has_time; root++)
+        if (!root->is_removed && journal_kind_is_map(root->kind))
+            r->hooks->apply_revocations(r->source, root, &access);
 }
 
 static int register_root(struct journal_restore *r, struct journal_root *root)
@@ -309,6 +313,8 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
     struct fsm *state = &r->state;
     int rc = saved_policies_load(source, state);
 
+    if (rc == 0 && r->has_time)
+        saved_policies_drop_removed_keys(source, state);
     state->ids = (struct fsm_ids){.key_high_water = source->key_ceiling + r->count, .max_volume_id = source->max_volume_id};
     take_settings(source, state);
     snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
@@ -365,7 +371,7 @@ static const char *check_options(struct file_tool_options *o, int argc)
 
 int tool_restore(const struct file_tool_options *o, const struct saved_hooks *saved, int argc, char **argv)
 {
-    struct journal_restore r = {.hooks = saved};
+    struct journal_restore r = {.hooks = saved, .has_time = o->at[0] != '\0'};
     const struct restore_hooks hooks = {
         .arg = &r, .prepare = on_prepare, .seed = on_seed, .owner_of_state = restore_owner_of_state};
     struct file_tool_options options = *o;

@@ -1,6 +1,7 @@
 /* Copies the policies and the keys of disks from the leader to a backup, and from there to a new master's directory. */
 #include "cli/backup/saved_policies.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,6 +13,7 @@
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/text/reporter.h"
+#include "volume/backup/backup_reader.h"
 
 #define KEYS_TIMEOUT_MS 60000u
 
@@ -141,4 +143,40 @@ int saved_policies_load(const struct restore_source *source, struct fsm *out)
     else if (rc != 0)
         tool_complain("restore", "cannot read '%s': %s", path, phrase_file_error(source->dir, path, rc).text);
     return rc;
+}
+
+static int load_newest(const struct restore_source *source, struct fsm *out)
+{
+    struct backup_reader *newest;
+    struct bytes content = BYTES_NONE;
+    int rc = backup_reader_of_time(source, 0, &newest);
+
+    if (rc != 0)
+        return rc;
+    rc = backup_reader_policies(newest, &content);
+    backup_reader_close(newest);
+    rc = rc == 0 ? policy_file_decode(content, out) : rc == DFS_ENOTFOUND ? 0 : rc;
+    free((void *)(uintptr_t)content.p);
+    return rc;
+}
+
+void saved_policies_drop_removed_keys(const struct restore_source *source, struct fsm *state)
+{
+    struct fsm newest = {0};
+    int rc = state->disk_keys.count > 0 ? load_newest(source, &newest) : 0;
+
+    if (rc != 0)
+        tool_complain("restore", "warning: cannot tell which keys of disks were removed later: %s", dfs_err_text(rc));
+    for (uint32_t i = state->disk_keys.count; rc == 0 && i-- > 0;) {
+        const struct disk_key *key = &state->disk_keys.all[i];
+
+        if (disk_keys_find(&newest.disk_keys, key->id) != NULL)
+            continue;
+        tool_complain("restore",
+                      "warning: the key %016" PRIx64 " for the disks '%s' is not restored, because it was removed later. "
+                      "`dfs nbd key new` creates another",
+                      key->id, key->disks);
+        disk_keys_remove(&state->disk_keys, key->id);
+    }
+    fsm_release(&newest);
 }

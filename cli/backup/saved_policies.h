@@ -11,5 +11,7 @@
 int saved_policies_fetch(const char *masters, struct bytes *out);
 /* Adds the policies of the backup to *out, which the caller releases in any case.  Errors as policy_file_read(). */
 int saved_policies_load(const struct restore_source *source, struct fsm *out);
+/* Removes the keys of disks that the backup's newest point lacks, and names them. */
+void saved_policies_drop_removed_keys(const struct restore_source *source, struct fsm *state);
 
 #endif

@@ -35,6 +35,8 @@ struct saved_hooks {
                         const struct needle_access *access);
     int (*name_tenants)(struct earlier_tenants *earlier, struct restore_source *source, const struct journal_root *root,
                         const struct journal_pin *pin);
+    /* See cli/restore/offline/revocations.h. */
+    void (*apply_revocations)(struct restore_source *source, struct journal_root *root, const struct needle_access *access);
     struct earlier_tenants *earlier;
 };
 

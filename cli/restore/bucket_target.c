@@ -1,12 +1,15 @@
 /* Finds or creates the bucket that objects are restored to.  The rights of the keys are stored between its entry and its rows, so
- * that a bucket which exists has all of its settings and rights. */
+ * that a bucket which exists has all of its settings and rights.  It gets no access that it had lost when it was deleted. */
 #include <stdio.h>
 
 #include "cli/restore/bucket_copy.h"
 #include "cli/restore/collection_choice.h"
 #include "cli/restore/file_bucket.h"
+#include "cli/s3/withheld.h"
+#include "gateway/s3/auth/narrowing.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/bucket_switches.h"
+#include "gateway/s3/base/credentials.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -15,6 +18,7 @@ struct creation {
     struct worker *worker;
     struct bucket_copy *copy;
     S3__Bucket *settings;
+    S3__RemovedEntry *removal; /* the latest of that name; NULL if the cluster knows of none */
 };
 
 static struct s3_caller caller_of(const struct creation *c)
@@ -128,7 +132,7 @@ static int find_key(const struct creation *c, struct arena *a, uint64_t number, 
         return 0;
     if (rc != 0)
         return worker_call_failed(c->worker);
-    if (present->number == number || strcmp(present->id, saved->id) == 0)
+    if (present->number == number || s3_has_same_credentials(present, saved))
         *out = present;
     return 0;
 }
@@ -140,16 +144,59 @@ static int set_right(const struct creation *c, const S3__AccessKey *key, S3__Rig
     return 0;
 }
 
+static S3__Right last_right(const struct creation *c, const S3__AccessKey *key)
+{
+    for (size_t i = 0; c->removal != NULL && i < c->removal->n_rights; i++)
+        if (c->removal->rights[i]->key == key->number)
+            return c->removal->rights[i]->right;
+    return S3__RIGHT__NO_RIGHT;
+}
+
 static int restore_right(void *arg, struct arena *a, struct saved_row row)
 {
+    const struct creation *c = arg;
     S3__AccessKey *key;
 
     if (row.key.n != ROW_HEAD_BYTES + 8 || row.value.n != 8 || be64_get(row.value.p) > S3__RIGHT__OWN)
         return DFS_ECORRUPT;
-    int rc = find_key(arg, a, be64_get(row.key.p + ROW_HEAD_BYTES), &key);
+    int rc = find_key(c, a, be64_get(row.key.p + ROW_HEAD_BYTES), &key);
     if (rc != 0 || key == NULL || key->parent_name[0] != '\0') /* it has become a service account, which takes no right */
         return rc;
-    return set_right(arg, key, (S3__Right)be64_get(row.value.p));
+    S3__Right saved = (S3__Right)be64_get(row.value.p), right = (S3__Right)min_u64(saved, last_right(c, key));
+
+    if (right != saved && !key->admin)
+        withheld_right_warn(RESTORE_TOOL, key->name, c->copy->to.bucket, saved);
+    return c->worker->run->options->dry_run ? 0 : set_right(c, key, right);
+}
+
+static int visit_rights(const struct creation *c)
+{
+    struct row_key k;
+
+    return saved_map_each(c->copy->catalog, row_of_number(&k, ROW_PERMIT_INDEX, c->copy->source->entry->id), restore_right,
+                          (void *)c);
+}
+
+/* Neither another cluster nor a holder of release 0.8.0 can tell what the bucket had last. */
+static int allow_ignorance(const struct creation *c, int rc)
+{
+    return rc == S3_NO_SUCH_BUCKET || rc == S3_NOT_IMPLEMENTED ? 0 : worker_call_failed(c->worker);
+}
+
+static int limit_to_last_access(struct creation *c)
+{
+    S3__Bucket *last = NULL;
+    int rc = s3_admin_get_last_removal(caller_of(c), c->copy->to.bucket, &c->removal);
+
+    if (rc == 0)
+        rc = s3_admin_read_deleted_bucket(caller_of(c), c->removal->entry, &last);
+    if (rc != 0)
+        return allow_ignorance(c, rc);
+    int changes = bucket_narrow(&c->worker->arena, c->settings, last);
+
+    if (changes > 0)
+        withheld_settings_warn(RESTORE_TOOL, c->copy->source, changes);
+    return changes < 0 ? changes : 0;
 }
 
 struct rights_restore {
@@ -163,14 +210,12 @@ static int restore_rights(struct bucket_creation *steps, S3__BucketEntry *entry)
 {
     struct rights_restore *r = CONTAINER_OF(steps, struct rights_restore, steps);
     const struct creation *c = r->creation;
-    struct row_key k;
 
     c->settings->entry = entry;
     if (r->creator != NULL) /* it may have lost its right before the backup */
         r->rc = set_right(c, r->creator, S3__RIGHT__NO_RIGHT);
     if (r->rc == 0)
-        r->rc = saved_map_each(c->copy->catalog, row_of_number(&k, ROW_PERMIT_INDEX, c->copy->source->entry->id), restore_right,
-                               (void *)c);
+        r->rc = visit_rights(c);
     return r->rc;
 }
 
@@ -258,7 +303,7 @@ static int reject_files(struct worker *w, const S3__Bucket *bucket)
 
 int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
 {
-    const struct creation c = {.worker = w, .copy = b, .settings = arena_alloc(&w->arena, sizeof(S3__Bucket))};
+    struct creation c = {.worker = w, .copy = b, .settings = arena_alloc(&w->arena, sizeof(S3__Bucket))};
     S3__Result *result;
 
     if (c.settings == NULL)
@@ -279,6 +324,8 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
     if (rc != S3_NO_SUCH_BUCKET)
         return worker_call_failed(w);
     rc = choose_collections(&c);
+    if (rc == 0 && !bucket_copy_renames(b))
+        rc = limit_to_last_access(&c);
     if (rc != 0)
         return rc;
     if (w->run->options->dry_run) {
@@ -286,7 +333,7 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
         b->lacks_target = true;
         b->is_created = true;
         printf("would create the bucket '%s'\n", b->to.bucket);
-        return 0;
+        return bucket_copy_renames(b) ? 0 : visit_rights(&c);
     }
     rc = create(&c);
     if (rc == 0)

@@ -8,6 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
+#include "cli/s3/withheld.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "needle/err.h"
@@ -178,14 +179,27 @@ static S3__DeletedBucket *choose_deleted(const struct command *c, const S3__Resu
     return chosen;
 }
 
+static int restore_entry(struct command *c, S3__DeletedBucket *deleted, S3__BucketEntry **out)
+{
+    struct s3_caller caller = holder_caller(&c->client, &c->arena);
+    S3__Result *result = NULL;
+    int rc = s3_caller_call(caller, NULL, S3_CALL(RESTORE_ENTRY, restore_entry, deleted), &result);
+
+    if (rc != 0 || result->n_entries != 1)
+        return rc != 0 ? rc : s3_caller_incomplete(caller);
+    *out = result->entries[0];
+    for (size_t i = 0; i < result->n_access_keys; i++)
+        if (result->access_keys[i]->n_permits == 1)
+            withheld_right_warn(c->tool, result->access_keys[i]->name, c->target.bucket, result->access_keys[i]->permits[0]->right);
+    return 0;
+}
+
 static int restore_bucket(struct command *c, S3__DeletedBucket *deleted, S3__BucketEntry **out)
 {
     int rc = 0;
 
     *out = deleted->entry;
-    if (!c->o->dry_run &&
-        (rc = s3_caller_call_for_entry(holder_caller(&c->client, &c->arena), S3_CALL(RESTORE_ENTRY, restore_entry, deleted),
-                                       out)) == 0)
+    if (!c->o->dry_run && (rc = restore_entry(c, deleted, out)) == 0)
         rc = create_from_entry(c, *out);
     struct undone item = {.kind = "bucket", .name = bytes_str(c->target.bucket), .lost_s = deleted->time_ms / 1000};
 

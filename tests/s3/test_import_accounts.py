@@ -209,6 +209,8 @@ def keys_that_exist(c):
     b = s3.create_bucket('existing')
     ours = server.client(server.new_key('twin', existing='read'))
     server.new_key('chief', '-admin')
+    server.must('s3', 'allow', 'twin', s3.create_bucket('undone'), 'read')
+    s3.delete('undone').must()
     path = export({x: [allow('s3:PutObject', 'existing/*')] for x in ('twin', 'chief', ADMIN.id)},
                   {'of-twin': service('twin'), 'of-chief': service('chief')})
     before, rehearsal = keys(), imported('-dryRun', '-overwrite', path)
@@ -221,6 +223,8 @@ def keys_that_exist(c):
     c.equal('the key is replaced', [ours.get(b).status, client('of-twin').put(b, 'k').status, reasons(report, 'twin')],
             [403, 200, ['rights_removed']])
     c.equal('without its rights', [client(x).get(b).outcome for x in ('twin', 'of-twin')], [DENIED] * 2)
+    said = server.must('undo', 's3://undone', '-since=1h')
+    c.ok('which no undo gives back', client('twin').get('undone').outcome == DENIED and 'dfs s3 allow twin undone read' in said, said)
     server.must('s3', 'allow', 'twin', b, 'read')
     for words, reason, status in ((), 'rights_kept', 200), (('-overwrite',), 'rights_removed', 403):
         c.equal(f'a right that is granted later, {words}',

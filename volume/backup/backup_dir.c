@@ -430,6 +430,15 @@ int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c)
     return 0;
 }
 
+int backup_dir_open_other(const struct backup_dir *s, uint64_t at_s, struct backup_dir *out, struct console *c)
+{
+    *out = (struct backup_dir){.dir = s->dir, .info = s->info, .lock_fd = -1};
+    if (point_choose(s->dir, at_s, &out->point, c) != 0 || list_volumes(out, c) != 0)
+        return 1;
+    apply_point(out);
+    return 0;
+}
+
 int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c)
 {
     struct point_list list;

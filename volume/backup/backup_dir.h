@@ -123,6 +123,9 @@ int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c);
 /* Makes *out appear as `s` was at a point before the one that it has selected.  It relies on the locks of `s`; close it in any
  * case.  The errors are those of point_read(), and are not printed unless the point is damaged. */
 int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c);
+/* The same for the last intact point up to at_s, or the newest if that is 0, which may be later than the selected one.  Returns 1
+ * after printing an error. */
+int backup_dir_open_other(const struct backup_dir *s, uint64_t at_s, struct backup_dir *out, struct console *c);
 /* Whether the last point that was added is missing, with no later one in its place.  It prints that, and leaves the exit status as
  * it is.  `info` must have been read before this call, because a mirror may be running. */
 bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c);

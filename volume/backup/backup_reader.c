@@ -80,6 +80,25 @@ int backup_reader_of_source(struct restore_source *source, struct backup_reader 
     return rc;
 }
 
+/* Takes the directory, whose opening has returned rc. */
+static int reader_of_point(struct backup_dir *dir, int rc, struct backup_reader **out)
+{
+    struct backup_reader *r = rc == 0 ? calloc(1, sizeof *r) : NULL;
+
+    if (r == NULL) {
+        backup_dir_close(dir);
+        return rc == 0 || rc == DFS_ENOMEM ? DFS_ENOMEM : DFS_ECORRUPT;
+    }
+    pthread_mutex_init(&r->lock, NULL);
+    r->dir = *dir;
+    rc = create_indexes(r);
+    if (rc == 0)
+        *out = r;
+    else
+        backup_reader_close(r);
+    return rc;
+}
+
 int backup_reader_of_hold(const struct restore_source *source, uint64_t journal_id, uint32_t index, struct backup_reader **out)
 {
     const struct point *p = &source->backup_dir->point;
@@ -90,19 +109,18 @@ int backup_reader_of_hold(const struct restore_source *source, uint64_t journal_
             number = p->holds.v[i].point;
     if (number == 0)
         return DFS_ENOTFOUND;
-    struct backup_reader *r = calloc(1, sizeof *r);
+    struct backup_dir dir;
+    int rc = backup_dir_open_earlier(source->backup_dir, number, &dir, &(struct console){.tool = "restore"});
 
-    if (r == NULL)
-        return DFS_ENOMEM;
-    pthread_mutex_init(&r->lock, NULL);
-    int rc = backup_dir_open_earlier(source->backup_dir, number, &r->dir, &(struct console){.tool = "restore"});
-    if (rc == 0)
-        rc = create_indexes(r);
-    if (rc == 0)
-        *out = r;
-    else
-        backup_reader_close(r);
-    return rc == 0 || rc == DFS_ENOMEM ? rc : DFS_ECORRUPT;
+    return reader_of_point(&dir, rc, out);
+}
+
+int backup_reader_of_time(const struct restore_source *source, uint64_t at_s, struct backup_reader **out)
+{
+    struct backup_dir dir;
+    int rc = backup_dir_open_other(source->backup_dir, at_s, &dir, &(struct console){.tool = "restore"});
+
+    return reader_of_point(&dir, rc, out);
 }
 
 void backup_reader_close(struct backup_reader *r)
@@ -128,6 +146,11 @@ struct backup_times backup_reader_times(const struct backup_reader *r)
 int backup_reader_journals(const struct backup_reader *r, struct bytes *out)
 {
     return backup_dir_read_saved(&r->dir, SAVED_JOURNALS, out);
+}
+
+int backup_reader_policies(const struct backup_reader *r, struct bytes *out)
+{
+    return backup_dir_read_saved(&r->dir, SAVED_POLICIES, out);
 }
 
 /* ---- volumes ---- */

@@ -17,6 +17,9 @@ int backup_reader_of_source(struct restore_source *source, struct backup_reader 
 /* Reads one of the earlier points that the restore's point holds for a journal (cli/backup/point_holds.h); 0 is the newest.
  * DFS_ENOTFOUND: it holds no more.  DFS_ECORRUPT: that point cannot be read.  DFS_ENOMEM. */
 int backup_reader_of_hold(const struct restore_source *source, uint64_t journal_id, uint32_t index, struct backup_reader **out);
+/* Reads the last intact point up to at_s, or the newest if that is 0, of the backup that a restore has open.  DFS_ECORRUPT, after
+ * printing an error.  DFS_ENOMEM. */
+int backup_reader_of_time(const struct restore_source *source, uint64_t at_s, struct backup_reader **out);
 /* NULL is allowed. */
 void backup_reader_close(struct backup_reader *r);
 
@@ -28,6 +31,8 @@ struct backup_times {
 struct backup_times backup_reader_times(const struct backup_reader *r);
 /* The saved journals.  The caller frees out->p.  DFS_ENOTFOUND if there are none, or another error of disk_read_file(). */
 int backup_reader_journals(const struct backup_reader *r, struct bytes *out);
+/* The same for the saved policies. */
+int backup_reader_policies(const struct backup_reader *r, struct bytes *out);
 
 /* A verified record.  The caller frees `memory`, into which the rest points. */
 struct backup_record {

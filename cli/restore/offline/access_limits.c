@@ -7,6 +7,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/backup/tenants.h"
+#include "cli/restore/offline/saved_rights.h"
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/store/rows.h"
@@ -110,20 +111,11 @@ static int suspend_if_mixed(void *scan, struct arena *a, struct saved_row row)
 
 /* ---- rights ---- */
 
-static int get_key(struct saved_map *map, struct arena *a, uint64_t number, const S3__AccessKey **out)
-{
-    struct row_key k;
-    struct bytes id;
-    int rc = saved_map_get(map, row_of_number(&k, ROW_KEY_NUMBER, number), a, &id);
-
-    return rc != 0 ? rc : saved_map_get_message(map, row_of_text(&k, ROW_ACCESS_KEY, id), a, &s3__access_key__descriptor, out);
-}
-
 /* A right without a stamp is that of the bucket's creator, or is from release 0.7.0. */
 static int withhold_if_later(void *scan, struct arena *a, struct saved_row row)
 {
     const struct limit_scan *s = scan;
-    const S3__AccessKey *key;
+    S3__AccessKey *key;
     struct row_key k;
     struct bytes stamp;
 
@@ -134,15 +126,11 @@ static int withhold_if_later(void *scan, struct arena *a, struct saved_row row)
 
     if (rc != 0 || stamp.n != sizeof(uint64_t) || be64_get(stamp.p) < s->right_ms)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = get_key(s->edit->map, a, number, &key);
+    rc = saved_key_get(s->edit->map, a, number, &key);
     if (rc == 0)
         rc = add_limit(s->limits, (struct access_limit){.cause = LATER_RIGHT, .right = (S3__Right)be64_get(row.value.p)},
                        s->entry->name, key->name);
-    if (rc == 0)
-        rc = map_edit_delete(s->edit, row.key);
-    if (rc == 0)
-        rc = map_edit_delete(s->edit, row_of_pair(&k, ROW_PERMIT, number, bucket));
-    return rc != 0 ? rc : map_edit_delete(s->edit, row_of_pair(&k, ROW_PERMIT_STAMP, number, bucket));
+    return rc != 0 ? rc : saved_right_lower(s->edit, number, bucket, S3__RIGHT__NO_RIGHT);
 }
 
 static int withhold_later_rights(void *scan, struct arena *a, struct saved_row row)

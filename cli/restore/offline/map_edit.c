@@ -69,6 +69,11 @@ int map_edit_delete(struct map_edit *e, struct bytes key)
     return change_row(e, key, NULL);
 }
 
+int map_edit_put_bytes(struct map_edit *e, struct saved_row row)
+{
+    return add_change(e, row, false);
+}
+
 int map_edit_add(struct map_edit *e, struct saved_row row)
 {
     struct arena arena = {0};

@@ -39,6 +39,8 @@ int map_edit_replace(struct map_edit *e, struct saved_map *source, const struct 
 /* These two change one row.  Between two flushes, a key gets no two different changes. */
 int map_edit_put(struct map_edit *e, struct bytes key, const ProtobufCMessage *value);
 int map_edit_delete(struct map_edit *e, struct bytes key);
+/* The same for a value that is not a message, and names no content. */
+int map_edit_put_bytes(struct map_edit *e, struct saved_row row);
 /* Adds a row that is not a message, and names no content.  DFS_EEXIST: the map has its key. */
 int map_edit_add(struct map_edit *e, struct saved_row row);
 /* Stores the changes as tables, and adds those to the map. */
