@@ -1,6 +1,6 @@
 /* Makes sure at each start that the cluster has an admin key, and logs how to use it.  The key of MinIO's variables replaces the
- * stored one, and that of AWS's only one that they have set.  Without variables, a key is generated if the cluster has no admin key,
- * and is saved in a file.  The gateway's loop. */
+ * stored one, and that of AWS's only one that they have set.  Without variables, a key is generated if the cluster has no admin
+ * key, and is saved in a file.  The gateway's loop. */
 #ifndef DFS_GATEWAY_S3_ADMIN_KEY_H
 #define DFS_GATEWAY_S3_ADMIN_KEY_H
 

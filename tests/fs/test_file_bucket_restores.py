@@ -275,6 +275,8 @@ def a_deleted_bucket_whose_files_are_gone(c):
     backup.must_restore('fs://team/web')
     status, text = backup.restore('s3://site')
     c.equal('it is not as it was saved', status, 1)
+    c.equal("the stranger's bucket was the last of that name, so the policy is withheld", s3.get('site', policy='').status, 404)
+    s3.put('site', '', text.partition('The saved policy is: ')[2].splitlines()[0].encode(), policy='').must()
     c.ok('its settings', eventually(lambda: settings() == saved_settings))
     c.equal('it does not serve other files of that name', s3.keys('site'), [])
     command = next(line for line in text.splitlines() if 'is not bound' in line).rpartition(': ')[2].split()

@@ -172,7 +172,7 @@ def the_operator_gets_a_new_admin_key(c):
         backup.take()
     with restore_first_point(backup, NO_KEY)[0].start() as s:
         path = pathlib.Path(s.data, 'dfs.s3', 'admin.env')
-        s.wait('the key', lambda: s.says('the new admin key is'))
+        s.wait('the key', path.exists)
         admin = Key(*re.findall(r'=(.*)', path.read_text())[:2])
         c.equal('it replaces the removed one', [s.client(x).get('').status for x in (admin, ADMIN)], [200, 403])
 

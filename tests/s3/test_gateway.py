@@ -70,7 +70,8 @@ def first_start_and_restart(c):
         c.ok('which is logged', server.says('replaces any earlier key'))
         server.env.update(AWS_SECRET_ACCESS_KEY='another-secret')
         server.restart().wait('the port', lambda: server.listens(server.s3_port))
-        c.equal('they replace a key that they have set', [server.client(x).get('').status for x in (ADMIN, Key(ADMIN.id, 'another-secret'))], [403, 200])
+        c.equal('they replace a key that they have set',
+                [server.client(x).get('').status for x in (ADMIN, Key(ADMIN.id, 'another-secret'))], [403, 200])
         app = server.new_key('app')
         server.env.update(AWS_ACCESS_KEY_ID=app.id, AWS_SECRET_ACCESS_KEY=app.secret)
         server.restart().wait('the port', lambda: server.listens(server.s3_port))

@@ -70,7 +70,7 @@ static int recount_keys(void *edit, struct arena *a, struct saved_row row)
     return map_edit_put(e, row.key, &counters->base);
 }
 
-int revocations_of_file_system(struct revocations *r)
+static int revocations_of_file_system(struct revocations *r)
 {
     struct row_key k;
     int rc = saved_map_each(r->edit->map, row_begin(&k, FS_ROW_KEY), drop_if_removed, r);

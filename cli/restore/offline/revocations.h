@@ -9,14 +9,14 @@
  * the partition can be read.  After a warning that there is none, the root is as it was. */
 void revocations_apply(struct restore_source *source, struct journal_root *root, const struct needle_access *access);
 
-/* One such comparison.  The errors of the functions below are those of map_edit.h. */
+/* One such comparison. */
 struct revocations {
     struct map_edit *edit;
     struct saved_map *later; /* NULL: that point lacks the file system */
     uint64_t count;          /* of the changes */
 };
 
+/* Makes the changes in a partition of S3.  The errors are those of map_edit.h. */
 int revocations_of_s3(struct revocations *r);
-int revocations_of_file_system(struct revocations *r);
 
 #endif
