@@ -1,6 +1,5 @@
 """The faults that the operator meets.  Each knows the physical steps that would end it, and the words by which the status must name them."""
 import contextlib
-import os
 import pathlib
 import random
 import time
