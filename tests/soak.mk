@@ -48,7 +48,8 @@ soak-one-file: ## damage one file of a simulated cluster, for each of SOAK_SEEDS
 	@ONLY=drawn $(SUBMAKE) test-step STEP=nemesis/test_damage REPEAT=$(or $(SOAK_SEEDS),300)
 
 soak-partial: ## let one node of a simulated cluster half work, for each of SOAK_SEEDS seeds
-	@ONLY=drawn $(SUBMAKE) test-step STEP=nemesis/test_partial_failures REPEAT=$(or $(SOAK_SEEDS),200)
+	@ONLY=drawn FAULT="$${FAULT:-.*}" ATTACHED=any SECOND=any \
+		$(SUBMAKE) test-step STEP=nemesis/test_partial_failures REPEAT=$(or $(SOAK_SEEDS),200)
 
 soak-room: ## check the promises about free space on a drawn cluster, for each of SOAK_SEEDS seeds
 	@$(SUBMAKE) test-step STEP=storage/test_drawn_clusters REPEAT=$(or $(SOAK_SEEDS),200)

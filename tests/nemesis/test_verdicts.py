@@ -3,7 +3,6 @@
 nodes are short of CPU time.  SHOW=1 prints the logs and a timeline.
 sim: yes
 tier: slow"""
-import concurrent.futures
 import contextlib
 import os
 import re
@@ -13,17 +12,15 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace, simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import metric
-from kit.hosts.clients import FAILURES
 from kit.network import make_network
 from kit.partial.clients import BUCKETS, STALL_S
+from kit.partial.harmless import limit_cpu, upload_at_once
 from kit.partial.trial import SETTLE_S, Plan, Trial
 from kit.security.deployment import secured
 from kit.tls import own_tls_directory, replace_certificate
 
 AVOIDED_S = 5
 CERTIFICATE_S = 10
-BURST_S, BURST_CLIENTS, CPU_FACTOR = 30, 48, 2
 LARGE = os.urandom(256 << 10)
 
 
@@ -133,44 +130,10 @@ def uploads_avoid_a_slow_node(c):
             c.ok('it gets no further upload', stored(slow) - before < len(LARGE), stored(slow) - before)
 
 
-def burst(t):
-    end = time.time() + BURST_S
-
-    def upload(number):
-        with t.site[number % 3].client(timeout=BURST_S) as s3:
-            while time.time() < end:
-                try:
-                    s3.put(BUCKETS[number % len(BUCKETS)], f'burst{number}', LARGE)
-                except FAILURES:
-                    time.sleep(0.2)
-    with concurrent.futures.ThreadPoolExecutor(BURST_CLIENTS) as pool:
-        uploads = pool.map(upload, range(BURST_CLIENTS))
-        time.sleep(BURST_S * 2 / 3)
-        text = str(t.site.health(t.leader))
-        list(uploads)
-    t.c.ok('the status names the CPU, and not the network', 'short of CPU time' in text and not re.search('MTU|packets|firewall', text), text)
-    check_service(t, t.clients, time.time() + SETTLE_S)
-
-
-def limit_cpu(t):
-    """To a multiple of what the busiest node needs, when its connections are charged for too."""
-    def used_s():
-        return [metric(node.master, 'process_cpu_seconds_total') for node in t.site.nodes]
-    for node in t.site.nodes:
-        simulation.limit_cpu(node.pid, 1000)
-    before = used_s()
-    time.sleep(10)
-    millicpus = round(CPU_FACTOR * 100 * max(b - a for a, b in zip(before, used_s())))
-    print(f'# the limit is {millicpus / 10} % of a CPU')
-    for node in t.site.nodes:
-        simulation.limit_cpu(node.pid, millicpus)
-    time.sleep(6)
-
-
 def an_overload_of_all_nodes_excludes_nobody(c):
     with loaded(c) as t:
-        limit_cpu(t)
-        t.run_harmless(burst)
+        limit_cpu(t, 2)
+        t.run_harmless(upload_at_once)
 
 
 def a_leader_that_is_overloaded_alone_is_replaced(c):

@@ -2,7 +2,9 @@
 repeated until it succeeds.  Each S3 gateway has a client of its own, as behind a load balancer."""
 import dataclasses
 import math
+import os
 import random
+import re
 import time
 from collections.abc import Callable
 from typing import Optional
@@ -11,8 +13,10 @@ from kit import client
 from kit.client import BINARY, json_of
 from kit.hosts.clients import FAILURES, Result
 from kit.life import clients as life
-from kit.partial.site import PARTITIONS, PartialNode, PartialSite
+from kit.partial.site import NBD_PORT, PARTITIONS, PartialNode, PartialSite
 from kit.s3.client import UnexpectedResponse
+from kit.system import temp_dir
+from kit.vdisk.relay import Relay
 
 STALL_S = 3  # an operation that takes longer is stalled
 RETRY_S = 0.3
@@ -192,6 +196,34 @@ class Guest(Timed, life.Guest):
 
     def __str__(self) -> str:
         return 'disk'
+
+
+class AttachedGuest(Timed):
+    """Its relay has a key, and begins at the gateway on the node `first`.  It repeats nothing, so any error is among its `failures`."""
+    DISK, TIMEOUT_S = 'attached', 300
+    size, write, read = life.Guest.size, life.Guest.write, life.Guest.read
+
+    def __init__(self, site: PartialSite, rng: random.Random, think_s: float, first: PartialNode):
+        super().__init__(site, rng, think_s)
+        key_file, gateways = os.path.join(temp_dir(), 'disk.key'), [f'{x.host}:{NBD_PORT}' for x in (first, *site.others(first))]
+        site.must('nbd', 'create', '-size=64m', self.DISK)
+        site.must('nbd', 'key', 'new', self.DISK, f'-keyFile={key_file}', f'-gateway={",".join(gateways)}')
+        self.relay, self.disk = site.on_new_host(Relay(site.dfs, self.DISK, gateways, [f'-keyFile={key_file}'])).start(), None
+
+    def __str__(self) -> str:
+        return 'attached disk'
+
+    def persist(self, request: Callable[..., Result], *arguments: object) -> Result:
+        return request(*arguments)
+
+    def restart(self) -> None:
+        if self.disk:
+            self.disk.disconnect()
+        self.disk = self.relay.connect(timeout=self.TIMEOUT_S)
+
+    def nodes_used(self) -> list[PartialNode]:
+        """Those to whose gateways the relay has connected, in that order."""
+        return [self.s.node_at(x) for x in re.findall(r'uses the gateway (\S+)', self.relay.log_text())]
 
 
 class Mount(Timed, life.Mount):

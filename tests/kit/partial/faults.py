@@ -5,18 +5,21 @@ import pathlib
 import re
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from kit import simulation
 from kit.keys import write_private
 from kit.system import temp_dir
+from kit.tls import replace_certificate
 
 if TYPE_CHECKING:
     from kit.partial.trial import Trial
 
 Steps = Iterator[None]
 LEAK_S = 3
+CERTIFICATE_S = 10
 
 
 @dataclasses.dataclass
@@ -34,6 +37,7 @@ def port(t: 'Trial') -> Steps:
     for node in targets:
         number = node.cluster_ports().get(name, simulation.LISTENING_PORTS)
         simulation.drop_packets(None if direction == 'in' else t.victim.host, node.host, number)
+    t.port = name
     t.evidence = r'\bport\b|connect|reach' if name == 'all' else '|'.join(str(node.cluster_ports()[name]) for node in targets)
     yield
 
@@ -112,6 +116,15 @@ def own_key_directory() -> str:
     return own
 
 
+def certificate(t: 'Trial') -> Steps:
+    """That of the victim expires while it runs, so its open connections still work.  The fault begins only then."""
+    replace_certificate(t.victim, CERTIFICATE_S)
+    time.sleep(CERTIFICATE_S)
+    t.evidence, t.began = 'certificate', time.time()
+    yield
+    replace_certificate(t.victim)
+
+
 def memory(t: 'Trial') -> Steps:
     t.evidence = r'memory|\bport\b|is down'
     with simulation.no_memory(t.victim.pid, int(t.variant([f'from {n} bytes' for n in (1, 1024, 16384, 131072)]).split()[1])):
@@ -145,5 +158,5 @@ def mount(t: 'Trial') -> Steps:
 
 FAULTS = {x.steps.__name__: x for x in (
     Fault(port, 7), Fault(mtu, 3), Fault(loss, 2, is_intermittent=True), Fault(flapping, 2, is_intermittent=True),
-    Fault(forgotten, 2, blames_victim=False), Fault(thread, 8), Fault(key, 2), Fault(memory, 2), Fault(descriptors, 1),
-    Fault(mount, 1, blames_victim=False))}
+    Fault(forgotten, 2, blames_victim=False), Fault(thread, 8), Fault(key, 2), Fault(certificate, 2), Fault(memory, 2),
+    Fault(descriptors, 1), Fault(mount, 1, blames_victim=False))}

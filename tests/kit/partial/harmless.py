@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import os
+import re
 import signal
 import time
 import unittest.mock
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 EVENT_S = 25
 SEEK_MS, DISK_BYTES_PER_S = 10, 1 << 20
 BUSY_CLIENTS, BUSY_BYTES = 15, 128 << 10
+BURST_S, BURST_CLIENTS, BURST_BYTES = 30, 48, 256 << 10
+MEASURED_S = 10
 STEP_S = 3  # between the steps of a rotation
 RESTART_S = 15  # for each node, until the next may stop
 
@@ -47,6 +50,46 @@ def overload(t: 'Trial') -> None:
     keep_busy(t, BUCKETS[0])
     for disk in disks:
         disk.set_capacity(SEEK_MS, 0)
+
+
+def limit_cpu(t: 'Trial', factor: int) -> None:
+    """To a multiple of what the busiest node needs, when its connections are charged for too."""
+    def used_s() -> list[float]:
+        return [client.metric(node.master, 'process_cpu_seconds_total') for node in t.site.nodes]
+    for node in t.site.nodes:
+        simulation.limit_cpu(node.pid, 1000)
+    before = used_s()
+    time.sleep(MEASURED_S)
+    millicpus = round(factor * 1000 / MEASURED_S * max(b - a for a, b in zip(before, used_s())))
+    print(f'# the limit is {millicpus / 10} % of a CPU', flush=True)
+    for node in t.site.nodes:
+        simulation.limit_cpu(node.pid, millicpus)
+    time.sleep(6)
+
+
+def upload_at_once(t: 'Trial') -> None:
+    """Many clients upload to nodes whose CPU time is limited."""
+    def upload(number: int) -> None:
+        with t.site[number % len(t.site.nodes)].client(timeout=BURST_S) as s3:
+            while time.time() < end:
+                try:
+                    s3.put(BUCKETS[number % len(BUCKETS)], f'burst{number}', content)
+                except FAILURES:
+                    time.sleep(0.2)
+    end, content = time.time() + BURST_S, os.urandom(BURST_BYTES)
+    with concurrent.futures.ThreadPoolExecutor(BURST_CLIENTS) as pool:
+        uploads = pool.map(upload, range(BURST_CLIENTS))
+        time.sleep(BURST_S * 2 / 3)
+        text = str(t.site.health(t.leader))
+        list(uploads)
+    t.c.ok('the status names the CPU, and not the network', 'short of CPU time' in text and not re.search('MTU|packets|firewall', text), text)
+    t.check_recovery()
+
+
+def burst(t: 'Trial') -> None:
+    """The limit stays afterwards."""
+    limit_cpu(t, int(t.variant([f'{n} times the need' for n in (2, 2, 3)]).split()[0]))
+    upload_at_once(t)
 
 
 def tenant(t: 'Trial') -> None:
@@ -86,7 +129,7 @@ def key_rotation(t: 'Trial') -> None:
     for verb in 'add', 'drop':
         status, output = run([t.site.dfs, 'key', verb], cwd=directory)
         assert status == 0, output
-        for process in *t.site.nodes, t.guest.gateway:
+        for process in *t.site.nodes, t.guest.gateway, *t.site.nbd_gateways.values():
             process.p.send_signal(signal.SIGHUP)
             time.sleep(STEP_S)
     t.cleanup.enter_context(unittest.mock.patch.object(client, 'cluster_key', keys_in(os.path.join(directory, 'cluster.key'))[0]))
@@ -120,4 +163,5 @@ def rolling_restart(t: 'Trial') -> None:
     t.c.ok(f'a node takes at most {RESTART_S} s ({took_s:.1f} s)', took_s <= RESTART_S)
 
 
-HARMLESS = {x.__name__: x for x in (overload, tenant, slow_link, light_loss, pause, key_rotation, certificate_rotation, rolling_restart)}
+HARMLESS = {x.__name__: x for x in (overload, burst, tenant, slow_link, light_loss, pause, key_rotation, certificate_rotation,
+                                    rolling_restart)}

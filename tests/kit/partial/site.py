@@ -7,6 +7,7 @@ from typing import Optional
 from kit import client
 from kit.backup.site import GatewayCluster
 from kit.cluster import Cluster
+from kit.nbd import Gateway
 from kit.network import Network
 from kit.process import Process
 from kit.s3.servers import S3Server
@@ -16,6 +17,7 @@ PARTITIONS = 4
 OPTIONS = ['-master.defaultReplication=002', '-master.minReplicas=majority', '-pulseSeconds=5', f'-s3.partitions={PARTITIONS}', '-s3.loops=1',
            '-fs', '-fs.loops=1']
 POLL_TIMEOUT_S = 2
+NBD_PORT = 10809
 
 
 class PartialNode(S3Server):
@@ -41,6 +43,7 @@ class PartialSite(GatewayCluster):
 
     def __init__(self, dfs: str, network: Network, count: int):
         self.network, self.stage, self.events, self.connections = network, 'the start', [], {}
+        self.nbd_gateways = {}  # {node: the process beside it}
         Cluster.__init__(self, dfs, count, 'server', OPTIONS)
 
     def add(self, host: str = '', kind: str = '') -> PartialNode:
@@ -55,6 +58,29 @@ class PartialSite(GatewayCluster):
         self.network.connect(process)
         self.extras.append(process)
         return process
+
+    def add_nbd_gateways(self, are_inside: bool) -> None:
+        """One on each node's host: in the node's process from its next start on, or beside it and started at once."""
+        for node in self.nodes:
+            if are_inside:
+                node.options += ['-nbd', f'-nbd.listen={node.host}:{NBD_PORT}', '-nbd.keysOnly', '-nbd.loops=1']
+                continue
+            gateway = Gateway(self.dfs, self.masters, ['-keysOnly', '-loops=1'], name=f'nbd@{node}', host=node.host)
+            gateway.address = node.host, NBD_PORT
+            self.network.connect(gateway)
+            self.extras.append(gateway)
+            self.nbd_gateways[node] = gateway.start()
+
+    def turn_off(self, node: PartialNode) -> None:
+        for process in filter(None, (node, self.nbd_gateways.get(node))):
+            process.abort()
+
+    def turn_on(self, node: PartialNode) -> None:
+        """Starts what does not run on that node's host."""
+        if not node.is_alive():
+            node.abort().start()
+        if node in self.nbd_gateways and not self.nbd_gateways[node].running:
+            self.nbd_gateways[node].start()
 
     def note(self, text: str) -> None:
         self.events.append((time.time(), text))

@@ -7,12 +7,16 @@ A fault counts from its beginning, or from its first stall if that comes later. 
 - If any client was stalled, the status is not green.  A status that is not green begins with the victim and the evidence, and none says or
   advises anything against a healthy node.  A flapping link gets STATUS_POLL_S more, because writes must meet two of its outages.
 - If the victim is turned off, the clients work after SETTLE_S, and all data is readable and writable.
+- An attached disk that begins at the victim's gateway gets no error, and no request of it takes over FAILOVER_S.  Its relay leaves a victim
+  that is excluded for its volume port, and does not return, unless the fault is intermittent.
+- If a second node crashes, the status names it, and still names a victim that it has called faulty.
 - After the fault the victim returns and catches up.  None of its replicas is rebuilt elsewhere.
 
-A harmless event excludes nobody, and does not end the leader's term."""
+A harmless event excludes nobody, and does not end the leader's term.  Unless it stalls the attached disk, that stays at its gateway."""
 import concurrent.futures
 import contextlib
 import dataclasses
+import itertools
 import os
 import random
 import re
@@ -24,31 +28,36 @@ from kit import simulation
 from kit.checks import Checks
 from kit.life.clients import DISK, FILE_SYSTEM
 from kit.network import Network
-from kit.partial.clients import BUCKETS, STALL_S, Blobs, Guest, Mount, Objects, Timed
+from kit.partial.clients import BUCKETS, STALL_S, AttachedGuest, Blobs, Guest, Mount, Objects, Timed
 from kit.partial.faults import FAULTS, Fault, own_key_directory
 from kit.partial.harmless import HARMLESS, rolling_restart
 from kit.partial.site import PartialNode, PartialSite
 from kit.security.deployment import secured
 from kit.system import preload
+from kit.tls import own_tls_directory
 from kit.wait import eventually
 
 SETTLE_S, STALLED_SHARE = 15, 1 / 3
 WATCHED_S, WATCHED_INTERMITTENT_S = 15, 25  # after SETTLE_S
 RETURN_S, RETURN_INTERMITTENT_S = 45, 150  # they include the backoff of TCP, and the second a hold-down that has doubled
 THINK_S, CALM_THINK_S, READY_POLL_S, STATUS_POLL_S, STATUS_TIMEOUT_S, VERIFY_S = 1.5, 5, 4, 9, 20, 60
+FAILOVER_S, STATUS_LAG_S, SECOND_FAULT_S = 60, 25, 25
 OFF_SHARE, FIVE_NODES_SHARE = 0.3, 0.3
+USUAL_FAULTS = '(?!(burst|certificate)$).*'  # the gate's seed varies, so it draws only what has passed a soak
 ADDRESS = r'192\.0\.2\.\d+'
 
 
 @dataclasses.dataclass
 class Plan:
-    """What is empty is drawn."""
+    """What is empty is drawn.  The last two are drawn only with `any`."""
     fault: str = ''  # a regular expression for a name in FAULTS or HARMLESS
     variant: str = ''  # one for the port, the thread, or whatever else the fault chooses
     nodes: str = ''  # 3 or 5
     leads: str = ''  # 1 if the victim is the leader, or 0
     holds: str = ''  # fs for the file system, s3 for S3's partition 0, or none
     off: str = ''  # the second of the fault at which the victim is turned off, or never
+    attached: str = ''  # inside or beside, for the NBD gateways of an attached disk and the nodes' processes
+    second: str = ''  # leader or follower, for a second node that crashes if the cluster can bear that
 
 
 def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[PartialNode]) -> list[str]:
@@ -61,16 +70,19 @@ def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[Pa
 
 
 class Trial:
-    """A fault may set `evidence`, a regular expression for what the status must name."""
+    """A fault may set `evidence`, a regular expression for what the status must name.  It sets `port` to the name of one that it
+    blocks."""
 
     def __init__(self, c: Checks, dfs: str, network: Network, seed: int, plan: Plan):
         self.c, self.seed, self.plan, self.cleanup, self.evidence = c, seed, plan, contextlib.ExitStack(), ''
-        names = [name for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or '.*', name)]
+        self.port, self.is_called_faulty = '', False
+        names = [name for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or USUAL_FAULTS, name)]
         if not names:
             raise ValueError(f'FAULT matches none of {[*FAULTS, *HARMLESS]}')
         self.name = self.draw('fault').choices(names, [FAULTS[name].weight if name in FAULTS else 1 for name in names])[0]
         self.site = PartialSite(dfs, network, int(plan.nodes or (5 if self.draw('nodes').random() < FIVE_NODES_SHARE else 3)))
-        self.began, self.clients = time.time(), []
+        self.began, self.clients, self.attached = time.time(), [], None
+        self.nbd_gateways = self.draw('attached').choice(['inside', 'beside', '', '']) if plan.attached == 'any' else plan.attached
 
     def draw(self, subject: str) -> random.Random:
         """Each choice has its own generator, so that a Plan which fixes one leaves the others."""
@@ -91,12 +103,18 @@ class Trial:
                 node.env['LD_PRELOAD'] = preload('no_memory')
             elif self.name == 'key':
                 node.env['WEED_CONFIG_DIR'] = own_key_directory()
+            elif self.name == 'certificate':
+                node.env['WEED_CONFIG_DIR'] = own_tls_directory()
             elif self.name == 'overload':
                 for directory in node.directories():
                     simulation.disk_at(directory)
+        if self.nbd_gateways == 'inside':
+            site.add_nbd_gateways(are_inside=True)
         site.start()
         time.sleep(STALL_S)
         site.await_health()
+        if self.nbd_gateways == 'beside':
+            site.add_nbd_gateways(are_inside=False)
         with site[0].wait_serving().client() as s3:
             for bucket in BUCKETS:
                 s3.create_bucket(bucket)
@@ -115,6 +133,17 @@ class Trial:
         s3 = [x['Address'] for x in doc.get('S3', {}).get('Holders', []) if 0 in x['Partitions']]
         return {'fs': self.site.node_at(fs[0]), 's3': self.site.node_at(s3[0])} if fs and s3 else None
 
+    def attach_disk(self) -> None:
+        self.attached = x = AttachedGuest(self.site, self.draw('attached load'), THINK_S, self.victim)
+        x.restart()
+        x.start()
+        self.site.wait('the attached disk', lambda: x.written or x.failures)
+        print(f'# a disk is attached through {x.nodes_used()[-1]}, with gateways {self.nbd_gateways} the nodes', flush=True)
+
+    def all_clients(self) -> list[Timed]:
+        """The attached disk has a time limit of its own, so it is not among the `clients`."""
+        return [*self.clients, *filter(None, [self.attached])]
+
     def cast_roles(self) -> None:
         site, rng, holders = self.site, self.draw('victim'), self.site.wait('the holders', self.holders)
         holds = self.plan.holds or ('fs' if self.name == 'mount' else self.draw('holds').choice(['fs', 's3', 'none']))
@@ -125,6 +154,8 @@ class Trial:
         elif self.leader is self.victim:
             self.leader = rng.choice(self.healthy)
         site.make_leader(self.leader)
+        if self.nbd_gateways:
+            self.attach_disk()
         time.sleep(STALL_S + 5 * rng.random())  # any phase of the heartbeats
         holders = site.wait('the holders', self.holders)
         self.term = self.term_now()
@@ -184,6 +215,7 @@ class Trial:
         self.c.ok('a gateway that cannot serve is not ready', own_share <= STALLED_SHARE or ready[self.victim] <= 0.5,
                   f'stalled: {own_share}, ready: {ready[self.victim]}')
         self.check_statuses(fault, statuses)
+        self.is_called_faulty = bool(statuses) and f'{self.victim.volume} is faulty' in statuses[-1][1]
 
     def check_service(self, moment: float) -> None:
         self.c.equal(f'the clients of the healthy nodes work within {SETTLE_S} s',
@@ -208,31 +240,72 @@ class Trial:
 
     def turn_off(self) -> None:
         self.site.enter(f'{self.victim} is turned off')
-        self.victim.abort()
+        self.site.turn_off(self.victim)
+
+    def watch_attached_disk(self, fault: Fault) -> None:
+        """A gateway that only loses its renewals goes on for the time of its lease, so the first stall may come late."""
+        x, statuses = self.attached, []
+        end = max(self.began + FAILOVER_S, time.time())
+        while not x.failures and not x.has_worked_since(end) and time.time() < (operation := x.operations[-1]).began + FAILOVER_S + 1:
+            is_stalled = not x.is_idle() and time.time() > operation.began + STATUS_LAG_S
+            status = self.look_at_status()[0] if is_stalled else None
+            time.sleep(STALL_S)
+            if is_stalled and operation.ended > time.time():
+                statuses.append(status)
+        longest_s, used = max((s.ended - s.began for s in x.stalls(self.began, time.time())), default=0), x.nodes_used()
+        print(f'# the attached disk has paused for {longest_s:.0f} s, and has used {", ".join(map(str, used))}', flush=True)
+        self.c.ok(f'the attached disk goes on within {FAILOVER_S} s', longest_s <= FAILOVER_S and not x.failures,
+                  (x.failures, x.relay.describe()))
+        self.c.ok('the status is not green while it is stalled', 0 not in statuses, statuses)
+        if self.port == 'volume' and self.is_called_faulty:
+            self.c.ok('it leaves the excluded node', used[-1] is not self.victim, used)
+        if not fault.is_intermittent:
+            self.c.ok('its relay does not return to the victim', self.victim not in itertools.dropwhile(lambda n: n is self.victim, used), used)
+
+    def crash_second_node(self) -> Optional[PartialNode]:
+        """Of three nodes, the victim must then still vote and store."""
+        site, rng = self.site, self.draw('second')
+        role = rng.choice(['leader', 'follower', '']) if self.plan.second == 'any' else self.plan.second
+        if not role or not self.is_called_faulty or not (len(site.nodes) > 3 or self.port.endswith('-peer')):
+            return None
+        leader = site.leader_now(self.healthy)
+        second = leader if role == 'leader' and leader else rng.choice([x for x in self.healthy if x is not leader])
+        print(f'# the {role} {second} crashes too', flush=True)
+        site.enter(f'{second} crashes')
+        site.turn_off(second)
+        time.sleep(SECOND_FAULT_S)
+        text = self.look_at_status()[1]
+        self.c.ok('the status names both nodes', f'{self.victim.volume} is faulty' in text and f'{second.volume} is down' in text, text)
+        return second
 
     def run_fault(self, fault: Fault) -> None:
         site, rng, before = self.site, self.draw('off'), self.site.replicas()
         off = self.plan.off or (f'{rng.uniform(0, 25):.1f}' if fault.blames_victim and rng.random() < OFF_SHARE else 'never')
         site.enter('the fault begins')
         self.began, self.blobs.collection = time.time(), 'second'  # which needs a new volume
+        second = None
         with contextlib.contextmanager(fault.steps)(self):
             if off == 'never':
                 self.watch(fault)
+                if self.attached:
+                    self.watch_attached_disk(fault)
+                if not fault.is_intermittent:
+                    second = self.crash_second_node()
             else:
                 print(f'# the victim is turned off after {off} s', flush=True)
                 time.sleep(float(off))
                 self.turn_off()
         site.network.heal()
         if off != 'never':
-            self.survive_without_victim(rng.random() < 0.5)
+            self.survive_without_victim(rng.random() < 0.5, fault)
         site.enter('the fault ends')
-        if not self.victim.is_alive():
-            self.victim.abort().start()
+        for node in filter(None, (self.victim, second)):
+            site.turn_on(node)
         self.await_return(RETURN_INTERMITTENT_S if fault.is_intermittent else RETURN_S)
         after = site.replicas()
         self.c.equal('no replica is rebuilt elsewhere', {x: after[x] - nodes for x, nodes in before.items() if after.get(x, nodes) - nodes}, {})
 
-    def survive_without_victim(self, is_silent: bool) -> None:
+    def survive_without_victim(self, is_silent: bool, fault: Fault) -> None:
         """A host without power sends no resets."""
         if is_silent:
             simulation.drop_around(self.victim.host)
@@ -241,16 +314,18 @@ class Trial:
         eventually(lambda: all(x.has_worked_since(settled) for x in self.others_clients()), WATCHED_S)
         self.check_service(settled)
         self.c.equal('the healthy gateways are ready', [node for node in self.healthy if not node.is_ready()], [])
+        if self.attached:
+            self.watch_attached_disk(fault)
         self.verify('with the victim off', self.others_clients())
         self.site.network.heal()
 
     def await_return(self, seconds: float) -> None:
         began = time.time()
-        for x in self.clients:
+        for x in self.all_clients():
             x.think_s = CALM_THINK_S
 
         def is_back() -> bool:
-            return (all(x.has_worked_since(began) or x.has_stopped for x in self.clients) and
+            return (all(x.has_worked_since(began) or x.has_stopped for x in self.all_clients()) and
                     self.site.health(self.healthy[0]).get('Status') == 0 and
                     self.site.poll(self.site.leader_now() or self.victim, '/cluster/status').get('Copies', {}).get('Settled') and
                     all(node.is_ready() for node in self.site.nodes))
@@ -263,6 +338,12 @@ class Trial:
 
     def term_now(self) -> Optional[int]:
         return self.site.poll(self.leader, '/cluster/status').get('Group', {}).get('Term')
+
+    def check_recovery(self) -> None:
+        moment = time.time() + SETTLE_S
+        time.sleep(SETTLE_S + 2 * STALL_S)
+        self.c.equal(f'all clients work {SETTLE_S} s later',
+                     [str(x) for x in self.all_clients() if x.is_stalled_at(moment) or not x.has_worked_since(moment)], [])
 
     def check_leader(self) -> None:
         self.c.equal('the leader stays', (self.site.leader_now(), self.term_now()), (self.leader, self.term))
@@ -279,6 +360,8 @@ class Trial:
             self.check_leader()
         lines = [line for node, length in lengths.items() for line in node.log_text()[length:].splitlines()]
         self.c.equal('nobody is excluded', [line for line in lines if re.search(' is excluded|has excluded it', line)][:3], [])
+        if self.attached and event is not rolling_restart and not self.attached.stalls(self.began, time.time()):
+            self.c.equal('the attached disk stays at its gateway', set(self.attached.nodes_used()), {self.victim})
         if event is not rolling_restart:
             self.c.equal('no replica leaves its set', [line for line in lines if 'left the replica set' in line][:3], [])
 
@@ -321,7 +404,7 @@ class Trial:
                 self.cast_roles()
                 yield
             finally:
-                for x in self.clients:
+                for x in self.all_clients():
                     x.is_stopping = x.has_stopped = True
                 if os.environ.get('SHOW'):
                     self.show()
@@ -332,7 +415,7 @@ class Trial:
                 self.run_fault(FAULTS[self.name])
             else:
                 self.run_harmless(HARMLESS[self.name])
-            self.verify('at the end', self.clients)
+            self.verify('at the end', self.all_clients())
 
 
 def run_trial(c: Checks, dfs: str, network: Network, seed: int, plan: Plan) -> None:
