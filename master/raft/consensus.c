@@ -270,6 +270,8 @@ static void set_election_timeout(struct consensus *c)
         ms = backoff_ms((struct backoff){.first_ms = ms, .limit_ms = BACKOFF_FACTOR_MAX * ms}, elections);
     else if (c->leader_gone)
         ms /= 5;
+    else
+        ms += c->grace_ms;
     if (ms != c->raft.election_timeout)
         raft_set_election_timeout(&c->raft, ms);
 }
@@ -408,7 +410,9 @@ static void receive_vote_request(struct consensus *c, struct raft_message *m)
     if (raftlog_last(c->raftlog) == 0)
         return;
     m->request_vote.candidate_id = m->server_id;
-    if (c->raft.state == RAFT_FOLLOWER && (c->leader_gone || c->now_ms >= c->leader_heard_ms + c->options.election_timeout_ms))
+    bool is_leader_silent = c->now_ms >= c->leader_heard_ms + c->options.election_timeout_ms + c->grace_ms;
+
+    if (c->raft.state == RAFT_FOLLOWER && (c->leader_gone || is_leader_silent))
         m->request_vote.disrupt_leader = true;
     if (!member_list_votes(&c->member_list, self.id))
         c->raft.configuration = (struct raft_configuration){&self, 1};

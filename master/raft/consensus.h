@@ -42,6 +42,7 @@ struct consensus {
     uint64_t now_ms;
     uint64_t serves_from; /* leader: index of its barrier; 0 = none yet */
     uint64_t leader_heard_ms;
+    uint32_t grace_ms; /* the owner may set this, to wait so much longer for a leader that is not known to be gone */
     bool leader_gone;
     uint64_t led_term; /* the last term that had a leader */
     struct codec held; /* messages that wait for the disk */

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -234,6 +235,7 @@ static uint64_t running_ms(struct node *n)
 
 void node_set_time(struct node *n)
 {
+    n->consensus.grace_ms = cpu_shortage_grace_ms() / 2; /* an election begins after one to two timeouts */
     consensus_set_time(&n->consensus, running_ms(n));
 }
 

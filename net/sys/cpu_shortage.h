@@ -3,7 +3,7 @@
  * Its own work is then late, and so is that of peers under the same load.  A call that timed out would close its connection, and
  * the TLS handshakes of the retries would take the CPU time that the work needs, also after the load has ended.  So the process
  * waits longer for its peers, and blames none of them sooner.  A process with time to spare does not, so a node that is overloaded
- * alone is still found faulty.  Leases and elections never depend on this. */
+ * alone is still found faulty.  Leases never depend on this. */
 #ifndef DFS_NET_SYS_CPU_SHORTAGE_H
 #define DFS_NET_SYS_CPU_SHORTAGE_H
 

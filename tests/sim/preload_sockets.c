@@ -104,7 +104,7 @@ EXPORT int listen(int fd, int backlog)
 static void pay_for_handshake(void)
 {
     if (self->process->millicpus != 0)
-        world->now_ns += HANDSHAKE_NS;
+        spend(HANDSHAKE_NS, __func__);
 }
 
 EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
@@ -150,12 +150,13 @@ EXPORT int accept4(int listening_fd, __SOCKADDR_ARG out, socklen_t *size, int fl
         kernel_await_readable(listening_fd);
         return REAL(accept4)(listening_fd, out, size, flags);
     }
+    if (listener->next_queued != NULL)
+        pay_for_handshake();
     while (listener->state == SOCKET_LISTENING && listener->next_queued == NULL)
         if (!await_socket(listening_fd, POLLIN, 0))
             return -1;
     if (listener->state != SOCKET_LISTENING)
         return (int)result_of(-EINVAL);
-    pay_for_handshake();
     int fd = REAL(socket)(AF_INET, SOCK_STREAM | flags, 0);
 
     if (fd != -1) {
