@@ -24,6 +24,7 @@ BUSY_CLIENTS, BUSY_BYTES = 15, 128 << 10
 BURST_S, BURST_CLIENTS, BURST_BYTES = 30, 48, 256 << 10
 MEASURED_S = 10
 STEP_S = 3  # between the steps of a rotation
+LEAST_MILLICPUS = 50  # the limit of docs/limits.md; with less, the handshakes of the clients alone can sustain a stall
 RESTART_S = 15  # for each node, until the next may stop
 
 
@@ -60,7 +61,7 @@ def limit_cpu(t: 'Trial', factor: int) -> None:
         simulation.limit_cpu(node.pid, 1000)
     before = used_s()
     time.sleep(MEASURED_S)
-    millicpus = round(factor * 1000 / MEASURED_S * max(b - a for a, b in zip(before, used_s())))
+    millicpus = max(LEAST_MILLICPUS, round(factor * 1000 / MEASURED_S * max(b - a for a, b in zip(before, used_s()))))
     print(f'# the limit is {millicpus / 10} % of a CPU', flush=True)
     for node in t.site.nodes:
         simulation.limit_cpu(node.pid, millicpus)
