@@ -6,6 +6,7 @@
 #include "master/api/master_api.h"
 #include "master/api/relay_grpc.h"
 #include "needle/check.h"
+#include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
 
 #define ORDER_DEADLINE_MS 1000u
@@ -112,6 +113,9 @@ bool follower_ids_assign(struct master_api *api, struct assign *a, const char *c
     struct located_id id;
     bool is_taken;
 
+    /* A token limits the chunks of a manifest by the order of the keys (token_first_chunk_key()), which blocks would break. */
+    if (tokens_needed(TOKEN_WRITE))
+        return false;
     /* An order carries no parameters for growth, and a client that asks for several ids has a block of its own. */
     if (a->count > 1 || a->growth_count != 0 || a->preallocate_bytes != 0 || api->self->draining || api->relay->leader[0] == '\0' ||
         !id_terms_init(&terms, values, a->expected_bytes))

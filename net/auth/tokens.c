@@ -260,3 +260,15 @@ bool token_covers_chunks(enum token_use use, const struct http_head *head)
     enum jwt_verdict verdict = verify(use, token_of_request(head), &now_s, &claims);
     return verdict == JWT_MISSING || ((verdict == JWT_GOOD || verdict == JWT_EXPIRED) && !claims.no_chunks);
 }
+
+uint64_t token_first_chunk_key(const struct http_head *head)
+{
+    struct jwt_claims claims = {.fid = ""};
+    struct fid first;
+    uint64_t now_s;
+
+    if (token_covers_chunks(TOKEN_WRITE, head))
+        return 0;
+    (void)verify(TOKEN_WRITE, token_of_request(head), &now_s, &claims); /* it has no id if the keys have changed meanwhile */
+    return fid_parse(bytes_str(claims.fid), &first) == 0 ? first.key : UINT64_MAX;
+}

@@ -48,5 +48,8 @@ enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, cha
 /* Whether a request that the gate has admitted may also read or delete the chunks of a manifest.  The token's expiry is not checked
  * again.  True without a token: such a request was admitted by the cluster key, or needs none. */
 bool token_covers_chunks(enum token_use use, const struct http_head *head);
+/* The lowest key that a manifest may name, if such a request stores it.  A token that does not cover chunks comes from an assign.
+ * Masters that issue tokens assign rising keys, so its own key excludes all older files.  Any other request gets 0. */
+uint64_t token_first_chunk_key(const struct http_head *head);
 
 #endif

@@ -3,6 +3,7 @@
 scale: every
 sim: yes
 tier: quick"""
+import gzip
 import json
 import os
 import sys
@@ -11,6 +12,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster
+from kit.dat import key_of, volume_of
 from kit.grpc_client import MASTER, Peer, message
 from kit.system import temp_dir
 from kit.tokens import WRITE_KEY, bearer, cluster_key, token, token_in, write_toml
@@ -55,8 +57,31 @@ def stored(data, query='', assigned=None):
     return fid, text
 
 
+def listing(*fids):
+    return json.dumps({'chunks': [{'fid': x, 'offset': i * len(SECRET), 'size': len(SECRET)} for i, x in enumerate(fids)]}).encode()
+
+
 def manifest_of(fid, assigned=None):
-    return stored(json.dumps({'chunks': [{'fid': fid, 'offset': 0, 'size': len(SECRET)}]}).encode(), '?cm=true', assigned)
+    """(its id, the token of its assign).  The token of a lookup stores it."""
+    own, text = assigned or assign(g[0])
+    stored(listing(fid), '?cm=true', (own, issued(g[0], '/dir/lookup?fileId=' + own)))
+    return own, text
+
+
+def older_blobs(c):
+    for n, how in [*((n, assign) for n in g.nodes), (g.leader(), assign_by_grpc)]:
+        older = stored(SECRET)[0]
+        own, text = how(n)
+        chunk = stored(SECRET)[0]
+        unassigned = f'{volume_of(older)},{1 << 63:x}{older[-8:]}'
+        c.equal(f'{n}, {how.__name__}: a manifest names no older blob',
+                {put(own, text, listing(chunk, fid), query) for fid in (older, unassigned) for query in ('?cm=true', '?%63m=1')}, {401})
+        status, _, body = ask(holders(own)[0], f'/{own}?cm=true', 'PUT', gzip.compress(listing(older)),
+                              bearer(text) | {'Content-Encoding': 'gzip'})
+        c.ok('nor a compressed one, and the error names the remedy', status == 401 and b'/dir/lookup' in body, body)
+        c.equal('but a younger one', put(own, text, listing(chunk), '?cm=true'), 201)
+    keys = [key_of(assign(g.nodes[i // 50 % 3])[0]) for i in range(300)]
+    c.ok('keys rise, even at busy followers', keys == sorted(keys))
 
 
 def tokens_of_assigns(c):
@@ -108,6 +133,6 @@ same_key = {'key': WRITE_KEY, 'expires_after_seconds': 600}
 write_toml(directory, {'jwt.signing': same_key, 'jwt.signing.read': same_key} | cluster_key(directory))
 with Cluster(o.dfs, 3, 'server', [f'-security={directory}/security.toml', '-volume.readMode=proxy', '-volume.max=40', '-master.growth=1']) as g:
     g.start().settled()
-    run_cases(c, [tokens_of_assigns, other_tokens, one_id])
+    run_cases(c, [older_blobs, tokens_of_assigns, other_tokens, one_id])
     c.equal('all end', g.end(), {})
 c.done()

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/clock/possible_times.h"
 #include "net/gzip.h"
 #include "net/http/access_log.h"
@@ -54,6 +55,7 @@ struct write_op {
     int work_rc;
     size_t refilled;
     char *why; /* MANIFEST_WHY_MAX bytes, for a chunk list */
+    uint64_t first_chunk_key; /* the lowest that it may name */
 };
 
 /* Only where there are replicas: it is larger than all of the above. */
@@ -431,6 +433,8 @@ static void run_manifest(struct work *w)
     op->work_rc = sent == NULL ? DFS_ENOMEM : stage_read_all(op->u.stage, sent);
     if (op->work_rc == 0)
         op->work_rc = manifest_check(bytes_of(sent, n), op->u.gzip && n > 0, op->why);
+    if (op->work_rc == 0 && op->first_chunk_key != 0)
+        op->work_rc = manifest_check_age(bytes_of(sent, n), op->u.gzip, op->first_chunk_key, op->why);
     free(sent);
 }
 
@@ -441,6 +445,10 @@ static void manifest_told(struct write_op *op, int rc)
     else if (rc == DFS_EINVAL || rc == DFS_ETOOBIG)
         vs_reply_error(op->u.r, rc == DFS_EINVAL ? 400 : 413, "cm=true was given, but the body is not a valid chunk manifest: %s",
                        op->why);
+    else if (rc == DFS_EDENIED)
+        vs_reply_refused(op->u.r, 401, "token",
+                         "wrong jwt: chunk %s was not assigned after this manifest; assign the manifest's id first, or store it "
+                         "with the token of /dir/lookup?fileId=ID", op->why);
     else
         reply_failed(op, rc);
 }
@@ -454,10 +462,12 @@ static void done_manifest(struct work *w)
     http_req_drop(r);
 }
 
-/* What is stored as a chunk list can be read as one.  A replica takes what the first server has. */
+/* What is stored as a chunk list can be read as one.  A replica takes what the first server has, unless the request has
+ * the token of an assign, with which a client could pose as that server. */
 static void check_manifest(struct write_op *op)
 {
-    if (!op->u.manifest || op->u.replicate) {
+    op->first_chunk_key = op->u.manifest ? token_first_chunk_key(&op->u.r->head) : 0;
+    if (!op->u.manifest || (op->u.replicate && op->first_chunk_key == 0)) {
         choose_compression(op);
         return;
     }

@@ -145,3 +145,19 @@ int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX])
     free(plain);
     return rc;
 }
+
+/* It parses as reads and deletes do, so that no spelling hides a chunk.  No master assigns a key above INT64_MAX. */
+int manifest_check_age(struct bytes sent, bool gzip, uint64_t first_key, char why[MANIFEST_WHY_MAX])
+{
+    struct manifest m;
+    int rc = manifest_parse_stored(sent, gzip, &m);
+    if (rc != 0)
+        return rc == DFS_ENOMEM ? rc : wrong(why, "%s", dfs_err_text(rc));
+    for (uint32_t i = 0; rc == 0 && i < m.count; i++)
+        if (m.chunks[i].fid.key < first_key || m.chunks[i].fid.key > INT64_MAX) {
+            fid_format(&m.chunks[i].fid, why);
+            rc = DFS_EDENIED;
+        }
+    manifest_release(&m);
+    return rc;
+}

@@ -9,5 +9,7 @@
  * DFS_ECORRUPT if it does not decompress; DFS_ENOMEM. A large manifest takes a long time. */
 #define MANIFEST_WHY_MAX 256u
 int manifest_check(struct bytes sent, bool gzip, char why[MANIFEST_WHY_MAX]);
+/* Checks that no chunk of such a manifest was assigned before first_key.  DFS_EDENIED, with the chunk in why; DFS_ENOMEM. */
+int manifest_check_age(struct bytes sent, bool gzip, uint64_t first_key, char why[MANIFEST_WHY_MAX]);
 
 #endif
