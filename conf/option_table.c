@@ -399,6 +399,8 @@ const struct option option_table[] = {
      "How to handle a read of a volume that is on another server: fail it (local), proxy it, or redirect the client.", NULL},
     {"read.redirect", NULL, IN(VOLUME), OPTION_BOOL, COMMON(read_redirect), 0, 0, 0, NULL, "true", NULL,
      "Older form of -readMode: true means redirect, and false means local.", NULL},
+    {"allowStale", NULL, IN(VOLUME), OPTION_BOOL, VOLUME(allow_stale), 0, 0, 0, NULL, "false", NULL,
+     "If no up-to-date replica responds, serve a blob that may have been overwritten or deleted, instead of 503.", NULL},
     {"readCheck", NULL, IN(VOLUME), OPTION_CHOICE, COMMON(read_check), 0, 0, 0, "auto|always", "auto", NULL,
      "What a read of a large blob verifies: the blocks that it returns (auto), or the whole blob first (always).", NULL},
     {"compactionMBps", NULL, IN(VOLUME), OPTION_U64, VOLUME(vacuum_bytes_per_s), MB, 0, 1048576, NULL, "0", "MB/s",

@@ -253,9 +253,9 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.is_for_journal = keyring_count() != 0;
     }
     if (!keyring_enforced() &&
-        (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(routed_port_of(r)->gate)->n != 0)))
+        (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(vs_port_of(r)->gate)->n != 0)))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
-    if (gate_admits(routed_port_of(r)->gate, r, &q))
+    if (gate_admits(vs_port_of(r)->gate, r, &q))
         return true;
     server_metrics_event(&s->metrics, EVENT_DENIED);
     return false;
@@ -264,7 +264,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
 /* Without a cluster key, only the allowlist tells a gateway from a client. */
 static bool may_be_gateway(const struct http_req *r)
 {
-    const struct whitelist *list = gate_allowlist(routed_port_of(r)->gate);
+    const struct whitelist *list = gate_allowlist(vs_port_of(r)->gate);
 
     if (vs_port_of(r)->kind != PORT_MAIN)
         return false;

@@ -7,7 +7,6 @@
 /* The argument of an HTTP server that runs vs_http_handler is the `listener` of this struct. */
 struct routed_port {
     struct vs_port listener;
-    struct gate *gate;
     const struct health_sources *health;
 };
 

@@ -393,7 +393,7 @@ static void connect_data_path(struct volume_server *s)
     s->data.limits = &s->limits;
     s->data.main_port = &s->ports[PORT_MAIN].listener;
     for (enum gate_port kind = PORT_MAIN; kind < ARRAY_LEN(s->ports); kind++)
-        s->ports[kind] = (struct routed_port){{&s->data, kind, NULL}, &s->gate, &s->health};
+        s->ports[kind] = (struct routed_port){{&s->data, kind, NULL, &s->gate}, &s->health};
 }
 
 static void maintain(void *arg);
@@ -828,6 +828,7 @@ static void free_ports(struct volume_server *s)
         store_stop(s->store);
     for (uint32_t i = 0; i < s->data.loop_count; i++) {
         struct http_client *clients[] = {s->data.loops[i].client, s->data.loops[i].deletes, s->data.loops[i].relays};
+        vs_read_loop_stop(&s->data.loops[i]);
         shard_reader_stop(s->data.loops[i].shards);
         for (size_t k = 0; k < ARRAY_LEN(clients); k++)
             if (clients[k] != NULL)

@@ -358,6 +358,18 @@ bool gate_lacks_key(const struct http_req *r)
     return proof != PROOF_GOOD;
 }
 
+/* A listed filer has a write token only for its writes.  The destination of the proof is not checked, as in gate_lacks_key(). */
+bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
+{
+    struct access_check v = {.gate = g, .lenient = true};
+    struct gate_request q = {.file = file};
+    struct proof_destination to;
+
+    if (gate_allowlist(g)->n != 0 ? is_listed(&v, r, &q) : has_token(&v, r, &q, TOKEN_WRITE))
+        return true;
+    return has_key_file() && proof_of_request(&r->head, &to) == PROOF_GOOD;
+}
+
 static bool reject_request(struct access_check *v, struct http_req *r)
 {
     count_rejection(v, http_req_peer(r));

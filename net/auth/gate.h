@@ -89,6 +89,9 @@ const char *gate_client_name(struct gate *g, struct http_req *r);
 /* Whether this process has a cluster key, and an admitted request does not speak for a holder of it.  A request that is made on
  * its behalf then needs GATE_FOR_CLIENT. */
 bool gate_lacks_key(const struct http_req *r);
+/* Whether an admitted read comes from a client that may also write that file: one that the allowlist names, or without an allowlist
+ * one that has or needs no write token, or a holder of the cluster key. */
+bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file);
 /* The second check, once the form of an admitted request is complete.  `form` is empty if there is none. */
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
 /* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */

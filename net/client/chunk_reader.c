@@ -79,6 +79,7 @@ static int read_chunk(struct chunk_reader *r)
         .kind = OBJECT_READ,
         .fid = c->fid,
         .query = bytes_str(r->query),
+        .headers = r->each.headers,
         .offset = r->position - c->offset,
         .length = bytes < c->bytes ? bytes : 0,
         .resume = r->each.resume == OBJECT_RESUME_OR_RESTART ? OBJECT_RESUME_OR_RESTART : OBJECT_RESUME_ONLY,

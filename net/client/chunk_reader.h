@@ -11,7 +11,8 @@
 struct chunk_reader {
     const struct manifest *list; /* borrowed until done() */
     uint64_t offset, length;     /* within list->size; length is at least 1 */
-    /* `verb`, `unchecked`, `allow_stale`, `locate` and `arg` of every chunk, and further parameters in `query`, each after '&'.
+    /* `verb`, `headers`, `unchecked`, `allow_stale`, `locate` and `arg` of every chunk, and further parameters in `query`, each
+     * after '&'.
      * With `resume` OBJECT_RESUME_OR_RESTART, a corrupt chunk is read again from another replica, so `at` may go back to the start
      * of that chunk. */
     struct object_request each;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -18,7 +19,7 @@
 #include "net/text/number_text.h"
 #include "net/tls/tls.h"
 
-#define RANGE_LINES_MAX (OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
+#define RANGE_LINES_MAX (OBJECT_READ_HEADERS_MAX + OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
 #define TARGET_MAX      (1 + FID_TEXT_MAX + OBJECT_QUERY_MAX + 1 + OBJECT_SUBMIT_QUERY_MAX)
 
 /* ---- errors ---- */
@@ -329,8 +330,12 @@ static struct bytes range_lines(const struct object_op *op, char out[RANGE_LINES
 {
     const struct object_request *r = &op->req;
     bool has_if_range = !is_ranged(op) && r->resume == OBJECT_RESUME_OR_RESTART;
-    char *w = stpcpy(out, "Range: bytes=");
+    char *w = out;
 
+    CHECK(r->headers.n <= OBJECT_READ_HEADERS_MAX);
+    if (r->headers.n > 0)
+        w = mempcpy(w, r->headers.p, r->headers.n);
+    w = stpcpy(w, "Range: bytes=");
     w += number_text_u64(r->offset + op->got_bytes, w);
     *w++ = '-';
     if (r->length != 0)
@@ -378,6 +383,10 @@ static struct bytes format_target(const struct object_op *op, char out[TARGET_MA
     }
     if (query.n > 0)
         w = mempcpy(w, query.p, query.n);
+    if (op->req.allow_stale) {
+        *w++ = query.n > 0 ? '&' : '?';
+        w = stpcpy(w, STALE_PARAMETER "=true");
+    }
     if (op->is_submit && assign.n > 0) {
         *w++ = query.n > 0 ? '&' : '?';
         w = mempcpy(w, assign.p, assign.n);

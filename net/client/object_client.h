@@ -52,6 +52,7 @@
 #define OBJECT_ERROR_MAX 640u
 #define OBJECT_QUERY_MAX 192u
 #define OBJECT_ETAG_MAX 48u
+#define OBJECT_READ_HEADERS_MAX 128u
 /* A larger write always makes an assign, which costs little beside it.  A rejection would waste more than it could save. */
 #define OBJECT_SUBMIT_BYTES_MAX (2u << 20)
 #define OBJECT_SUBMIT_QUERY_MAX 512u /* of assign_query */
@@ -118,7 +119,7 @@ struct object_request {
     struct fid fid;           /* of all but a write */
     const struct addr *addr;  /* the server to try first, or NULL.  For a write, `fid` is then an id that is already assigned */
     struct bytes query;       /* with its question mark: "?fsync=true"; at most OBJECT_QUERY_MAX bytes */
-    struct bytes headers;     /* "Content-Type: text/plain\r\n"; not for reads */
+    struct bytes headers;     /* "Content-Type: text/plain\r\n"; for a read, at most OBJECT_READ_HEADERS_MAX bytes */
     const char *tenant;       /* whose turn it takes at the disks (net/load/tenant.h); NULL or "": the collection's */
     bool once;                /* a volume server gets one request at most; after a failure its outcome is unknown */
     bool trusts_absence;      /* end as soon as one replica sets op->is_gone */

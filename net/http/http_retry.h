@@ -7,8 +7,10 @@
 
 #include "net/http/http_parse.h"
 
-/* Marks a response from a replica that may have missed writes: the file may have been overwritten or deleted since. */
+/* Marks a response from a replica that may have missed writes: the file may have been overwritten or deleted since.  The
+ * status is 503, unless the parameter or an option of the server allows such a file to be sent. */
 #define STALE_HEADER "X-Dfs-Stale"
+#define STALE_PARAMETER "allowStale"
 /* In the response to a write or delete on a replicated volume: the number of replicas that have the change. */
 #define STORED_ON_HEADER "X-Dfs-Replicas"
 

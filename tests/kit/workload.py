@@ -43,7 +43,7 @@ class Caller:
 
     def __init__(self, store, timeout=PATIENCE_S, min_replicas=None):
         self.s, self.timeout, self.history, self.versions = store, timeout, History(), itertools.count(1)
-        self.min_replicas, self.disks = min_replicas, Disks(store)
+        self.min_replicas, self.disks, self.reads = min_replicas, Disks(store), itertools.count()
         self.wanted = {}  # {volume id: the number of replicas of its placement}
 
     def ask(self, kind, fid, node, *request):
@@ -143,11 +143,13 @@ class Caller:
         return self.note_write(r._replace(version=GONE), reason, status == 202 or (status == 404 and reason != 'volume'), listed)
 
     def peek(self, server, fid):
-        """A read that is not noted."""
-        r, status, headers, body = self.ask('read', fid, server, 'GET', '/' + fid)
+        """A read that is not noted.  Every other one allows a stale response, and only there does the mark excuse old data."""
+        allows_stale = next(self.reads) % 2 == 1
+        r, status, headers, body = self.ask('read', fid, server, 'GET', '/' + fid + '?allowStale=true' * allows_stale)
         if status not in (200, 404):
             return r
-        return r._replace(outcome=STALE if 'x-dfs-stale' in headers else DONE, version=version_in(fid, body) if status == 200 else GONE)
+        is_stale = allows_stale and 'x-dfs-stale' in headers
+        return r._replace(outcome=STALE if is_stale else DONE, version=version_in(fid, body) if status == 200 else GONE)
 
     def read(self, server, fid):
         return self.note(self.peek(server, fid))

@@ -164,7 +164,7 @@ def a_source_that_remains_is_not_current(c):
         c.ok('the source has kept its files', f'{r.volume}.dat' in r.names(r.source))
 
         r.restart_with(r.source)
-        s.wait('the leader to disown the source', lambda: 'x-dfs-stale' in ask(r.node.volume, '/' + r.fid)[1])
+        s.wait('the leader to disown the source', lambda: 'x-dfs-stale' in ask(r.node.volume, f'/{r.fid}?allowStale=true')[1])
         c.ok('it is not listed', not r.is_listed())
         os.chmod(r.source, 0o755)
         r.restart_with(*r.dirs)

@@ -35,7 +35,7 @@ def is_registered(s, server):
 def has_lost(s, server, fid):
     """Waits until it knows: then it marks its responses."""
     s.wait(f'that {server} has lost', lambda: not any(is_registered(s, server))
-           and 'x-dfs-stale' in map(str.lower, ask(server.volume, f'/{fid}?proxied=true')[1]))
+           and 'x-dfs-stale' in map(str.lower, ask(server.volume, f'/{fid}?proxied=true&allowStale=true')[1]))
 
 
 def a_rejected_clone_never_takes_over(c, masters, how):

@@ -69,10 +69,10 @@ class Volume:
 
     def misleads_at(self, server):
         """Whether the last write is denied, or an older version is passed off as current."""
-        status, headers, body = ask(server.volume, '/' + self.last)
+        status, _, body = ask(server.volume, '/' + self.last)
         if status == 404:
             return self.files[self.last] != 404
-        return status == 200 and body != self.files[self.last] and 'x-dfs-stale' not in headers
+        return status == 200 and body != self.files[self.last]
 
 
 def cluster(servers, *server_options, min_replicas='majority', master=None):

@@ -27,12 +27,12 @@ def one_node_down_and_then_two(c):
         c.equal('both running nodes have every change', [{fid: stored(v, fid) for fid in files} for v in (a, b)], [files] * 2)
 
         def served_by_returned_node():
-            """Whether it has responded for every file.  A response that is marked stale may be old, but must not be 404."""
+            """Whether it has responded for every file."""
             responses = {fid: ask(away.volume, '/' + fid) for fid in files}
-            for fid, (status, headers, body) in responses.items():
-                if files[fid] and status == 404 or status == 200 and body != files[fid] and 'x-dfs-stale' not in headers:
+            for fid, (status, _, body) in responses.items():
+                if files[fid] and status == 404 or status == 200 and body != files[fid]:
                     wrong.append((fid, status, body))
-            return all(status in (200, 404) and 'x-dfs-stale' not in headers for status, headers, _ in responses.values())
+            return all(status in (200, 404) for status, _, _ in responses.values())
         wrong = []
         away.start()
         s.wait('reads at the returned node', served_by_returned_node)

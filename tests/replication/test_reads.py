@@ -3,6 +3,7 @@
 scale: every
 sim: yes
 tier: quick"""
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -68,6 +69,51 @@ def a_silent_peer_leaves_doubt(c):
         c.ok('most reads do not wait for the peer', statistics.median(took) < 0.9, took)
         b.thaw()
         c.equal('the doubt ends', [definite_response(s, a, f) for f in (fid, unwritten, whole)], [b'chunk', 404, b'chunk'])
+        c.equal('all end well', s.end(), {})
+
+
+def a_read_that_may_be_stale_waits_and_fails(c):
+    with ReplicaCluster(o.dfs, servers=3, master_options=NO_REPAIR).up() as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        def strictly(server, fid, method='GET'):
+            return pool.submit(response, server.volume, fid, method, allows_stale=False)
+        changed, gone = s.put_together([b'old', b'gone'])
+        away, stays = s.converge().listed(volume_of(changed))
+        third, = set(s.volume_nodes) - {away, stays}
+        single = s.put(b'single', '000', f'dataNode={away.volume}')
+        c.equal('the third server knows the replicas', definite_response(s, third, changed), b'old')
+        away.kill()
+        s.wait('the delete', lambda: stays.delete(gone) in (202, 404))
+        s[0].kill()
+        stays.kill()
+        away.start()
+        c.equal('a single replica needs no master', definite_response(s, away, single), b'single')
+        s.wait('the old data, on request', lambda: response(away.volume, gone) == ('stale', b'gone'))
+        began = time.monotonic()
+        reads = [strictly(away, gone), strictly(away, changed, 'HEAD'), strictly(away, gone + '?proxied=true'), strictly(third, gone)]
+        c.equal('otherwise the reads fail', [x.result() for x in reads], [503] * 4)
+        c.ok('after a wait', time.monotonic() - began > 9)
+        c.ok('and name the parameter', b'allowStale=true' in ask(away.volume, '/' + gone)[2])
+
+        away.options.append('-allowStale')
+        away.restart()
+        s.wait('the old data, by the option', lambda: strictly(away, gone).result() == ('stale', b'gone'))
+        reads = [strictly(away, gone + '?allowStale=false'), strictly(third, gone)]
+        c.equal('neither a request nor another server has to follow it', [x.result() for x in reads], [503] * 2)
+        away.options.remove('-allowStale')
+        waiting = strictly(away, gone + '?allowStale=false')
+        s.holds(lambda: True, 1)
+        c.equal('a waiting read does not hinder a stop', (away.end(), waiting.result() in (0, 503)), (0, True))
+
+        s.start().converge()
+        c.equal('the delete holds', [definite_response(s, v, gone) for v in s.volume_nodes], [404] * 3)
+        lose_masters(s)
+        stays.freeze()
+        s.wait('the doubt', lambda: response(away.volume, changed) == ('stale', b'old'))
+        began, waiting = time.monotonic(), strictly(away, changed)
+        s.holds(lambda: True, 2)
+        stays.thaw()
+        is_in_time = time.monotonic() - began < 5  # not on a very slow machine
+        c.ok('a read waits for the end of the doubt', waiting.result() == b'old' or not is_in_time)
         c.equal('all end well', s.end(), {})
 
 
@@ -158,6 +204,7 @@ def a_full_disk_takes_a_new_set(c):
         c.equal('it knows that it is the only member', [definite_response(s, full, f) for f in (kept, gone)], [b'kept', 404])
 
 
-run_cases(checks, [all_goes_on_without_masters, a_silent_peer_leaves_doubt, a_replica_that_went_out_forwards,
-                   a_volume_that_moves_is_never_missing, a_new_master_outranks_an_old_lookup, a_full_disk_takes_a_new_set])
+run_cases(checks, [all_goes_on_without_masters, a_silent_peer_leaves_doubt, a_read_that_may_be_stale_waits_and_fails,
+                   a_replica_that_went_out_forwards, a_volume_that_moves_is_never_missing, a_new_master_outranks_an_old_lookup,
+                   a_full_disk_takes_a_new_set])
 checks.done()

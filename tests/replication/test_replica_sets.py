@@ -155,7 +155,7 @@ def the_newest_set_counts(c, log):
         b.start()
         s.wait('an unconfirmed set', lambda: s.sets().get(volume_of(fid), {}).get('Unsure'))
         c.ok('nobody goes out', s.holds(lambda: a in s.full(volume_of(fid)), 4))
-        status, headers, _ = ask(b.volume, '/' + fid)
+        status, headers, _ = ask(b.volume, f'/{fid}?allowStale=true')
         c.ok('the old replica gives no plain response', status == 503 or 'x-dfs-stale' in map(str.lower, headers), status)
         a.start()
         s.wait('a sure set', lambda: s.sets()[volume_of(fid)]['Generation'] > generation + 1)
@@ -164,7 +164,7 @@ def the_newest_set_counts(c, log):
 
 
 def response(server, fid):
-    status, headers, _ = ask(server.volume, '/' + fid)
+    status, headers, _ = ask(server.volume, f'/{fid}?allowStale=true')
     return 'stale' if status == 200 and 'x-dfs-stale' in map(str.lower, headers) else status
 
 

@@ -92,6 +92,7 @@ struct volume_options {
     /* reading */
     enum volume_read_mode read_mode;
     bool read_check_always;      /* -readCheck always */
+    bool allow_stale;            /* -allowStale: the default of the request parameter of that name */
 
     /* maintenance */
     uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no separate limit */

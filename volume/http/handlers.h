@@ -42,6 +42,7 @@ struct vs_port {
     struct data_path *data;
     enum gate_port kind;
     struct http_server *http;
+    struct gate *gate;
 };
 
 /* More than the replicas that one server has.  Two whose hashes take the same place cost a form each time, nothing else. */
@@ -60,6 +61,8 @@ struct vs_loop {
     struct id_source *ids; /* for uploads without an id */
     struct read_op *spare_reads; /* kept for the next requests */
     uint32_t spare_read_count;
+    struct postponed_read *postponed; /* reads that wait for a leader */
+    struct loop_timer postponed_timer;
     char *text;                                  /* little text, inflated: for one step */
     struct text_length *text_lengths;            /* of larger ones that were inflated here: gunzip.c */
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "net/keyring.h"
 #include "net/wire_phrases.h"
 #include "volume/http/legacy_source.h"
 #include "volume/http/manifest_load.h"
@@ -228,6 +229,8 @@ static void go_by_verdict(struct read_op *op, int verdict)
         proxy_response(op, volume_id, PROXY_IN_DOUBT);
     else if (verdict == READ_REJECT || (op->stale && sets_hides(op->l->data->sets, volume_id)))
         reply_in_doubt(op);
+    else if (op->stale && !op->allows_stale && read_postpone(op->r))
+        read_op_release(op);
     else
         start(op);
 }
@@ -259,6 +262,14 @@ static const char *hint_for_path(struct bytes path)
     return "";
 }
 
+/* For any other client the parameter is ignored, because a filer sends it with ordinary reads. */
+static bool may_read_deleted(struct http_req *r, struct bytes path)
+{
+    const struct vs_port *port = vs_port_of(r);
+    return port->kind == PORT_MAIN && (gate_knows_writer(port->gate, r, path) ||
+                                       (!keyring_enforced() && cluster_key_allows(port->data->cluster_key, &r->head)));
+}
+
 /* Returns NULL after responding with an error. */
 static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 {
@@ -277,6 +288,7 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
     op->head = r->head.method == HTTP_HEAD;
     op->url_name = fp.filename;
     op->ext = fp.ext;
+    op->allows_stale = op->l->data->node->o.allow_stale;
     op->nr.fid = fp.fid;
     op->nr.meta_only = op->head;
     read_wants_scan(&r->head, &op->wants);
@@ -290,7 +302,8 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
         }
         op->relayed = http_params_get(op->params, "proxied").p != NULL;
         op->is_resumed = http_params_get(op->params, PEER_RESUME_PARAM).p != NULL;
-        op->nr.read_deleted = http_params_bool(op->params, "readDeleted", false);
+        op->allows_stale = http_params_bool(op->params, STALE_PARAMETER, op->allows_stale);
+        op->nr.read_deleted = http_params_bool(op->params, "readDeleted", false) && may_read_deleted(r, path);
         op->raw_manifest = !http_params_bool(op->params, "cm", true);
         op->attachment = http_params_bool(op->params, "dl", false);
         if (!http_params_bool(op->params, "verify", true))
@@ -316,6 +329,13 @@ void vs_read_request(struct http_req *r, struct bytes path)
     struct read_op *op = op_of_request(r, path);
     if (op != NULL)
         dispatch(op);
+}
+
+void read_again(struct http_req *r)
+{
+    struct bytes path;
+    if (vs_path(r, &path) == 0)
+        vs_read_request(r, path);
 }
 
 static void serve_after_peers(struct read_op *op)
@@ -522,6 +542,10 @@ static bool diverts_doubted(struct read_op *op, int rc)
     } else if (verdict == DOUBT_REJECT) {
         read_op_release(op);
         vs_reply_refused(r, 503, DOUBTED_REASON, "this file may be damaged here, and no peer replica has confirmed it: try again");
+    } else if (verdict == DOUBT_CORRUPT) {
+        server_metrics_event(&op->l->data->metrics, EVENT_CRC);
+        read_op_release(op);
+        vs_reply_refused(r, 500, "corrupt", "the cookie or the flags of this file are damaged, and no replica is intact");
     }
     return verdict != DOUBT_ACCEPT;
 }
@@ -559,6 +583,11 @@ static void finish(struct read_op *op, int rc)
             read_lacks_shards(op);
         else
             broken(op, rc);
+        return;
+    }
+    if (op->stale && !op->allows_stale) {
+        read_op_release(op);
+        read_reject_stale(r);
         return;
     }
     if (op->nr.coded && op->coded == NULL) {

@@ -8,6 +8,8 @@
 void vs_read_request(struct http_req *r, struct bytes path);
 /* Creates what the loop needs for reads.  On its thread.  DFS_ENOMEM. */
 int vs_read_loop_init(struct vs_loop *l);
+/* Ends the reads that wait for a leader.  After the loop has ended. */
+void vs_read_loop_stop(struct vs_loop *l);
 /* Frees what the loop keeps between reads.  After the loop has ended. */
 void vs_read_loop_release(struct vs_loop *l);
 

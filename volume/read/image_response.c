@@ -366,14 +366,16 @@ static void on_failed(struct relay *y, int rc)
 static int ask(struct image_read *g)
 {
     struct read_op *op = g->op;
-    char fid[FID_TEXT_MAX], target[FID_TEXT_MAX + 32];
+    char fid[FID_TEXT_MAX], target[FID_TEXT_MAX + 48], key[CLUSTER_KEY_LINE_MAX];
     struct bytes piece;
     fid_format(&op->nr.fid, fid);
-    int n = snprintf(target, sizeof target, "/%s%s", fid, op->nr.read_deleted ? "?readDeleted=true" : "");
+    int n = snprintf(target, sizeof target, "/%s?" STALE_PARAMETER "=%d&readDeleted=%d", fid, op->allows_stale,
+                     op->nr.read_deleted);
     g->relay.on_head = on_head;
     g->relay.on_failed = on_failed;
     g->relay.on_ready = on_ready;
-    int rc = relay_start(&g->relay, op->l->relays, &op->l->data->node->self_addr, bytes_of(target, (size_t)n), BYTES_NONE);
+    int rc = relay_start(&g->relay, op->l->relays, &op->l->data->node->self_addr, bytes_of(target, (size_t)n),
+                         bytes_str(read_key_line(op, key)));
     return rc != 0 ? rc : relay_take(&g->relay, &piece);
 }
 

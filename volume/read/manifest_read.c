@@ -35,6 +35,7 @@ struct manifest_read {
     struct chunk_reader reader;
     struct volume_lookup_wait wait;
     struct addr addr;
+    char key_line[CLUSTER_KEY_LINE_MAX];
     bool reading;       /* the reader runs */
     bool watches;       /* the request's client_ended; a chunk was asked for, so the request outlives this */
     bool asked;         /* a look-up is on its way: the op is pending until it is answered */
@@ -183,8 +184,8 @@ static int start_reader(struct manifest_read *g, uint64_t off, uint64_t want)
     g->reader = (struct chunk_reader){.list = &g->m, .offset = off, .length = want, .take = on_piece, .done = on_read};
     /* Unless our response is marked as stale already, it is too late for that.  Deleted chunks went with their manifest. */
     const char *query = op->nr.read_deleted ? "&" GATE_FOR_CLIENT "&readDeleted=true" : "&" GATE_FOR_CLIENT;
-    g->reader.each = (struct object_request){
-        .query = bytes_str(query), .unchecked = true, .allow_stale = op->stale, .locate = locate, .arg = g};
+    g->reader.each = (struct object_request){.query = bytes_str(query), .headers = bytes_str(read_key_line(op, g->key_line)),
+                                             .unchecked = true, .allow_stale = op->stale, .locate = locate, .arg = g};
     int rc = chunk_reader_start(&g->client, &g->reader);
     g->reading = rc == 0;
     return rc != 0 ? give_up(g, rc) : 0;

@@ -74,16 +74,18 @@ static void stop_fetch(struct peer_resume *p)
     p->is_fetching = false;
 }
 
-/* The client has been admitted already, and its token may have expired since, so this request is the server's own. */
+/* The client has been admitted already, and its token may have expired since, so this request is the server's own.  A stale
+ * peer will do, because the ETag shows that it has the same version. */
 static int start_fetch(struct peer_resume *p, uint64_t off, uint64_t end)
 {
     const struct needle_read *nr = &p->op->nr;
-    char fid[FID_TEXT_MAX], target[TARGET_BYTES_MAX], headers[HEADERS_BYTES_MAX];
+    char fid[FID_TEXT_MAX], target[TARGET_BYTES_MAX], headers[HEADERS_BYTES_MAX + CLUSTER_KEY_LINE_MAX], key[CLUSTER_KEY_LINE_MAX];
 
     fid_format(&nr->fid, fid);
-    snprintf(target, sizeof target, "/%s?proxied=true&cm=false&" PEER_RESUME_PARAM "=true%s", fid,
+    snprintf(target, sizeof target, "/%s?proxied=true&cm=false&" STALE_PARAMETER "=true&" PEER_RESUME_PARAM "=true%s", fid,
              nr->read_deleted ? "&readDeleted=true" : "");
-    snprintf(headers, sizeof headers, "Accept-Encoding: gzip\r\nRange: bytes=%" PRIu64 "-%" PRIu64 "\r\n", off, end - 1);
+    snprintf(headers, sizeof headers, "Accept-Encoding: gzip\r\nRange: bytes=%" PRIu64 "-%" PRIu64 "\r\n%s", off, end - 1,
+             read_key_line(p->op, key));
     p->pos = off;
     p->end = end;
     p->relay.on_head = on_head;

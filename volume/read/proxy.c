@@ -20,6 +20,8 @@
 
 #define PROXY_TOKEN_MAX 2048u
 #define PROXY_MARK "proxied=true"
+#define PROXY_STALE STALE_PARAMETER "=true&"
+#define PROXY_NOT_DELETED "readDeleted=false&"
 
 /* Where the servers to try come from, in this order. */
 enum proxy_source { FROM_SET, FROM_CACHE, FROM_MASTER, FROM_NOWHERE };
@@ -47,6 +49,8 @@ struct proxy {
     bool may_exist; /* a master calls the volume unavailable; or volumes can move, and no master has denied that it exists */
     enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale or doubted is the last choice */
     struct addr stale_at;
+    bool allows_stale, reads_deleted; /* as this server has decided for the client */
+    bool has_declined_stale;          /* a server has the file, but may be stale, which is not allowed */
 };
 
 static void try_next(struct proxy *p);
@@ -87,6 +91,11 @@ static void reply_nowhere(struct proxy *p)
 
 static void reply_for(struct proxy *p)
 {
+    if (p->has_declined_stale && p->why < PROXY_BUSY) {
+        if (!read_postpone(p->r))
+            read_reject_stale(p->r);
+        return;
+    }
     switch (p->why) {
     case PROXY_NOT_HERE:
         reply_nowhere(p);
@@ -236,10 +245,12 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
     struct http_req *r = p->r;
-    note_read_time(p, head->status >= 500 || head->status == 429 || http_header_get(head, STALE_HEADER).n != 0);
+    bool is_stale = http_header_get(head, STALE_HEADER).n != 0, declines = is_stale && !p->allows_stale;
+    note_read_time(p, head->status >= 500 || head->status == 429 || is_stale);
+    p->has_declined_stale |= declines;
     p->in_doubt -= head->status == 404;
     p->peers_lacking += lacks_good_record(p, head);
-    if (r->dead || is_of_no_use(p, head) || puts_off_stale(p, head)) {
+    if (r->dead || declines || is_of_no_use(p, head) || puts_off_stale(p, head)) {
         relay_reject(y);
         return;
     }
@@ -286,12 +297,13 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
 }
 
 /* Forwards all of them or none, because a missing condition would change the request. Returns BYTES_NONE if out of memory. */
-static struct bytes forward_headers(struct http_req *r)
+static struct bytes forward_headers(const struct proxy *p)
 {
+    struct http_req *r = p->r;
     const struct http_head *h = &r->head;
     struct bytes token = token_of_request(h); /* it is valid for the path as the client spelled it */
     size_t n = 0, cap = h->head_bytes + h->header_count + sizeof TOKEN_LINE_START + min_u64(token.n, PROXY_TOKEN_MAX);
-    char *out = http_req_alloc(r, cap);
+    char *out = http_req_alloc(r, cap + CLUSTER_KEY_LINE_MAX);
     if (out == NULL)
         return BYTES_NONE;
     if (token.n != 0 && token.n < PROXY_TOKEN_MAX)
@@ -301,25 +313,30 @@ static struct bytes forward_headers(struct http_req *r)
         if (is_forwarded(h, name))
             n += (size_t)snprintf(out + n, cap - n, "%.*s: %.*s\r\n", (int)name.n, name.p, (int)v.n, v.p);
     }
+    if (p->reads_deleted)
+        n += strlen(cluster_key_line(p->l->data->cluster_key, out + n));
     return bytes_of(out, n);
 }
 
-static struct bytes forward_target(struct http_req *r)
+/* The first parameter of a name counts, so the peer follows this server's decisions and not the client's wishes. */
+static struct bytes forward_target(const struct proxy *p)
 {
-    const struct http_head *h = &r->head;
-    size_t cap = h->path.n + h->query.n + sizeof "?&" PROXY_MARK "&" GATE_FOR_CLIENT;
-    char *out = http_req_alloc(r, cap);
+    const struct http_head *h = &p->r->head;
+    size_t cap = h->path.n + h->query.n + sizeof "?" PROXY_STALE PROXY_NOT_DELETED "&" PROXY_MARK "&" GATE_FOR_CLIENT;
+    char *out = http_req_alloc(p->r, cap);
     if (out == NULL)
         return BYTES_NONE;
-    return bytes_of(out, (size_t)snprintf(out, cap, "%.*s?%.*s%s" PROXY_MARK "%s", (int)h->path.n, h->path.p, (int)h->query.n,
-                                          h->query.p, h->query.n > 0 ? "&" : "", gate_lacks_key(r) ? "&" GATE_FOR_CLIENT : ""));
+    const char *stale = p->allows_stale ? PROXY_STALE : "", *deleted = h->query.n > 0 && !p->reads_deleted ? PROXY_NOT_DELETED : "";
+    int n = snprintf(out, cap, "%.*s?%s%s%.*s%s" PROXY_MARK "%s", (int)h->path.n, h->path.p, stale, deleted, (int)h->query.n,
+                     h->query.p, h->query.n > 0 ? "&" : "", gate_lacks_key(p->r) ? "&" GATE_FOR_CLIENT : "");
+    return bytes_of(out, (size_t)n);
 }
 
 static void try_next(struct proxy *p)
 {
     if (p->target.p == NULL) {
-        p->headers = forward_headers(p->r);
-        p->target = forward_target(p->r);
+        p->headers = forward_headers(p);
+        p->target = forward_target(p);
     }
     while (p->headers.p != NULL && p->target.p != NULL && p->left_count > 0) {
         struct addr addr = p->left[--p->left_count];
@@ -464,6 +481,8 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     p->fid = *fid;
     p->why = why;
     p->redirect = redirect;
+    p->allows_stale = op->allows_stale;
+    p->reads_deleted = op->nr.read_deleted;
     struct volume_facts v;
     bool is_bad_here = why == PROXY_BROKEN || why == PROXY_DOUBTED_RECORD;
     if (is_bad_here && store_volume_facts(p->l->data->store, fid->volume_id, &v) &&

@@ -9,6 +9,7 @@
  *   in sync otherwise, or in an unknown set              proxied, else served as stale  served as stale
  *   being backfilled, or outside the set                 proxied, else served as stale  rejected
  *
+ * A read that would be served as stale, and does not allow that, waits and then fails (read_postponed.c).
  * A replica that has lost writes is never served, not even as stale (sets_hides()).
  *
  * Loop thread. */

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 
 #include "needle/check.h"
-#include "volume/read/handlers_read.h"
 
 struct read_waiter {
     struct vs_request q; /* first: the request's user */
@@ -34,13 +33,6 @@ static void reject(struct http_req *r)
     vs_reply_error(r, 429,
                    "too many requests: downloads of %" PRIu64 " bytes are in flight, the limit is %" PRIu64 " bytes; try again",
                    atomic_load(&f->bytes), f->limit_bytes);
-}
-
-static void read_again(struct http_req *r)
-{
-    struct bytes path;
-    if (vs_path(r, &path) == 0)
-        vs_read_request(r, path);
 }
 
 static void on_turn(struct in_flight_waiter *p, int rc)

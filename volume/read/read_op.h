@@ -50,6 +50,7 @@ struct read_op {
     bool relayed; /* by another server: it goes no further */
     bool is_resumed; /* and it is the rest of that server's response: peer_resume.h */
     bool stale;   /* the copy may have missed something: a file is marked, and one that is not there is no 404 */
+    bool allows_stale; /* otherwise such a file is not sent */
     bool peers_asked; /* and none of them could serve the read */
     bool peers_concur; /* they have all responded, and none has a better record than the doubted one here */
     bool started; /* nr holds something */
@@ -96,7 +97,16 @@ void read_op_arrived(struct read_op *op, int rc, void (*next)(struct read_op *op
 /* Keeps the request while the op waits, until read_op_arrived() or the op's release. */
 void read_op_hold(struct read_op *op);
 
-/* No full member has answered in its place: the request is answered from this copy, as stale. */
+/* The header with which another read on behalf of op may find deleted files too, or "". */
+static inline const char *read_key_line(const struct read_op *op, char out[CLUSTER_KEY_LINE_MAX])
+{
+    return op->nr.read_deleted ? cluster_key_line(op->l->data->cluster_key, out) : "";
+}
+
+/* Starts the request over. */
+void read_again(struct http_req *r);
+
+/* No full member has answered in its place: this replica decides, as one that may be stale. */
 void read_stale(struct http_req *r);
 
 /* No peer has answered in place of a doubted record: the request starts over, and the local record decides. */
@@ -105,10 +115,17 @@ void read_after_doubt(struct http_req *r, bool peers_concur);
 /* Too few shards can be reached: a peer replica responds, or else the status is 503.  Takes op. */
 void read_lacks_shards(struct read_op *op);
 
+/* ---- read_postponed.c: a read that may be stale, and does not allow that ---- */
+
+/* Starts the request over after a pause.  Returns false, and does nothing, if it must not wait any longer. */
+bool read_postpone(struct http_req *r);
+/* Responds that the only file at hand may be stale. */
+void read_reject_stale(struct http_req *r);
+
 /* ---- read_doubted.c ---- */
 
 /* Whether the engine's result stands, for a read whose nr.is_doubted is set. */
-enum doubt_verdict { DOUBT_ACCEPT, DOUBT_ASK_PEERS, DOUBT_REJECT };
+enum doubt_verdict { DOUBT_ACCEPT, DOUBT_ASK_PEERS, DOUBT_REJECT, DOUBT_CORRUPT };
 enum doubt_verdict read_doubted(const struct read_op *op, int rc);
 
 /* ---- read_wants.c ---- */
@@ -173,7 +190,8 @@ void read_limit_wait(struct http_req *r);
 /* proxy.c: the needle is elsewhere, or cannot be had here.  Takes op.  Where no other server has an answer, it is that of
  * `why`; with PROXY_BUSY, read_limit_wait(); with PROXY_IN_DOUBT, read_stale(); with PROXY_DOUBTED_RECORD, read_after_doubt(). */
 enum proxy_reason {
-    PROXY_NOT_HERE, PROXY_BROKEN, PROXY_NO_SHARDS, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT, PROXY_DOUBTED_RECORD
+    PROXY_NOT_HERE, PROXY_BROKEN, PROXY_NO_SHARDS, PROXY_LOADING,
+    PROXY_BUSY, PROXY_IN_DOUBT, PROXY_DOUBTED_RECORD /* from PROXY_BUSY on, the local replica is the last resort */
 };
 void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
 /* The same when the volume has other replicas and the request comes from no server that sends it on; else false, and op stays. */

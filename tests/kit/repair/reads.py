@@ -3,15 +3,15 @@ from kit.client import ask
 from kit.system import run
 
 
-def response(address, fid, method='GET'):
+def response(address, fid, method='GET', allows_stale=True):
     """The bytes, ('stale', bytes), or the status."""
-    status, headers, body = ask(address, '/' + fid, method)
+    status, headers, body = ask(address, '/' + fid + f"{'&' if '?' in fid else '?'}allowStale=true" * allows_stale, method)
     return status if status != 200 else ('stale', body) if 'x-dfs-stale' in map(str.lower, headers) else body
 
 
 def definite_response(s, server, fid):
-    """The first that is neither stale nor a request to try again."""
-    return s.wait('a definite response', lambda: (a := response(server.volume, fid)) not in (0, 503) and not isinstance(a, tuple) and a)
+    """The first that is no request to try again."""
+    return s.wait('a definite response', lambda: (a := response(server.volume, fid, allows_stale=False)) not in (0, 503) and a)
 
 
 def drain(s, server):
