@@ -127,6 +127,38 @@ def without_the_peer_no_content_is_guessed(c):
         c.ok('all are repaired', eventually(a.is_intact))
 
 
+def the_last_replica_gives_no_other_bytes(c, replication):
+    """With two replicas, both have the damage, as after a copy."""
+    with ReplicaCluster(o.dfs, server_options=NO_SCRUB).up() as s:
+        rng = random.Random(SEED)
+        plan = [(packed(rng, size + i), 'gzip flag') for size in (700, LARGE_BYTES) for i in range(8)]
+        harmless = [(b'=' * size, fault) for size in (700, LARGE_BYTES) for fault in ('gzip flag', 'manifest flag', 'name')]
+        fids, replicas = store(s, [data for data, _ in [*plan, *harmless, (b'{"chunks":[]}', 0)]], replication)
+        damaged, intact = [*fids[:len(plan)], fids[-1]], fids[len(plan):-1]
+        for replica in replicas:
+            for fid, (_, fault) in zip(fids, [*plan, *harmless, (0, 'manifest flag')]):
+                flip(replica, fid, fault)
+        a = replicas[0]
+        for when in 'before', 'after':
+            c.equal(f'{when} the scrub, reads fail', {response(a.server, fid, m)[0] for fid in damaged for m in ('GET', 'HEAD')}, {500})
+            c.ok('but not if the data rules the flag out',
+                 [response(a.server, fid, headers={'Accept-Encoding': 'gzip'})[2] for fid in intact] == [data for data, _ in harmless])
+            c.ok('the scrub reports the former', eventually(lambda: a.said().get('Corrupt') == len(damaged)), a.said())
+        c.equal('they can be deleted', {a.server.delete(fid) for fid in damaged}, {202})
+
+
+def a_single_replica_tells_a_damaged_cookie_from_junk(c):
+    with ReplicaCluster(o.dfs, server_options=NO_SCRUB).up() as s:
+        rng = random.Random(SEED)
+        contents = [b'=' + rng.randbytes(size + i) for size in (100, LARGE_BYTES) for i in range(16)]
+        fids, (a,) = store(s, contents, '000')
+        flip(a, fids[0], 'cookie')
+        c.equal('the blob is not denied', a.server.read(fids[0]), 500)
+        a.write(0, a.intact)
+        fill_paddings_with_junk(a, rng)
+        c.ok('junk is served', [a.server.read(fid) for fid in fids] == contents)
+
+
 def junk_is_served_and_soon_costs_nothing(c):
     with ReplicaCluster(o.dfs, servers=3, server_options=NO_SCRUB).up() as s:
         rng = random.Random(SEED)
@@ -210,6 +242,7 @@ def damage_is_not_encoded(c):
 
 run_cases(checks, [every_kind_of_read_is_right_at_once, an_empty_file_and_a_zeroed_time_are_found,
                    a_server_without_the_volume_passes_the_damage_by, without_the_peer_no_content_is_guessed,
-                   junk_is_served_and_soon_costs_nothing, guessed_cookies_stay_on_their_server,
+                   (the_last_replica_gives_no_other_bytes, '000'), (the_last_replica_gives_no_other_bytes, '001'),
+                   a_single_replica_tells_a_damaged_cookie_from_junk, junk_is_served_and_soon_costs_nothing, guessed_cookies_stay_on_their_server,
                    a_vacuum_neither_hides_nor_expires_the_damage, a_copy_of_the_damage_is_repaired_too, damage_is_not_encoded])
 checks.done()

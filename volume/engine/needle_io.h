@@ -69,6 +69,7 @@ struct needle_read {
     /* The data is intact, but another field may have changed (read/doubts.h), and the scrub has been told.  It is also set with
      * DFS_ECOOKIE and DFS_ENOTFOUND, which may then be wrong. */
     bool is_doubted;
+    bool is_misleading; /* and the field sum points to the cookie, or to a flag that changes the bytes which a client gets */
     /* The replica has only a stub. `needle` lacks name, type and pairs, and needle_read_piece() must not be called. */
     bool coded;
     uint64_t shard_set; /* coded */

@@ -3,8 +3,10 @@
 
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <string.h>
 
 #include "needle/field_variant.h"
+#include "net/gzip.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -57,13 +59,33 @@ bool doubts_has(uint32_t volume_id, const struct needle *n)
 }
 
 /* A record with the padding f1 has no room for a sum.  There, a flipped bit shows in the cookie itself. */
-bool doubts_cookie(uint32_t volume_id, uint8_t version, const struct needle *n, uint32_t cookie)
+bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie)
 {
     if (n->surely_file)
         return __builtin_popcount(n->cookie ^ cookie) == 1;
     struct field_variant meant = {cookie, n->key, n->flags, n->append_at_ns};
 
-    return doubts_has(volume_id, n) && field_variant_sum(version, n, meant) == n->stored_sum;
+    return n->sum_differs && field_variant_sum(version, n, meant) == n->stored_sum;
+}
+
+static bool sum_blames_flag(uint8_t version, const struct needle *n, enum needle_flag flag)
+{
+    struct field_variant variant = field_variant_of(n);
+
+    variant.flags ^= (uint8_t)flag;
+    return field_variant_sum(version, n, variant) == n->stored_sum;
+}
+
+bool doubts_flags(uint8_t version, const struct needle *n, const void *start)
+{
+    if (!n->sum_differs || version == NEEDLE_V1)
+        return false;
+    struct bytes data = bytes_of(start, min_u64(n->data_bytes, DOUBTS_START_BYTES));
+    bool may_be_gzip = gzip_looks_like(data);
+    bool may_be_manifest = may_be_gzip || (data.n > 0 && data.p[0] != '\0' && strchr("{ \t\r\n", data.p[0]) != NULL);
+
+    return (may_be_gzip && sum_blames_flag(version, n, NEEDLE_COMPRESSED)) ||
+           (may_be_manifest && sum_blames_flag(version, n, NEEDLE_CHUNK_MANIFEST));
 }
 
 /* A zeroed block that begins inside the time takes the sum with it. */

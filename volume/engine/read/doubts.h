@@ -15,7 +15,11 @@ struct volume;
 bool doubts_has(uint32_t volume_id, const struct needle *n);
 /* Whether a read with this other cookie may have been meant for the record.  For a guessed cookie that is never so if the sum
  * matches, and rarely otherwise. */
-bool doubts_cookie(uint32_t volume_id, uint8_t version, const struct needle *n, uint32_t cookie);
+bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie);
+/* Whether the field sum would match with the gzip or the manifest flag inverted, so that a reader may get other bytes than were
+ * stored.  Junk in a short padding can do that by chance, so the start of the data must fit that flag. */
+#define DOUBTS_START_BYTES 3u
+bool doubts_flags(uint8_t version, const struct needle *n, const void *start);
 /* Whether a record may only seem to have expired. */
 bool doubts_expiry(uint32_t volume_id, const struct needle *n);
 /* Has the scrub examine the record, unless that was requested in the last few seconds. */

@@ -129,7 +129,8 @@ int needle_read_judge(struct needle_read *r, const struct volume_gen *g, const s
         return needle_read_corrupt(r, g, "a different record is at that offset");
     if (!r->skip_cookie && !cookie_eq(n->cookie, r->fid.cookie)) {
         rc = DFS_ECOOKIE;
-        r->is_doubted = doubts_cookie(r->fid.volume_id, g->version, n, r->fid.cookie);
+        r->is_doubted = doubts_cookie(g->version, n, r->fid.cookie);
+        r->is_misleading = r->is_doubted && n->sum_differs;
     } else if (needle_expired(g->version, n, now_s)) {
         rc = DFS_ENOTFOUND;
         r->is_doubted = doubts_expiry(r->fid.volume_id, n);
@@ -187,6 +188,7 @@ static int take_whole(struct needle_read *r, const struct volume_gen *g, const v
     r->version = g->version;
     r->needle = n;
     r->data_crc = crc;
+    r->is_misleading = r->is_doubted && doubts_flags(g->version, &n, data.p);
     r->data = r->meta_only ? BYTES_NONE : data;
     r->in_memory = true;
     return 0;
@@ -528,7 +530,7 @@ int needle_read_start(struct needle_read *r)
     int rc;
 
     r->coded = false;
-    r->is_doubted = false;
+    r->is_doubted = r->is_misleading = false;
     r->volume = store_find(r->store, r->fid.volume_id);
     if (r->volume == NULL)
         return DFS_ENOVOLUME;

@@ -19,12 +19,14 @@
 #include "needle/crc_streams.h"
 #include "needle/err.h"
 #include "needle/s3_chunk.h"
+#include "net/gzip.h"
 #include "net/sys/clock.h"
 #include "net/sys/file_cache.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/chunk_range.h"
 #include "volume/engine/read/direct_read.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/read/volume_read.h"
@@ -144,17 +146,21 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
 
 static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
-    char head[NEEDLE_HEADER_BYTES + 4];
+    char head[NEEDLE_HEADER_BYTES + 4 + DOUBTS_START_BYTES];
+    const char *start = head + needle_data_offset(g->version);
     struct needle n;
     int rc = read_in_record(r, g, head, sizeof head, 0, cached);
 
     if (rc != 0)
         return needle_read_failed(r, g, rc);
-    rc = read_trailer(r, g, bytes_of(head, sizeof head), cached, &n);
+    rc = read_trailer(r, g, bytes_of(head, sizeof head - DOUBTS_START_BYTES), cached, &n);
     if (rc == 0)
         rc = needle_read_judge(r, g, &n, now_s);
     if (rc != 0)
         return rc;
+    r->is_misleading = r->is_doubted && doubts_flags(g->version, &n, start);
+    if (n.sum_differs && !gzip_looks_like(bytes_of(start, DOUBTS_START_BYTES))) /* the reader does not see the data in time */
+        n.flags &= (uint8_t)~NEEDLE_COMPRESSED;
     r->version = g->version;
     r->needle = n;
     /* The form that records of this version are written in; a check finds the other one. */

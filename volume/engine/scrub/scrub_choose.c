@@ -33,6 +33,7 @@ struct offer {
     uint16_t meta_sum; /* of the last such record */
     struct needle needle; /* the same, without its texts */
     bool is_contradicted; /* one of them differs from the doubted local record */
+    bool is_seconded;     /* one of them is the same, but for its padding, which is therefore junk */
     uint8_t *record;   /* the chosen record */
 };
 
@@ -125,6 +126,7 @@ static int note_original(void *arg, struct bytes record)
     o->is_contradicted |= !same_rest || id.checksum != own->id.checksum || (!same_time && !may_have_own_time(o, &id));
     if (id.checksum != own->id.checksum)
         return DFS_ENOTFOUND;
+    o->is_seconded |= same_rest && o->needle.stored_sum != own->stored_sum;
     if ((same_time || same_rest) && has_sum_of_offer(o, 0))
         add_candidate(o, &id, 0, true);
     else if (may_have_own_time(o, &id) && has_sum_of_offer(o, LOCAL_TIME))
@@ -255,10 +257,11 @@ int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d)
 
     o.suspect.seen.state = RECORD_BAD_SUM;
     int rc = ask_all(&o);
+    bool has_all_answers = rc == 0 && !o.suspect.peer_unreachable;
 
-    if (o.suspect.candidate_count > 0)
+    if (o.suspect.candidate_count > 0 || (has_all_answers && own->has_doubted_flags && !o.is_seconded))
         d->seen.state = RECORD_BAD_SUM;
-    else if (rc == 0 && !o.suspect.peer_unreachable && !o.is_contradicted)
+    else if (has_all_answers && !o.is_contradicted)
         doubts_confirm(r->volume->id,
                        &(struct needle){.key = own->id.key, .stored_sum = own->stored_sum, .fields_crc = own->fields_crc});
     return rc;

@@ -42,7 +42,7 @@ bool scrub_data_may_be_gone(const struct scrub_run *r, const struct idx_row *row
 /* The checksum and time are located by the size in the index entry, whatever the header says. */
 static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
 {
-    uint8_t version = r->gen->version, head[NEEDLE_HEADER_BYTES + 4];
+    uint8_t version = r->gen->version, head[NEEDLE_HEADER_BYTES + 4 + DOUBTS_START_BYTES];
     uint64_t pos = needle_offset_bytes(s->row.offset), bytes = scrub_record_bytes(r, &s->row);
     uint64_t sum_at = NEEDLE_HEADER_BYTES + (uint64_t)s->id.size, data_at = min_u64(needle_data_offset(version), sum_at), trail_at;
     struct needle_header h;
@@ -64,11 +64,14 @@ static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
         rc = direct_reader_read(&r->dat, pos + trail_at, (size_t)(bytes - trail_at), &p, lost);
     if (rc != 0)
         return rc;
-    if (framed && needle_decode_split(version, bytes_of(head, sizeof head), bytes_of(p, (size_t)(bytes - trail_at)), &n) == 0) {
+    struct bytes trail = bytes_of(p, (size_t)(bytes - trail_at));
+
+    if (framed && needle_decode_split(version, bytes_of(head, sizeof head - DOUBTS_START_BYTES), trail, &n) == 0) {
         s->id = version_id_of(version, &n);
         s->data_bytes = n.data_bytes;
         s->meta_sum = meta_hash(version, &n);
         s->is_doubted = doubts_has(r->volume->id, &n);
+        s->has_doubted_flags = doubts_flags(version, &n, head + data_at);
         s->stored_sum = n.stored_sum;
         s->fields_crc = n.fields_crc;
         s->state = n.body_bytes == 0 || skips_data || crc32c_matches(n.checksum, s->data_crc) ? RECORD_INTACT : RECORD_BAD_DATA;

@@ -25,7 +25,7 @@ static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
     [RECORD_BAD_FRAME] = "has a wrong header or wrong lengths", [RECORD_UNREADABLE] = "cannot be read",
     [RECORD_MISSING] = "extends past the end of the data",     [RECORD_BAD_STUB] = "has a corrupt stub",
-    [RECORD_BAD_SUM] = "has a changed cookie, name or time",
+    [RECORD_BAD_SUM] = "has a changed cookie, flag, name or time",
 };
 
 static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, uint64_t key, bool repaired, const char *fmt, ...)

@@ -19,7 +19,7 @@
 
 enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
-    RECORD_BAD_SUM, /* its field sum differs, and is that of another source's record; only of live records */
+    RECORD_BAD_SUM, /* its field sum differs, and is that of another source's record or blames a flag; only if live */
     RECORD_BAD_DATA,
     RECORD_BAD_FRAME, /* its header does not match its index entry, or its lengths contradict each other */
     RECORD_BAD_STUB,
@@ -38,6 +38,7 @@ struct inspection {
     uint16_t meta_sum;
     bool header_agrees;
     bool is_doubted;                 /* of RECORD_INTACT: read/doubts.h */
+    bool has_doubted_flags;          /* likewise: doubts_flags() */
     uint32_t stored_sum, fields_crc; /* as in struct needle, if it decodes */
 };
 
