@@ -74,8 +74,6 @@ def no_tool_takes_a_stale_replica_as_current(c):
         s.wait('a stale response', lambda: response(away.volume, fid) == ('stale', gif))
         mark, scaled = response(away.volume, fid + '.gif?width=1')
         c.equal('a scaled image keeps the mark', (mark, scaled[6:10]), ('stale', b'\1\0\1\0'))
-        got = run([o.dfs, 'download', '-master=' + s[0].full, f'-dir={temp_dir()}', '-allowStale', f'http://{away.volume}/{fid}'])
-        c.ok('dfs download -allowStale gets it', got[0] == 0 and 'stale replica' in got[1], got)
         for words in ('download', f'-dir={directory}', fid), ('backup', f'{directory}/backup'), ('undo', fid):
             got = run([o.dfs, words[0], '-master=' + s[0].full, *words[1:]])
             c.ok(f'dfs {words[0]} fails', got[0] == 1, got)

@@ -400,6 +400,7 @@ static void test_what_is_no_outage(void **state)
 /* ---- stale replicas ---- */
 
 #define STALE "X-Dfs-Stale: 1\r\n"
+#define GET_STALE "GET /5,011ab639e2?allowStale=true HTTP/1.1"
 
 static void test_stale(void **state)
 {
@@ -414,7 +415,7 @@ static void test_stale(void **state)
     assert_int_equal(run((struct object_request){.kind = OBJECT_READ, .fid = fid, .allow_stale = true, .take = take}), 0);
     assert_string_equal(got, "older");
     assert_true(op.is_stale);
-    END(LOOKUP, GET, GET, GET, GET, GET, GET, GET);
+    END(LOOKUP, GET, GET, GET, GET, GET_STALE, GET_STALE, GET_STALE);
 }
 
 /* ---- false reports of a missing object ---- */
@@ -469,7 +470,7 @@ static void test_hint_is_no_replica_list(void **state)
     assert_string_equal(got, "hello");
     assert_int_equal(run(read), 0);
     assert_string_equal(got, "again");
-    END(GET, LOOKUP, GET, GET, GET);
+    END(GET_STALE, LOOKUP, GET_STALE, GET_STALE, GET_STALE);
 }
 
 /* ---- HEAD, and a given id ---- */
