@@ -26,9 +26,7 @@ enum initiator initiator_of(const struct http_head *head)
 
     if (bytes_eq(site, BYTES_LIT("same-origin")))
         return INITIATOR_SAME_ORIGIN;
-    /* A prefetch that a page asks for by speculation rules says "none", too. */
-    if (bytes_eq(site, BYTES_LIT("none")) && !has_header(head, "Sec-Purpose") && !has_header(head, "Purpose"))
-        return INITIATOR_USER;
+    /* "none" stands for a typed address, but also for a link in a mail, and for wherever either is redirected. */
     if (site.p != NULL || has_header(head, "Origin") || has_header(head, "Referer") ||
         is_browser(http_header_get(head, "User-Agent")))
         return INITIATOR_ANY_PAGE;

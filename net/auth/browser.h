@@ -1,4 +1,4 @@
-/* Distinguishes requests caused by a web page from those of programs and people.  A page acts with its viewer's address and
+/* Distinguishes requests caused by a web page from those of programs.  A page acts with its viewer's address and
  * client certificate, so neither may authorize its requests.  Pure; any thread. */
 #ifndef DFS_NET_AUTH_BROWSER_H
 #define DFS_NET_AUTH_BROWSER_H
@@ -6,9 +6,9 @@
 #include "net/http/http_parse.h"
 
 enum initiator {
-    INITIATOR_USER,        /* a program, or an address that was typed into a browser */
+    INITIATOR_USER,        /* a program */
     INITIATOR_SAME_ORIGIN, /* a page of the origin that is asked, as the browser attests */
-    INITIATOR_ANY_PAGE,    /* another page, or a browser that does not say */
+    INITIATOR_ANY_PAGE,    /* any other request of a browser */
 };
 
 /* Who has caused the request, as far as its headers show. */

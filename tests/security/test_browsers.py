@@ -99,7 +99,8 @@ def with_keys(c):
         '.then(r => r.status)'), 201)
     for url in (at('store.test', s.master), at('store.test', s.volume) + '/ui/index.html'):
         c.equal(f'our page at {url} refreshes itself', b.open(url) and awaited('fetch(location.href).then(r => r.status)'), 200)
-    c.ok('an address that is typed administrates', '"count"' in b.open(f'http://{admin}/vol/grow?count=1').text('body'))
+    c.ok('a typed address, which may be a redirect, does not administrate',
+         'curl' in b.open(f'http://{admin}/vol/grow?count=1').text('body'))
     for what, headers, want in (('a prefetch', {'Sec-Fetch-Site': 'none', 'Sec-Purpose': 'prefetch'}, 401),
                                 ('curl', {'User-Agent': 'curl/8'}, 200),
                                 ('PowerShell', {'User-Agent': 'Mozilla/5.0 (Windows NT 10.0) WindowsPowerShell/5.1'}, 200),
