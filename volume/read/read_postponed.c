@@ -1,5 +1,5 @@
-/* Lets a read wait until a leader or a peer shows which replica is current.  A waiting read holds only its request.  Each loop starts
- * all of them over at intervals. */
+/* Lets a read wait until a leader or a peer shows which replica is current.  A waiting read holds only its request.  Each loop
+ * starts all of them over at intervals. */
 #include "net/sys/clock.h"
 #include "volume/read/handlers_read.h"
 #include "volume/read/read_op.h"
