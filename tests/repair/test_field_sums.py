@@ -243,6 +243,7 @@ def damage_is_not_encoded(c):
 run_cases(checks, [every_kind_of_read_is_right_at_once, an_empty_file_and_a_zeroed_time_are_found,
                    a_server_without_the_volume_passes_the_damage_by, without_the_peer_no_content_is_guessed,
                    (the_last_replica_gives_no_other_bytes, '000'), (the_last_replica_gives_no_other_bytes, '001'),
-                   a_single_replica_tells_a_damaged_cookie_from_junk, junk_is_served_and_soon_costs_nothing, guessed_cookies_stay_on_their_server,
-                   a_vacuum_neither_hides_nor_expires_the_damage, a_copy_of_the_damage_is_repaired_too, damage_is_not_encoded])
+                   a_single_replica_tells_a_damaged_cookie_from_junk, junk_is_served_and_soon_costs_nothing,
+                   guessed_cookies_stay_on_their_server, a_vacuum_neither_hides_nor_expires_the_damage,
+                   a_copy_of_the_damage_is_repaired_too, damage_is_not_encoded])
 checks.done()

@@ -229,7 +229,7 @@ static void go_by_verdict(struct read_op *op, int verdict)
         proxy_response(op, volume_id, PROXY_IN_DOUBT);
     else if (verdict == READ_REJECT || (op->stale && sets_hides(op->l->data->sets, volume_id)))
         reply_in_doubt(op);
-    else if (op->stale && !op->allows_stale && read_postpone(op->r))
+    else if (op->stale && !op->allows_stale && read_postpone(op->r, read_again))
         read_op_release(op);
     else
         start(op);

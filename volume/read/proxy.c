@@ -92,7 +92,7 @@ static void reply_nowhere(struct proxy *p)
 static void reply_for(struct proxy *p)
 {
     if (p->has_declined_stale && p->why < PROXY_BUSY) {
-        if (!read_postpone(p->r))
+        if (!read_postpone(p->r, read_again))
             read_reject_stale(p->r);
         return;
     }

@@ -117,8 +117,8 @@ void read_lacks_shards(struct read_op *op);
 
 /* ---- read_postponed.c: a read that may be stale, and does not allow that ---- */
 
-/* Starts the request over after a pause.  Returns false, and does nothing, if it must not wait any longer. */
-bool read_postpone(struct http_req *r);
+/* Calls go_on() after a pause.  Returns false, and does nothing, if the request must not wait any longer. */
+bool read_postpone(struct http_req *r, void (*go_on)(struct http_req *r));
 /* Responds that the only file at hand may be stale. */
 void read_reject_stale(struct http_req *r);
 

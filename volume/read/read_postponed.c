@@ -10,6 +10,7 @@
 struct postponed_read {
     struct postponed_read *next;
     struct http_req *r;
+    void (*go_on)(struct http_req *r);
 };
 
 static void resume_all(void *arg)
@@ -20,14 +21,15 @@ static void resume_all(void *arg)
     l->postponed = NULL;
     loop_timer_release(&l->postponed_timer);
     while (p != NULL) {
+        struct postponed_read *next = p->next; /* p ends with its request */
         struct http_req *r = p->r;
 
-        p = p->next;
         if (!loop_is_current(l->loop))
             vs_reply_refused(r, 503, "stopping", "this server is stopping");
         else if (!r->dead)
-            read_again(r);
+            p->go_on(r);
         http_req_drop(r);
+        p = next;
     }
 }
 
@@ -45,7 +47,7 @@ static bool may_wait(const struct http_req *r)
            !atomic_load(&vs_of(r)->node->stopping);
 }
 
-bool read_postpone(struct http_req *r)
+bool read_postpone(struct http_req *r, void (*go_on)(struct http_req *r))
 {
     struct vs_loop *l = vs_loop_of(r);
     struct postponed_read *p = may_wait(r) ? http_req_alloc(r, sizeof *p) : NULL;
@@ -56,7 +58,7 @@ bool read_postpone(struct http_req *r)
         loop_timer_init(&l->postponed_timer, l->loop, resume_all, l);
         loop_timer_set(&l->postponed_timer, PAUSE_MS);
     }
-    *p = (struct postponed_read){l->postponed, r};
+    *p = (struct postponed_read){l->postponed, r, go_on};
     l->postponed = p;
     http_req_hold(r);
     return true;
