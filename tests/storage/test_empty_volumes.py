@@ -10,8 +10,10 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import calls_in, stopping_at
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.grpc_client import VOLUME, Peer, message
 from kit.process import Process
 from kit.system import run, temp_dir
 
@@ -48,6 +50,21 @@ def spare_slots_return_after_an_hour(c):
         c.equal('then a quarter of the slots is free', len(server.dats()), 6)
         c.ok('a collection keeps its last volume', volume_of(queue) in server.dats())
         c.equal('the status', dfs(s, 'status')[0], 0)
+
+
+def the_cleanup_of_seaweedfs_keeps_the_undo(c, is_vacuumed):
+    with ReplicaCluster(o.dfs, 1, 2, ['-defaultReplication=001']).up() as s:
+        fid = deleted_file(s, '001', 'old')
+        time.sleep(REPORTED_S)
+        if is_vacuumed:
+            c.equal('the vacuum', dfs(s, 'vacuum', '-garbageThreshold=0.01')[0], 0)
+        for server in s.volume_nodes:
+            with Peer(f'{server.host}:{server.grpc}') as peer:
+                peer.unary(VOLUME + 'VolumeDelete', message({1: volume_of(fid), 2 if is_vacuumed else 4: 1}))  # only_empty, only_garbage
+        c.ok('volume.deleteEmpty removes the volume', all(volume_of(fid) not in x.dats() for x in s.volume_nodes))
+        time.sleep(REPORTED_S)
+        c.ok('the undo succeeds', (said := dfs(s, 'undo', fid))[0] == 0, said)
+        c.equal('and the blob is back', [ask(x.volume, '/' + fid)[::2] for x in s.volume_nodes], [(200, b'deleted')] * 2)
 
 
 def a_kill_during_a_removal_loses_nothing(c, step):
@@ -102,5 +119,6 @@ def a_backup_tells_a_removed_volume_from_a_lost_one(c, servers):
 STEPS = ['*; rename *old_*.dat *', 'rename *old_*.dat *; flush *', '*; unlink */old_*.idx']
 checks = Checks()
 run_cases(checks, [spare_slots_return_after_an_hour, *((a_backup_tells_a_removed_volume_from_a_lost_one, n) for n in (1, 2)),
+                   *((the_cleanup_of_seaweedfs_keeps_the_undo, x) for x in (False, True)),
                    *((a_kill_during_a_removal_loses_nothing, step) for step in STEPS)])
 checks.done()

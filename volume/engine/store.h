@@ -237,7 +237,7 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
 /* The same in a directory of that canonical disk type; NULL: of any. */
 int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
                       struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256]);
-/* Removes the files.  only_empty: DFS_EBUSY when there are live needles. */
+/* Removes the files.  only_empty: DFS_EBUSY when there are live needles, and a volume that has had any goes to the trash. */
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty);
 struct expiry_terms {
     uint64_t cutoff_s, ttl_s;

@@ -323,11 +323,11 @@ struct closing {
 
 static bool is_empty(struct volume *v, void *arg)
 {
+    const bool *must_be_unused = arg;
     struct needle_map_stats stats;
 
-    (void)arg;
     needle_map_stats(volume_gen_peek(v)->map, &stats);
-    return stats.live_count == 0;
+    return stats.live_count == 0 && (!*must_be_unused || stats.deleted_count == 0);
 }
 
 /* Whoever moved another file to the volume's name, or took its write permission away, did not want that one to be removed. */
@@ -559,7 +559,16 @@ bool store_empty_takes_slot(struct store *s, const struct volume_info *v)
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)
 {
-    return store_delete_if(s, volume_id, only_empty ? is_empty : NULL, NULL);
+    struct volume_info info;
+
+    if (!only_empty)
+        return store_delete_if(s, volume_id, NULL, NULL);
+    if (!store_volume_info(s, volume_id, &info))
+        return DFS_ENOVOLUME;
+    bool is_unused = info.file_count == 0 && info.compact_revision == 0;
+    struct closing closing = {.may = is_empty, .arg = &is_unused, .remove = true, .to_trash = !is_unused};
+
+    return close_and_delete(s, volume_id, closing);
 }
 
 int store_delete_collection(struct store *s, struct bytes collection, uint32_t *deleted)
