@@ -462,6 +462,10 @@ const struct option option_table[] = {
      "Allowlist of the clients that may connect to the NBD port. Each of them can read and write every disk, unless it "
      "needs a key.",
      NULL},
+    {"sharedDisks", NULL, IN(NBD), OPTION_TEXT, NBD(shared_disks), 0, 0, 0, NULL, "", "name[,name]",
+     "Disks to which several clients of this gateway may write at the same time, as for a cluster file system. Any other disk "
+     "has one writer.",
+     NULL},
     {"keysOnly", NULL, IN(NBD), OPTION_BOOL, NBD(keys_only), 0, 0, 0, NULL, "false", NULL,
      "Admit only clients with a key from `dfs nbd key new` to the NBD port.", NULL},
     {"keys", NULL, IN(NBD), OPTION_BOOL, NBD(offers_keys), 0, 0, 0, NULL, "false", NULL,

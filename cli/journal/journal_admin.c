@@ -602,6 +602,24 @@ int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin)
     return journal_admin_apply(a, id, &request);
 }
 
+int journal_admin_admit_successor(struct journal_admin *a, uint64_t id, bool is_admitted)
+{
+    const struct journal_request request = {.kind = JOURNAL_REQUEST_SUCCESSOR, .value = is_admitted};
+    struct sender sender = {.admin = a, .request = &request};
+    struct register_call now;
+    int rc;
+
+    while ((rc = journal_admin_get(a, id, NULL, &now)) == 0) {
+        if ((now.lease_left_ms != 0 && now.report.admits_successor) == is_admitted)
+            break;
+        if (now.lease_left_ms == 0)
+            return journal_admin_fail(a, DFS_EINVAL, "it is attached to that gateway already, and no guest is connected there");
+        if ((rc = ask_holder(&sender, &now.reg, &now.report, now.lease_left_ms)) != 0)
+            break;
+    }
+    return rc;
+}
+
 /* ---- release ---- */
 
 /* The holder's last report may count a client that has just left, so only the second renewal from now on proves that the disk is in

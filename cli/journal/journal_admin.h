@@ -86,6 +86,8 @@ int journal_admin_await_detached(struct journal_admin *a, uint64_t id, struct re
 /* Sends an operator's event, and fills *out with the register.  gateway: as the operator has named it, or "". */
 int journal_admin_change_attachment(struct journal_admin *a, uint64_t id, enum attachment_event event, const char *gateway,
                                     struct journal_register *out);
+/* Tells the holder whether another of its clients may take the place of the disk's writer.  DFS_EINVAL: the disk has no holder. */
+int journal_admin_admit_successor(struct journal_admin *a, uint64_t id, bool is_admitted);
 /* Asks the holder to release the disk, and waits until it has or its lease has ended; *now has the register then.  With
  * `or_stalled`, the wait also ends if a gateway has no clients but cannot make progress.  DFS_EBUSY: it has clients. */
 int journal_admin_await_free(struct journal_admin *a, uint64_t id, bool or_stalled, struct register_call *now);

@@ -243,6 +243,25 @@ static int release_disk(struct invocation *v)
     return rc;
 }
 
+/* Whether the text names the gateway that the disk is attached to, or the address of its client with a key. */
+static bool is_present_place(const struct attachment *a, const char *text)
+{
+    bool has_relay = attachment_has_client(a) && !name_is_direct_client(&a->gateway);
+
+    return attachment_is_active(a) && !a->has_arrived && !has_relay && gateway_name_matches(&a->gateway, text);
+}
+
+/* Both guests may use the same gateway, which alone can tell them apart. */
+static int migrate_in_place(struct invocation *v, const struct journal_register *reg)
+{
+    int rc = cannot(v, journal_admin_admit_successor(&v->admin, reg->id, true), "migrate");
+
+    if (rc == 0)
+        printf("a second guest may open '%s' at %s; its first write takes the disk from the present one\n", v->subject,
+               reg->attachment.gateway.text);
+    return rc;
+}
+
 /* A new leader hears of each gateway within its interval, and the gateway of a guest that has just ended reports that soon. */
 static int migrate_disk(struct invocation *v)
 {
@@ -263,6 +282,11 @@ static int migrate_disk(struct invocation *v)
         if ((rc != DFS_EINVAL && rc != DFS_EBUSY) || clock_mono_ms() >= give_up_ms)
             break;
     }
+    if ((rc == 0 || rc == DFS_EBUSY) && !o->cancel && find_disk(v, &found) == 0 && found.lease_left_ms != 0 &&
+        is_present_place(now, gateway))
+        return migrate_in_place(v, &found.reg);
+    if (rc == 0 && o->cancel)
+        rc = journal_admin_admit_successor(&v->admin, found.reg.id, false);
     if (rc != 0)
         return cannot(v, rc, "migrate");
     if (!attachment_is_active(now))

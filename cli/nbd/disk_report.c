@@ -230,6 +230,9 @@ static void info_as_json(const struct root_read *disk, const struct registers *a
     put_register(&w, &disk->reg, disk->root.collection);
     jsonw_put_u64(&w, "LeaseLeftMs", disk->lease_left_ms);
     jsonw_put_u64(&w, "Clients", disk->report.clients);
+    jsonw_put_str(&w, "Writer", disk->report.writer);
+    jsonw_put_str(&w, "SecondWriter", disk->report.second_writer);
+    jsonw_put_bool(&w, "AdmitsSuccessor", disk->report.admits_successor);
     jsonw_put_str(&w, "Waiting", disk->report.waiting);
     jsonw_put_u64(&w, "WaitingMs", disk->report.waiting_ms);
     jsonw_put_str(&w, "Replication", disk->root.replication);
@@ -255,6 +258,16 @@ static void info_as_json(const struct root_read *disk, const struct registers *a
     json_print(&w);
 }
 
+static void print_writers(const struct journal_report *report)
+{
+    if (report->writer[0] != '\0')
+        printf("writer:       %s\n", report->writer);
+    if (report->admits_successor)
+        printf("migration:    the next other client of this gateway that writes takes the disk\n");
+    if (report->second_writer[0] != '\0')
+        printf("conflict:     %s\n", report->second_writer);
+}
+
 static void print_holder(const struct root_read *disk)
 {
     if (disk->reg.holder == 0) {
@@ -266,6 +279,7 @@ static void print_holder(const struct root_read *disk)
                phrase_count(disk->report.clients, "connection", "connections").text, phrase_span(disk->lease_left_ms / 1000).text);
         if (disk->report.waiting[0] != '\0')
             printf("waiting:      for %s: %s\n", phrase_span(disk->report.waiting_ms / 1000).text, disk->report.waiting);
+        print_writers(&disk->report);
     }
 }
 

@@ -61,6 +61,7 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
         break;
     case JOURNAL_REQUEST_RESIZE:
     case JOURNAL_REQUEST_RELEASE:
+    case JOURNAL_REQUEST_SUCCESSOR:
         if (journal_has_user(j))
             j->ops->request(j->arg, request);
         break;
@@ -70,6 +71,10 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
     case JOURNAL_REQUEST_PLAN:
     case JOURNAL_REQUEST_USE:
         plans_request(j, request);
+        break;
+    case JOURNAL_REQUEST_CHECKPOINT:
+        if (j->root.checkpoint < request->value && !j->root.is_removed)
+            journal_want_checkpoint(j);
         break;
     }
 }

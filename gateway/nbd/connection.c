@@ -36,6 +36,7 @@
 /* After so long without an acknowledgement, the host of a named client counts as dead.  The masters then keep its disk for another
  * minute.  Other clients get more time, because they may be unable to reconnect. */
 #define NAMED_CLIENT_SILENCE_S 18u
+#define WRITER_SILENCE_S       60u /* the same for another writer, once a second client has tried to write */
 #define EXCLUDED_MS 3000u /* for which a renewal's word that this node is excluded counts */
 
 _Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
@@ -59,7 +60,7 @@ TAILQ_HEAD(request_list, request);
 
 enum connection_state {
     CONNECTION_READING,
-    CONNECTION_PAUSED,    /* the next request is in the input, and waits for the limit of the disk or for memory */
+    CONNECTION_PAUSED,    /* the next request is in the input, and waits for the disk's limit, its writer, or memory */
     CONNECTION_FINISHING, /* no more requests are read */
     CONNECTION_LINGERING, /* all replies are in the socket */
     CONNECTION_CLOSED,    /* the disk may still have requests */
@@ -74,6 +75,8 @@ struct connection {
     struct nbd_session session;
     struct export_user export;
     struct export_user base; /* the snapshot with which the dirty bitmap compares the export */
+    struct writer writer;
+    bool is_named, is_probed;
     struct loop_msg step;
     struct loop_timer watch;
     uint64_t progress_ms; /* when the client last made progress, or began to be waited for */
@@ -179,6 +182,7 @@ static void on_turn(void *arg)
 static void stop_reading(struct connection *c, enum connection_state next)
 {
     c->state = next;
+    writer_leave(&c->writer);
     payload_stop_waiting(c->set->budget, &c->memory);
     if (c->receiving != NULL)
         request_free(c->receiving);
@@ -261,6 +265,7 @@ static void read_to_end(struct connection *c, int error)
         piece = c->input;
     } while (c->backlog.len < BACKLOG_MAX && (got = sock_recv(&c->sock, c->input, INPUT_BYTES)) > 0);
     note_end_of_stream(c, error != 0 || got >= 0 ? error : errno);
+    c->writer.is_ending = true;
     c->input_start = c->input_end = 0;
     c->has_disconnect = !c->backlog.failed && backlog_has_disconnect(c);
     if (!c->has_disconnect || !sock_wait_recv(&c->sock, false))
@@ -612,6 +617,31 @@ static bool is_within_limit(struct connection *c, const struct nbd_request *wire
     return wait_ms == 0;
 }
 
+static uint32_t probe_client(struct writer *w)
+{
+    struct connection *c = CONTAINER_OF(w, struct connection, writer);
+
+    if (!c->is_probed) {
+        sock_set_probing(&c->sock, true);
+        sock_set_ack_timeout(&c->sock, 1000 * (c->is_named ? NAMED_CLIENT_SILENCE_S : WRITER_SILENCE_S));
+    }
+    c->is_probed = true;
+    return sock_acks(&c->sock).silent_ms;
+}
+
+/* Sets *error if the request is to be rejected.  Returns false while it must wait. */
+static bool may_take(struct connection *c, const struct nbd_request *wire, enum nbd_error *error)
+{
+    bool changes_data = wire->command == NBD_CMD_WRITE || wire->command == NBD_CMD_TRIM || wire->command == NBD_CMD_WRITE_ZEROES;
+
+    *error = nbd_request_check(wire, &c->session);
+    int rc = *error == NBD_OK && changes_data ? writer_admit(&c->writer, loop_now_ms(c->set->loop)) : 0;
+
+    if (rc == DFS_EDENIED)
+        *error = NBD_EPERM;
+    return rc != DFS_EAGAIN && (*error != NBD_OK || is_within_limit(c, wire));
+}
+
 static void take_request(struct connection *c)
 {
     struct nbd_request wire;
@@ -626,11 +656,11 @@ static void take_request(struct connection *c)
         finish(c);
         return;
     }
-    enum nbd_error error = nbd_request_check(&wire, &c->session);
+    enum nbd_error error;
     struct request *r;
     int rc = DFS_EAGAIN;
 
-    if (error != NBD_OK || is_within_limit(c, &wire))
+    if (may_take(c, &wire, &error))
         rc = request_new(c, error == NBD_OK ? capacity_for(&wire) : 0, &r);
     if (rc == DFS_EAGAIN) {
         c->state = CONNECTION_PAUSED;
@@ -873,7 +903,10 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     if (session->bitmap)
         export_share(&c->base, base);
     sock_move(&c->sock, sock, on_recv, on_send, c);
-    if (name_is_client(&export->client)) {
+    c->writer = (struct writer){.address = c->client, .probe = probe_client};
+    writer_join(&c->writer, export_writers(&c->export));
+    c->is_named = name_is_client(&export->client);
+    if (c->is_named) {
         sock_keep_alive(c->sock.fd, NAMED_CLIENT_SILENCE_S);
         sock_set_ack_timeout(&c->sock, 1000 * NAMED_CLIENT_SILENCE_S);
     }

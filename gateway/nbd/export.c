@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/text/ascii.h"
 
 #define STEP_MS        500u
 #define RETRY_MS       100u
@@ -75,8 +76,6 @@ void export_wake(struct export *e)
 
 static void users_changed(struct export *e)
 {
-    if (e->disk != NULL)
-        vdisk_set_clients(e->disk, e->user_count);
     e->unused_ms = now_ms(e);
     export_wake(e);
 }
@@ -165,6 +164,11 @@ static void dismiss_users(struct export *e, bool keeps_connections, int rc, cons
 const char *export_tenant(const struct export_user *u)
 {
     return u->export->tenant;
+}
+
+struct writers *export_writers(const struct export_user *u)
+{
+    return has_named_client(u->export) && !has_direct_client(u->export) ? NULL : &u->export->writers;
 }
 
 bool export_is_joinable(const struct export *e)
@@ -498,6 +502,21 @@ static void on_reconnect_requested(void *arg)
             u->outgrown(u);
 }
 
+static void on_successor_requested(void *arg, bool is_admitted)
+{
+    struct export *e = arg;
+
+    e->writers.admits_successor = is_admitted;
+}
+
+static void on_report_clients(void *arg, struct journal_report *out)
+{
+    const struct export *e = arg;
+
+    out->clients = e->user_count;
+    writers_report(&e->writers, out);
+}
+
 static void on_closed(void *arg, int rc, const char *error)
 {
     struct export *e = arg;
@@ -546,6 +565,8 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
         .opened = on_opened,
         .release_requested = on_release_requested,
         .reconnect_requested = on_reconnect_requested,
+        .successor_requested = on_successor_requested,
+        .report_clients = on_report_clients,
         .closed = on_closed,
     };
 
@@ -556,10 +577,8 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
     else if (!ignores_attachment)
         options.journal.attachment = e->has_served ? ATTACHMENT_RESUME : ATTACHMENT_OPEN;
     int rc = vdisk_open(&options, &e->disk);
-    if (rc == 0) {
+    if (rc == 0)
         e->state = EXPORT_OPENING;
-        vdisk_set_clients(e->disk, e->user_count);
-    }
     return rc;
 }
 
@@ -718,6 +737,16 @@ static void step(void *arg)
         free_export(e);
 }
 
+static bool is_shared(const struct exports *x, const char *disk)
+{
+    struct bytes rest = bytes_str(x->shared_disks != NULL ? x->shared_disks : ""), name;
+
+    while (bytes_split(&rest, ',', &name))
+        if (bytes_eq(name, bytes_str(disk)))
+            return true;
+    return false;
+}
+
 int export_open(const struct export_user *u, const struct export_name *name, const struct catalog_entry *found, struct export **out)
 {
     struct exports *x = u->exports;
@@ -730,6 +759,7 @@ int export_open(const struct export_user *u, const struct export_name *name, con
         e->client.gateway = u->client;
     tenant_name(TENANT_DISK, bytes_str(name->parts.disk), e->tenant);
     TAILQ_INIT(&e->waiting);
+    e->writers = (struct writers){.disk = e->name.text, .is_shared = is_shared(x, e->name.text)};
     if (found->attachment != NULL)
         e->attachment = *found->attachment;
     e->expects_client = recorded_role(e) != ROLE_NONE || has_own_fence_to_lift(e);

@@ -33,6 +33,7 @@ struct export
     struct vdisk *disk; /* NULL from closed() until the next opening */
     LIST_HEAD(, export_user) users;
     uint32_t user_count;
+    struct writers writers;
     TAILQ_HEAD(, export_request) waiting;
     struct snapshot_use *use; /* of a snapshot, or NULL */
     struct loop_timer step;

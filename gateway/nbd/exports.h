@@ -18,6 +18,7 @@
 #include "gateway/nbd/disk_loops.h"
 #include "gateway/nbd/nbd_metrics.h"
 #include "gateway/nbd/vdisk/vdisk.h"
+#include "gateway/nbd/writers.h"
 #include "net/load/token_bucket.h"
 
 #define EXPORT_IDLE_MS 10000u
@@ -29,7 +30,8 @@ struct exports {
     struct read_cache *cache; /* or NULL */
     struct nbd_metrics *metrics;
     struct disk_loops *loops;
-    uint32_t index; /* of `loop` among them */
+    uint32_t index;           /* of `loop` among them */
+    const char *shared_disks; /* as in nbd_options; may be NULL */
 
     LIST_HEAD(, export) open, deposed;
     bool stopping;
@@ -90,6 +92,8 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
 void export_share(struct export_user *u, const struct export_user *first);
 /* The tenant of an attached user (net/load/tenant.h).  Valid as long as the export. */
 const char *export_tenant(const struct export_user *u);
+/* The set that an attached user's connection joins.  NULL for a relay, whose new connection replaces its earlier ones. */
+struct writers *export_writers(const struct export_user *u);
 /* Charges the user's next request, which moves so many bytes, to the limit of the disk, and returns for how long it must wait
  * before export_submit().  Asking again for the same request charges nothing.  A user that detaches meanwhile gives up
  * its place. */

@@ -39,6 +39,7 @@ struct handshake {
     char client[SOCK_ADDRESS_TEXT_MAX];
 
     enum port_access access;
+    const char *why_needs_key;
     bool has_tls, announces_key;
     uint64_t keys_round;
     struct disk_key key;      /* that the client has proved; otherwise its id is 0 */
@@ -459,6 +460,8 @@ static bool check_access(struct handshake *h)
     else if (h->access == ACCESS_KEYS_ONLY && identity == NULL)
         reject(h, h->has_tls ? NBD_REP_ERR_POLICY : NBD_REP_ERR_TLS_REQD,
                "the gateway admits only clients with a key; `dfs nbd key new` creates one");
+    else if (h->why_needs_key != NULL && identity == NULL)
+        reject(h, NBD_REP_ERR_POLICY, h->why_needs_key);
     else if (h->access == ACCESS_TLS && !h->has_tls)
         reject(h, NBD_REP_ERR_TLS_REQD, "the gateway requires TLS with a client certificate or a key");
     else
@@ -594,7 +597,7 @@ void handshakes_init(struct handshakes *sets, struct exports *exports, struct co
     TAILQ_INIT(&set->all);
 }
 
-void handshake_start(struct handshakes *set, int fd, const char *client, enum port_access access)
+void handshake_start(struct handshakes *set, int fd, const char *client, enum port_access access, const char *why_needs_key)
 {
     struct handshake *h = calloc(1, sizeof *h);
 
@@ -606,6 +609,7 @@ void handshake_start(struct handshakes *set, int fd, const char *client, enum po
     }
     h->set = set;
     h->access = access;
+    h->why_needs_key = why_needs_key;
     h->export.attached = on_attached;
     h->export.lost = h->export.superseded = on_export_lost;
     h->base.attached = on_base_attached;

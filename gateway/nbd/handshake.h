@@ -35,8 +35,9 @@ struct handshakes {
 
 /* Initializes sets[exports->index].  The arguments outlive it. */
 void handshakes_init(struct handshakes *sets, struct exports *exports, struct connections *connections, struct key_table *keys);
-/* Takes the descriptor of a new connection.  client: a name for the log; copied.  The first set only. */
-void handshake_start(struct handshakes *set, int fd, const char *client, enum port_access access);
+/* Takes the descriptor of a new connection.  client: a name for the log; copied.  why_needs_key: NULL, or a static text
+ * with which the client is rejected unless it has a key.  The first set only. */
+void handshake_start(struct handshakes *set, int fd, const char *client, enum port_access access, const char *why_needs_key);
 /* Lets the handshakes go on that have waited for the key table's last round.  The first set only. */
 void handshakes_take_keys(struct handshakes *set);
 /* Closes the handshakes whose keys are no longer in the key table. */

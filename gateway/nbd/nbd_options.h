@@ -11,6 +11,7 @@ struct nbd_options {
     const char *listen;          /* host:port, or "" for no TCP port */
     const char *unix_path;       /* or "" */
     const char *white_list;      /* comma list; "" admits every client */
+    const char *shared_disks;    /* comma list of the disks that may have several writers */
     const char *tls_dir;         /* has ca.crt, node.crt and node.key; or "" */
     const char *host;            /* at which clients reach a port that listens on all addresses; NULL: the machine's name */
     bool offers_keys, keys_only; /* on the TCP port; a relay may use a key in any case */

@@ -19,6 +19,7 @@
 #include "net/marker_files.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/peer_user.h"
 #include "net/version.h"
 
 #define CONNECTIONS_PER_SERVER 256u
@@ -59,10 +60,10 @@ struct nbd_server {
 
 /* ---- new connections ---- */
 
-static void admit(struct nbd_server *s, int fd, const char *client, enum port_access access)
+static void admit(struct nbd_server *s, int fd, const char *client, enum port_access access, const char *why_needs_key)
 {
     if (s->metrics.connections < s->options->max_connections || handshakes_evict(&s->handshakes[0])) {
-        handshake_start(&s->handshakes[0], fd, client, access);
+        handshake_start(&s->handshakes[0], fd, client, access, why_needs_key);
         return;
     }
     nbd_metrics_drop(&s->metrics, NBD_DROP_LIMIT, client, "-maxConnections is reached");
@@ -74,6 +75,32 @@ static enum port_access access_of(const struct nbd_options *o)
     if (o->keys_only)
         return ACCESS_KEYS_ONLY;
     return o->tls_dir[0] != '\0' ? ACCESS_TLS : o->offers_keys ? ACCESS_OFFERS_KEYS : ACCESS_OPEN;
+}
+
+static bool is_loopback(const struct sockaddr_storage *a)
+{
+    char text[SOCK_ADDRESS_TEXT_MAX];
+
+    return getnameinfo((const struct sockaddr *)a, sizeof *a, text, sizeof text, NULL, 0, NI_NUMERICHOST) != 0 ||
+           addr_text_is_loopback(text);
+}
+
+/* NULL, or why a client on loopback needs a key: it is not known to be a user whom the Unix socket admits.  A local client may
+ * choose any address of the machine as its own, so both ends count. */
+static const char *judge_local_user(int fd, const struct sockaddr_storage *peer)
+{
+    struct sockaddr_storage own = {0};
+    uid_t user;
+
+    if (sock_name(fd, &own) != -1 && !is_loopback(&own) && !is_loopback(peer))
+        return NULL;
+    if (peer_user_find(&own, peer, &user) != 0)
+        return "the gateway cannot find the user of this client on loopback; load the kernel's module tcp_diag, or use -unix or a "
+               "key";
+    if (!peer_user_is_trusted(user))
+        return "on loopback, the gateway admits only root and its own user and group; add the client's user to that group, or give "
+               "it a key from `dfs nbd key new`";
+    return NULL;
 }
 
 static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
@@ -90,7 +117,9 @@ static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct soc
         return;
     }
     sock_keep_alive(fd, KEEP_ALIVE_S);
-    admit(s, fd, client, access_of(s->options));
+    enum port_access access = access_of(s->options);
+
+    admit(s, fd, client, access, access == ACCESS_OPEN || access == ACCESS_OFFERS_KEYS ? judge_local_user(fd, peer) : NULL);
 }
 
 /* The mode of the socket decides who may connect. */
@@ -99,7 +128,7 @@ static void on_local_client(void *arg, struct loop *loop, int fd, const struct s
     (void)loop;
     (void)peer;
     sock_set_send_buffer(fd, NBD_LOCAL_SEND_BUFFER_BYTES);
-    admit(arg, fd, "a client of the Unix socket", ACCESS_LOCAL);
+    admit(arg, fd, "a client of the Unix socket", ACCESS_LOCAL, NULL);
 }
 
 /* ---- keys ---- */
@@ -283,6 +312,7 @@ static void init_loop(struct nbd_server *s, struct nbd_loop *l)
                                   .cache = s->cache,
                                   .metrics = &s->metrics,
                                   .loops = &s->disk_loops,
+                                  .shared_disks = s->options->shared_disks,
                                   .index = s->loop_count++};
     connections_init(&l->connections, l->core.loop, &s->metrics, &s->budget);
     handshakes_init(s->handshakes, &l->exports, &l->connections, &s->keys);

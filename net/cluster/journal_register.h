@@ -160,6 +160,8 @@ enum journal_request_kind {
     JOURNAL_REQUEST_COLLECTION, /* name: the derived collection of a disk's new data, or "" for the base */
     JOURNAL_REQUEST_PLAN,       /* name: a snapshot plan as text, or "none"; value: its scope */
     JOURNAL_REQUEST_USE,        /* name: a plan's snapshot that a client has open, and that the plan must keep for now */
+    JOURNAL_REQUEST_SUCCESSOR,  /* value: 1 if another client may take the place of a disk's writer, else 0; the report shows it */
+    JOURNAL_REQUEST_CHECKPOINT, /* value: the number that the root's checkpoint is to reach */
 };
 
 struct journal_request {
@@ -249,6 +251,7 @@ struct s3_queues {
 struct partition_report {
     uint32_t partitions, gateways; /* of the whole service, as the holder knows them */
     uint64_t overdue_ms;           /* how far the sweep of the trash is behind; 0: less than an hour */
+    bool is_freeing;               /* the sweep is deleting rows that name needles */
     uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
     uint32_t index_percent;        /* of the map's capacity; from 100 on, new names are rejected */
     /* The addresses of other gateways, with commas between them, as far as they fit.  The second kind reports no release. */
@@ -311,6 +314,9 @@ struct journal_report {
     uint32_t clients;
     uint64_t waiting_ms;                 /* how long the oldest stalled request has waited; 0: none is stalled */
     char waiting[JOURNAL_WAIT_TEXT_MAX]; /* why, in one sentence */
+    /* Only of a disk: its writer, why another client cannot write, and whether one may take over.  The texts may be "". */
+    char writer[JOURNAL_NAME_MAX], second_writer[JOURNAL_WAIT_TEXT_MAX];
+    bool admits_successor;
     bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
     struct partition_report common;
     bool is_on_ssd;                      /* its small records go to journal directories */

@@ -157,7 +157,7 @@ def block_status_follows_trims(c):
     c.equal('nothing is left', allocated(), [])
 
 
-with ReplicaCluster(o.dfs).up() as s, Gateway(o.dfs, s.masters, ['-cacheMB=16']) as gateway:
+with ReplicaCluster(o.dfs).up() as s, Gateway(o.dfs, s.masters, ['-cacheMB=16', '-sharedDisks=fio']) as gateway:
     disks = Disks(o.dfs, s.masters)
     gateway.start()
     run_cases(checks, [fio_verifies, qemu_io_reads_its_patterns, qemu_img_converts_and_compares, nbdinfo_describes_the_disk,

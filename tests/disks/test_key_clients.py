@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import select
+import shutil
 import subprocess
 import sys
 
@@ -16,6 +17,8 @@ from kit.node import Server
 from kit.system import run, temp_dir
 from kit.vdisk.relay import Key
 from kit.wait import PATIENCE_S, eventually, wait_for
+
+NOBODY = 65534
 
 
 @contextlib.contextmanager
@@ -137,6 +140,44 @@ def a_guest_migrates(c):
                 c.ok('nor change', target('read -P 3 0 4k'))
 
 
+def two_guests_with_one_key_are_not_one_writer(c):
+    with site('-keysOnly') as (disks, g):
+        key = Key(disks, 'db')
+        await_keys(g, key)
+        with guest(key, g, 'db') as first:
+            c.ok('the first writes', first('write -P 1 0 4k'))
+            c.ok('the second cannot', 'not permitted' in (text := qemu(key, g, 'db', 'write 0 4k')), text)
+            disks.must('migrate', 'db', '-to=127.0.0.1')
+            c.ok('until it is admitted', 'wrote' in (text := qemu(key, g, 'db', 'write 0 4k')), text)
+            c.ok('which shuts out the first', not first('write -P 1 0 4k'))
+
+
+def loopback_admits_whom_the_unix_socket_admits(c):
+    if os.geteuid() != 0:
+        c.skip('other users', 'it needs root')
+        return
+
+    def as_nobody(*argv):
+        return run(['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups', *argv], PATIENCE_S, '/')[1]
+
+    def write():
+        return as_nobody('qemu-io', '-f', 'raw', '-c', 'write 0 4k', g.uri('db'))
+    with site('-keys') as (disks, g):
+        c.ok('another user is told what to do', "add the client's user to that group" in (text := write()), text)
+        c.ok('and sees no names', 'web-1' not in (text := as_nobody('nbdinfo', '--list', g.uri())), text)
+        key = Key(disks, 'web-1')
+        await_keys(g, key)
+        key.directory = shutil.copytree(key.directory, temp_dir('/tmp/dfs-'), dirs_exist_ok=True)
+        for path in key.directory, key.directory + '/keys.psk':
+            os.chown(path, NOBODY, NOBODY)
+        c.ok('a key admits that user', 'wrote' in (text := as_nobody(*qemu_command(key, g, 'web-1'), '-c', 'write 0 4k')), text)
+        g.restart('-whiteList=127.0.0.1')
+        c.ok('the allowlist does not', 'that group' in (text := write()), text)
+        g.wrap = ['setpriv', f'--regid={NOBODY}', '--clear-groups']
+        g.restart()
+        c.ok("the gateway's group does", 'wrote' in (text := write()), text)
+
+
 def keys_share_a_port_with_certificates(c):
     directory = temp_dir()
     run([o.dfs, 'cert', '127.0.0.1'], cwd=directory)
@@ -159,5 +200,6 @@ def keys_share_a_port_with_certificates(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [no_request_reaches_another_disk, a_guest_holds_its_disk, a_guest_migrates, keys_share_a_port_with_certificates])
+run_cases(checks, [no_request_reaches_another_disk, a_guest_holds_its_disk, a_guest_migrates, keys_share_a_port_with_certificates,
+                   two_guests_with_one_key_are_not_one_writer, loopback_admits_whom_the_unix_socket_admits])
 checks.done()

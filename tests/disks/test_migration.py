@@ -180,7 +180,6 @@ def bad_input_changes_nothing(c):
         fails('an unknown gateway', 1, "no running gateway matches 'none'", m.name, '-to=none')
         fails('a URL stands for its host', 1, "no running gateway matches 'none'", m.name, '-to=nbd://none/')
         fails('a host with several gateways', 1, 'more than one', m.name, f'-to={os.uname().nodename}')
-        fails('its own gateway', 1, 'attached', m.name, f'-to={m.a.label}')
         m.begin(m.b)
         fails('a second target', 1, '-cancel', m.name, f'-to={m.c.label}')
         c.equal('a removal during a migration', (disks.run('rm', m.name, '-force')[0], m.state()), (1, ('a', 'b', [])))

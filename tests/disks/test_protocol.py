@@ -216,7 +216,7 @@ for disk, disk_size in ('vm', SIZE), ('idle', SIZE), ('large', LARGE):
     disks.create(disk, disk_size)
 metrics_port = free_port()
 metrics = f'127.0.0.1:{metrics_port}'
-with Gateway(o.dfs, server.master, [f'-metricsPort={metrics_port}']).start() as gateway:
+with Gateway(o.dfs, server.master, [f'-metricsPort={metrics_port}', '-sharedDisks=large']).start() as gateway:
     with gateway.connect('vm') as first:
         first.write(0, PATTERN)
         disks.snapshot('vm@first')

@@ -69,13 +69,15 @@ class Client:
     """One connection, for one thread.  `address` is (host, port) or the path of a Unix socket.  With an export, the handshake is completed;
     without one, nothing is read or sent.  A closed connection raises ConnectionError, and silence for `timeout` seconds socket.timeout."""
 
-    def __init__(self, address, export=None, structured=False, tls=None, timeout=PATIENCE_S):
+    def __init__(self, address, export=None, structured=False, tls=None, timeout=PATIENCE_S, source=None):
         self.socket = socket.socket(socket.AF_UNIX if isinstance(address, str) else socket.AF_INET)
         self.address, self.timeout, self.input = address, timeout, bytearray()
         self.size = self.flags = None
         self.cookie, self.pending = 0, {}
         try:
             self.socket.settimeout(timeout)
+            if source:
+                self.socket.bind((source, 0))
             self.socket.connect(address)
             self.socket.setblocking(False)
             if not isinstance(address, str):

@@ -1,4 +1,7 @@
 /* The socket calls for IPv4, on the model of tcp.h.  There is no IPv6 and no DNS, so nothing leaves the simulation. */
+#include <linux/inet_diag.h>
+#include <linux/netlink.h>
+#include <linux/sock_diag.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -7,6 +10,7 @@
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "tests/sim/preload.h"
@@ -69,8 +73,30 @@ EXPORT int getpeername(int fd, __SOCKADDR_ARG out, socklen_t *size)
 
 /* ---- connections ---- */
 
+/* The kernel does not know the simulated sockets, all of which belong to this user.  So a query of sock_diag gets a socket that is
+ * connected to itself, and has that response waiting. */
+static int new_diag_socket(int type)
+{
+    const struct {
+        struct nlmsghdr header;
+        struct inet_diag_msg body;
+    } response = {{.nlmsg_len = sizeof response, .nlmsg_type = SOCK_DIAG_BY_FAMILY},
+                  {.idiag_state = TCP_ESTABLISHED, .idiag_uid = geteuid(), .idiag_inode = 1}};
+    struct sockaddr_storage own = {.ss_family = AF_UNIX};
+    socklen_t size = sizeof own;
+    int fd = REAL(socket)(AF_UNIX, type, 0);
+
+    if (fd != -1 && syscall(SYS_bind, fd, &own, sizeof own.ss_family) == 0 && syscall(SYS_getsockname, fd, &own, &size) == 0 &&
+        syscall(SYS_connect, fd, &own, size) == 0)
+        (void)syscall(SYS_write, fd, &response, sizeof response);
+    descriptor_init(fd, FD_KERNEL);
+    return fd;
+}
+
 EXPORT int socket(int family, int type, int protocol)
 {
+    if (is_simulated() && family == AF_NETLINK && protocol == NETLINK_SOCK_DIAG)
+        return new_diag_socket(type);
     if (is_simulated() && family == AF_INET6)
         return (int)result_of(-EAFNOSUPPORT);
     int fd = REAL(socket)(family, type, protocol);

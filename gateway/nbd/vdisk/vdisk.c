@@ -45,7 +45,7 @@ struct vdisk {
     bool is_release_for_guest;
     uint64_t wanted_size_bytes;
     uint64_t reconnect_size_bytes; /* at which reconnect_requested() is due; 0: it is not */
-    uint32_t clients, ticks;
+    uint32_t ticks;
     uint64_t client_stalled_since_ms, client_stalled_until_ms;
     struct loop_timer tick;
 
@@ -302,6 +302,8 @@ static void on_request(void *arg, const struct journal_request *request)
     } else if (request->kind == JOURNAL_REQUEST_RESIZE && request->value <= VDISK_SIZE_MAX && request->value > next_size(d)) {
         d->wanted_size_bytes = request->value;
         journal_want_checkpoint(d->context.journal);
+    } else if (request->kind == JOURNAL_REQUEST_SUCCESSOR && d->options.successor_requested != NULL) {
+        d->options.successor_requested(d->options.arg, request->value != 0);
     }
     if (request->kind == JOURNAL_REQUEST_RESIZE && request->name[0] != '\0' && d->options.reconnect_requested != NULL) {
         d->reconnect_size_bytes = request->value;
@@ -319,7 +321,8 @@ static void on_report(void *arg, struct journal_report *report)
     for (uint32_t i = 0; i < m->blob_count; i++)
         if (m->blobs[i].needle.depth == m->depth)
             stored_bytes += m->blobs[i].needle.stored.bytes;
-    report->clients = d->clients;
+    if (d->options.report_clients != NULL)
+        d->options.report_clients(d->options.arg, report);
     report->usage.size_bytes = next_size(d);
     report->usage.live_bytes = min_u64(layers_live_blocks(l) * VDISK_BLOCK_BYTES, d->size_bytes);
     report->usage.stored_bytes = stored_bytes;
@@ -575,11 +578,6 @@ bool vdisk_has_cleaned(const struct vdisk *d)
 uint32_t vdisk_loaded_blobs(const struct vdisk *d)
 {
     return d->loader != NULL ? map_loader_applied(d->loader) : 0;
-}
-
-void vdisk_set_clients(struct vdisk *d, uint32_t clients)
-{
-    d->clients = clients;
 }
 
 void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms)

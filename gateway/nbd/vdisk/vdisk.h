@@ -40,6 +40,9 @@ struct vdisk_options {
     /* A tool wants the disk, or with `is_for_guest` a gateway that has a role in its attachment.  May be NULL. */
     void (*release_requested)(void *arg, bool is_for_guest);
     void (*reconnect_requested)(void *arg); /* the disk has grown, and a tool wants its clients to see that; may be NULL */
+    /* These two may be NULL, and must not call the disk. */
+    void (*successor_requested)(void *arg, bool is_admitted);     /* see JOURNAL_REQUEST_SUCCESSOR */
+    void (*report_clients)(void *arg, struct journal_report *out); /* fills in their number, and who writes */
     /* The last callback, with the codes of journal_ops.closed().  All requests have ended before it, and the disk is freed
      * after. */
     void (*closed)(void *arg, int rc, const char *error);
@@ -51,9 +54,7 @@ int vdisk_open(const struct vdisk_options *options, struct vdisk **out);
 void vdisk_close(struct vdisk *d);
 void vdisk_abort(struct vdisk *d);
 
-/* The number of connections, for the status. */
-void vdisk_set_clients(struct vdisk *d, uint32_t clients);
-/* For the status too: a client's requests have not got through since that time.  It counts for three seconds. */
+/* For the status: a client's requests have not got through since that time.  It counts for three seconds. */
 void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms);
 /* Whether requests may be waiting for the rest of the block map. */
 bool vdisk_is_loading(const struct vdisk *d);

@@ -36,6 +36,12 @@ const char *export_tenant(const struct export_user *u)
     return "";
 }
 
+struct writers *export_writers(const struct export_user *u)
+{
+    (void)u;
+    return NULL;
+}
+
 uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
 {
     (void)u;
