@@ -8,8 +8,10 @@
 #include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_buckets.h"
 #include "cli/fs/user_access.h"
+#include "cli/journal/needles.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
+#include "cli/undo/wipe.h"
 #include "gateway/fs/base/format.h"
 #include "needle/label.h"
 #include "net/sys/clock.h"
@@ -26,6 +28,7 @@ struct command {
     const struct tool_options *o;
     struct fs_admin admin;
     uint64_t since_s;
+    struct wipe wipe;
     int status;
 
     /* Of the present target. */
@@ -495,7 +498,7 @@ static int purge_subvolume(void *arg, const Fs__Subvolume *s)
     if (rc != 0)
         return rc == ENOENT ? 0 : rc;
     printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
-           c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+           c->o->dry_run ? "would be purged" : "is purged");
     if (s->counters != NULL) {
         c->done += s->counters->files;
         c->bytes += s->counters->bytes;
@@ -540,7 +543,7 @@ static int purge_file_system(struct command *c, const Fs__Entry *entry, const Fs
     if (rc != 0)
         return rc;
     printf("The file system '%s' that was removed at %s %s.\n", entry->name, when.text,
-           c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+           c->o->dry_run ? "would be purged" : "is purged");
     warn_of_buckets(c, entry, 0);
     return 0;
 }
@@ -562,6 +565,9 @@ static int purge_target(struct command *c)
         else if (state == FS__STATE__REMOVED)
             rc = purge_file_system(c, entry, found->file_system);
         exists |= state == FS__STATE__ACTIVE || state == FS__STATE__REMOVED;
+        c->wipe.has_freed |= c->done != 0 || state == FS__STATE__REMOVED;
+        if (rc == 0)
+            wipe_await_deletes(&c->wipe, 0, partition_name(FS_SERVICE, entry->partition).text, shown(c, path_of(&c->target)).text);
     }
     return rc != 0 || exists ? rc
                              : fs_admin_fail(&c->admin, ENOENT, "there is no such file system, and none that was removed is kept");
@@ -634,6 +640,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     if (fs_admin_open(&c->admin, c->tool, c->o) != 0)
         return 1;
     announce_time(c);
+    wipe_begin(&c->wipe, c->o, &c->admin.client.admin, JOURNAL_KIND_FS);
     for (int i = 0; i < argc; i++) {
         (void)fs_address_parse(argv[i], &c->target);
         begin_target(c);
@@ -662,5 +669,8 @@ int tool_fs_undo(const struct tool_options *o, int argc, char **argv)
 
 int tool_fs_purge(const struct tool_options *o, int argc, char **argv)
 {
-    return run(&(struct command){.tool = "purge", .o = o}, argc, argv, purge_target);
+    struct command c = {.tool = "purge", .o = o};
+    int status = run(&c, argc, argv, purge_target);
+
+    return status | wipe_finish(&c.wipe);
 }

@@ -8,6 +8,7 @@
 #include "cli/nbd/open_disk.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_json.h"
+#include "cli/undo/wipe.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -113,6 +114,7 @@ struct command {
     bool is_quiet;               /* about a trash that it cannot list */
     struct trash_entry *entries; /* those of one disk are in the order of their checkpoints */
     uint32_t count, cap;
+    struct wipe wipe;
     int status;
 };
 
@@ -243,6 +245,12 @@ static void purge_disks(struct command *c, const char *name)
     }
     if (!c->o->dry_run && c->status == 0 && journal_admin_finish_removals(&c->admin) != 0)
         FAIL(c, "cannot finish an earlier removal: %s", c->admin.error);
+    c->wipe.has_freed |= c->count != 0;
+    for (uint32_t i = 0; i < c->count; i++)
+        if (i == 0 || c->entries[i].id != c->entries[i - 1].id)
+            wipe_await_deletes(&c->wipe, c->entries[i].id, NULL, c->entries[i].name);
+    if (c->count == 0 && name != NULL)
+        wipe_await_deletes(&c->wipe, 0, name, name);
 }
 
 /* ---- the commands ---- */
@@ -263,6 +271,7 @@ static int run(struct command *c, void (*act)(struct command *c, const char *nam
     if (journal_admin_open(&c->admin, c->tool, c->o->server, c->o->timeout_ms) != 0)
         return c->is_quiet ? 0 : tool_complain(c->tool, "%s", c->admin.error);
     c->admin.overrides_attachment = c->o->force;
+    wipe_begin(&c->wipe, c->o, &c->admin, JOURNAL_KIND_DISK);
     if (argc == 0)
         act(c, NULL);
     for (int i = 0; i < argc; i++)
@@ -284,5 +293,8 @@ int tool_disk_undo(const struct tool_options *o, int argc, char **argv)
 
 int tool_disk_purge(const struct tool_options *o, int argc, char **argv)
 {
-    return run(&(struct command){.tool = "purge", .o = o}, purge_disks, argc, argv);
+    struct command c = {.tool = "purge", .o = o};
+    int status = run(&c, purge_disks, argc, argv);
+
+    return status | (o->purge_all ? c.wipe.status : wipe_finish(&c.wipe)); /* with -all, the caller purges every volume */
 }

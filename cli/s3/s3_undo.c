@@ -6,11 +6,13 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/journal/needles.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/s3/withheld.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
+#include "cli/undo/wipe.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
@@ -22,11 +24,13 @@ struct command {
     struct partition_client client;
     struct arena arena; /* has the entries of the present target */
     uint64_t since_s;
+    struct wipe wipe;
     int status;
 
     /* Of the present target. */
     struct s3_address target;
     uint64_t done, failed, bytes;
+    uint64_t copied;       /* purged versions that shared their content */
     uint64_t retention_ms; /* of the trash; 0: unknown */
     bool existed, has_reported_lock;
 };
@@ -412,6 +416,7 @@ static int undo_target(struct command *c)
 
 static bool take_purged(struct command *c, const S3__Change *change)
 {
+    c->copied += change->error == S3_OK && change->has_copy;
     if (count_change(c, "purge", change, "its retention period or legal hold is still in force") && c->o->dry_run)
         printf("s3://%s/%s as written at %s would be purged.\n", c->target.bucket, shown(change->key).text,
                phrase_time(change->written_s).text);
@@ -432,6 +437,22 @@ static int purge_deleted_bucket(struct command *c, S3__DeletedBucket *deleted)
         printf("The bucket '%s' that was deleted at %s %s.\n", c->target.bucket, phrase_time(deleted->time_ms / 1000).text,
                c->o->dry_run ? "would be purged" : "is purged");
     return rc;
+}
+
+/* Buckets of one name may have been in different partitions. */
+static void await_deletes(struct command *c, const S3__BucketEntry *bucket, const S3__Result *list)
+{
+    const S3__BucketEntry *last = NULL;
+
+    c->wipe.has_freed |= c->done != 0;
+    for (size_t i = 0; i <= list->n_deleted_buckets; i++) {
+        const S3__BucketEntry *entry = i == 0 ? bucket : list->deleted_buckets[i - 1]->entry;
+
+        if (entry == NULL || (last != NULL && last->partition == entry->partition))
+            continue;
+        last = entry;
+        wipe_await_deletes(&c->wipe, 0, partition_name("s3", entry->partition).text, shown(c->target.url).text);
+    }
 }
 
 static int purge_target(struct command *c)
@@ -455,6 +476,10 @@ static int purge_target(struct command *c)
     printf("%s: %s with %s %s.%s\n", shown(t->url).text, phrase_count(c->done, "past version", "past versions").text,
            phrase_bytes(c->bytes).text, c->o->dry_run ? "would be purged" : "purged",
            c->existed ? " The object itself still exists: to remove it, delete all its versions and purge again." : "");
+    if (c->copied != 0)
+        printf("%s shared the content with a copy. That content stays for as long as the bucket or its trash has a copy.\n",
+               phrase_count(c->copied, "version", "versions").text);
+    await_deletes(c, bucket, list);
     if (c->done + c->failed != 0 || t->is_prefix || bucket == NULL)
         return 0;
     rc = call_purge(c, bucket, true, true, take_first);
@@ -483,9 +508,10 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
         return tool_complain(c->tool, "%s", c->client.admin.error);
     if (c->since_s != 0)
         tool_say(c->o, "Looking for what was deleted or overwritten since %s.\n", phrase_time(c->since_s).text);
+    wipe_begin(&c->wipe, o, &c->client.admin, JOURNAL_KIND_MAP);
     for (int i = 0; i < argc; i++) {
         (void)s3_address_parse(argv[i], o->is_prefix, &c->target);
-        c->done = c->failed = c->bytes = 0;
+        c->done = c->failed = c->bytes = c->copied = 0;
         c->existed = c->has_reported_lock = false;
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(argv[i]).text, c->client.admin.error);
@@ -507,5 +533,8 @@ int tool_s3_undo(const struct tool_options *o, int argc, char **argv)
 
 int tool_s3_purge(const struct tool_options *o, int argc, char **argv)
 {
-    return run(&(struct command){.tool = "purge", .o = o}, argc, argv, purge_target);
+    struct command c = {.tool = "purge", .o = o};
+    int status = run(&c, argc, argv, purge_target);
+
+    return status | wipe_finish(&c.wipe);
 }

@@ -7,12 +7,18 @@
 #include "cli/undo/undo.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/collection_role.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
+
+#define QUIET_SLACK_S 2u /* a restarted server knows the time of a write only to the second */
 
 struct purging {
     struct trash_client trash_client;
     struct fids chunks;
     bool at_chunks;
+    const struct purge_choice *choice;
+    uint32_t erased_count; /* of the volumes of that choice */
 };
 
 /* If a volume has no complete replica, a quarantined one may be all that is left of it. */
@@ -79,11 +85,17 @@ static void free_stale_replicas(struct trash_client *a, struct holdings volume)
             (void)trash_call(a, h, TRASH_SERVICE "Purge", (DfsPb__TrashRequest){0}, NULL, NULL, NULL);
 }
 
+static bool purge_whole(struct trash_client *a, struct holdings volume)
+{
+    if (is_complete_or_dropped(a, volume))
+        return purge_everywhere(a, volume, NULL);
+    TRASH_FAIL(a, "volume %u has no complete replica at present, and is left unchanged", volume.first->volume_id);
+    return false;
+}
+
 static void purge_volume(struct trash_client *a, struct holdings volume)
 {
-    if (!is_complete_or_dropped(a, volume))
-        TRASH_FAIL(a, "volume %u has no complete replica at present, and is left unchanged", volume.first->volume_id);
-    else if (purge_everywhere(a, volume, NULL))
+    if (purge_whole(a, volume))
         printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
@@ -162,6 +174,43 @@ static void purge_named(struct purging *p)
     else
         TRASH_FAIL(a, "the files that were named are not purged yet");
     free(p->chunks.v);
+}
+
+/* A vacuum may have left a clean replica, with the needles in the trash beside it. */
+static bool is_chosen(const struct purge_choice *choice, struct holdings volume)
+{
+    uint64_t within_s = (clock_mono_ms() - choice->since_ms) / 1000 + QUIET_SLACK_S;
+    bool has_changed = choice->since_ms == 0, has_dead = false, has_base = false;
+
+    HOLDINGS_EACH (h, volume) {
+        has_base |= collection_has_base(h->collection, choice->bases[0]) || collection_has_base(h->collection, choice->bases[1]);
+        has_changed |= h->served && h->quiet_s <= within_s;
+        has_dead |= !h->is_clean;
+    }
+    return has_base && has_changed && has_dead;
+}
+
+static void purge_if_chosen(struct trash_client *a, struct holdings volume)
+{
+    struct purging *p = CONTAINER_OF(a, struct purging, trash_client);
+
+    if (is_chosen(p->choice, volume))
+        p->erased_count += purge_whole(a, volume);
+}
+
+int purge_chosen_volumes(const struct tool_options *o, const struct purge_choice *choice)
+{
+    struct tool_options without_prefix = *o;
+    struct purging p = {.trash_client = {.tool = "purge", .o = &without_prefix}, .choice = choice};
+    struct trash_client *a = &p.trash_client;
+
+    without_prefix.is_prefix = false;
+    if (trash_client_open(a, 0, NULL, true))
+        (void)trash_each_chosen(a, purge_if_chosen);
+    if (p.erased_count != 0)
+        printf("The deleted content is erased from %s%s.\n", phrase_count(p.erased_count, "volume", "volumes").text,
+               a->status == 0 ? "" : " on the servers that responded");
+    return trash_client_close(a);
 }
 
 int tool_purge(const struct tool_options *o, int argc, char **argv)

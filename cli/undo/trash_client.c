@@ -229,6 +229,7 @@ static int add_holding(struct trash_client *a, const char *collection, struct ho
     if (!ARRAY_RESERVE(a->v, a->cap, a->count + 1))
         return DFS_ENOMEM;
     h.server = a->servers;
+    (void)snprintf(h.collection, sizeof h.collection, "%s", collection);
     h.chosen = a->o->collection[0] == '\0' || collection_name_is(bytes_str(a->o->collection), collection);
     a->v[a->count++] = h;
     return 0;
@@ -239,7 +240,7 @@ static int take_volume(void *a, const ProtobufCMessage *response)
     const DfsPb__TrashVolume *v = (const DfsPb__TrashVolume *)response;
 
     return add_holding(a, v->collection, (struct holding){.volume_id = v->id, .served = v->served, .member = v->member,
-                       .is_s3 = v->is_s3, .deletion_time_ns = v->deletion_time_ns,
+                       .is_s3 = v->is_s3, .deletion_time_ns = v->deletion_time_ns, .is_clean = v->is_clean, .quiet_s = v->quiet_s,
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
 }
 

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "cli/admin/tool_run.h"
+#include "needle/collection.h"
 #include "net/client/master_survey.h"
 #include "net/cluster/file_version.h"
 #include "net/pb/trash.pb-c.h"
@@ -21,11 +22,12 @@ struct trash_server {
 struct holding {
     const struct trash_server *server;
     uint32_t volume_id;
+    char collection[COLLECTION_NAME_MAX + 1];
     bool chosen; /* it belongs to -collection, or no collection was named */
-    bool served, member;
+    bool served, member, is_clean;
     bool is_s3;  /* its collection holds the content of S3 objects */
     bool legacy; /* served by a program without a trash */
-    uint64_t dropped_ns, newest_ns, digest, files, deletion_time_ns;
+    uint64_t dropped_ns, newest_ns, digest, files, deletion_time_ns, quiet_s;
     struct version_list versions; /* of the last trash_list_versions(), sorted */
 };
 

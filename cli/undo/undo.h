@@ -8,4 +8,13 @@
 int tool_undo(const struct tool_options *o, int argc, char **argv);
 int tool_purge(const struct tool_options *o, int argc, char **argv);
 
+/* Volumes of gateways that may have deleted needles. */
+struct purge_choice {
+    const char *bases[2]; /* these collections, and those that are derived from them; each may be "" */
+    uint64_t since_ms;    /* only volumes that have changed since this clock_mono_ms(); 0: all */
+};
+
+/* Erases the deleted needles of those volumes, and returns the exit status. */
+int purge_chosen_volumes(const struct tool_options *o, const struct purge_choice *choice);
+
 #endif

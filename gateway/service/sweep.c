@@ -274,6 +274,11 @@ void sweep_free(struct sweep *s)
     free(s);
 }
 
+bool sweep_is_in_pass(const struct sweep *s, uint32_t job)
+{
+    return s->jobs[job].is_in_pass;
+}
+
 uint64_t sweep_overdue_ms(const struct sweep *s, uint32_t job)
 {
     const struct job *j = &s->jobs[job];

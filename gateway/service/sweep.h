@@ -42,6 +42,8 @@ int sweep_new(const struct sweep_options *o, struct sweep **out);
 void sweep_stop(struct sweep *s);
 /* After all transactions have ended.  NULL is allowed. */
 void sweep_free(struct sweep *s);
+/* Whether the job has begun a pass and not ended it. */
+bool sweep_is_in_pass(const struct sweep *s, uint32_t job);
 /* How far the job's pass is behind, if that is an hour or more.  Otherwise 0. */
 uint64_t sweep_overdue_ms(const struct sweep *s, uint32_t job);
 

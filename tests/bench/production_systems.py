@@ -169,7 +169,7 @@ class Dfs(System):
     def disk_url(self):
         url = 'nbd://127.0.0.1/vm'
         self.command(self.dfs, 'nbd', 'create', 'vm', '-size=64g')
-        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway']))
+        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway', '-sharedDisks=vm']))
         self.wait('the disk', lambda: self.succeeds('nbdinfo', url))
         return url
 

@@ -33,7 +33,7 @@ class FullStore(contextlib.ExitStack):
         self.server.data = self.enter_context(small_disk(f'{STORE_MB}m'))
         self.enter_context(s).up(0)
         self.disks = Disks(o.dfs, s.masters)
-        self.gateway = self.enter_context(Gateway(o.dfs, s.masters, ['-lease=3s']).start())
+        self.gateway = self.enter_context(Gateway(o.dfs, s.masters, ['-lease=3s', '-sharedDisks=vm']).start())
         for name in ('old', 'vm'):
             self.disks.create(name, '1g')
         with self.gateway.attach('old') as old:

@@ -84,7 +84,7 @@ class SmallStore(Cluster):
         self.offered_bytes = self.free_bytes()
         self.nbd_socket = os.path.join(temp_dir('/tmp/dfs-'), 'nbd')
         if load is Disk:
-            self[0].options += ['-nbd', f'-nbd.unix={self.nbd_socket}']
+            self[0].options += ['-nbd', f'-nbd.unix={self.nbd_socket}', f'-nbd.sharedDisks={Disk.NAME}']  # see Disk.store()
 
     def __exit__(self, *_):
         super().__exit__()

@@ -24,7 +24,7 @@ from kit.wait import PATIENCE_S
 PACKAGES = ('busybox-static kmod netbase nfs-kernel-server nfs-common rpcbind libtirpc-common libwrap0 libnsl2 nbd-client libnl-3-200 '
             'libnl-genl-3-200 cryptsetup-bin libcryptsetup12 libdevmapper1.02.1 libargon2-1 libjson-c5 libpopt0 udev libkmod2')
 PROGRAMS = 'exportfs rpc.nfsd rpc.mountd rpcbind mount.nfs nbd-client cryptsetup mkfs.ext4 e2fsck resize2fs udevadm'
-MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb xfs loop mq-deadline'
+MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse tcp_diag nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb xfs loop mq-deadline'
 SHELL_PORT = 23
 GUEST_PATIENCE_S = 5 * PATIENCE_S
 COPY_LIBRARIES = '''
@@ -77,7 +77,7 @@ export PATH=/sbin:/usr/bin:/bin PATIENCE={GUEST_PATIENCE_S}
 mount -t proc none proc; mount -t sysfs none sys; mount -t devtmpfs none dev
 ln -s /run var/run; ln -s /proc/mounts etc/mtab
 printf 'root:x:0:0::/:\\n_rpc:x:100:100::/:\\n' >etc/passwd
-modprobe -a mq-deadline virtio_pci virtio_net virtio_blk fuse
+modprobe -a mq-deadline virtio_pci virtio_net virtio_blk fuse tcp_diag
 ip link set lo up; ip link set eth0 up; ip address add $address/24 dev eth0
 nc -ll -p {SHELL_PORT} -e sh &
 until netstat -ltn | grep -q ':{SHELL_PORT} '; do sleep 0.1; done

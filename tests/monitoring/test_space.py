@@ -56,6 +56,8 @@ def a_disk_fills(c):
             s3.set_versioning('history')
             for _ in range(3):
                 s3.put('history', 'key', data).must()
+            upload = s3.create_upload('photos', 'unfinished')
+            s3.put_part('photos', 'unfinished', upload, 1, data * 4).must()
             node.wait('a count', lambda: '3 S3 objects' in report(node)['Summary'])
             node.wait('figures that agree', lambda: figures_agree(node))
             c.equal('a nearly empty disk is fine', report(node)['Kinds'].get('space'), None)
@@ -85,8 +87,9 @@ def a_disk_fills(c):
         c.equal('new columns are the last',
                 [node.command(x, 'ls')[1].splitlines()[0].split()[-count:] for x, count in (('node', 2), ('disk', 4))],
                 [['PROBLEM', 'AVAILABLE'], ['USED', 'AVAILABLE', 'READS', 'FLUSHES']])
-        node.must('purge', 's3://photos')
-        node.wait('the garbage of the purge', lambda: report(node)['Capacity']['GarbageBytes'] >= 4 * MIB)
+        with node.client() as s3:
+            s3.delete('photos', 'unfinished', uploadId=upload).must()
+        node.wait('the garbage of the upload', lambda: report(node)['Capacity']['GarbageBytes'] >= 4 * MIB)
         commands = re.findall(r': dfs (.*)', '\n'.join(texts(said(node, 'A vacuum can free', 'To vacuum now'))))
         vacuum = next(x for x in commands if x.startswith('vacuum'))
         status, output = run([o.dfs, *shlex.split(vacuum), '-dryRun'])

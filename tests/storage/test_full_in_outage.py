@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB
 from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects
 from kit.room.layout import Shape, ShapedCluster, free_bytes
+from kit.system import run
 
 o = arguments(__doc__)
 EXPECTED_BACK_S, RESUME_S = 600, 120
@@ -91,7 +92,8 @@ def deletes_make_room_when_it_stays_away(c):
         time.sleep(lost_at + EXPECTED_BACK_S + 30 - time.monotonic())
         c.equal('an upload', objects.s3.put('data', 'new', NOISE[:MIB]).status, 507)
         c.equal('the deletes', {objects.s3.delete('data', str(unit)).status for unit in range(objects.units)}, {204})
-        s.must('purge', 's3://data')
+        status, said = run([o.dfs, 'purge', 's3://data', '-master=' + s.masters])
+        c.ok('a purge names the server on which the content stays', status == 1 and 'is offline' in said, said)
         time.sleep(RESUME_S)
         c.equal('bytes of new objects that do not fit', objects.append(8 * MIB), 0)
 

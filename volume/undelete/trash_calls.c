@@ -78,7 +78,7 @@ static uint64_t deletion_time_ns(struct rpc *c)
     return latest_ns > trash_time_ns + LIFETIME_STAMP_AHEAD_MAX_NS ? trash_time_ns : latest_ns;
 }
 
-static int send_kept(void *c, const struct trash_volume *v)
+static int send_files(struct rpc *c, const struct trash_volume *v, bool is_shard)
 {
     DfsPb__TrashVolume m = DFS_PB__TRASH_VOLUME__INIT;
 
@@ -88,9 +88,15 @@ static int send_kept(void *c, const struct trash_volume *v)
     m.newest_ns = v->newest_ns;
     m.digest = v->digest;
     m.files = v->files;
+    m.is_clean = is_shard;
     m.deletion_time_ns = deletion_time_ns(c);
     m.is_s3 = collection_holds_content(store_collection_role(deps_of(c)->store, v->collection));
     return rpc_send(c, &m.base);
+}
+
+static int send_kept(void *c, const struct trash_volume *v)
+{
+    return send_files(c, v, false);
 }
 
 static int send_unserved(struct rpc *c, uint32_t volume_id, const char *file_name)
@@ -114,7 +120,7 @@ static int send_all_shards(struct rpc *c)
 
         store_shard_collection(deps_of(c)->store, shards[i].place, v.collection);
         if (v.id != 0 && shards[i].state != SHARD_FILE_FOREIGN)
-            rc = send_kept(c, &v);
+            rc = send_files(c, &v, true);
     }
     free(shards);
     return rc;
@@ -144,6 +150,7 @@ static int run_volumes(struct rpc *c)
 {
     struct volume_info *all = NULL;
     uint32_t count = 0;
+    uint64_t now_s = clock_wall_s();
     int rc = store_snapshot(deps_of(c)->store, &all, &count);
 
     for (uint32_t i = 0; i < count && rc == 0; i++) {
@@ -154,6 +161,8 @@ static int run_volumes(struct rpc *c)
         m.id = all[i].id;
         m.collection = all[i].collection;
         m.served = true;
+        m.is_clean = all[i].delete_count == 0;
+        m.quiet_s = now_s - min_u64(now_s, all[i].last_modified_s);
         m.deletion_time_ns = deletion_time_ns(c);
         m.is_s3 = collection_holds_content(all[i].role);
         m.member = set.role != SET_OUTSIDE && set.role != SET_BACKFILLING;

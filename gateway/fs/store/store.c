@@ -535,6 +535,8 @@ static void report(void *holder, struct journal_report *out)
     out->accepts_plans = PREVIOUS_GATEWAY_CAN;
     if (h->report.subvolumes != 0)
         out->subvolumes = h->subvolumes;
+    out->common.is_freeing = sweep_is_in_pass(h->sweep, FS_JOB_GARBAGE) || sweep_is_in_pass(h->sweep, FS_JOB_REMOVAL) ||
+                             sweep_is_in_pass(h->sweep, FS_JOB_SUBVOLUMES);
     out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));
 }
 

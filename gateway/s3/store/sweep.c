@@ -94,5 +94,6 @@ void sweep_report(struct s3_holder *h, struct journal_report *report)
     report->s3.totals = h->sums.totals;
     report->s3.largest = h->sums.largest;
     report->s3.invalid_policies = h->sums.invalid_policies;
+    report->common.is_freeing = sweep_is_in_pass(h->sweep, SWEEP_GARBAGE);
     report->common.overdue_ms = max_u64(report->common.overdue_ms, sweep_overdue_ms(h->sweep, SWEEP_GARBAGE));
 }

@@ -697,11 +697,17 @@ static int purge_row(struct undo *u, struct bytes row, struct bytes value)
 {
     S3__Change change = S3__CHANGE__INIT;
     struct row_fields fields;
+    struct row_key k;
     S3__Trash *trash;
+    uint64_t references = 0;
     int rc = row_parse(row, &fields);
 
     if (rc != 0 || (rc = trash_decode(u->t, value, &trash)) != 0)
         return rc;
+    if (trash->object->body != 0 &&
+        (rc = s3_txn_get_number(u->t, row_of_pair(&k, ROW_REFERENCES, u->t->bucket_id, trash->object->body), &references)) != 0)
+        return rc;
+    change.has_copy = references > 1;
     if (version_is_locked(u->t, trash->object, false))
         rc = S3_ACCESS_DENIED;
     else if (!u->is_dry)

@@ -46,7 +46,7 @@ FILES = {
 /busybox mkdir -p bin proc dev root
 /busybox --install -s bin
 mount -t proc none proc; mount -t devtmpfs none dev
-modprobe -a mq-deadline virtio_pci virtio_net virtio_blk ext4
+modprobe -a mq-deadline virtio_pci virtio_net virtio_blk ext4 tcp_diag
 mount -t ext4 /dev/vda root
 echo "address=$address" >root/etc/address
 exec switch_root root /lib/systemd/systemd --show-status=error

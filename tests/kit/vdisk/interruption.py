@@ -27,7 +27,8 @@ def run_through_proxy(dfs, master, words, must_kill):
                     threading.Thread(target=relay, args=direction, daemon=True).start()
 
     with socket.create_server(('127.0.0.1', 0)) as listener:
-        process = subprocess.Popen([dfs, *words, f'-master=127.0.0.1:{listener.getsockname()[1]}'], stdout=subprocess.DEVNULL)
+        address = f'127.0.0.1:{listener.getsockname()[1]}.{master.grpc}'  # gRPC bypasses the proxy
+        process = subprocess.Popen([dfs, *words, f'-master={address}'], stdout=subprocess.DEVNULL)
         threading.Thread(target=serve, daemon=True).start()
         status = process.wait(PATIENCE_S)
         listener.shutdown(socket.SHUT_RDWR)
