@@ -93,7 +93,7 @@ static void on_sweep(void *arg)
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
     server_clocks_vote(m->controller);
     policies_sweep(&m->policies);
-    default_replication_sweep(&m->policies);
+    default_replication_update(&m->policies);
     auto_raise_sweep(&m->policies);
     unseen_volumes_sweep(&m->lookups);
     heartbeat_sweep(&m->heartbeats);

@@ -304,6 +304,7 @@ static int wait_for_growth(struct assign *a)
     int rc;
 
     a->assigner->self->counts[COUNT_PICK_FAILED]++;
+    default_replication_update(a->assigner->policies);
     if (volumes_may_come(a->assigner, a->layout))
         return wait_for(a, ASSIGN_NEEDS_SERVERS);
     if (a->rounds > 0 && volume_growth_made(a->layout) == 0 && trouble[0] != '\0')

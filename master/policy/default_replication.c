@@ -113,7 +113,7 @@ static void choose(struct policies *policies)
     propose(policies, raft_cluster_fsm(policies->raft)->ids.max_volume_id > 0 ? REPLICATION_RAISING : REPLICATION_CHOSEN, value);
 }
 
-void default_replication_sweep(struct policies *policies)
+void default_replication_update(struct policies *policies)
 {
     const struct fsm *state = raft_cluster_fsm(policies->raft);
 

@@ -16,8 +16,8 @@ enum replication_stage default_replication_stage(const struct policies *policies
 struct replica_placement default_replication_that_fits(struct policies *policies, unsigned replicas, uint32_t *hosts);
 /* Whether a new volume should wait, because the default is about to change. */
 bool default_replication_is_imminent(const struct policies *policies);
-/* On the leader, chooses the value if that is due.  Call it every MASTER_SWEEP_MS. */
-void default_replication_sweep(struct policies *policies);
+/* On the leader, chooses the value if that is due.  Call it every MASTER_SWEEP_MS, and before a growth. */
+void default_replication_update(struct policies *policies);
 /* Reports, in the stage REPLICATION_RAISING, that all data has the chosen replication. */
 void default_replication_end_raise(struct policies *policies);
 
