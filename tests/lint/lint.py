@@ -186,7 +186,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/fs': {'cli/admin', 'cli/files/kept_file.h', 'cli/journal', 'cli/notify.h', 'cli/s3/holder_call.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
     'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_json.h',
-                'cli/fs/fs_key_file.h', 'cli/journal/plan_option.h', 'cli/journal/disk_removal.h'},
+                'cli/fs/fs_key_file.h', 'cli/journal/plan_option.h', 'cli/journal/disk_removal.h', 'cli/undo/wipe.h'},
     'cli/nbd/attach': {'cli/admin', 'cli/fs/fs_key_file.h', 'cli/fs/known_gateways.h', 'cli/fs/mount_process.h', 'cli/nbd/disk_undo.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
                     'cli/backup/backup_pins.h', 'cli/backup/tenants.h', 'cli/undo/since.h'},
@@ -195,7 +195,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/s3': {'cli/admin', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
                'cli/fs/unfinished_clone.h'},
     'cli/s3/import': {'cli/admin', 'cli/journal', 'cli/s3'},
-    'cli/undo': {'cli/admin'},
+    'cli/undo': {'cli/admin', 'cli/journal/journal_admin.h'},
 }
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.
 NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'isa-l/crc.h', 'isa-l.h', 'limits.h', 'nmmintrin.h',
@@ -249,6 +249,7 @@ DOORS = {
     'net/sys/own_fault.c': (['close', 'mmap', 'munmap'], 'eventfds and memory without a file, to see whether there are any'),
     'net/sys/cgroup.c': (['fopen'], '/proc and /sys'),
     'net/sys/process.c': (['fopen', 'stat', 'opendir', 'readdir'], '/proc'),
+    'net/sys/peer_user.c': (['socket', 'send', 'recv', 'close'], 'a query of sock_diag'),
     'net/sys/rand.c': (RANDOM_CALLS, 'the source of randomness'),
     'net/sys/sock.c': ([*SOCKET_CALLS, 'close', 'pread', 'lstat', 'unlink', 'chmod'],
                        'sockets, files that sendfile() cannot take, and the file of a Unix socket'),
