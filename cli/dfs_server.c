@@ -506,14 +506,17 @@ static void examine_own_name(const struct config *c, bool with_volume)
         own_name_examine(o->ip, o->ip_bind[0] != '\0' ? o->ip_bind : o->ip, server);
 }
 
-/* A daemon connects from the address at which the other servers reach it.  As in SeaweedFS, a name leaves that to the routes. */
+/* Only a numeric -ip.bind overrides the routes.  -ip alone does not, and neither do the options of a separate gateway, because they
+ * may name a network for clients, to which the other nodes have no route. */
 static void choose_source_address(const struct config *c)
 {
     const char *host = own_address_of_cluster_ports(c);
     struct sockaddr_storage source;
     socklen_t len;
 
-    if (c->cmd != CMD_NBD && !addr_text_is_any(host) && !addr_text_is_loopback(host) && addr_numeric(host, 0, &source, &len) == 0)
+    if (command_is_gateway(c->cmd) || c->common.ip_bind[0] == '\0' || addr_text_is_any(c->common.ip_bind))
+        return;
+    if (!addr_text_is_any(host) && !addr_text_is_loopback(host) && addr_numeric(host, 0, &source, &len) == 0)
         sock_set_source(&source, len);
 }
 

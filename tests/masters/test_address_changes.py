@@ -170,6 +170,15 @@ def a_server_connects_from_its_own_address(c, *options):
         c.equal('it joins, although the master cannot reach its first one', list(nodes_of(f'{a.host}:9333')), [f'{second}:8080'])
 
 
+def the_routes_choose_without_ip_bind(c):
+    a, b, second = machine(), machine(), new_host()
+    sh(*b.wrap, 'ip', 'address', 'add', second + '/24', 'dev', 'eth0')
+    with daemon(a, 'master', f'-ip={a.host}'), daemon(b, 'volume', f'-master={a.host}:9333', f'-ip={second}'):
+        upload(f'{a.host}:9333')
+        lines = run([*b.wrap, 'ss', '-Htn', 'dst', f'{a.host}:19333'])[1].splitlines()
+        c.equal('it connects from its first address', {x.split()[3].split(':')[0] for x in lines}, {b.host})
+
+
 def masters_find_themselves_in_the_peer_list(c):
     machines = {f'listed-{i}': machine() for i in range(3)}
     peers = ','.join(f'{name}:9333' for name in machines)
@@ -351,8 +360,8 @@ with network:
         *((case, x) for case in (a_wildcard_covers_both_families, a_kernel_without_ipv6) for x in ('0.0.0.0', '::')),
         *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
-        (a_server_connects_from_its_own_address, '-ip={}'), (a_server_connects_from_its_own_address, '-ip.bind={}'),
-        (a_server_connects_from_its_own_address, '-ip.bind=0.0.0.0', '-ip.bind.cluster={}'),
+        (a_server_connects_from_its_own_address, '-ip={0}', '-ip.bind={0}'), (a_server_connects_from_its_own_address, '-ip.bind={}'),
+        the_routes_choose_without_ip_bind,
         *((an_upgrade_without_ip, x) for x in LAYOUTS),
         only_loopback_clients_may_write, without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
