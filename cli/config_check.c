@@ -10,6 +10,7 @@
 
 #include "cli/config_meaning.h"
 #include "cli/found_dirs.h"
+#include "cli/protection_record.h"
 #include "cli/reload_socket.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
@@ -180,14 +181,32 @@ static int check_found_dirs(const struct config *c, const struct found_dirs *fou
     return rc;
 }
 
-/* It looks for the directories as a start does. */
-static int check_directories(const struct config *c)
+/* A running daemon keeps its protection, so this must not fail the check that precedes each reload of a service. */
+static void note_lost_protection(const struct found_dirs *found)
+{
+    char why[PROTECTION_WHY_MAX];
+
+    for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
+        bool is_of_master = w == found_dirs_of(found, CMD_MASTER);
+
+        if ((is_of_master || wanted_dir_holds_volumes(w)) && can_be_read(w) &&
+            protection_record_objects(w->path, is_of_master ? CMD_MASTER : CMD_VOLUME, why)) {
+            config_error(NULL, NULL, "note: dfs would not start: %s", why);
+            return;
+        }
+    }
+}
+
+/* It looks for the directories as a start does.  `has_security`: the security settings were valid, and are in effect. */
+static int check_directories(const struct config *c, bool has_security)
 {
     struct found_dirs *found;
 
     if (found_dirs_new(c, NULL, &found) != 0)
         return config_error(NULL, NULL, "out of memory");
     int rc = check_found_dirs(c, found);
+    if (has_security && !c->common.accepts_weaker_security)
+        note_lost_protection(found);
     found_dirs_free(found);
     return rc;
 }
@@ -316,8 +335,9 @@ int config_check(struct config *c, int argc, char **argv)
     if (c->ini_path != NULL && strcmp(c->ini_path, INI_OF_SERVICE) == 0 && config_origin(c, "service", SHARED)->value == NULL)
         rc |= option_set(c, cmd, "service", "true", "as in the systemd units");
     rc |= config_finish(c, cmd);
-    rc |= security_start(c, cmd);
-    rc |= check_directories(c);
+    int security_rc = security_start(c, cmd);
+    rc |= security_rc;
+    rc |= check_directories(c, security_rc == 0);
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);
     rc |= check_ports(c);

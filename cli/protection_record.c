@@ -26,8 +26,8 @@ enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOL
 #define OF_MASTER       (BIT(CLUSTER_KEY) | BIT(GRPC_MASTER) | BIT(HTTPS_MASTER))
 
 /* These names are stored. */
-static const char *const names[DAMAGED] = {
-    "cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume", "https.volume", "grpc.master", "https.master"};
+static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume",
+                                           "https.volume",     "grpc.master",     "https.master"};
 
 static unsigned concerning(enum command_id part)
 {
@@ -98,18 +98,29 @@ static size_t list_names(unsigned all, const char *separator, char out[RECORD_BY
     return n;
 }
 
-bool protection_record_admits(const char *dir, enum command_id part)
+bool protection_record_objects(const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
 {
     char path[PATH_MAX], list[RECORD_BYTES_MAX];
     unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
 
     if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || present(true) != 0))
-        return true;
+        return false;
     list_names(lacking, ", ", list);
-    log_error("directory '%s' has been protected by %s, which the security settings now lack. Restore security.toml, or name it "
-              "with -security. To turn that protection off, start once with -acceptWeakerSecurity",
-              dir, lacking != 0 ? list : "keys or TLS");
-    return false;
+    snprintf(why, PROTECTION_WHY_MAX,
+             "directory '%.500s' has been protected by %s, which the security settings now lack. Restore security.toml, or name "
+             "it with -security. To turn that protection off, start once with -acceptWeakerSecurity",
+             dir, lacking != 0 ? list : "keys or TLS");
+    return true;
+}
+
+bool protection_record_admits(const char *dir, enum command_id part)
+{
+    char why[PROTECTION_WHY_MAX];
+    bool objects = protection_record_objects(dir, part, why);
+
+    if (objects)
+        log_error("%s", why);
+    return !objects;
 }
 
 void protection_record_update(const char *dir, enum command_id part, bool forgets)

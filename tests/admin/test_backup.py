@@ -270,7 +270,7 @@ def with_keys_and_tls(c):
     with open(site.path('security.toml'), 'a') as f:
         f.write(pathlib.Path(keys, 'security.toml').read_text())
     shutil.copy(keys + '/cluster.key', site.directory)
-    for cwd, start in ((site.directory, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data]))):
+    for cwd, start in ((site.directory, site.server), (keys, lambda: Server(o.dfs, keys, ['-dir=' + server.data, '-acceptWeakerSecurity']))):
         s = start()
         command = [o.dfs, 'backup', '-verify', '-master=' + s.full, directory]
         wait_for('a backup', lambda command=command, cwd=cwd: (r := run(command, cwd=cwd))[0] == 0 and ' 0 volumes' not in r[1])

@@ -282,7 +282,7 @@ def s3(c):
     for node in nodes:  # the page assumes a cluster without keys, TLS or the gateway of dfs
         node.type(f'systemctl stop dfs-nbd dfs-server; rm /etc/dfs/security.toml; sed -i "/^\\(s3\\|fs\\) = true/d" {INI}')
     for node in nodes:
-        node.type('systemctl start dfs-server')
+        node.type(f'sed -i "/^.common.$/a acceptWeakerSecurity = true" {INI}; systemctl start dfs-server')
     trust.clear()
     wait_for('a write', lambda: write(first, b'plain'))
     shutil.copy(WEED, first.path('/usr/local/bin/weed'))

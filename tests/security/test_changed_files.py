@@ -113,6 +113,9 @@ def a_protected_directory_does_not_open(c):
         c.equal('without its file', exit_status(s[0], [NO_FILE]), 2)
         said = s[0].last_log_text()
         c.ok('the log names the cause and the way out', 'jwt.signing.key' in said and ACCEPT in said, said)
+        checked = [run([o.dfs, 'config', 'check', f'-dir={s[0].data}', *x]) for x in ([NO_FILE], [NO_FILE, ACCEPT], [keys.option])]
+        c.equal('the check predicts it, in a note', [(status, 'would not start' in text) for status, text in checked],
+                [(0, True), (0, False), (0, False)])
         for section in 'cluster', 'jwt.signing', 'jwt.signing.read':
             write_private(keys.toml, whole.replace(f'[{section}]', f'[x{section}]'))
             c.equal(f'without the section {section}', exit_status(s[0], [keys.option]), 2)
