@@ -16,7 +16,7 @@
 #include "net/sys/thread.h"
 #include "net/tls/renewal.h"
 
-#define PERIOD_MS 1000u
+#define PERIOD_MS        1000u
 /* Files that are being copied may not fit together for so long. */
 #define PATIENCE_PERIODS 5u
 

@@ -44,7 +44,7 @@ def of_a_new_collection(s, name):
 
 def separate_servers(places, options=()):
     """A master, and a volume server for each (rack, last byte of the host)."""
-    s = ReplicaCluster(o.dfs, 1, 0, options)
+    s = ReplicaCluster(o.dfs, 1, 0, ['-defaultReplication=auto', *options])
     for rack, host in places:
         s.add_server(rack, f'127.0.0.{host}')
     return s
@@ -128,7 +128,7 @@ def small_disks_do_not_count(c):
 def found_volumes_keep_their_replication(c):
     with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)], ['-defaultReplication=000']).up() as s:
         fid = store(s)
-        s[0].wipe().options.remove('-defaultReplication=000')
+        s[0].wipe().options.append('-defaultReplication=auto')
         s.up()
         c.ok('the old volume', s.holds(lambda: replication_of(s, fid) == '000', SETTLE_S))
         c.equal('a new one', of_a_new_collection(s, 'new'), '000')

@@ -27,8 +27,8 @@ SERVER_OPTIONS = ['-max=50', '-zeroAheadMB=0', '-minFreeSpace=0', '-pulseSeconds
 class Cluster:
     """`nodes` are the masters, each a `dfs master` or a `dfs server`; they have one another as peers unless there is only one.
     `volume_nodes` are the separate volume servers.  `extras` are processes that the cluster neither starts nor supervises.  Nothing runs
-    before start() or up().  Leaving a `with` block kills whatever still runs.  Several `dfs server` keep one replica unless the options say
-    otherwise, so that a test knows which of them lack a volume."""
+    before start() or up().  Leaving a `with` block kills whatever still runs.  Several `dfs server`, and separate masters, keep one replica
+    unless the options say otherwise, so that a test knows which servers lack a volume, and no third host raises its replication."""
 
     def __init__(self, dfs, count=3, kind='master', options=(), env=None, server_options=()):
         if kind == 'server' and count != 1 and not any('defaultReplication' in option for option in options):
@@ -53,7 +53,10 @@ class Cluster:
     def add(self, host='127.0.0.1', kind=None):
         """Adds a master and does not start it.  Every node gets the longer peer list at its next start."""
         self.made += 1
-        return self.enlist(self.nodes, Node(self.dfs, f'n{self.made}', kind or self.kind, self.options, self.env, host))
+        kind, options = kind or self.kind, self.options
+        if kind == 'master':  # the last of repeated options wins
+            options = ['-defaultReplication=000', *(x.replace('-master.defaultReplication', '-defaultReplication') for x in options)]
+        return self.enlist(self.nodes, Node(self.dfs, f'n{self.made}', kind, options, self.env, host))
 
     def add_server(self, place='r1', host='127.0.0.1'):
         """Adds a volume server and does not start it.  `place` is a rack such as 'r1' or 'dc2/r1'."""

@@ -205,7 +205,7 @@ class MasterNemesis(Nemesis):
         self.spares = self.spares or [self.network.add(g, 'master') for _ in range(2)]
         g.write_lists()
         for n in self.spares:
-            n.options = []
+            n.options = ['-defaultReplication=000']
         g.start().settled()
         leader.kill()
         a.kill()
