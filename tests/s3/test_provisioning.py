@@ -11,10 +11,12 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.manual import commands
+from kit.release import released_program
 from kit.s3.client import ADMIN, Key, document
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
 from kit.s3.sts import allow, arn, assume, deny, policy, sts
 from kit.system import run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 EXAMPLE = commands('docs/s3.md', 'Provision keys and buckets')
@@ -152,6 +154,8 @@ def access_ends_with_its_declaration(c):
             c.ok(f'{" ".join(words)} is rejected, with the name of the file', status == 1 and f'declared in {path}' in said, said)
         start('; nothing\n')
         c.equal('an empty file and absent variables end nothing', readers(), {*names, *buckets})
+        start('', MINIO_DEFAULT_BUCKETS='abc,site,minio:download')
+        c.equal('nor does that file if a variable names its buckets too', readers(), {*names, *buckets})
 
         s.must('s3', 'allow', 'raised', 'abc', 'write')
         s.must('s3', 'key', 'set', 'stopped', '-disabled')
@@ -173,6 +177,44 @@ def access_ends_with_its_declaration(c):
         s.must('s3', 'key', 'remove', 'other')
 
 
+def a_rolling_change_leaves_no_access(c):
+    """The gateway with the old declarations succeeds with one only after the other has ended it."""
+    def declaring(text):
+        return S3Gateway(o.dfs, s.masters, env={'DFS_S3_PROVISION_TEXT': '[bucket abc]\n' + text})
+
+    def is_recorded():
+        s.must('s3', 'allow', 'late', 'abc', 'read')
+        return s.command('s3', 'allow', 'late', 'abc', 'none')[0] == 1
+
+    with S3Server(o.dfs).up() as s:
+        late = s.client(Key(s.new_key('obstacle').id, 'x'))
+        with declaring(f'[key late]\nid = {late.key.id}\nsecret = x\nread = abc\n').up() as old:
+            with declaring('[key new]\nsecret = x\nread = abc\n').up():
+                s.must('s3', 'key', 'remove', 'obstacle')
+                s.wait('the retry', lambda: late.get('abc').status == 200)
+                s.wait('its record', is_recorded)
+                c.equal('which has ended nothing', s.client(Key('new', 'x')).get('abc').status, 200)
+            old.end()
+        with declaring('[key new]\nsecret = x\nread = abc\n').up() as new:
+            c.equal('its restart ends the access', new.client(late.key).get('abc').code, 'InvalidAccessKeyId')
+
+
+def a_holder_of_the_last_release_keeps_no_finding(c):
+    """The withdrawal waits for its upgrade, which waits for a good status."""
+    def has_finding():
+        return any(f['Kind'] == 's3_provision' for f in s.ask_leader('/cluster/health').get('Findings', []))
+
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(released_program(), s.masters, ['-partitions=2']).up() as old:
+        declared = f'[key late]\nid = {old.new_key("obstacle").id}\nsecret = x\n'
+        with S3Gateway(o.dfs, s.masters, env={'DFS_S3_PROVISION_TEXT': declared}).up() as new:
+            for n in range(4):  # only a holder reports
+                new.client().create_bucket(f'bucket{n}')
+            s.wait('the finding', has_finding)
+            old.must('s3', 'key', 'remove', 'obstacle')
+            c.ok('it ends with its cause', eventually(lambda: not has_finding()))
+
+
 checks = Checks()
-run_cases(checks, [mistakes_end_the_start, declarations_are_applied, access_ends_with_its_declaration], 2)
+run_cases(checks, [mistakes_end_the_start, declarations_are_applied, access_ends_with_its_declaration, a_rolling_change_leaves_no_access,
+                   a_holder_of_the_last_release_keeps_no_finding], 2)
 checks.done()

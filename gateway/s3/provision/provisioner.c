@@ -27,6 +27,7 @@ void provision_report(struct provisioner *p, const char *why)
 {
     struct s3_gateway *g = p->gateway;
 
+    p->has_reported = true;
     if (provision_passes_report(&p->passes, p->where, why))
         snprintf(g->unprovisioned, sizeof g->unprovisioned, "%s: %.*s", p->passes.subject,
                  (int)(sizeof g->unprovisioned - PROVISION_SUBJECT_MAX - sizeof ": "), why);
@@ -84,21 +85,32 @@ static void apply_declaration(struct provisioner *p, const struct s3_declaration
     describe(d, p->passes.subject);
     if (procedures[d->kind](p) != 0)
         provision_report(p, p->error);
+    p->has_given |= p->passes.has_changed && !p->passes.has_failed;
 }
 
 /* A holder of the previous release is waited for in silence, because an upgrade goes on only while the status is good. */
-static void withdraw(struct provisioner *p)
+static void compare_with_records(struct provisioner *p, int (*step)(struct provisioner *p))
 {
     p->item = NULL;
     p->where = p->passes.where = p->declared->items[0].where;
     snprintf(p->passes.subject, sizeof p->passes.subject, "the end of earlier declarations");
-    int rc = provision_withdraw(p);
+    int rc = step(p);
 
     p->passes.has_changed = false; /* it logs its own changes */
     if (rc == S3_NOT_IMPLEMENTED)
         p->passes.has_failed = true;
     else if (rc != 0)
         provision_report(p, p->error);
+}
+
+/* A gateway with other declarations may have ended a record before this one gave its access, which would then never end.  The step
+ * stays pending for as long as any other. */
+static void record_given_access(struct provisioner *p)
+{
+    if (p->has_given)
+        compare_with_records(p, provision_record_missing);
+    p->has_given &= p->passes.has_failed;
+    p->passes.has_failed |= p->passes.pending > 1;
 }
 
 /* The withdrawal is the first step, so that a new secret never has a right that is no longer declared. */
@@ -110,9 +122,11 @@ static void apply(struct provision_passes *passes, uint32_t index)
     p->caller.send = send_call;
     p->caller.arg = p;
     if (index == 0)
-        withdraw(p);
-    else
+        compare_with_records(p, provision_withdraw);
+    else if (index <= p->declared->count)
         apply_declaration(p, &p->declared->items[index - 1]);
+    else
+        record_given_access(p);
     arena_release(&p->arena);
 }
 
@@ -122,8 +136,9 @@ static void on_pass_ended(struct provision_passes *passes)
 
     let_serve(p);
     p->pauses = 0;
-    if (passes->pending == 0)
+    if (!p->has_reported) /* a step may still be waiting in silence */
         p->gateway->unprovisioned[0] = '\0';
+    p->has_reported = false;
 }
 
 int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared, void (*may_serve)(void *arg), void *arg,
@@ -139,7 +154,7 @@ int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared
     p->arg = arg;
     p->passes.apply = apply;
     p->passes.on_pass_ended = on_pass_ended;
-    int rc = provision_passes_init(&p->passes, g->loop, declared->count != 0 ? declared->count + 1 : 0);
+    int rc = provision_passes_init(&p->passes, g->loop, declared->count != 0 ? declared->count + 2 : 0);
 
     if (rc != 0) {
         free(p);

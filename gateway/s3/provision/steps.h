@@ -13,10 +13,12 @@ struct provisioner {
     void (*may_serve)(void *arg); /* NULL once it has been called */
     void *arg;
     struct provision_passes passes;
-    uint32_t pauses; /* of this pass, so that a missing gateway delays the start only once */
+    uint32_t pauses;   /* of this pass, so that a missing gateway delays the start only once */
+    bool has_given;    /* a declaration has changed something since the records were last compared */
+    bool has_reported; /* a failure, in this pass */
 
     /* The present declaration. */
-    const struct s3_declaration *item; /* NULL during the withdrawal */
+    const struct s3_declaration *item; /* NULL in the steps of withdrawal.c */
     const char *where;                 /* the line that a failure is reported for */
     struct s3_caller caller;
     struct arena arena;
@@ -38,6 +40,8 @@ int provision_bind(struct provisioner *p, const S3__BucketEntry *entry, S3__Bind
 /* withdrawal.c.  Ends the access that is no longer declared, and records that which is.  S3_NOT_IMPLEMENTED: the first partition's
  * holder is of release 0.8.0. */
 int provision_withdraw(struct provisioner *p);
+/* Only stores the records that the cluster lacks, with the same error. */
+int provision_record_missing(struct provisioner *p);
 
 /* One for each kind of declaration: keys.c has three of them, and buckets.c the last. */
 int provision_key(struct provisioner *p);

@@ -93,6 +93,21 @@ static S3__Declared *record_of(struct arena *a, const struct s3_declaration *d, 
     return record;
 }
 
+static bool declares_any(const struct s3_declarations *all, S3__Declared__Source source)
+{
+    for (uint32_t i = 0; i < all->count; i++)
+        if (all->items[i].source == source)
+            return true;
+    return false;
+}
+
+/* MinIO's variable may name a bucket that another source declares too.  If that source is absent, its record must stay. */
+static bool outlasts(const struct s3_declarations *all, const S3__Declared *earlier, const S3__Declared *record)
+{
+    return record->source == S3__DECLARED__SOURCE__MINIO_VARIABLE && (earlier->is_public || earlier->n_policy_crcs != 0) &&
+           !declares_any(all, earlier->source);
+}
+
 static int list_wanted(struct provisioner *p, struct records stored, struct records *out)
 {
     out->v = arena_array(&p->arena, p->declared->count, sizeof(S3__Declared *));
@@ -100,6 +115,12 @@ static int list_wanted(struct provisioner *p, struct records stored, struct reco
         out->v[out->count] = record_of(&p->arena, &p->declared->items[out->count], stored);
     if (p->arena.failed)
         return error_line_take(p->error, DFS_ENOMEM, NULL);
+    for (size_t i = 0; i < out->count; i++) {
+        S3__Declared *earlier = find(stored, out->v[i]);
+
+        if (earlier != NULL && outlasts(p->declared, earlier, out->v[i]))
+            out->v[i] = earlier;
+    }
     qsort(out->v, out->count, sizeof(S3__Declared *), compare_records);
     return 0;
 }
@@ -181,17 +202,20 @@ static int end_access(struct s3_caller c, S3__Declared *record, const S3__Declar
     return rc;
 }
 
-static bool declares_any(const struct s3_declarations *all, S3__Declared__Source source)
-{
-    for (uint32_t i = 0; i < all->count; i++)
-        if (all->items[i].source == source)
-            return true;
-    return false;
-}
-
 /* ---- both ---- */
 
-static int store_changed(struct provisioner *p, struct records stored, struct records wanted)
+static int list_both(struct provisioner *p, struct records *stored, struct records *wanted)
+{
+    S3__Result *result = NULL;
+    int rc = s3_caller_call(p->caller, NULL, S3_CALL(LIST_DECLARED, list_declared, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+    if (rc != 0)
+        return rc;
+    *stored = (struct records){result->declared, result->n_declared};
+    return list_wanted(p, *stored, wanted);
+}
+
+static int store_wanted(struct provisioner *p, struct records stored, struct records wanted, bool replaces)
 {
     S3__Declared *batch[RECORDS_PER_CALL];
     S3__Declarations put = S3__DECLARATIONS__INIT;
@@ -201,7 +225,7 @@ static int store_changed(struct provisioner *p, struct records stored, struct re
     for (size_t i = 0; i < wanted.count && rc == 0; i++) {
         const S3__Declared *earlier = find(stored, wanted.v[i]);
 
-        if (earlier == NULL || !s3_is_same_message(&p->arena, &earlier->base, &wanted.v[i]->base))
+        if (earlier == NULL || (replaces && !s3_is_same_message(&p->arena, &earlier->base, &wanted.v[i]->base)))
             batch[put.n_items++] = wanted.v[i];
         if (put.n_items == RECORDS_PER_CALL || (put.n_items != 0 && i + 1 == wanted.count)) {
             rc = s3_caller_call(p->caller, NULL, S3_CALL(PUT_DECLARED, put_declared, &put), NULL);
@@ -214,20 +238,22 @@ static int store_changed(struct provisioner *p, struct records stored, struct re
 /* The records of buckets are the first in the list.  They are taken last, because other partitions may be unavailable. */
 int provision_withdraw(struct provisioner *p)
 {
-    S3__Result *result = NULL;
-    struct records wanted;
-    int rc = s3_caller_call(p->caller, NULL, S3_CALL(LIST_DECLARED, list_declared, &(S3__Empty)S3__EMPTY__INIT), &result);
+    struct records stored = {0}, wanted = {0};
+    int rc = list_both(p, &stored, &wanted);
 
-    if (rc != 0)
-        return rc;
-    const struct records stored = {result->declared, result->n_declared};
-
-    rc = list_wanted(p, stored, &wanted);
     for (size_t i = stored.count; i-- > 0 && rc == 0;) {
         const S3__Declared *successor = find(wanted, stored.v[i]);
 
         if (successor != NULL || declares_any(p->declared, stored.v[i]->source))
             rc = end_access(p->caller, stored.v[i], successor);
     }
-    return rc != 0 ? rc : store_changed(p, stored, wanted);
+    return rc != 0 ? rc : store_wanted(p, stored, wanted, true);
+}
+
+int provision_record_missing(struct provisioner *p)
+{
+    struct records stored = {0}, wanted = {0};
+    int rc = list_both(p, &stored, &wanted);
+
+    return rc != 0 ? rc : store_wanted(p, stored, wanted, false);
 }
