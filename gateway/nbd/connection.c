@@ -617,16 +617,18 @@ static bool is_within_limit(struct connection *c, const struct nbd_request *wire
     return wait_ms == 0;
 }
 
-static uint32_t probe_client(struct writer *w)
+/* While the connection is not read, its close may be queued behind its requests, so a response of the host proves nothing. */
+static uint64_t probe_client(struct writer *w)
 {
     struct connection *c = CONTAINER_OF(w, struct connection, writer);
+    uint64_t paused_ms = c->paused_since_ns != 0 ? (clock_mono_ns() - c->paused_since_ns) / 1000000 : 0;
 
     if (!c->is_probed) {
         sock_set_probing(&c->sock, true);
         sock_set_ack_timeout(&c->sock, 1000 * (c->is_named ? NAMED_CLIENT_SILENCE_S : WRITER_SILENCE_S));
     }
     c->is_probed = true;
-    return sock_acks(&c->sock).silent_ms;
+    return max_u64(sock_acks(&c->sock).silent_ms, paused_ms);
 }
 
 /* Sets *error if the request is to be rejected.  Returns false while it must wait. */

@@ -742,7 +742,7 @@ static bool is_shared(const struct exports *x, const char *disk)
     struct bytes rest = bytes_str(x->shared_disks != NULL ? x->shared_disks : ""), name;
 
     while (bytes_split(&rest, ',', &name))
-        if (bytes_eq(name, bytes_str(disk)))
+        if (bytes_eq(bytes_trim(name), bytes_str(disk)))
             return true;
     return false;
 }

@@ -31,6 +31,7 @@ void writer_join(struct writer *w, struct writers *set)
     const struct writer *present = find_writer(set);
 
     w->set = set;
+    w->is_successor = set->admits_successor;
     w->cohort = 2 * set->terms + (present == NULL || present->is_ending);
     LIST_INSERT_HEAD(&set->all, w, entry);
 }
@@ -51,32 +52,32 @@ static void reject(struct writer *w)
 }
 
 /* The source of a migration may write for the first time after the admission, which must then stay. */
-static void begin_term(struct writers *set)
+static void begin_term(const struct writer *next)
 {
+    struct writers *set = next->set;
     struct writer *w;
 
     LIST_FOREACH (w, &set->all, entry)
         if (w->state == WRITER_WRITES)
             reject(w);
-    set->admits_successor &= set->terms == 0;
+    set->admits_successor &= set->terms == 0 && !next->is_successor;
     set->rejected[0] = '\0';
     set->terms++;
 }
 
-/* Whether the writer has stayed for GRACE_MS, and the host of one of its connections responds. */
+/* Whether the writer has shown for GRACE_MS that it is alive.  The close of one that was held up takes a moment to arrive. */
 static bool writer_stays(struct writer *contender, uint64_t now_ms)
 {
     struct writer *w;
     bool responds = false;
 
-    if (contender->state == WRITER_READS) {
-        contender->state = WRITER_WAITS;
-        contender->waits_since_ms = now_ms;
-    }
     LIST_FOREACH (w, &contender->set->all, entry)
         if (w->state == WRITER_WRITES && !w->is_ending && w->probe(w) < RESPONSIVE_MS)
             responds = true;
-    return responds && now_ms >= contender->waits_since_ms + GRACE_MS;
+    if (contender->state == WRITER_READS || !responds)
+        contender->waits_since_ms = now_ms;
+    contender->state = WRITER_WAITS;
+    return now_ms >= contender->waits_since_ms + GRACE_MS;
 }
 
 static int deny(struct writer *w)
@@ -102,7 +103,7 @@ static int contend(struct writer *w, uint64_t now_ms)
         return deny(w);
     if (present != NULL && !set->admits_successor)
         return w->state == WRITER_REJECTED || writer_stays(w, now_ms) ? deny(w) : DFS_EAGAIN;
-    begin_term(set);
+    begin_term(w);
     return 0;
 }
 

@@ -29,8 +29,8 @@ struct writers {
 struct writer {
     /* Set by the connection. */
     const char *address;
-    /* Has TCP probe the client's host from now on, and returns for how long that has been silent. */
-    uint32_t (*probe)(struct writer *w);
+    /* Has TCP probe the client's host from now on, and returns for how long there has been no sign that the client is alive. */
+    uint64_t (*probe)(struct writer *w);
     bool is_ending; /* the client has closed the connection, whose last requests are being read */
 
     /* private */
@@ -38,6 +38,7 @@ struct writer {
     LIST_ENTRY(writer) entry;
     enum { WRITER_READS, WRITER_WRITES, WRITER_WAITS, WRITER_REJECTED } state;
     uint64_t cohort;
+    bool is_successor; /* it has connected while one was admitted */
     uint64_t waits_since_ms;
     uint64_t rejected_at_write; /* the set's `writes` at the first rejection */
 };

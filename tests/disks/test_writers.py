@@ -90,6 +90,28 @@ def a_reconnect_waits_for_the_old_connection(c):
     simulation.control.sim_heal_links()
 
 
+def a_restart_waits_for_a_writer_that_is_held_up(c):
+    """The gateway could not see its close behind further requests."""
+    with Site('held') as s:
+        disks.must('set', s.name, '-rate=1m')
+        old = s.writer()
+        for _ in range(8):
+            old.submit(nbd.READ, 0, 16 << 20)
+        new = s.connect()
+        new.submit(nbd.TRIM, 0, 4096)
+        c.ok('without an error', not new.has_input(8))
+        old.close()
+        c.equal('until that has ended', new.reply().error, 0)
+
+
+def the_target_of_an_idle_guest_uses_up_the_admission(c):
+    with Site('idle') as s:
+        s.connect()
+        disks.admit(s.name, s.gateway)
+        s.writer()
+        c.equal('a third guest only reads', error_of_write(s.connect()), nbd.EPERM)
+
+
 def a_guest_migrates_within_its_gateway(c):
     with Site('moving') as s:
         source = s.writer()
@@ -117,7 +139,7 @@ def a_source_that_ends_soon_needs_no_admission(c):
 
 
 def a_shared_disk_has_any_number_of_writers(c):
-    with Site('gfs', '-sharedDisks=other,gfs') as s:
+    with Site('gfs', '-sharedDisks=other, gfs') as s:
         clients = [s.writer(), s.connect(source=OTHER_HOST), s.connect()]
         c.equal('all write', [error_of_write(x) for x in clients], [0] * 3)
         c.ok('`dfs nbd info` says so', s.shows('Writer', '-sharedDisks'))
@@ -133,6 +155,7 @@ server = Server(o.dfs)
 disks = Disks(o.dfs, server.master)
 run_cases(checks, [(a_second_guest_only_reads, False), (a_second_guest_only_reads, True), the_connections_of_one_client_all_write,
                    a_reader_keeps_nobody_out, a_reconnect_waits_for_the_old_connection, a_guest_migrates_within_its_gateway,
+                   a_restart_waits_for_a_writer_that_is_held_up, the_target_of_an_idle_guest_uses_up_the_admission,
                    a_source_that_ends_soon_needs_no_admission, a_shared_disk_has_any_number_of_writers])
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()
