@@ -499,6 +499,7 @@ static int purge_subvolume(void *arg, const Fs__Subvolume *s)
         return rc == ENOENT ? 0 : rc;
     printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
            c->o->dry_run ? "would be purged" : "is purged");
+    c->wipe.has_freed = true; /* its counters leave out its trash */
     if (s->counters != NULL) {
         c->done += s->counters->files;
         c->bytes += s->counters->bytes;
@@ -566,6 +567,7 @@ static int purge_target(struct command *c)
             rc = purge_file_system(c, entry, found->file_system);
         exists |= state == FS__STATE__ACTIVE || state == FS__STATE__REMOVED;
         c->wipe.has_freed |= c->done != 0 || state == FS__STATE__REMOVED;
+        c->wipe.names_whole |= c->target.path[0] == '\0';
         if (rc == 0)
             wipe_await_deletes(&c->wipe, 0, partition_name(FS_SERVICE, entry->partition).text, shown(c, path_of(&c->target)).text);
     }

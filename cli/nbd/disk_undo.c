@@ -270,7 +270,7 @@ static int run(struct command *c, void (*act)(struct command *c, const char *nam
             return tool_usage(c->tool, "name disks as " DISK_SCHEME "vm1, without a host, a snapshot or any other subject");
     if (journal_admin_open(&c->admin, c->tool, c->o->server, c->o->timeout_ms) != 0)
         return c->is_quiet ? 0 : tool_complain(c->tool, "%s", c->admin.error);
-    c->admin.overrides_attachment = c->o->force;
+    c->admin.overrides_attachment = c->o->force && act != purge_disks;
     wipe_begin(&c->wipe, c->o, &c->admin, JOURNAL_KIND_DISK);
     if (argc == 0)
         act(c, NULL);

@@ -445,6 +445,7 @@ static void await_deletes(struct command *c, const S3__BucketEntry *bucket, cons
     const S3__BucketEntry *last = NULL;
 
     c->wipe.has_freed |= c->done != 0;
+    c->wipe.names_whole |= c->target.key[0] == '\0';
     for (size_t i = 0; i <= list->n_deleted_buckets; i++) {
         const S3__BucketEntry *entry = i == 0 ? bucket : list->deleted_buckets[i - 1]->entry;
 

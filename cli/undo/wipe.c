@@ -106,8 +106,8 @@ static void report_pins(const struct journal_root *root, const char *subject)
     if (root->pins.count == 0 || (!keeps_needles && root->lists.count == 0))
         return;
     printf(
-        "%s: what a snapshot, clone or backup has stays on the disks. There %s %s; the oldest is '%s' of %s. Run this again when "
-        "those that have the data are gone.\n",
+        "%s: what a snapshot, clone or backup has stays on the disks. There %s %s; the oldest is '%s' of %s. Run this again with "
+        "-force when those that have the data are gone.\n",
         subject, root->pins.count == 1 ? "is" : "are", phrase_count(root->pins.count, "such pin", "such pins").text,
         root->pins.v[0].name, phrase_time(root->pins.v[0].created_s).text);
 }
@@ -124,6 +124,10 @@ void wipe_await_deletes(struct wipe *w, uint64_t id, const char *name, const cha
 
     if (w->o->dry_run)
         return;
+    if (!w->has_freed && !w->names_whole && !w->o->force) {
+        printf("%s: nothing is erased from the disks. To complete an earlier purge, add -force.\n", subject);
+        return;
+    }
     (void)fflush(stdout);
     int rc = journal_admin_get(w->admin, id, name, &found);
 
@@ -150,13 +154,15 @@ int wipe_finish(struct wipe *w)
     const struct purge_choice choice = {
         .bases = {w->kind == JOURNAL_KIND_DISK ? names->data : JOURNAL_CONTENT_COLLECTION(*names, w->kind),
                   w->kind == JOURNAL_KIND_MAP ? "" : names->log},
-        .since_ms = w->has_freed ? w->began_ms : 0,
+        .since_ms = w->has_freed && !w->o->force ? w->began_ms : 0,
     };
 
     if (choice.bases[0][0] != '\0')
         w->status |= purge_chosen_volumes(w->o, &choice);
     if (w->status != 0)
-        tool_complain("purge", "content stays on the disks: when the cause is fixed, run this again, or `dfs purge -collection %s`",
+        tool_complain("purge",
+                      "content stays on the disks: when the cause is fixed, run this again with -force, or "
+                      "`dfs purge -collection %s`",
                       choice.bases[0]);
     return w->status;
 }

@@ -11,7 +11,8 @@ struct wipe {
     const struct tool_options *o;
     struct journal_admin *admin;
     enum journal_kind kind;
-    bool has_freed; /* this run has purged something */
+    bool has_freed;   /* this run has purged something */
+    bool names_whole; /* it names a bucket or a file system that exists, so it has no typing mistake */
 
     int status; /* of the calls so far */
 
@@ -23,11 +24,11 @@ struct wipe {
 /* Call it before the first change. */
 void wipe_begin(struct wipe *w, const struct tool_options *o, struct journal_admin *admin, enum journal_kind kind);
 /* Waits until the journal of that id, or of that name if the id is 0, has deleted the needles that it has given up so far.  Says
- * what its pins keep.  subject: the address, for messages. */
+ * what its pins keep.  It does nothing if the address may be a typing mistake.  subject: the address, for messages. */
 void wipe_await_deletes(struct wipe *w, uint64_t id, const char *name, const char *subject);
 /* Erases the deleted needles from the volumes that have changed since the beginning.  A run that has freed nothing may be the
- * repetition of one that failed, so it takes all volumes of that kind which have any.  It does nothing if no journal was awaited,
- * and does not use `admin`.  Returns the exit status. */
+ * repetition of one that failed, so it takes all volumes of that kind which have any, as does -force.  It does nothing if no
+ * journal was awaited, and does not use `admin`.  Returns the exit status. */
 int wipe_finish(struct wipe *w);
 
 #endif

@@ -76,7 +76,9 @@ def files(c):
             erases(c, s, 'a file', '<new>', 'fs://home/new')
             spares(c, s, 'a snapshot keeps the content', '<old>', "'first'", 'fs://home')
             s.must('fs', 'rm', 'home@first')
-            erases(c, s, 'until it is gone', '<old>', 'fs://home')
+            for mistyped in 'fs://home/odl', 'nbd://home':
+                spares(c, s, f'{mistyped} rewrites no volume', '<old>', 'nothing is erased', mistyped)
+            erases(c, s, 'a repetition, when the snapshot is gone', '<old>', 'fs://home/old', '-force')
             s.must('fs', 'rm', 'home/web', '-force')
             erases(c, s, 'a subvolume', '<web/page>', 'fs://home/web')
         s.must('fs', 'rm', 'home', '-force')
@@ -111,6 +113,7 @@ def a_server_is_offline(c):
         status, text = s.tool('purge', 's3://pay')
         c.ok('the purge fails, and names it', status == 1 and s[2].host in text and 'stays on the disks' in text, text)
         s[2].start()
+        spares(c, s, 'a mistyped key rewrites no volume', '<may>', 'nothing is erased', 's3://pay/mya')
         s.wait('a repetition that succeeds', lambda: s.tool('purge', 's3://pay')[0] == 0)
         c.ok('which erases the content', not is_stored(s, '<may>'))
 
