@@ -89,7 +89,8 @@ class Measured(production_systems.System):
 
     def serve_disk(self, host, size_bytes):
         self.wait('a disk', lambda: self.succeeds(self.dfs, 'nbd', 'create', 'vm', f'-size={size_bytes}'))
-        self.clients.append(self.spawn('nbd', [*host.wrap, self.dfs, 'nbd', '-dir=gateway', f'-unix={self.home}/nbd.sock']))
+        options = '-dir=gateway', f'-unix={self.home}/nbd.sock', *self.sharing_options('vm')
+        self.clients.append(self.spawn('nbd', [*host.wrap, self.dfs, 'nbd', *options]))
         self.wait_for_socket(self.home / 'nbd.sock')
         return Disk(self, 'vm')
 

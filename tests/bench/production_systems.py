@@ -56,6 +56,10 @@ class System(contextlib.ExitStack):
     def succeeds(self, *argv):
         return run(argv, START_S, self.home, self.env)[0] == 0
 
+    def sharing_options(self, disk: str) -> list[str]:
+        """With these, several jobs may write to a disk of dfs.  A baseline of 0.8.0 or earlier needs none."""
+        return [f'-sharedDisks={disk}'] if '-sharedDisks' in self.command(self.dfs, 'nbd', '-help') else []
+
     def spawn(self, name, argv):
         process = Process([str(x) for x in argv], self.home, name, self.env)
         self.callback(process.abort)
@@ -169,7 +173,7 @@ class Dfs(System):
     def disk_url(self):
         url = 'nbd://127.0.0.1/vm'
         self.command(self.dfs, 'nbd', 'create', 'vm', '-size=64g')
-        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway', '-sharedDisks=vm']))
+        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway', *self.sharing_options('vm')]))
         self.wait('the disk', lambda: self.succeeds('nbdinfo', url))
         return url
 

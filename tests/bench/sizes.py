@@ -265,8 +265,10 @@ def freeing(o, machine):
 
         # The last deletions wait up to 5 s for a checkpoint, so fewer objects would only measure that wait.
         began = time.monotonic()
-        store.must('purge', f's3://{BUCKET}')
-        store.wait('the deletions', lambda: deleted() - before >= FREED_OBJECTS, LONG_S)
+        with subprocess.Popen([o.dfs, 'purge', f's3://{BUCKET}', f'-master={store.masters}'], stdout=subprocess.DEVNULL) as purge:
+            store.wait('the deletions', lambda: deleted() - before >= FREED_OBJECTS or purge.poll() is not None, LONG_S)
+            purge.kill()  # it would go on to rewrite the volumes
+        assert purge.returncode <= 0, 'the purge has failed'
         yield 'freed', FREED_OBJECTS / (time.monotonic() - began)
         for name, first, last in zip(('freed reads', 'freed seeks', 'freed flushes', 'freed CPU'), earlier, costs()):
             yield name, (last - first) / FREED_OBJECTS
