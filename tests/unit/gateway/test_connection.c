@@ -42,6 +42,18 @@ struct writers *export_writers(const struct export_user *u)
     return NULL;
 }
 
+bool export_would_wait_anywhere(const struct export_user *u, bool awaits_limit)
+{
+    (void)u;
+    return awaits_limit;
+}
+
+void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms)
+{
+    (void)d;
+    (void)since_ms;
+}
+
 uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
 {
     (void)u;
