@@ -271,7 +271,7 @@ DOORS = {
     'cli/nbd/attach/device.c': (['socket', 'socketpair', 'setsockopt', 'send', 'recv', 'open', 'read', 'write', 'close', 'glob'],
                                 "netlink, the kernel's socket, the device and /sys"),
     'cli/nbd/attach/attach_lock.c': (['mkdir', 'open', 'pread', 'pwrite', 'close'], 'the lock file of a relay'),
-    'cli/nbd/attach/device_users.c': (['glob', 'stat', 'open', 'close', 'fsync', 'syncfs'], 'the device, its mounts and /sys'),
+    'cli/nbd/attach/device_users.c': (['glob', 'stat', 'fopen', 'open', 'close', 'fsync', 'syncfs'], 'the device, its mounts and /sys'),
     'cli/nbd/attach/own_unit.c': (['access', 'fopen', 'open', 'write', 'close'], 'control groups'),
     'cli/nbd/attach/stand_in.c': (['socketpair', 'send', 'recv', 'close'], 'the socket pair of two processes'),
     'cli/nbd/attach/reexec.c': (['readlink', 'open', 'read', 'close'], '/proc/self'),

@@ -7,12 +7,14 @@
 #include <glob.h>
 #include <mntent.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/mounts.h"
 
@@ -39,31 +41,53 @@ static bool is_on_device(const char *directory, const struct device *d)
     return is_found;
 }
 
-/* The source counts, because the files of btrfs have a device number of their own. */
-static bool uses_device(const struct mntent *m, const struct device *d)
+/* The source of a mount counts, because the files of btrfs have a device number of their own. */
+static bool names_device(const char *source, const struct device *d)
 {
     char directory[64];
-    struct stat source;
+    struct stat file;
 
-    if (!path_is_within(m->mnt_fsname, "/dev") || stat(m->mnt_fsname, &source) != 0 || !S_ISBLK(source.st_mode))
+    if (!path_is_within(source, "/dev") || stat(source, &file) != 0 || !S_ISBLK(file.st_mode))
         return false;
-    snprintf(directory, sizeof directory, "/sys/dev/block/%u:%u", major(source.st_rdev), minor(source.st_rdev));
+    snprintf(directory, sizeof directory, "/sys/dev/block/%u:%u", major(file.st_rdev), minor(file.st_rdev));
     return is_on_device(directory, d);
 }
 
-/* Another file system may cover the device's. */
+/* The id of the mount to which the path leads, or UINT64_MAX. */
+static uint64_t mount_id_of(const char *path)
+{
+    char name[16];
+    int fd = open(path, O_PATH | O_NOFOLLOW);
+
+    if (fd == -1)
+        return UINT64_MAX;
+    snprintf(name, sizeof name, "%d", fd);
+    uint64_t id = kernel_file_number("/proc/self/fdinfo", name, "mnt_id:", UINT64_MAX);
+
+    close(fd);
+    return id;
+}
+
+/* Another file system may cover the device's, or a directory above it.  The order of the table does not show that, because a mount
+ * that is moved keeps its place there. */
 static bool is_topmost(const char *directory, const struct device *d)
 {
-    FILE *table = setmntent(MOUNTS_CURRENT, "re");
-    char line[2 * PATH_MAX];
+    uint64_t id = mount_id_of(directory);
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    char *line = NULL, source[256];
+    size_t capacity = 0;
     bool is_ours = false;
 
     if (table == NULL)
         return false;
-    for (struct mntent m; getmntent_r(table, &m, line, sizeof line) != NULL;)
-        if (strcmp(m.mnt_dir, directory) == 0)
-            is_ours = uses_device(&m, d);
-    endmntent(table);
+    while (getline(&line, &capacity, table) != -1) {
+        const char *rest = strstr(line, " - ");
+
+        if (strtoull(line, NULL, 10) == id && rest != NULL && sscanf(rest, " - %*s %255s", source) == 1)
+            is_ours = names_device(source, d);
+    }
+    free(line);
+    fclose(table);
     return is_ours;
 }
 
@@ -86,7 +110,7 @@ static void unmount_all(const struct device *d, bool is_last_try)
     if (table == NULL)
         return;
     for (struct mntent m; getmntent_r(table, &m, line, sizeof line) != NULL;) {
-        if (!uses_device(&m, d) || !is_topmost(m.mnt_dir, d))
+        if (!names_device(m.mnt_fsname, d) || !is_topmost(m.mnt_dir, d))
             continue;
         flush(m.mnt_dir, syncfs);
         if (umount2(m.mnt_dir, UMOUNT_NOFOLLOW) != 0 && is_last_try)
