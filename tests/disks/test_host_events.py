@@ -90,7 +90,9 @@ def a_relay_is_killed_while_its_disk_grows(c):
         [ $(pgrep -cf "dfs nbd [a]ttach vm-growing ") = 1 ]; do sleep 0.5; done; {has_data(1)}''')
 
     host.must(f'kill -KILL {relay_of("vm-growing")}; chmod 644 {KEY}')
-    c.equal('a new relay waits for a key that it cannot read', attach('vm-growing').splitlines()[-1], device)
+    c.equal('a command with a mistyped path leaves no relay', host.run(f'dfs nbd attach vm-growing -keyFile {KEY}x')[0], 2)
+    host.start_daemon('relay', f'dfs nbd attach vm-growing -keyFile {KEY} -foreground')
+    c.equal('a service waits for a key that it cannot read', host.wait_daemon('relay', 'grep "waits until" /tmp/relay.log'), None)
     check_succeeds(c, 'and then goes on', f'chmod 600 {KEY}; {has_data(1)}; dfs nbd detach vm-growing')
 
 

@@ -551,17 +551,19 @@ static void release(struct attach *a)
     attach_lock_close(&a->lock);
 }
 
-/* A client that is already there would be lost if the relay ended, so it waits until the uplink can read the files.  Returns 0, or
- * an exit status after a message. */
+/* A client that is already there would be lost if the relay ended, so it waits until the uplink can read the files.  But a command
+ * that was typed fails, because its relay would keep the lock from the one with the corrected options.  Returns 0, or an exit
+ * status after a message. */
 static int make_plan(struct attach *a)
 {
     char error[DIAL_ERROR_MAX];
 
     if (dial_plan_new(&a->uplink.settings, &a->uplink.plan, error) == 0)
         return 0;
-    bool has_client = a->reexec.is_successor || (!has_socket(a) && device_find(&(struct device){.disk = a->name.disk}));
+    bool is_device_service = a->options->is_foreground && !has_socket(a);
+    bool waits = a->reexec.is_successor || (is_device_service && device_find(&(struct device){.disk = a->name.disk}));
 
-    if (is_stand_in(a) || !has_client || (a->uplink.plan = calloc(1, sizeof *a->uplink.plan)) == NULL)
+    if (is_stand_in(a) || !waits || (a->uplink.plan = calloc(1, sizeof *a->uplink.plan)) == NULL)
         return tool_usage(TOOL, error);
     a->uplink.plan->is_blank = true;
     log_error("%s; disk '%s' waits until that is corrected", error, a->name.disk);
