@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Clients leave a node whose link flaps or loses packets, although their requests to it would succeed in the end.  The faults here spare
 the clients' own links, so that every failure is one that dfs has chosen.
+tier: slow
 sim: yes"""
 import contextlib
 import os

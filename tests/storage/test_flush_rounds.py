@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Where flushes seek, the writers of all volumes of a disk share them (volume/engine/append/flush_round.h).  The checks read the simulated
 disk's log of writes and flushes.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib
