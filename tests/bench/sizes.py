@@ -26,7 +26,7 @@ from kit.nbd import BLOCK, BLOCK_STATUS, Disks, Gateway
 from kit.network import Namespaces
 from kit.node import Node
 from kit.process import daemon_environment
-from kit.s3.servers import ADMIN_ENVIRONMENT, S3Endpoint
+from kit.s3.servers import ADMIN_ENVIRONMENT, S3Endpoint, empty_trash
 from kit.system import free_port, temp_dir
 from production_site import Machine, command, cpu_s
 
@@ -265,10 +265,8 @@ def freeing(o, machine):
 
         # The last deletions wait up to 5 s for a checkpoint, so fewer objects would only measure that wait.
         began = time.monotonic()
-        with subprocess.Popen([o.dfs, 'purge', f's3://{BUCKET}', f'-master={store.masters}'], stdout=subprocess.DEVNULL) as purge:
-            store.wait('the deletions', lambda: deleted() - before >= FREED_OBJECTS or purge.poll() is not None, LONG_S)
-            purge.kill()  # it would go on to rewrite the volumes
-        assert purge.returncode <= 0, 'the purge has failed'
+        empty_trash(store, BUCKET)
+        store.wait('the deletions', lambda: deleted() - before >= FREED_OBJECTS, LONG_S)
         yield 'freed', FREED_OBJECTS / (time.monotonic() - began)
         for name, first, last in zip(('freed reads', 'freed seeks', 'freed flushes', 'freed CPU'), earlier, costs()):
             yield name, (last - first) / FREED_OBJECTS

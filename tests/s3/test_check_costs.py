@@ -11,7 +11,7 @@ from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.dat import key_of, volume_of
 from kit.s3.needles import SWEEP_S, stored_needles, write_orphan
-from kit.s3.servers import S3Cluster, S3Server
+from kit.s3.servers import S3Cluster, S3Server, empty_trash
 from kit.system import temp_dir
 
 o = arguments(__doc__)
@@ -73,7 +73,7 @@ def no_replica_reads_what_it_frees(c):
             s3.delete_many(bucket, [str(number) for number in range(OBJECTS)]).must()
         for disk in disks:
             disk.set_capacity(1, BYTES_PER_S)
-        first.must('purge', f's3://{bucket}')
+        empty_trash(first, bucket)
         first.wait('the deletes', lambda: not any(stored_needles(node) for node in site.nodes), SWEEP_S)
         read = [disk.read_bytes() for disk in disks]
         c.ok('a delete reads pages of the table at most', max(read) < OBJECTS * OBJECT_BYTES / 3, read)

@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB
 from kit.room.clients import Blobs, Disk, Files, Objects, Snapshots
 from kit.room.layout import Shape, ShapedCluster, free_bytes
+from kit.s3.servers import empty_trash
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -57,7 +58,7 @@ def garbage_counts_as_stored(c):
             time.sleep(1)
             return next(x for x in s[0].get('/col/ls')['Collections'] if x.get('Collection') == 's3')
         s.wait('the uploads', lambda: listed()['Bytes'] >= 4 * MIB)
-        s.must('purge', 's3://data')
+        empty_trash(s, 'data')
         c.ok('the replaced object is deleted', eventually(lambda: listed()['Bytes'] < 4 * MIB))
         c.ok('its bytes are still on the disk', listed()['StoredBytes'] >= 4 * MIB, listed())
 
@@ -67,7 +68,7 @@ def holes_do_not_count_as_stored(c):
         objects, node = Objects(s, stack), s.volume_nodes[0]
         assert all(objects.write(n if n % 4 else 0, 8) for n in range(24))  # with 30 % of garbage, a vacuum could remove the holes
         Blobs(s, stack).append(free_bytes(node) - 4 * MIB)
-        s.must('purge', 's3://data')
+        empty_trash(s, 'data')
 
         def sizes():
             time.sleep(1)

@@ -10,6 +10,7 @@
 
 The admin key is kit.s3.client.ADMIN.  With DFS_S3_LOOPS=4 in the environment, every gateway of a script has four request loops."""
 import json
+import subprocess
 
 from kit.client import NoResponse
 from kit.cluster import MASTER_OPTIONS, Cluster
@@ -21,6 +22,15 @@ from kit.system import free_port, run, temp_dir
 ADMIN_ENVIRONMENT = {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret}
 SERVER_OPTIONS = ['-volume.max=100', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0', '-pulseSeconds=1', '-volume.loops=1',
                   *('-master.' + x[1:] for x in MASTER_OPTIONS if 'pulse' not in x)]
+
+
+def empty_trash(site, bucket):
+    """Ends a purge when it begins to wait for the gateway's deletes, so that it rewrites no volume."""
+    with subprocess.Popen([site.dfs, 'purge', f's3://{bucket}', '-master=' + site.masters], stdout=subprocess.PIPE) as purge:
+        line = purge.stdout.readline()
+        purge.kill()
+    if b' purged.' not in line:
+        raise RuntimeError(f'dfs purge has printed {line}')
 
 
 class S3Endpoint:
