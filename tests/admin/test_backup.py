@@ -134,7 +134,7 @@ def all_is_lost(c, mode):
 def a_kill_before_each_rename(c):
     """The run also removes the earlier point, and compacts the volume that was vacuumed."""
     rng, directory = random.Random(seed), temp_dir()
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         first, *_ = s.put_many(5, rng, '000')
         server, volume_id = s.servers()[0], volume_of(first)
         name = f'{volume_id}.dat'
@@ -204,7 +204,7 @@ def rot_and_absence(c):
 
 def rot_that_no_record_shows(c):
     directory = temp_dir()
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         fid, server = s.assign('000')
         s.wait('a write', lambda: ask(server.volume, '/' + fid, 'PUT', b'x', {'Content-Type': 'image/x-mine'})[0] == 201)
         path, note = (pathlib.Path(directory, f'{volume_of(fid)}.{x}') for x in ('dat', 'backup'))
@@ -235,7 +235,7 @@ def a_lone_server_loses_volumes(c, mode):
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         server.options = [*server.options, f'-dir={server.data},{disk}']
-        s.up(0)
+        s.up()
         for n in range(4):
             s.put(b'x', '000', f'collection=c{n}')
         backup(s, directory, *mode.options)
@@ -286,7 +286,7 @@ def from_seaweedfs(c):
     directory = temp_dir()
     with ReplicaCluster(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
         server = s.volume_nodes[0].become_weed(weed_binary())
-        s.up(0)
+        s.up()
         small, large = (s.put(random.Random(seed).randbytes(size), '000') for size in (100, 50000))
         volume_id = volume_of(large)
         path = pathlib.Path(directory, f'{volume_id}.dat')

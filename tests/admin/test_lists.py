@@ -250,7 +250,7 @@ def policies(c):
 
 
 def a_full_volume(c):
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1']).up() as s:
         volume = volume_of(s.put(bytes(1 << 20), '000'))
         becomes(c, s, 'it is not sealed', lambda: states(entries(s.masters, 'volume', str(volume)), 'Id'), {volume: 'full'})
         s.volume_nodes[0].kill()
@@ -280,7 +280,7 @@ def many_collections(c):
         s.volume_nodes[0].data = disk
         for volume, name in enumerate(names, 1):
             pathlib.Path(disk, f'{name}_{volume}.dat').write_bytes(EMPTY_VOLUME)
-        s.up(0)
+        s.up()
         becomes(c, s, 'each is listed once', lambda: [e['Collection'] for e in entries(s.masters, 'collection', '-sort=name')], names)
         c.ok('the page shows the first', b'1,100 in total. These are the first 20.' in ask(s.leader().master, '/?find=none')[2])
         s.settled()

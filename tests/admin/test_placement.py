@@ -330,7 +330,7 @@ def all_tenants_stay_on_their_disks(c):
     with MixedDisks(o.dfs) as s:
         status, said = run([o.dfs, 'restore', backup, f'-dir={next(iter(s.volume_nodes[0].disks))}', f'-mdir={s[0].mdir}'])
         c.ok('the full restore, to one HDD', status == 0, said)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with Tenants(s) as t:
             s.wait('the saved policies to move the volumes', lambda: time.sleep(5) or not t.misplaced(), 20 * PATIENCE_S, t.misplaced)
             c.ok('the contents', t.contents() == contents)
@@ -353,13 +353,13 @@ def journals_must_cover_the_strongest_collection(c):
 
 
 def an_imported_collection_keeps_its_blobs(c):
-    with MixedDisks(o.dfs, servers=1, master_options=['-defaultReplication=000']).up(0) as s:
+    with MixedDisks(o.dfs, servers=1, master_options=['-defaultReplication=000']).up() as s:
         fid = s.put(b'a blob', '000', 'collection=photos')
         s.end()
         empty_directory(s[0].mdir)
         for path in pathlib.Path(s.volume_nodes[0].directory).glob('*/photos_*'):
             path.rename(path.with_name(path.name.replace('photos', 's3@x')))
-        with S3Gateway(o.dfs, s.up(0).masters, ['-partitions=1']).up() as gateway:
+        with S3Gateway(o.dfs, s.up().masters, ['-partitions=1']).up() as gateway:
             gateway.client().create_bucket('pail')
             gateway.client().put('pail', 'k', marked('object', 100 * KIB)).must()
             s.wait_told("Collection 's3@x' has no policy")

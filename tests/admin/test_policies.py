@@ -151,7 +151,7 @@ def a_quota_stops_every_upload_and_nothing_else(c):
 
 
 def a_backup_carries_the_policies(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(b'x', '000', 'collection=photos')
         set_policy(s, 'photos', '-replication=000', '-disk=hdd', '-ttl=2y', '-quota=1t')
         set_policy(s, '', '-quota=5g')
@@ -214,7 +214,7 @@ def disks_and_buckets_follow_a_replication(c):
 
 
 def a_quota_from_before_s3_does_not_stop_it(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         for collection in ('dfs-log', 'dfs-data', 's3'):
             set_policy(s, collection, '-quota=1', '-ttl=1m')
         with S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
@@ -223,7 +223,7 @@ def a_quota_from_before_s3_does_not_stop_it(c):
 
 
 def a_huge_quota_does_not_stop_backups(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(b'x', '000', 'collection=photos')
         set_policy(s, 'photos', '-replication=000')
         s.wait('the quota', lambda: ask(s[0].master, f'/col/policy?collection=photos&quota={2**64 - 1}&apply=true', 'POST')[0] == 200)

@@ -34,7 +34,7 @@ class Daemon:
         self.node.env = {'NOTIFY_SOCKET': os.path.join(self.node.directory, 'notify')}
         self.systemd.bind(self.node.env['NOTIFY_SOCKET'])
         self.write(self.dirs)
-        cluster.up(0)
+        cluster.up()
         for n in range(6):
             cluster.put(b'x', '000', f'collection=c{n}')
         assert all(any(pathlib.Path(x).glob('*.dat')) for x in self.dirs)

@@ -68,7 +68,7 @@ def a_cluster_without_keys_returns(c, mode):
     with GatewayCluster(o.dfs) as s:
         shell('the restore', RESTORE)
         s[0].data, s[0].mdir = top + '/srv/new', None
-        s.up(0)[0].wait_serving()
+        s.up()[0].wait_serving()
         c.equal('it has the data of all nights', s.unreadable(names), [])
 
 

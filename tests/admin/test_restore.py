@@ -36,7 +36,7 @@ class Backup:
     def __init__(self, replication, mode=PLAIN):
         self.directory, self.vm, self.servers = temp_dir(), History(BLOCKS), 1 + int(replication)
         self.options = ['-defaultReplication=' + replication]
-        with self.cluster(1, self.servers).up(0) as s, gateways(s) as (s3, nbd):
+        with self.cluster(1, self.servers).up() as s, gateways(s) as (s3, nbd):
             self.fid = s.put(b'file', replication, 'collection=photos')
             s3.must('collection', 'set', 'photos', '-quota=1t')
             client = s3.wait_serving().client()
@@ -103,7 +103,7 @@ def the_restored_servers_start_last(c):
 def a_rebuild_changes_nothing(c):
     with single.cluster(1, 1) as s:
         single.must_restore(c, s.volume_nodes[0].data, '-mdir=' + s[0].mdir)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
 
         def state():
             return Registers(s).must('list')['registers'], [s.volume_nodes[0].content(x) for x in sorted(s.sets())]
@@ -168,7 +168,7 @@ def an_interrupted_restore_is_repeated(c, nth, damage):
     with single.cluster(1, 1) as s:
         interrupt_restore(s, nth, damage)
         single.must_restore(c, s.volume_nodes[0].data, '-mdir=' + s[0].mdir)
-        with gateways(s.up(0)) as (s3, nbd):
+        with gateways(s.up()) as (s3, nbd):
             single.compare(c, s, s3, nbd)
 
 
@@ -176,7 +176,7 @@ def an_interrupted_first_start_is_repeated(c, nth, damage):
     with single.cluster(1, 1) as s:
         single.must_restore(c, s.volume_nodes[0].data, '-mdir=' + s[0].mdir)
         interrupt_master(s, nth, damage)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with gateways(s) as (s3, nbd):
             single.compare(c, s, s3, nbd)
 
@@ -187,7 +187,7 @@ def also_after_an_early_restore(c, nth, damage):
     with single.cluster(1, 1) as s:
         s[0].mdir, s.volume_nodes[0].data = str(root / 'm'), str(root / 'data')
         interrupt_master(s, nth, damage)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
         c.ok('the rebuild verifies the objects', status == 0 and 'nothing is missing' in text, text)
         c.equal('the policy', [x['Collection'] for x in s.ask_leader('/col/policy')['Policies']], ['photos'])
@@ -209,7 +209,7 @@ def a_full_disk_fails_the_restore(c):
         c.ok('no server starts on the part', status == 1 and 'has not finished' in text and directory_digest(server.data) == before, text)
         ballast.unlink()
         single.must_restore(c, server.data, '-mdir=' + s[0].mdir)
-        s.up(0).wait('the file', lambda: server.read(single.fid) == b'file')
+        s.up().wait('the file', lambda: server.read(single.fid) == b'file')
         c.equal('the journals', sorted(Registers(s).names()), JOURNALS)
         s.end()
 

@@ -141,7 +141,7 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
 
 
 def since_a_time_with_keys_and_tls(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-index=leveldb']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-index=leveldb']).up() as s:
         write_toml(s[0].directory, certificates(s[0].directory) | cluster_key(s[0].directory))  # for the next start
         keys = f'-security={s[0].directory}/security.toml'
         early, gone, changed = (s.put(noise(n), '000') for n in (100, 101, 102))
@@ -178,7 +178,7 @@ def a_vacuum_comes_in_between(c):
     def bytes_read():
         return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{v.pid}/io').read_text())[1])
 
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-durability=none', '-scrubDays=0']).up() as s:
         first_id, v = s.assign('000', 'count=1200')
         fids = [f'{first_id}_{n}' for n in range(1, 1200)]
         client = Client(v.volume)
@@ -325,7 +325,7 @@ def a_volume_that_opens_slowly_stays(c):
 
 
 def purge_names_a_second_dat(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         v, = s.volume_nodes
         fid, other = s.put(noise(100), '000'), temp_dir()
         second = shutil.copy(v.dats()[volume_of(fid)], other)
@@ -367,7 +367,7 @@ def the_oldest_make_room(c):
     with small_disk('64m') as disk, ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         v.data = disk
-        s.up(0)
+        s.up()
         reserve, fids = shutil.disk_usage(disk).used, []
         for n in 14, 13, 2:
             fids.append(boxed(s, noise(n * MB)))
@@ -381,7 +381,7 @@ def a_snapshot_holds_the_room(c):
     with small_disk('32m') as disk, ReplicaCluster(o.dfs, servers=1, server_options=['-minFreeSpace=8MiB']) as s:
         v, = s.volume_nodes
         v.data, trash = disk, pathlib.Path(disk, 'dfs.attic')
-        s.up(0)
+        s.up()
         for n in range(4):
             boxed(s, noise(MB + n))
         snapshot = shutil.copytree(trash, f'{disk}/snapshot', copy_function=os.link)
@@ -401,7 +401,7 @@ def the_clock_jumps_a_month(c):
         clock = pathlib.Path(v.directory, 'clock')
         clock.write_bytes(bytes(8))
         v.env = preloaded(v, preload('shift_clock'), SHIFT_CLOCK=str(clock))
-        fids = [boxed(s.up(0), noise(100)), s.put(noise(101), '000')]
+        fids = [boxed(s.up(), noise(100)), s.put(noise(101), '000')]
         delete(s, fids[1])
         with clock.open('r+b') as f:
             f.write(struct.pack('q', 30 * 86400))
@@ -417,7 +417,7 @@ def the_trash_cannot_be_written(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
-        boxed(s.up(0), noise(100))
+        boxed(s.up(), noise(100))
         c.ok('the vacuum tells what it has cost',
              v.says('dfs.attic cannot be written') and metric(v.volume, 'dfs_volume_attic_losses_total'))
 
@@ -435,7 +435,7 @@ def a_move_counts_what_it_cannot_take(c):
 
 
 def it_ends_with_its_days_and_seaweedfs_opens_the_directory(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         v, = s.volume_nodes
         kept, gone, options = s.put(b'kept', '000'), s.put(noise(100), '000'), v.options
         delete(s, gone)

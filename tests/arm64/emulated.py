@@ -43,7 +43,7 @@ def restart_with(c, s, dfs):
     status, output = run([dfs, 'check', s[0].data])
     c.ok('the other program finds the volumes intact', status == 0, output)
     s.dfs = s[0].dfs = dfs
-    s.up(0)[0].wait_serving()
+    s.up()[0].wait_serving()
 
 
 def round_trip(c):

@@ -59,7 +59,7 @@ def removal_s(mount, name):
     return took, gateway_cpu_s() - cpu
 
 
-with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
+with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as gateway:
     for created in ('plain', 'plain/0', 'pinned', *(f'pinned/{i}' for i in range(100))):
         gateway.create(created)
     print('one snapshot, s:', *(snapshots_s([f'pinned/0@one{i}']) for i in range(5)), flush=True)

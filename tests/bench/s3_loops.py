@@ -47,7 +47,7 @@ def write_requests(method, numbers):
 
 @contextlib.contextmanager
 def new_gateway(loops, env=None):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, [f'-loops={loops}'], env).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, [f'-loops={loops}'], env).up() as gateway:
         with gateway.client() as s3:
             s3.put(s3.create_bucket(BUCKET), 'first', bytes(SIZE)).must()
         yield gateway

@@ -40,7 +40,7 @@ def names(disks):
 
 @contextlib.contextmanager
 def cluster(servers=1):
-    with ReplicaCluster(o.dfs, servers=servers).up(0) as s, Gateway(o.dfs, s.masters).start() as gateway:
+    with ReplicaCluster(o.dfs, servers=servers).up() as s, Gateway(o.dfs, s.masters).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway
 
 
@@ -51,7 +51,7 @@ def restored(c, directory, servers=1, intact=True):
         for attempt in ('the restore succeeds', 'it can be repeated'):
             status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
             c.ok(attempt, (status == 0 or not intact) and 'The restored master has' in text, text)
-        s.up(2 if servers > 1 else 0)
+        s.up()
         if servers > 1:
             s.repair_now()
         wait_readable(s)

@@ -136,7 +136,7 @@ def the_contexts_are_listed_and_combined(c):
 
 
 checks = Checks()
-with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters, ['-loops=4']).start() as gateway:
+with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters, ['-loops=4']).start() as gateway:
     disks = Disks(o.dfs, s.masters)
     seeds = range(SEED, SEED + int(os.getenv('SEEDS', '4')))
     run_cases(checks, [the_contexts_are_listed_and_combined,

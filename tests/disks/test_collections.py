@@ -57,7 +57,7 @@ def allocated(server, volume_id):
 
 
 def unverified_reads_return_only_their_range(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         enable(s)
         server, = s.volume_nodes
         large, small, users = s.put(SEGMENT, '000', DATA), s.put(SEGMENT[:5000], '000', LOG), s.put(SEGMENT, '000')
@@ -88,7 +88,7 @@ def pages_of_a_database_are_written_over_zeros(c):
         fid = s.put(SEGMENT[:size], '000', LOG)
         content = s.volume_nodes[0].dats()[volume_of(fid)].read_bytes()
         return len(content) - len(content.rstrip(b'\0'))
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-diskFlushes=fast', '-zeroAheadMB=1']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-diskFlushes=fast', '-zeroAheadMB=1']).up() as s:
         enable(s)
         c.ok('three pages of 16 KiB', zeros_after(50000) > 100000)
         c.ok('but not a deep queue, whose bytes they would double', zeros_after(200000) < 100)
@@ -106,7 +106,7 @@ def a_corrupt_cookie_is_not_absence(c):
 
 
 def a_damaged_volume_reports_no_absence(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         enable(s)
         server, = s.volume_nodes
         fids = [s.put(SEGMENT[:8000], '000', LOG) for _ in range(9)]
@@ -121,7 +121,7 @@ def a_damaged_volume_reports_no_absence(c):
 
 
 def journals_cannot_be_deleted_expired_or_undone(c):
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumePreallocate', '-growth=3']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-volumePreallocate', '-growth=3']).up() as s:
         enable(s)
         server, = s.volume_nodes
         for query in (LOG, DATA) * 20:
@@ -142,7 +142,7 @@ def journals_cannot_be_deleted_expired_or_undone(c):
 
 
 def a_users_collection_of_the_same_name_is_unchanged(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         fid = s.put(SEGMENT, '000', DATA)
         enable(s, 'dfs-log-2')
@@ -181,7 +181,7 @@ def holes_survive_backfill_check_and_export(c):
 
 
 def holes_survive_backup_and_restore(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         enable(s)
         first, server = s.assign('000', f'{DATA}&count=50')
         fids, volume_id, backup = [f'{first}_{i}' for i in range(1, 50)], volume_of(first), pathlib.Path(temp_dir(), 'backup')
@@ -200,7 +200,7 @@ def holes_survive_backup_and_restore(c):
 
 
 def a_backup_drops_the_records_that_were_punched_later(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         enable(s)
         first, server = s.assign('000', f'{DATA}&count=13')
         fids, volume_id, backup = [f'{first}_{i}' for i in range(1, 13)], volume_of(first), pathlib.Path(temp_dir(), 'backup')
@@ -234,7 +234,7 @@ def a_failed_delete_is_completed_by_repair(c):
 
 
 def the_log_is_vacuumed_without_waiting_for_the_interval(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         enable(s)
         server, = s.volume_nodes
         fid = s.put(SEGMENT[:200_000], '000', LOG)
@@ -259,7 +259,7 @@ def fill(s, server, first, query=''):
 def a_full_store_does_not_vacuum_for_each_root(c):
     s = ReplicaCluster(o.dfs, servers=1)
     server, = s.volume_nodes
-    with small_disk('32m') as server.data, s.up(0):
+    with small_disk('32m') as server.data, s.up():
         enable(s)
         first = s.assign('000', f'{LOG}&count=100')[0]
         fill(s, server, s.assign('000', f'{DATA}&count=1000')[0])

@@ -99,7 +99,7 @@ if not simulation.ACTIVE:
     checks.skip_all('it needs the network and the clock of the simulation')
 with Simulated() as network, ReplicaCluster(o.dfs, servers=0) as cluster:
     network.connect(volumes := cluster.add_server('r1', network.new_host()))
-    disks = Disks(o.dfs, cluster.up(feature_version=0).masters)
+    disks = Disks(o.dfs, cluster.up().masters)
     run_cases(checks, [(a_guest_that_is_cut_off_keeps_its_disk, False), (a_guest_that_is_cut_off_keeps_its_disk, True),
                        a_target_that_cannot_open_the_disk, a_target_that_cannot_read, a_lifted_fence_stays_lifted])
 checks.done()

@@ -58,7 +58,7 @@ class AgedDisk:
 def aged_disk(directory=None):
     with ReplicaCluster(o.dfs, 1, 1) as s:
         s.volume_nodes[0].data = directory or s.volume_nodes[0].data
-        with Gateway(o.dfs, s.up(0).masters).start() as gateway:
+        with Gateway(o.dfs, s.up().masters).start() as gateway:
             yield AgedDisk(s, gateway), gateway
 
 

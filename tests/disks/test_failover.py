@@ -34,7 +34,7 @@ class Attached(contextlib.ExitStack):
         self.servers = [self.placed(self.cluster.add_server('r1', self.network.new_host())) for _ in range(2)]
         for server in self.servers if can_fill else []:
             simulation.disk_at(server.data)
-        self.disks = Disks(o.dfs, self.cluster.up(feature_version=0).masters)
+        self.disks = Disks(o.dfs, self.cluster.up().masters)
         self.disks.must('create', 'vm', '-size=64m', '-replication=001')
         self.gateways = [self.enter_context(self.placed(Gateway(o.dfs, self.cluster.masters, OPTIONS, name=x,
                                                                 host=self.network.new_host())).start()) for x in gateways]

@@ -31,7 +31,7 @@ class FullStore(contextlib.ExitStack):
         self.cluster = s = ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1024'])
         self.server, self.length, self.written = s.volume_nodes[0], length, 0
         self.server.data = self.enter_context(small_disk(f'{STORE_MB}m'))
-        self.enter_context(s).up(0)
+        self.enter_context(s).up()
         self.disks = Disks(o.dfs, s.masters)
         self.gateway = self.enter_context(Gateway(o.dfs, s.masters, ['-lease=3s', '-sharedDisks=vm']).start())
         for name in ('old', 'vm'):

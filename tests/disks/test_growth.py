@@ -34,7 +34,7 @@ def size():
     return next(x['inserted']['image']['virtual-size'] for x in qmp('query-block') if x['device'] == 'virtio0')
 
 
-with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters).start() as gateway:
+with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters).start() as gateway:
     disks = Disks(o.dfs, s.masters)
     disks.create('vm1', '10m')
     disks.create('other', '1m')

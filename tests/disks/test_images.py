@@ -30,7 +30,7 @@ MIB = 1 << 20
 
 @contextlib.contextmanager
 def cluster(*gateway_options):
-    with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters, gateway_options).start() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters, gateway_options).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway, pathlib.Path(temp_dir())
 
 

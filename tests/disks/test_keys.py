@@ -151,7 +151,7 @@ def a_relay_learns_the_gateways(c):
 
 def masters_and_backups_keep_the_keys(c):
     backups = {'a plain backup': (temp_dir(), []), 'a recovery point': (temp_dir(), ['-keep=1d'])}
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, Gateway(o.dfs, s.masters, ['-keysOnly']).start() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters, ['-keysOnly']).start() as gateway:
         disks = Disks(o.dfs, s.masters)
         disks.create('vm', '16m')
         key, removed = Key(disks, 'vm'), Key(disks, 'vm')
@@ -174,7 +174,7 @@ def masters_and_backups_keep_the_keys(c):
         with ReplicaCluster(o.dfs, servers=1) as s:
             status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
             c.ok(f'the restore of {what} counts them', status == 0 and f'{len(keys)} keys for disks' in text, text)
-            s.up(0)
+            s.up()
             c.equal('and has them', listed(Disks(o.dfs, s.masters)), keys)
             with Gateway(o.dfs, s.masters, ['-keysOnly']).start() as gateway, key.relay('vm', [gateway]).start() as relay:
                 c.equal('the old file opens the disk', relay.connect().read(0, 3), b'one')

@@ -74,7 +74,7 @@ class Store(contextlib.ExitStack):
         if fixture:
             root, self.facts = open_fixture(fixture, self.directory)
             s[0].mdir, s.volume_nodes[0].data = shutil.move(root / 'm', temp_dir()), str(root / 'data')
-        self.enter_context(s).up(0)
+        self.enter_context(s).up()
         self.disks = Disks(o.dfs, s.masters)
         self.gateway = self.enter_context(Gateway(o.dfs, s.masters, ['-lease=3s', '-loops=2']).start())
         return self

@@ -66,7 +66,7 @@ def one_server(*options):
     server, = s.volume_nodes
     if simulation.ACTIVE:
         simulation.disk_at(server.directory)
-    with s.up(0):
+    with s.up():
         Disks(o.dfs, s.masters).create('vm')
         yield s, server, s.put(SEGMENT, '000', 'collection=dfs-data')
 
@@ -114,7 +114,7 @@ def a_list_spans_directories(c):
     server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
     for directory in server.disks if simulation.ACTIVE else []:
         simulation.disk_at(directory).set_capacity(0.1, 1 << 30)
-    with s.up(0):
+    with s.up():
         Disks(o.dfs, s.masters).create('vm')
         fids = [s.put(SEGMENT, '000', f'collection=dfs-data&disk={disk}') for disk in ('hdd', 'ssd')]
         ranges = [(fids[i % 2], i * 60000, BLOCK) for i in range(16)]

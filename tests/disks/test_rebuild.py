@@ -36,7 +36,7 @@ def read(gateway, export):
 
 @contextlib.contextmanager
 def cluster(masters=1, servers=1):
-    with ReplicaCluster(o.dfs, masters, servers).up(2 if servers > 1 else 0) as s, Gateway(o.dfs, s.masters).start() as gateway:
+    with ReplicaCluster(o.dfs, masters, servers).up() as s, Gateway(o.dfs, s.masters).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway
 
 

@@ -27,7 +27,7 @@ NOTHING = {'Disks': [], 'Removed': []}
 
 @contextlib.contextmanager
 def cluster():
-    with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters).start() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway
 
 

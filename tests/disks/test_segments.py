@@ -22,7 +22,7 @@ JOURNAL_HEADER = 48
 
 @contextlib.contextmanager
 def cluster(servers=1, env=None):
-    with ReplicaCluster(o.dfs, 1, servers).up(2 if servers > 1 else 0) as s, Gateway(o.dfs, s.masters, env=env).start() as gateway:
+    with ReplicaCluster(o.dfs, 1, servers).up() as s, Gateway(o.dfs, s.masters, env=env).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway
 
 

@@ -68,7 +68,7 @@ class Rig:
 
 @contextlib.contextmanager
 def rig(*gateway_options):
-    with ReplicaCluster(o.dfs, servers=1).up(feature_version=0) as s, Gateway(o.dfs, s.masters, gateway_options).start() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters, gateway_options).start() as gateway:
         yield Rig(s, gateway)
 
 
@@ -161,7 +161,7 @@ def a_restart_is_no_shortage(c):
     s = ReplicaCluster(o.dfs, servers=2)
     roomy, full = s.volume_nodes
     full.options = [*full.options, '-minFreeSpace=100']
-    with s.up(feature_version=0), Gateway(o.dfs, s.masters) as gateway:
+    with s.up(), Gateway(o.dfs, s.masters) as gateway:
         disks = Disks(o.dfs, s.masters)
         disks.create('vm', SIZE)
         disks.must('rm', 'vm')

@@ -227,7 +227,7 @@ def a_new_leader_does_not_wait_for_replicas_that_never_existed(c):
     """The second server comes only after the restart, so the old leader cannot have begun the second replica."""
     with ReplicaCluster(o.dfs, servers=1) as s:
         files = with_deletes(s.volume_nodes, 7)
-        s.up(feature_version=0)
+        s.up()
         s.wait('the replica to be open', lambda: 'being completed' in ' '.join(adopt(s).get('Story', [])))
         s[0].restart()
         s.wait('the new leader to count it', lambda: s.ask_leader('/cluster/status').get('Copies', {}).get('Lacking'))

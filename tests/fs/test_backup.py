@@ -37,7 +37,7 @@ NEEDLE_DATE_S = 0x465343  # gateway/fs/base/format.h
 
 @contextlib.contextmanager
 def cluster():
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as gateway:
         yield s, gateway
 
 
@@ -192,7 +192,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
     with ReplicaCluster(o.dfs, servers=1) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
         c.ok('so does the restore', status == 0 and '3 file system partitions' in text, text)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with FsGateway(o.dfs, s.masters).up() as gateway:
             gateway.must('check', '-repair')
             c.ok('after a repair the check is clean', (report := check(gateway))['Clean'], report)
@@ -221,7 +221,7 @@ def a_lost_volume_is_restored(c, mode):
 
 def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
     """The gateway drains small writes to needles after the first run.  The last point before the loss is held."""
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, deferred.Gateway(o.dfs, s.masters) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, deferred.Gateway(o.dfs, s.masters) as gateway:
         expected = fill(gateway, 'home')
         gateway.create('other')
         c.ok('small writes wait for the drain', deferred_bytes(gateway) > 0)
@@ -246,7 +246,7 @@ def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
 def the_advice_after_a_loss_lets_the_backup_advance(c):
     """Until then, -prune keeps the lost volume, which has the only copy of `large`."""
     contents = {'large': rng.randbytes(300000), 'sparse': bytes(100000) + b'drained after the first run'}
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, deferred.Gateway(o.dfs, s.masters) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, deferred.Gateway(o.dfs, s.masters) as gateway:
         with Mount(gateway, gateway.create('home')) as mount:
             (mount / 'large').write_bytes(contents['large'])
             with (mount / 'sparse').open('wb') as file:

@@ -38,7 +38,7 @@ def command(s, *words):
 
 
 def it_is_protected(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         enable(s)
         c.equal('S3 gets no name', names(s), {'log': 'dfs-log', 'data': 'dfs-data', 'fs': 'fs'})
@@ -61,7 +61,7 @@ def it_is_protected(c):
 
 
 def its_trash_lasts_a_day(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         s.put(b'x', '000', 'collection=fs')
         enable(s)
@@ -101,7 +101,7 @@ def a_rebuild_restores_its_name(c):
 
 
 def it_is_found_after_the_loss_of_the_log(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters) as gateway:
         s.put(b'x', '000', 'collection=fs')
         gateway.up().create('home')
         gateway.end()

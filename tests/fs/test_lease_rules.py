@@ -294,7 +294,7 @@ def cases(*more):
             *((a_new_tree_takes_few_recalls, x, *more) for x in ('S3', 'find'))]
 
 
-with (secured(o.dfs, Simulated()), with_an_ssd().up(0) as cluster,
+with (secured(o.dfs, Simulated()), with_an_ssd().up() as cluster,
       RelayGateway(o.dfs, cluster.masters, [], host='127.0.0.1', env=SHORT_INTERVALS).up() as gateway,
       S3Gateway(o.dfs, cluster.masters).up() as s3):
     gateway.create('team')

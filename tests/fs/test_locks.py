@@ -279,7 +279,7 @@ def waiters_are_served_in_order(c, kind):
     c.equal('in order', read_under_lock(kind), b'old01349')
 
 
-with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster.masters, ['-lease=5m']).up() as gateway:
+with ReplicaCluster(o.dfs, servers=1).up() as cluster, FsGateway(o.dfs, cluster.masters, ['-lease=5m']).up() as gateway:
     volume_server = cluster.volume_nodes[0]
     key = '-keyFile=' + os.path.join(temp_dir(), 'key')
     gateway.must('key', 'new', gateway.create('home'), key)

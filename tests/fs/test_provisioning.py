@@ -38,7 +38,7 @@ def declarations_are_applied(c):
         with FsGateway(o.dfs, s.masters, env={TEXT: DECLARED}) as b:
             a.start()
             b.start()
-            s.up(0)
+            s.up()
             a.wait_serving()
             wait_quotas({'home': (1 << 30, 1000), 'scratch': (0, 0)})
             c.equal('gateways that start together, and before the masters, stop', b.end(), 0)

@@ -261,7 +261,7 @@ def a_failed_commit_is_reported(c):
         c.equal('a new handle works', error_of((a / 'f').write_text, 'again'), 0)
 
 
-with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster.masters, ['-lease=5m']).up() as gateway:
+with ReplicaCluster(o.dfs, servers=1).up() as cluster, FsGateway(o.dfs, cluster.masters, ['-lease=5m']).up() as gateway:
     volume_server = cluster.volume_nodes[0]
     gateway.create('home')
     fatal = (a_killed_thread_is_released, an_open_is_killed_after_a_harmless_signal, the_mount_ends_during_an_invalidation)

@@ -206,7 +206,7 @@ def check_snapshots(c, mix, gateway, snapshots):
 
 
 def every_copy_equals_its_tree(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters, ['-lease=2s']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters, ['-lease=2s']).up() as gateway:
         with Mount(gateway, gateway.create('team')) as mount:
             mix = Mix(c, s, gateway, mount, rng.choice(('plain', 'points')))
             for subvolume in mix.subvolumes[:2]:

@@ -75,7 +75,7 @@ def a_gateway_reports_its_file_systems(c):
 
 
 def usage_is_shown(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         c.equal('a cluster without file systems shows none', (summary(s), b'File systems' in ask(s[0].master, '/')[2]), ({}, False))
         holder, odd = Holder(s), '<b>"\\%s\x1b'
         holder.serve(0, gateways=2)
@@ -105,7 +105,7 @@ def usage_is_shown(c):
 
 
 def problems_are_findings(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         holder = Holder(s)
         holder.create(1)
         c.equal('a missing list', finding(s, 'fs_lost', "'fs/0'")['Severity'], 'unreadable')
@@ -133,7 +133,7 @@ def problems_are_findings(c):
 
 
 def open_ports_are_one_finding(c):
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up() as s:
         holder = Holder(s)
         holder.registers.must('create', id='b0', name='vm1', kind=1, root=ROOT_ID)
         c.equal('with only a disk', finding(s, 'security', 'every disk')['Severity'], 'fine')
@@ -143,7 +143,7 @@ def open_ports_are_one_finding(c):
 
 
 def the_status_names_old_gateways(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         holder = Holder(s)
         holder.serve(0, gateways=2, unreportedGateways='gateway:1,idle:1')
         holder.serve(1, gateways=2, fsName='home', fsUnreportedMounts=2)

@@ -37,7 +37,7 @@ ROOT = 1
 
 @contextlib.contextmanager
 def team(*options):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as gateway:
         gateway.create('team', *options)
         for name in ('team/web', 'team/db'):
             gateway.create(name)

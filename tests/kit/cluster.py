@@ -134,12 +134,15 @@ class Cluster:
                 n.start()
         return self
 
-    def up(self, feature_version=2):
-        """Starts every node, and waits until the volume servers have loaded.  With 3, it also waits until -minReplicas is not `all`."""
+    def up(self):
+        """Starts every node, and waits until the volume servers have loaded."""
         self.start().settled()
         self.wait('the servers to load', lambda: not starting_nodes(self.leader().master))
-        if feature_version == 3:
-            self.wait('-minReplicas', lambda: self.leader().group().get('MinReplicas', 'all') != 'all')
+        return self
+
+    def with_majority(self):
+        """Waits until -minReplicas is not `all`."""
+        self.wait('-minReplicas', lambda: self.leader().group().get('MinReplicas', 'all') != 'all')
         return self
 
     def end(self):

@@ -99,9 +99,6 @@ class SmallStore(Cluster):
         node.options, node.data, node.mdir = list(self.options), os.path.join(node.disk, 'data'), None
         return self.enlist(self.nodes, node)
 
-    def up(self, feature_version=0):
-        return super().up(2 if len(self.nodes) > 1 else feature_version)
-
     def free_bytes(self):
         """On the fullest file system."""
         return min(shutil.disk_usage(n.disk).free for n in self.nodes)

@@ -71,7 +71,7 @@ class MixedCluster(ReplicaCluster):
     def leader(self, among=None):
         return self[0]
 
-    def up(self, feature_version=2):
+    def up(self):
         """The master first: a SeaweedFS server that finds none waits for seconds."""
         self[0].start()
         self.wait('the master', lambda: self[0].status().get('IsLeader'))

@@ -47,8 +47,8 @@ class GatewayStore(SmallStore):
         node.env |= SHORT_DAYS
         return node
 
-    def up(self, feature_version: int = 0) -> 'GatewayStore':
-        super().up(feature_version)
+    def up(self) -> 'GatewayStore':
+        super().up()
         for node in self.nodes:
             node.wait_serving()
         self.wait('the gateways for file systems', lambda: self.tool('fs', 'ls')[0] == 0)

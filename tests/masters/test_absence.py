@@ -138,7 +138,7 @@ def the_sets_begin_while_a_directory_is_missing(c):
         server = s.volume_nodes[0]
         server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
         both = server.disks
-        fid, removed = s.up(0).put(b'x', '000', 'collection=photos&disk=ssd'), s.put(b'y', '000', 'collection=photos')
+        fid, removed = s.up().put(b'x', '000', 'collection=photos&disk=ssd'), s.put(b'y', '000', 'collection=photos')
         upgrade(s)
         server.use_disks(dict(list(both.items())[:1]) | {temp_dir(): 'ssd'})
         s.start()
@@ -160,7 +160,7 @@ def the_sets_begin_while_a_directory_is_missing(c):
 
 
 def the_only_server_is_late(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, fid = s.volume_nodes[0], s.put(b'x', '000', 'collection=photos')
         s.wait('its set', lambda: s.full(volume_of(fid)))
         server.kill()
@@ -178,7 +178,7 @@ def the_only_server_is_late(c):
 
 
 def the_only_server_is_late_after_an_upgrade(c):
-    with ReplicaCluster(released_program(), servers=1).up(0) as s:
+    with ReplicaCluster(released_program(), servers=1).up() as s:
         server, fid = s.volume_nodes[0], s.put(b'x', '000', 'collection=photos')
         upgrade(s)
         s[0].start()
@@ -196,11 +196,11 @@ def lose_a_directory(c, s):
     server = s.volume_nodes[0]
     server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
     both = server.disks
-    fid = s.up(0).put(b'x', '000', 'collection=photos&disk=ssd')
+    fid = s.up().put(b'x', '000', 'collection=photos&disk=ssd')
     s.put(b'y', '000', 'collection=photos')
     upgrade(s.converge())
     server.use_disks(dict(list(both.items())[:1]))
-    s.up(0)
+    s.up()
     wait_for_warm_up(s)
     c.equal('a lookup and a read', [lookup(s, fid), server.read(fid)], [503, 503])
     c.ok('a delete is not reported as done', (status := server.delete(fid)) >= 500, status)
@@ -213,7 +213,7 @@ def the_only_server_lacks_a_directory(c):
         c.equal('the log records the deletion of the collection', remove_collection(s, 'photos'), 204)
         server.end()
         server.use_disks(both)
-        s.up(0).wait('the removal', lambda: volume_of(fid) not in server.dats())
+        s.up().wait('the removal', lambda: volume_of(fid) not in server.dats())
         c.equal('the file does not return with its directory', server.read(fid), 404)
 
 
@@ -227,12 +227,12 @@ def the_only_server_lacks_a_directory_after_an_upgrade(c):
 
 
 def the_only_replica_cannot_be_opened(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, fid = s.volume_nodes[0], s.put(b'x', '000')
         server.end()
         with pathlib.Path(server.dats()[volume_of(fid)]).open('r+b') as dat:
             dat.write(bytes(8))
-        s.up(0)
+        s.up()
         wait_for_warm_up(s)
         s.wait('a lookup to say that the volume is unavailable', lambda: lookup(s, fid) == 503)
         c.ok('a read fails, and not with 404', (status := server.read(fid)) >= 500, status)

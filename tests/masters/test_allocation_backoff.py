@@ -19,7 +19,7 @@ c = Checks()
 if not simulation.ACTIVE:
     c.skip_all('the limit holds only in simulated time')
 
-with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+with ReplicaCluster(o.dfs, 1, 1).up() as s:
     master, pid = s[0], s.volume_nodes[0].pid
     HealthCheck(c, s).fine()  # the master's pings then have a connection
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)

@@ -72,7 +72,7 @@ def cluster_at(node, disk):
     with ReplicaCluster(o.dfs, 1, 1) as other:
         other[0].use_ports(node.ports)
         other.write_lists()
-        MovingCluster.create_disk(other.up(0), disk)
+        MovingCluster.create_disk(other.up(), disk)
         yield other
 
 
@@ -89,7 +89,7 @@ def round_trip(mount, name):
 
 def everything_follows(c):
     with MovingCluster() as s:
-        server, first_list = s.up(0).volume_nodes[0], s.masters
+        server, first_list = s.up().volume_nodes[0], s.masters
         s3 = s.keep(S3Gateway(o.dfs, first_list, ['-partitions=1'])).up()
         s3.client().create_bucket('pail')
         s.create_disk('vm')
@@ -142,20 +142,20 @@ def everything_follows(c):
             process.start()
         mirror.start('-keep=1h', '-every=10s')
         time.sleep(LEARN_S)  # the masters come last
-        s.up(0)
+        s.up()
         for mount in mounts.values():
             mount.up()
         check(c.named('after a restart of everything'), disks.attach('vm'), 'b')
 
         server.end()
         server.peers = current
-        s.up(0).wait('the end of the note', lambda: 'outdated list' not in status_of(s))
+        s.up().wait('the end of the note', lambda: 'outdated list' not in status_of(s))
         c.ok('with the right list, the file is removed', eventually(lambda: not pathlib.Path(server.data, 'dfs.masters').exists()))
 
 
 def another_cluster_at_a_retired_address(c):
     with MovingCluster() as s:
-        server = s.up(0).volume_nodes[0]
+        server = s.up().volume_nodes[0]
         s.create_disk('vm')
         gateway = s.keep(nbd.Gateway(o.dfs, s.masters)).start()
         with cluster_at(s.replace_masters()[0], 'other') as other:
@@ -187,7 +187,7 @@ def another_cluster_at_a_retired_address(c):
 
 def a_mount_does_without_its_damaged_file(c):
     with MovingCluster(1) as s:
-        first, key_file, home = s.keep(FsGateway(o.dfs, s.up(0).masters)).up(), pathlib.Path(temp_dir(), 'home.key'), temp_dir()
+        first, key_file, home = s.keep(FsGateway(o.dfs, s.up().masters)).up(), pathlib.Path(temp_dir(), 'home.key'), temp_dir()
         first.must('key', 'new', first.create('home'), f'-keyFile={key_file}')
         s.keep(FsGateway(o.dfs, s.masters)).up()
         env = {'MOUNT_KEY_FILE': str(key_file), 'XDG_STATE_HOME': home}
@@ -204,8 +204,8 @@ def a_mount_does_without_its_damaged_file(c):
 
 def a_load_balancer_that_is_pointed_elsewhere(c):
     with MovingCluster() as s, MovingCluster(1) as restored:
-        s.up(0).create_disk('vm')
-        restored.up(0).create_disk('restored')
+        s.up().create_disk('vm')
+        restored.up().create_disk('restored')
         port = free_port()
         balancer = TcpProxy(('127.0.0.1', port), ('127.0.0.1', s[0].port))
         gateway = s.keep(nbd.Gateway(o.dfs, f'127.0.0.1:{port}')).start()
@@ -223,7 +223,7 @@ def masters_behind_nat(c):
         for _ in range(3):
             network.connect(s.add(network.new_host()))
         s.volume_nodes[0].peers = [node.full for node in s.nodes]
-        s.up(0).create_disk('vm')
+        s.up().create_disk('vm')
         ports = [free_port() for _ in range(2)]
         for port, node in zip(ports, s.nodes):
             TcpProxy(('127.0.0.1', port), (node.host, node.port))

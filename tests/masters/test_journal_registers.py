@@ -34,7 +34,7 @@ def rebuild(r, **roots):
 
 
 def a_lease_outlasts_its_leader(c):
-    with ReplicaCluster(o.dfs, 3, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 3, 1).up() as s:
         r = Registers(s)
         r.create('a1', 'vm1')
         r.must('take', **A, leaseMs=LONG_MS)
@@ -69,7 +69,7 @@ def a_lease_outlasts_its_leader(c):
 
 
 def a_minority_renews_nothing(c):
-    with ReplicaCluster(o.dfs, 3, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 3, 1).up() as s:
         r = Registers(s)
         r.create('a1', 'vm1')
         r.must('take', **A, leaseMs=2000)
@@ -84,7 +84,7 @@ def a_minority_renews_nothing(c):
 
 
 def requests_pages_and_bad_input(c):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         r = Registers(s)
         c.equal('a list before the first disk', r.names(), [])
         c.equal('a journal before the collections', r.result('create', id='a1', name='x', kind=1, root=ROOT_ID), 'changed')
@@ -113,7 +113,7 @@ def requests_pages_and_bad_input(c):
 
 
 def a_users_collection_keeps_its_name(c, log_is_lost):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         r = Registers(s)
         for name in ('dfs-log', 'dfs-data-2'):
             s.put(b'x', '000', 'collection=' + name)
@@ -125,7 +125,7 @@ def a_users_collection_keeps_its_name(c, log_is_lost):
 
 
 def outdated_registers_are_not_served(c, how):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         r, backup = Registers(s), s[0].directory + '/backup'
         root = s.put(b'x', '000', 'collection=dfs-log')
         r.create('a1', 'vm1')
@@ -155,7 +155,7 @@ def outdated_registers_are_not_served(c, how):
 
 def only_the_cluster_key_gives_access(c):
     keys = Keys(o.dfs)
-    with ReplicaCluster(o.dfs, 3, 1, [keys.option], [keys.option], keys.env).up(0) as s:
+    with ReplicaCluster(o.dfs, 3, 1, [keys.option], [keys.option], keys.env).up() as s:
         follower = s.followers()[0]
         disks = Disks(o.dfs, follower.full, [keys.option], keys.env)
         s.wait('a disk through a follower', lambda: disks.run('create', 'vm1', '-size=64m')[0] == 0 or 'vm1' in disks.run('ls')[1])

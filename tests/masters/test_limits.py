@@ -20,7 +20,7 @@ def a_removal_makes_room_for_a_derived_collection(c):
     def create(number):
         return ask(s[0].master, f'/col/policy?collection=s3@{number}&replication=000&apply=true', 'POST')[0]
 
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         c.equal('the last one is rejected', [create(n) for n in range(DERIVED_MAX + 1)], [200] * DERIVED_MAX + [409])
         s[0].kill()
         s[0].start()

@@ -208,7 +208,7 @@ def undo_admits_what_it_may_have_missed(c, event):
 
 
 def a_separate_gateway_starts_with_a_wrong_clock(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
         clock = WallClock(gateway)
         dated = Dated(gateway.up(), buckets=1)
         gateway.end()
@@ -241,7 +241,7 @@ def the_status_names_the_clock_of_a_gateway(c, has_key, ahead_s, named):
 def a_master_and_its_servers_boot_ahead_on_one_machine(c):
     with ReplicaCluster(o.dfs, 1, 2) as s:
         clock = WallClock(*s.everybody())
-        s.up(0)
+        s.up()
         answer = s.wait('an id', lambda: 'fid' in (a := s[0].assign('replication=001&ttl=30d')) and a)
         s.wait('a write', lambda: upload(answer, b'kept'))
         time.sleep(2)  # the new master writes its first checkpoint

@@ -24,7 +24,9 @@ def lost_response(servers, replication):
     server is down."""
     with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, ['-minReplicas=majority', '-repairDelay=1h']) as s:
         machines.populate(s, 1, ['r1'] * servers)
-        master, mute = s.up(3 if servers > 2 else 2)[0], s.volume_nodes[0]
+        master, mute = s.up()[0], s.volume_nodes[0]
+        if servers > 2:
+            s.with_majority()
         s.put(b'x', replication)  # the master now has a connection to each server
         for v in s.volume_nodes[2:]:
             v.end()
@@ -81,7 +83,7 @@ def no_id_is_assigned_during_a_rollback(c):
 def a_late_response_revives_no_volume(c):
     with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0) as s:
         machines.populate(s, 3, ['r1'])
-        s.up(0).put(b'x', '000')
+        s.up().put(b'x', '000')
         old, new, server = s.leader(), s.followers()[0], s.volume_nodes[0]
 
         def knows_it():

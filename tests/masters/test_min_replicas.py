@@ -105,7 +105,7 @@ def the_status_recommends_the_defaults(c):
 
 def a_restored_cluster_keeps_all(c):
     backup = temp_dir()
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(b'x', '000')
         s.wait('a backup', lambda: run([o.dfs, 'backup', '-master=' + s[0].full, backup])[0] == 0)
     with ReplicaCluster(o.dfs, 3, 4) as s:

@@ -143,7 +143,7 @@ def unfinished_volumes(c):
 def killed_before_the_superblock(c):
     with Cluster(o.dfs, 1, env={}) as g:
         v, steps = g.add_server(), Steps(g)
-        g.up(0)
+        g.up()
         path = os.path.join(os.path.realpath(v.data), 'new_1.dat')
         with steps.trap(f'*; write {path}') as trap:
             growth = pool.submit(g.ask_leader, '/vol/grow?count=1&collection=new')

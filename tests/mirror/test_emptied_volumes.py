@@ -26,7 +26,7 @@ class BackedUp(ReplicaCluster):
     def __init__(self, masters=1, mode=PLAIN):
         super().__init__(o.dfs, masters, 1, server_options=['-max=2'])
         self.mode, self.backup, self.server = mode, temp_dir(), self.volume_nodes[0]
-        self.up(0)
+        self.up()
         time.sleep(1)
         self.put(b'kept', '000', 'collection=kept')
         self.fid = self.put(b'old', '000', 'collection=old')
@@ -56,7 +56,7 @@ def the_record_outlasts_the_masters(c, masters, mode):
         s.reuse_slot()
         for master in s.nodes:
             master.kill()
-        s.up(0).back_up()
+        s.up().back_up()
         c.equal('the restore', s.restored(), ['kept', 'new'])
 
 
@@ -67,7 +67,7 @@ def a_volume_that_returns_and_is_lost_stays(c):
         s.server.end()
         for path in pathlib.Path(s.server.data).glob('old_*'):
             path.unlink()
-        s.up(0)
+        s.up()
         c.equal('the record', s[0].get('/vol/emptied'), {'Volumes': []})
         PLAIN.back_up(o.dfs, s.masters, s.backup)
         c.ok('the backup has it', any(pathlib.Path(s.backup).glob('old_*.dat')))

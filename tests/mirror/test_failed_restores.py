@@ -101,7 +101,7 @@ def the_masters_know_the_missing_volumes(c, mode):
         volume_id = int(loss_option(s.restore(backup)[1]).partition('=')[2])
         for directory in s[0].data, s[0].mdir:
             pathlib.Path(directory, 'dfs.restoring').unlink()
-        s.up(0)
+        s.up()
         c.ok('the status names the volume', eventually(lambda: f'Volume {volume_id} is in the backup' in s.run('status')[1]))
         awaited = s.sets()[volume_id]
         c.equal('its set has no server', (awaited['Full'], awaited.get('AwaitsRestore')), ([], True))
@@ -202,7 +202,7 @@ def lost_roots_need_force(c, with_master):
         s.move_roots_to_ssd()
         volume_ids = [x.stem.split('_')[1] for x in pathlib.Path(s.ssd).glob('*.dat')]
         s.lose_ssd(with_master)
-        s.up(0)
+        s.up()
         time.sleep(30)
         s.run('cluster', 'repair', '-now')
         for volume_id in volume_ids:
@@ -226,7 +226,7 @@ def data_without_a_root_needs_force(c):
                 s[0].delete(root.fid)
         s.stop()
         empty_directory(s[0].mdir)
-        s.up(0)
+        s.up()
         time.sleep(40)
         status, text = s.run('journal', 'rebuild', '-now')
         c.ok('the rebuild names the journal', status == 1 and journal in text and text.count('its data, but no root') == 1, text)
@@ -245,7 +245,7 @@ def a_promoted_mirror_accepts_writes(c, policy):
         a.wait('a backup', lambda: a.run('backup', backup, '-keep=1d')[0] == 0)
     with GatewayCluster(o.dfs) as b:
         c.ok('the advice names -ip', '-ip' in b.promote(backup)[1])
-        wanted += b.up(0).create_all(10)
+        wanted += b.up().create_all(10)
         c.equal('old and new data are readable', b.unreadable(wanted), [])
         b.write_disk(disk.text, blob.content)
         c.ok('an old disk is written', b.read_disk(disk) == blob.content)

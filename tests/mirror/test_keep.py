@@ -26,7 +26,7 @@ def tool(s, *words):
 def a_nightly_backup_keeps_a_file_that_was_damaged_in_place(c):
     """No trash covers that."""
     good = random.Random(1).randbytes(100 << 10)
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as s.gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as s.gateway:
         m, mount = Mirror(o.dfs, s.masters), DrivenMount(s, s.gateway.create('team'), {})
         s.extras.append(mount)
         mount.up()
@@ -44,7 +44,7 @@ def a_nightly_backup_keeps_a_file_that_was_damaged_in_place(c):
 
 
 def a_directory_remembers_its_time(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(b'x', '000')
         backups = {keep: Mirror(o.dfs, s.masters) for keep in ('', '0', '30d')}
         for keep, m in backups.items():
@@ -53,7 +53,7 @@ def a_directory_remembers_its_time(c):
             for node in s.everybody():
                 node.end()
             time.sleep(days * DAY_S)
-            s.up(0)
+            s.up()
             for m in backups.values():
                 s.wait('a run', lambda m=m: m.command()[0] == 0)
             c.equal(f'the points after {days} more days', [len(m.points()) for m in backups.values()], want)
@@ -61,7 +61,7 @@ def a_directory_remembers_its_time(c):
 
 def a_lost_volume_outlasts_the_points(c):
     """It is too small to stop their expiry as a mass delete."""
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(bytes(10000), '000')
         fid, m, pruned = s.put(b'only copy', '000', 'collection=lost'), Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
 
@@ -69,7 +69,7 @@ def a_lost_volume_outlasts_the_points(c):
             for node in s.everybody():
                 node.end()
             time.sleep(days * DAY_S)
-            s.up(0)
+            s.up()
             for backup, words in (m, options), (pruned, ['-keep=7d']):
                 s.wait('a run', lambda backup=backup, words=words: backup.command(*words)[0] == 0)
         a_run_after(0)
@@ -87,7 +87,7 @@ def a_lost_volume_outlasts_the_points(c):
 
 
 def keep_0_follows_a_mass_delete_and_a_purge(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         m, secret = Mirror(o.dfs, s.masters), random.Random(1).randbytes(100)
         small, large = s.put_together([secret, random.Random(2).randbytes(100000)], '000', '')
         m.must('-keep=0')

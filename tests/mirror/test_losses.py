@@ -25,7 +25,7 @@ EXPIRY_S = 12
 
 @contextlib.contextmanager
 def cluster():
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, Mirror(o.dfs, s.masters) as m:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Mirror(o.dfs, s.masters) as m:
         s.put(DATA * 8, '000')  # so that no loss is a mass delete, which would stop expiry
         yield s, m
 

@@ -26,7 +26,7 @@ o = arguments(__doc__)
 
 
 def cluster(env=None, masters=1):
-    return ReplicaCluster(o.dfs, masters, servers=1, server_options=['-undoDays=0'], env=env).up(0)
+    return ReplicaCluster(o.dfs, masters, servers=1, server_options=['-undoDays=0'], env=env).up()
 
 
 def lag_at(address):
@@ -77,7 +77,7 @@ def the_lag_is_reported(c):
         c.ok('the leader and the mirror export it', max(lag_at(s[0].master), lag_at(f'127.0.0.1:{port}')) <= 10)
         s[0].kill()
         m.wait('the lag to grow while the cluster is down', lambda: lag_at(f'127.0.0.1:{port}') > 20)
-        s.up(0)
+        s.up()
         m.next_point()
         c.equal('SIGTERM ends the mirror with status 0', m.end(), 0)
         s.wait('the report, or the pin', lambda: 'mirror' in status_of(s))
@@ -122,7 +122,7 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
             clock.set(2 * 86400)
             for master in s.nodes:  # they doubt a downtime for five minutes
                 master.env = {**master.env, 'DFS_TEST_TIMER_FACTOR': '100'}
-            s.up(0)
+            s.up()
             s.wait('the pin to go', lambda: pin_count(s) == 0)
             vm.write(disk, 5)
             m.add_point()
@@ -292,7 +292,7 @@ def a_kill_before_each_step_loses_nothing(c):
                 if was_killed := is_killed_before(nth, promote):
                     status, text = run(promote)
                     c.ok(f'promotion, step {nth}: it can be repeated', status == 0, text)
-                wait_readable(r.up(0))
+                wait_readable(r.up())
                 c.ok(f'promotion, step {nth}: the cluster has the point',
                      files_of(r, fids) == want and Disks(o.dfs, r.masters).ls()['Disks'][0]['Name'] == 'vm')
             if not was_killed:

@@ -27,7 +27,7 @@ FILE_BYTES = 20_000
 
 
 def cluster(servers=1):
-    return ReplicaCluster(o.dfs, servers=servers, server_options=['-undoDays=0']).up(2 if servers > 1 else 0)
+    return ReplicaCluster(o.dfs, servers=servers, server_options=['-undoDays=0']).up()
 
 
 def put_files(s, count, seed=1, replication='000', query=''):

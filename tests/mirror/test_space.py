@@ -25,7 +25,7 @@ DISK_BYTES = 2 << 20
 
 
 def cluster():
-    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up(0)
+    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up()
 
 
 def allocated_bytes(directory):
@@ -92,7 +92,7 @@ def another_point_of_the_same_size_does_not_pass_for_restored(c):
         c.equal('the restore of an earlier point fails at its last volume', run([*restore, f'-at={time_text(m.points()[1])}'])[0], 1)
         path.write_bytes(intact)
         c.equal('that of the newest succeeds', run(restore)[0], 0)
-        wait_readable(r.up(0))
+        wait_readable(r.up())
         c.ok('with its own files', files_of(r, fids) == files)
 
 

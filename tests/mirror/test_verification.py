@@ -22,7 +22,7 @@ rng = random.Random(seed_of('mirror/test_verification'))
 
 
 def cluster():
-    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up(0)
+    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up()
 
 
 def backed_up(s, m):
@@ -111,7 +111,7 @@ def a_promotion_says_what_is_not_verified(c, is_damaged):
         c.ok('it names the command that verifies', status == 0 and 'has not verified' in text and 'dfs scrub' in text, text)
         c.equal('and what is known to be damaged', f'Volume {path.stem} was found damaged' in text, is_damaged)
         shutil.copytree(m.path, new.volume_nodes[0].data, dirs_exist_ok=True)
-        wait_readable(new.up(0))
+        wait_readable(new.up())
         replicas = new.volume_nodes[0].get('/status')['Scrub']['Copies']
         c.equal('the new cluster knows it without a read', any(x['Corrupt'] for x in replicas), is_damaged)
         if is_damaged:

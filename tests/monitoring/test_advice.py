@@ -68,7 +68,7 @@ def commands_for_a_collection_work(c):
     cwd = temp_dir()
     security = os.path.join(cwd, 'empty.toml')
     open(security, 'w').close()
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         def tool(*words):
             return run([o.dfs, *words[:2], '-master=' + s.masters, '-security=' + security, *words[2:]], cwd=cwd)[1]
 
@@ -86,7 +86,7 @@ def commands_for_a_collection_work(c):
 
 
 def a_collection_keeps_its_name(c, servers):
-    with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
+    with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up() as s:
         master, (fid, owner) = s[0].master, s.assign('000', f'collection=invoices&dataNode={s.volume_nodes[0].volume}')
         s.wait('a write', lambda: owner.write(fid, b'x') == 201)
         s.wait('its set', s.sets)

@@ -55,7 +55,7 @@ def writes_that_fail_among_reads_that_succeed(c):
 
 
 def requests_that_are_at_fault_themselves(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         server, s3 = s.volume_nodes[0], gateway.client()
         sealed, fid = s.put(b'x', '000', 'collection=sealed'), s.put(b'x', '000')
         s3.create_bucket('small')
@@ -111,7 +111,7 @@ def read_file(calls):
 
 
 def reads_through_every_gateway(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, key_file = s.volume_nodes[0], str(pathlib.Path(temp_dir(), 'team.key'))
         s3, fs, disks = S3Gateway(o.dfs, s.masters, ['-partitions=1']), FsGateway(o.dfs, s.masters), nbd.Gateway(o.dfs, s.masters)
         s.extras += [s3.up(), fs.up(), disks.start()]

@@ -176,7 +176,7 @@ def masters_go(c):
 
 
 def a_master_is_given_up(c):
-    with store(3, 1).up(0) as s:
+    with store(3, 1).up() as s:
         health, victim = HealthCheck(c, s), s.followers()[0].kill()
         said = health.expect(AT_RISK, 'masters', f'The master {victim.master} has been down')
         s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
@@ -319,7 +319,7 @@ def a_disk_is_slow(c, mode):
 def a_disk_hangs(c):
     with store(1, 1) as s:
         server, = s.volume_nodes
-        switch, health, _ = with_slow_disk(server), HealthCheck(c, s), fill(s.up(0), 1, '000')
+        switch, health, _ = with_slow_disk(server), HealthCheck(c, s), fill(s.up(), 1, '000')
         fid, _ = s.assign('000')
         switch.write_text('for good')
         with contextlib.closing(http.client.HTTPConnection(server.volume)) as client:
@@ -335,7 +335,7 @@ def a_volume_is_being_made(c):
     with store(1, 1) as s:
         server, = s.volume_nodes
         switch = with_slow_disk(server)
-        fill(s.up(0), 1, '000')
+        fill(s.up(), 1, '000')
         s.wait('its first checkup', lambda: server.status().get('ClusterId') and server.get('/health').get('Verdict') == 'fine')
         s.assign('000', 'collection=other')  # with that the term is on its disk, which a new volume waits for
         switch.write_text('for good')
@@ -365,7 +365,7 @@ def requests_are_logged(c):
 
 
 def old_knowledge_is_called_old(c):
-    with ReplicaCluster(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, ['-pulseSeconds=60'], ['-pulseSeconds=60']).up() as s:
         s.volume_nodes[0].freeze()  # or a heartbeat might come between the wait and the check
         s.wait('age', lambda: s[0].get('/cluster/health')['AgeSeconds'] > 16)  # old from 16 on, and rounding may take a second back
         c.ok('it says so', 'This may be out of date' in HealthCheck(c, s).status()[1])

@@ -137,7 +137,7 @@ def roll_back_master(s, change):
     s[0].end()
     empty_directory(s[0].mdir)
     shutil.copytree(snapshot, s[0].mdir, dirs_exist_ok=True)
-    s.up(0)
+    s.up()
 
 
 def an_outdated_master_is_rebuilt(c):
@@ -158,7 +158,7 @@ def an_outdated_master_is_rebuilt(c):
 
 
 def one_outdated_register_is_rebuilt_beside_running_gateways(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, Gateway(o.dfs, s.masters) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, Gateway(o.dfs, s.masters) as gateway:
         def write(byte):
             with gateway.start().attach('vm') as disk:
                 disk.write(0, byte * BLOCK)
@@ -178,7 +178,7 @@ def one_outdated_register_is_rebuilt_beside_running_gateways(c):
 
 
 def a_lost_register_is_found_again(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as gateway:
         gateway.create('home')
         gateway.end()
         registers = Registers(s)
@@ -213,13 +213,13 @@ def a_gateway_that_waits_is_not_asked_for(c):
         aside = pathlib.Path(temp_dir())
         for path in list(pathlib.Path(s[0].data).glob('dfs-log_*')):
             shutil.move(path, aside)
-        s.up(0)
+        s.up()
         text = status_with(s, "cannot open the S3 partition 's3/0'")[1]
         c.ok('the status asks for no gateway', 'Start a gateway' not in text, text)
         s[0].end()
         for path in list(aside.iterdir()):
             shutil.move(path, s[0].data)
-        s.up(0).wait('a healthy status', s.is_healthy, explain=lambda: command(s, 'status')[1])
+        s.up().wait('a healthy status', s.is_healthy, explain=lambda: command(s, 'status')[1])
         c.equal('the object is back', s.unreadable(names), [])
 
 

@@ -82,7 +82,7 @@ def a_disk_is_full(c):
         server.data, server.rack = os.path.join(disk, MARKUP), MARKUP
         os.mkdir(server.data)
         pathlib.Path(server.data, f'{MARKUP}_9.dat').write_bytes(bytes([3, 0, 0, 0, 0, 0, 0, 0]))
-        s.up(0).put(b'x', '000')
+        s.up().put(b'x', '000')
         with contextlib.suppress(OSError):
             pathlib.Path(disk, 'other').write_bytes(bytes(32 << 20))
         for addr, name, table in ((s[0].master, 'disk-full', '#servers'), (server.volume, 'disk-full-volume', '#folders')):
@@ -101,7 +101,7 @@ def a_disk_is_full(c):
 
 def the_page_of_symptoms(c):
     rows = [line for line in pathlib.Path(ROOT, 'docs/symptoms.md').read_text().splitlines() if line.startswith('|') and '](' in line]
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         for addr in s[0].master, s.volume_nodes[0].volume:
             visit(addr, False)
             b.tab_to('nav a[href="?symptoms"]').enter()
@@ -116,7 +116,7 @@ def a_thousand_volumes(c):
     with small_disk('8g') as disk, ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=1200']) as s:
         server, = s.volume_nodes
         server.data = disk
-        s.up(0)
+        s.up()
         for name, count in (('photos', 1070), ('mail', 30)):
             s.wait('volumes', lambda name=name, count=count: ask(s[0].master, f'/vol/grow?collection={name}&count={count}')[0] == 200)
         fid = s.put(bytes(5000), '000', 'collection=mail')
@@ -152,7 +152,7 @@ def history(c):
             f.write(struct.pack('q', days * 86400))
     ahead, writes = pathlib.Path(temp_dir(), 'ahead'), 'Write and delete latency'
     ahead.write_bytes(bytes(8))
-    with ReplicaCluster(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}).up() as s:
         server, = s.volume_nodes
         c.equal('nothing before the first write', points(writes, 'hour'), [])
         s.put(bytes(300_000), '000')

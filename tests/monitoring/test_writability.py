@@ -51,7 +51,7 @@ def a_mistyped_assign_changes_nothing(c):
 
 
 def a_collection_cannot_grow(c):
-    with ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, ['-volumeSizeLimitMB=1'], ['-max=2']).up() as s:
         health = HealthCheck(c, s)
         s.put(b'x', '000')
         fid, server = s.assign('000', 'collection=photos')
@@ -104,7 +104,7 @@ def the_only_http_port_is_closed(c):
 
 
 def stray_files_have_the_next_ids(c):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         health, strays = HealthCheck(c, s), [pathlib.Path(s.volume_nodes[0].data, f'{n}.dat') for n in range(1, 3000)]
         health.fine()
         for path in strays:
@@ -122,7 +122,7 @@ def stray_files_have_the_next_ids(c):
 def the_masters_disk_is_full(c):
     with small_disk('32m') as disk, ReplicaCluster(o.dfs, 1, 1) as s:
         health, s[0].mdir, other = HealthCheck(c, s), disk, pathlib.Path(disk, 'other')
-        s.up(0)
+        s.up()
         health.fine()
         with contextlib.suppress(OSError):
             other.write_bytes(bytes(32 << 20))
@@ -139,7 +139,7 @@ def an_archive_cannot_grow(c):
         ahead.write_bytes(bytes(8))
         for n in s.everybody():
             n.env = {'LD_PRELOAD': SHIFT_CLOCK, 'SHIFT_CLOCK': str(ahead)}
-        s.up(0).put(b'x', '000')
+        s.up().put(b'x', '000')
         s.put(os.urandom(1500000), '000', 'collection=archive')
         health.expect(AT_RISK, 'no_writes', "in collection 'archive'")
         s.end()
@@ -152,7 +152,7 @@ def an_archive_cannot_grow(c):
 
 def allocations_fail(c):
     """The server responds to every probe, but cannot open another file."""
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         health, pid = HealthCheck(c, s), s.volume_nodes[0].pid
         health.fine()
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)

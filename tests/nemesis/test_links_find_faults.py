@@ -38,7 +38,7 @@ def peaks_find(c, mistake):
     os.environ['MISTAKE'] = mistake
     with make_network() as network, ReplicaCluster(MISTAKEN, servers=0) as s:
         simulation.disk_at(s.add_server().data)
-        s.up(0)
+        s.up()
         check_peaks(failures, Nemesis(s, network, seed), {'blobs': BlobClient(s)}, factors=[2])
     c.equal('rules that it does not break', failures.unbroken(['after the peak']), [])
 

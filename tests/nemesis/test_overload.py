@@ -39,7 +39,7 @@ def started(cluster):
             node.data = temp_dir()
             node.disk = simulation.disk_at(node.data)
         try:
-            yield s.up(2 if len(s.volume_servers()) > 1 else 0)
+            yield s.up()
         finally:
             limit(s.volume_servers(), 0)
 

@@ -78,7 +78,7 @@ def bad_array(c, fault):
 LINKS = [('follower', 'and', 'other'), ('follower', 'to', 'other'), ('leader', 'and', 'follower'), ('leader', 'to', 'follower'),
          ('follower', 'to', 'leader')]
 with make_network() as network, EveryService(o.dfs, network) as s:
-    s.up(3).add_clients()
+    s.up().with_majority().add_clients()
     run_cases(checks, [(bad_array, 'slow'), (bad_array, 'hanging'), *((broken_link, *link) for link in LINKS), closed_port,
                        return_before_the_name, (dead_node, 'follower'), (dead_node, 'leader')])
 checks.done()

@@ -74,7 +74,7 @@ def stalls_and_a_link(c):
 
 
 with make_network() as network, EveryService(o.dfs, network) as s:
-    s.up(3).add_clients()
+    s.up().with_majority().add_clients()
     files = s.put_together([b'old'] * UPLOADERS, '002')
     run_cases(checks, [two_links_of_a_node, rejected_writes_to_another_volume, random_links, stalls_and_a_link])
 checks.done()

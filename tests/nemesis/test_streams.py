@@ -88,7 +88,7 @@ def stored_bytes(node):
 class Story:
     def __init__(self, c, cluster, rng):
         self.c, self.s, self.rng = c, cluster, rng
-        s = cluster.up(0)
+        s = cluster.up()
         s.add_nodes([None] * 2)
         s[0].wait_serving().client().create_bucket(clients.BUCKET)
         s.until('fs', 'create', clients.FILE_SYSTEM)

@@ -75,7 +75,7 @@ def blob_reads(c, replication, expected):
 
 
 def a_repaired_gzip_file_is_decompressed_again(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up() as s:
         fid, server = s.assign('000')
         stored = gzip.compress(data := rng.randbytes(SIZE), 1, mtime=0)
         s.wait('the write', lambda: ask(server.volume, '/' + fid, 'PUT', stored, {'Content-Encoding': 'gzip'})[0] in (201, 204))
@@ -156,7 +156,7 @@ def s3_reads_of_the_only_replica(c):
 
 
 def s3_reads_by_a_separate_gateway(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up(0) as s, S3Gateway(o.dfs, s.masters).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up() as s, S3Gateway(o.dfs, s.masters).up() as gateway:
         s3_reads(c, s.volume_nodes[0], gateway.client(), 'failed')
 
 

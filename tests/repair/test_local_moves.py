@@ -30,7 +30,7 @@ class Rig:
         self.source, self.target = self.dirs = [os.path.realpath(os.path.join(self.node.directory, name)) for name in 'ab']
         self.node.data = ','.join(self.dirs)
         data = random.Random(SEED).randbytes(size)
-        self.fid = s.up(0 if replication == '000' else 2).put(data, replication, query)
+        self.fid = s.up().put(data, replication, query)
         self.volume, self.files = volume_of(self.fid), {self.fid: data}
 
     def names(self, directory):

@@ -123,7 +123,7 @@ def a_single_node_drains_a_disk(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node, = s.volume_nodes
         old, new = give_disks(node, 'old', 'new <b>')
-        files = fill(s.up(0), 4, '000')
+        files = fill(s.up(), 4, '000')
         s.wait('the dry run', lambda: '2 replicas' in dfs(s, 'disk drain', node.volume, old, '-dryRun')[1])
         c.ok('one file system is not balanced', 'Nothing to move' in dfs(s, 'balance', '-dryRun')[1])
         volume = min(volumes_in(old))
@@ -162,7 +162,7 @@ def a_directory_is_named_as_in_the_options(c):
     with ReplicaCluster(o.dfs, 1, 1) as s:
         node = s.volume_nodes[0]
         node.data = f'{temp_dir()},{link}/'
-        s.up(0)
+        s.up()
         for name in (link, os.path.realpath(link)):
             c.ok('it is found', s.wait(name, lambda name=name: dfs(s, 'disk drain', node.volume, name, '-dryRun')[0] == 0))
 
@@ -232,7 +232,7 @@ def the_only_replica_is_never_discarded(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node, = s.volume_nodes
         bad, good, control = give_a_bad_disk(node)
-        files = fill(s.up(0), 1, '000')
+        files = fill(s.up(), 1, '000')
         s.wait('the dry run', lambda: '1 replica' in dfs(s, 'disk drain', node.volume, bad, '-dryRun')[1])
         control.write_text('EIO read .dat')
         said = s.wait('the cause', lambda: 'blocked' in (said := dfs(s, 'disk drain', node.volume, bad, '-wait=false')[1]) and said)
@@ -265,7 +265,7 @@ def the_only_replica_is_rescued_from_a_disk_that_cannot_write(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node, = s.volume_nodes
         bad, good, control = give_a_bad_disk(node)
-        files = fill(s.up(0), 1, '000')
+        files = fill(s.up(), 1, '000')
         fid = next(iter(files))
         control.write_text('EIO write')
         s.wait('the failure', lambda: node.status()['DiskStatuses'][0]['health'] == 'failed')
@@ -284,7 +284,7 @@ def a_conversion_names_the_local_move_that_fails(c):
         node, = s.volume_nodes
         bad, good, control = give_a_bad_disk(node)
         node.options.append('-disk=hdd,ssd')
-        files = {s.up(0).put(b'data', '000', 'collection=photos&disk=hdd'): b'data'}
+        files = {s.up().put(b'data', '000', 'collection=photos&disk=hdd'): b'data'}
         control.write_text('EIO read .idx')
         s.wait('the policy', lambda: dfs(s, 'collection set', 'photos', '-disk=ssd', '-wait=false')[0] == 0)
         s.wait('the cause', lambda: 'repeatedly fails to move to another disk' in ' '.join(dfs(s, 'status')[1].split()))
@@ -346,7 +346,7 @@ def a_new_disk_gets_its_share(c):
     with small_disk('200m') as first, small_disk('200m') as second, ReplicaCluster(o.dfs, masters=3, servers=1, server_options=SLOW) as s:
         node, = s.volume_nodes
         give_disks(node, first)
-        files = fill(s.up(0), 6, '000', size=600000)
+        files = fill(s.up(), 6, '000', size=600000)
         node.end()
         give_disks(node, first, second)
         node.start().wait_loaded()
@@ -370,7 +370,7 @@ def a_drained_disk_has_no_free_space_and_may_hold_the_master(c):
 
         def free_mb():
             return s.ask_leader('/cluster/health').get('Capacity', {}).get('FreeBytes', 0) >> 20
-        s.up(0).wait('both disks', lambda: free_mb() > 300)
+        s.up().wait('both disks', lambda: free_mb() > 300)
         for disk in 0, 1:
             said = s.wait('the drain', lambda d=disk: (r := dfs(s, 'disk drain', node.volume, d))[0] == 0 and r[1])
             c.equal(f'disk {disk} holds the master', "holds the master's state" in said, disk == 0)

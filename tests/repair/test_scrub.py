@@ -104,7 +104,7 @@ def a_record_is_unreadable_only_while_its_intact_replica_is_offline(c):
 
 
 def corruption_stays_known_while_a_volume_is_unmounted(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up() as s:
         files, (a,) = fill(s, 3, '000')
         a.flip(next(iter(files)))
         a.scrub()
@@ -241,7 +241,7 @@ def passes_under_writes_find_nothing(c):
 
 def what_was_appended_from_outside_is_removed(c, suffix):
     """The only replica.  The next start would believe an appended tombstone or record."""
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         fid = s.put(b'stays', '000')
         server, = s.volume_nodes
         a = Replica(server, volume_of(fid))
@@ -258,7 +258,7 @@ def what_was_appended_from_outside_is_removed(c, suffix):
 
 
 def more_than_can_be_saved_stays(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         a = Replica(server, volume_of(s.put(b'stays', '000')))
         with open(a.path, 'r+b') as f:

@@ -39,7 +39,7 @@ def has_lost(s, server, fid):
 
 
 def a_rejected_clone_never_takes_over(c, masters, how):
-    with ReplicaCluster(o.dfs, masters, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, masters, 1).up() as s:
         original, = s.volume_nodes
         old = s.put(b'old', '000')
         clone = clone_of(s, original).start()
@@ -57,7 +57,7 @@ def a_rejected_clone_never_takes_over(c, masters, how):
 
 
 def the_newer_one_wins_although_it_registers_later(c, masters, replication, change):
-    with ReplicaCluster(o.dfs, masters, 1 + int(replication[2]), ['-repairDelay=1h']).up(2 * int(replication[2])) as s:
+    with ReplicaCluster(o.dfs, masters, 1 + int(replication[2]), ['-repairDelay=1h']).up() as s:
         original = s.volume_nodes[0]
         old, fid = s.put(b'old', replication), s.put(b'first', replication)
         clone = clone_of(s, original)
@@ -101,7 +101,7 @@ def a_clock_that_was_set_back_does_not_decide(c):
         ahead_s = pathlib.Path(original.directory, 'clock')
         ahead_s.write_bytes(struct.pack('q', 0))
         original.env = preloaded(original, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
-        old = s.up(0).put(b'old', '000')
+        old = s.up().put(b'old', '000')
         ahead_s.write_bytes(struct.pack('q', 3600))
         s.put(b'from the future', '000', 'collection=ahead')
         original.end()
@@ -117,7 +117,7 @@ def a_clock_that_was_set_back_does_not_decide(c):
 
 
 def the_operator_keeps_the_clone(c, way):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         original, = s.volume_nodes
         fid = s.put(b'x', '000')
         clone = clone_of(s, original).start()
@@ -131,7 +131,7 @@ def the_operator_keeps_the_clone(c, way):
 
 def a_directory_that_moves_is_no_clone(c):
     """The stream from its old address is still open, as after a power failure."""
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         old, = s.volume_nodes
         fid = s.put(b'x', '000')
         moved = clone_of(s, old.freeze()).start()

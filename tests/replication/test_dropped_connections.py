@@ -85,6 +85,6 @@ def loss_and_a_pause_break_no_stream(c):
 
 
 with make_network() as network, EveryService(o.dfs, network) as s:
-    s.up(3).add_clients()
+    s.up().with_majority().add_clients()
     run_cases(checks, [all_connections_are_forgotten, calls_await_their_responses, loss_and_a_pause_break_no_stream])
 checks.done()

@@ -70,6 +70,6 @@ FAULTS = {
 }
 
 with make_network() as network, EveryService(o.dfs, network) as s:
-    s.up(3)
+    s.up().with_majority()
     run_cases(checks, [(trial, name) for name in FAULTS])
 checks.done()

@@ -79,7 +79,7 @@ def cluster(servers, *server_options, min_replicas='majority', master=None):
     options = ['-repairDelay=1h', f'-minReplicas={min_replicas}']
     s = ReplicaCluster(o.dfs, servers=servers, master_options=options, server_options=server_options)
     s.nodes[0].dfs = master or o.dfs
-    return s.up(2 if servers > 1 else 0)
+    return s.up()
 
 
 def status(s):

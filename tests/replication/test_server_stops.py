@@ -241,7 +241,7 @@ def three_that_may_degrade(s):
 
 
 def a_wiped_server_counts_once(c):
-    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up().with_majority() as s:
         fid, counts = three_that_may_degrade(s), set()
         primary, _, wiped = s.volume_nodes
         generation = s.sets()[volume_of(fid)]['Generation']
@@ -259,7 +259,7 @@ def a_wiped_server_counts_once(c):
 
 def a_wiped_server_does_not_forward_to_itself(c):
     """A peer's write makes it fetch the set, in which the directory that it has lost is still a member with its address."""
-    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up().with_majority() as s:
         fid = three_that_may_degrade(s)
         primary, _, wiped = s.volume_nodes
         wiped.kill()
@@ -272,7 +272,7 @@ def a_wiped_server_does_not_forward_to_itself(c):
 
 
 def a_waiting_put_ends_with_its_client(c):
-    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up().with_majority() as s:
         fid = three_that_may_degrade(s)
         s[0].freeze()  # so the put waits for an OUT that cannot come
         s.volume_nodes[2].kill()
@@ -283,7 +283,7 @@ def a_waiting_put_ends_with_its_client(c):
 
 def a_queued_put_ends_with_its_client(c):
     """Its client may have written the file again elsewhere, while the put waited behind another write to that file."""
-    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up(3) as s:
+    with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR).up().with_majority() as s:
         fid, primary = three_that_may_degrade(s), s.volume_nodes[0]
         put = f'POST /{fid} HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\nContent-Length: 9\r\n\r\n'.encode()
         dat = pathlib.Path(primary.dats()[volume_of(fid)])

@@ -152,7 +152,7 @@ def late_requests_spare_a_later_write(c):
 
 
 with make_network() as network, EveryService(o.dfs, network) as s:
-    s.up(3).add_clients()
+    s.up().with_majority().add_clients()
     run_cases(checks, [large_writes_share_a_link, commands_outlast_their_timeout, a_server_stops_during_a_slow_write,
                        late_requests_spare_a_later_write])
 checks.done()

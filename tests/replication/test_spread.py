@@ -139,7 +139,7 @@ def unequal_disks_of_a_server_all_take_writes(c):
     with cluster(['16,9,9']) as s:
         node = s.volume_nodes[0]
         node.use_disks({temp_dir(): 'hdd' for _ in range(3)})
-        s.up(0)
+        s.up()
         make_busy(s, '000')
         c.equal('disks with a volume', len({path.parent for path in node.dats().values()}), 3)
 

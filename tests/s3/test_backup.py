@@ -42,7 +42,7 @@ def restore(c, directory, data, mdir, *options):
 
 @contextlib.contextmanager
 def cluster(partitions):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, [f'-partitions={partitions}']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, [f'-partitions={partitions}']).up() as gateway:
         yield s, gateway, gateway.client()
 
 
@@ -51,7 +51,7 @@ def restored(c, directory, *options):
     """A new cluster from the backup, and its gateway."""
     with ReplicaCluster(o.dfs, servers=1) as s:
         restore(c, directory, s.volume_nodes[0].data, s[0].mdir, *options)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             yield s, gateway
 

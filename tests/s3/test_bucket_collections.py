@@ -71,7 +71,7 @@ def set_policy(s, *words):
 @contextlib.contextmanager
 def serving(s, *options, env=None):
     """Starts the cluster and a gateway.  Only s3@fast uses the SSDs."""
-    with s.up(0), S3Gateway(o.dfs, s.masters, ['-partitions=1', *options], env) as gateway:
+    with s.up(), S3Gateway(o.dfs, s.masters, ['-partitions=1', *options], env) as gateway:
         set_policy(s, 's3@fast', '-disk=ssd')
         set_policy(s, 's3@archive', '-disk=hdd')
         yield gateway.up()
@@ -122,7 +122,7 @@ def restore_whole(c, backup, written):
     with six_nodes() as s:
         status, text = run([o.dfs, 'restore', backup, f'-dir={next(iter(s.volume_nodes[0].disks))}', f'-mdir={s[0].mdir}'], PATIENCE_S)
         c.equal(f'the full restore succeeds: {text}', status, 0)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             s3 = gateway.client()
             c.equal('it has every object', unreadable(s3, written), [])
@@ -158,7 +158,7 @@ def restore_parts(c, backup, written):
         c.equal('for a bucket that exists, it applies only to what is restored', (named(gateway, 'fast')[0], places_of(s, key)),
                 ('s3@archive', {ARCHIVE, FAST}))
 
-    with one_node().up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+    with one_node().up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         text = gateway.must('restore', backup, 's3://fast')
         c.ok('a cluster without the policy uses the base, and warns', 'warning' in text and named(gateway, 'fast') == ('', {}), text)
         c.equal('it has the objects', unreadable(gateway.client(), of('fast')), [])

@@ -48,7 +48,7 @@ def command(s, *words):
 
 
 def it_is_protected(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         name_it(s)
         fid = s.assign('000', 'collection=s3')[0]
@@ -72,7 +72,7 @@ def it_is_protected(c):
 
 
 def its_trash_lasts_a_day(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         server, = s.volume_nodes
         name_it(s)
         trash = pathlib.Path(server.data, 'dfs.attic')
@@ -93,7 +93,7 @@ def its_trash_lasts_a_day(c):
 def it_leaves_the_reserve_to_the_journals(c):
     s = ReplicaCluster(o.dfs, servers=1)
     server, = s.volume_nodes
-    with small_disk('32m') as server.data, s.up(0):
+    with small_disk('32m') as server.data, s.up():
         name_it(s)
         first, log = s.assign('000', 'collection=s3&count=100')[0], s.assign('000', 'collection=dfs-log')[0]
         status = next(x for i in range(1, 100) if (x := server.write(f'{first}_{i}?reserve=true', MB)) != 201)
@@ -109,7 +109,7 @@ def a_users_collection_stays_a_users(c):
         server, = s.volume_nodes
         for name, directory in (('m', s[0].mdir), ('v', server.data)):
             shutil.copytree(pathlib.Path(FIXTURES, 'released', 'disks', name), directory, dirs_exist_ok=True)
-        s.up(0).put(b'x', '000', 'collection=s3')
+        s.up().put(b'x', '000', 'collection=s3')
         with S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
             gateway.end()
         c.equal('another name is chosen', masters_name(s), 'dfs-s3')
@@ -141,7 +141,7 @@ def it_is_found_after_a_recovery_and_a_restore(c):
             gateway.end()
 
     backup = os.path.join(temp_dir(), 'backup')
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         store_object(s)
         s.put(b'x', '000', 'collection=dfs-s3')
         s[0].end()
@@ -151,7 +151,7 @@ def it_is_found_after_a_recovery_and_a_restore(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', backup])
         c.ok('the restore succeeds', status == 0, text)
-        verify(s.up(0))
+        verify(s.up())
 
 
 def an_outage_is_not_a_full_store(c):
@@ -164,7 +164,7 @@ def an_outage_is_not_a_full_store(c):
         ask(s.volume_nodes[1].volume, '/' + fid, 'PUT', os.urandom(8), timeout=3)
         return re.search(b'stopping or unresponsive|1 down', assign()[2])
 
-    with ReplicaCluster(o.dfs, 1, 3, ['-pulseSeconds=5']).up(2) as s:
+    with ReplicaCluster(o.dfs, 1, 3, ['-pulseSeconds=5']).up() as s:
         name_it(s)
         fid = s.put(b'x', '002')
         c.equal('a replication that the cluster is too small for', assign()[0], 406)

@@ -46,7 +46,7 @@ def corrupt_on_disk(server, content):
 
 def corruption_never_reaches_the_client(c):
     small, large = rng.randbytes(5000), rng.randbytes(CHUNK + MIB)
-    with ReplicaCluster(o.dfs, servers=0).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=0).up() as s:
         proxy = HttpProxy(o.dfs, s.masters, 'proxied', [*SERVER_OPTIONS, '-readCheck=always'])
         with S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
             s3.create_bucket(B)
@@ -87,7 +87,7 @@ def corruption_never_reaches_the_client(c):
 
 def a_read_that_outlasts_its_object_is_503(c):
     data = rng.randbytes(5000)
-    with ReplicaCluster(o.dfs, servers=0).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=0).up() as s:
         proxy = HttpProxy(o.dfs, s.masters, 'proxied', SERVER_OPTIONS)
         with S3Gateway(o.dfs, s.masters, env={'DFS_TEST_S3_DAY_S': '2'}).up() as gateway, gateway.client() as s3:
             s3.create_bucket(B)
@@ -108,7 +108,7 @@ def a_read_that_outlasts_its_object_is_503(c):
 
 def requests_survive_the_loss_of_a_server(c):
     data = rng.randbytes(4 * CHUNK)
-    with ReplicaCluster(o.dfs, servers=3, master_options=['-defaultReplication=001']).up(0) as s, \
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-defaultReplication=001']).up() as s, \
             S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
         s3.create_bucket(B)
         for name, server, fail, recover in (('frozen', s.servers()[0], 'freeze', 'thaw'), ('killed', s.servers()[1], 'kill', 'start')):
@@ -130,7 +130,7 @@ def requests_survive_the_loss_of_a_server(c):
 
 
 def a_full_store_is_507(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=['-max=3'], master_options=['-volumeSizeLimitMB=8']).up(0) as s, \
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-max=3'], master_options=['-volumeSizeLimitMB=8']).up() as s, \
             S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
         s3.create_bucket(B)
         data = rng.randbytes(CHUNK)

@@ -120,7 +120,7 @@ def idle_clients_do_not_take_all_descriptors(c):
 
 
 checks = Checks()
-with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, [f'-poolMB={POOL_MB}']).up() as gateway, \
+with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, [f'-poolMB={POOL_MB}']).up() as gateway, \
         gateway.client() as s3:
     s3.create_bucket(B)
     run_cases(checks, [many_parts_wait_for_memory, stalled_uploads_do_not_starve_others, stalled_downloads_do_not_starve_others,

@@ -121,7 +121,7 @@ def a_copy_outlasts_its_source(c):
 
 def a_long_copy_keeps_its_connection_alive(c):
     """The gateway's lease outlasts the test, so only the content has to wait for the frozen volume server."""
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-lease=5m', '-partitions=1']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-lease=5m', '-partitions=1']).up() as gateway:
         client = gateway.client()
         client.put(client.create_bucket(B), 'source', DATA).must()
         client.create_bucket(OTHER)

@@ -89,7 +89,7 @@ def settings_take_effect(c):
         jwksFile = {file_with(json.dumps(issuer.key_set()))}
         write = *"""
     env = {TEXT: text, 'OF_APP': policy(deny('s3:DeleteObject'))}
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, env=env) as a, S3Gateway(o.dfs, s.masters, env=env) as b:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, env=env) as a, S3Gateway(o.dfs, s.masters, env=env) as b:
         b.start()
         s3 = a.up().client(Key('app', 'x'))
         c.equal('a new object is locked', s3.put('audit', 'k', b'data').status and s3.head('audit', 'k').headers['x-amz-object-lock-mode'],

@@ -481,13 +481,13 @@ def restored(backup):
     with ReplicaCluster(o.dfs, servers=1) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', backup])
         assert status == 0, text
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             yield gateway
 
 
 def a_restore_has_targets_rules_and_queues(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=2']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=2']).up() as gateway:
         gateway.client().create_bucket('first')
         webhook, s3 = feed(gateway, 'saved', lambda *_: 503)
         s3.put('saved', 'queued').must()

@@ -170,7 +170,7 @@ checks = Checks()
 with make_network() as network, ReplicaCluster(o.dfs, masters=0, servers=0) as s:
     network.connect(s.add(network.new_host()))
     network.connect(s.add_server(host=network.new_host()))
-    s.up(0)
+    s.up()
     gateways = [add_gateway(f'g{i}') for i in (1, 2, 3)]
     s.extras += gateways
     with gateways[0].up().client() as admin:

@@ -34,7 +34,7 @@ def gateways(s):
 @contextlib.contextmanager
 def cluster():
     """Its bucket `web` serves team/web."""
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, gateways(s) as (fs, s3):
+    with ReplicaCluster(o.dfs, servers=1).up() as s, gateways(s) as (fs, s3):
         fs.must('create', 'team')
         fs.must('create', 'team/web')
         dfs(s, 's3', 'bucket', 'web', '-fs=team/web')
@@ -74,7 +74,7 @@ def an_upload_outlasts_a_repair_a_clone_and_a_restore(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
         c.ok('the restore', status == 0, text)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with gateways(s) as (fs, s3):
             c.ok('the upload is listed', upload.encode() in s3.get('web', '', uploads='').must().body)
             c.equal('and completes', s3.complete('web', 'd/k', upload, etags).must().text('ETag'), multipart_etag_of(parts))

@@ -232,7 +232,7 @@ def the_placement_is_that_of_the_subvolume(c):
 # ---- backups and releases ----
 
 def a_backup_has_the_objects(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as holder, \
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as holder, \
             S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as client:
         holder.create('site')
         gateway.must('s3', 'bucket', 'site', '-fs=site')

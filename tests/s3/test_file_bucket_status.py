@@ -109,7 +109,7 @@ def open_uploads_are_shown(c):
 
 
 def an_outage_of_s3_fails_no_command(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as holder, \
+    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(o.dfs, s.masters).up() as holder, \
             S3Gateway(o.dfs, s.masters).up() as gateway:
         holder.create('team')
         holder.create('unbound')

@@ -119,7 +119,7 @@ def a_partition_that_0_5_0_has_filled_opens(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         for name, directory in ('m', s[0].mdir), ('v', s.volume_nodes[0].data):
             shutil.copytree(root / name, directory, dirs_exist_ok=True)
-        with S3Gateway(o.dfs, s.up(0).masters).up() as gateway, gateway.client() as s3:
+        with S3Gateway(o.dfs, s.up().masters).up() as gateway, gateway.client() as s3:
             stored = set(s3.keys('long'))
             c.ok('every acknowledged object is there', set(keys) <= stored and len(stored) <= count + 1, (count, len(stored)))
             c.equal('with its content', [s3.get('long', key).body for key in keys[::100]], [b'%d' % n for n in range(0, count, 100)])

@@ -104,7 +104,7 @@ def add_gateway(s, name, *options):
 
 
 def gateways_join_leave_and_fail(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         first, second, third = gateways = [add_gateway(s, f'g{i}') for i in (1, 2, 3)]
         first.up()
         c.equal('an idle store has one partition', list(registers(s)), ['s3/0'])
@@ -142,7 +142,7 @@ def gateways_join_leave_and_fail(c):
 
 
 def a_restarted_gateway_does_not_wait_for_its_lease(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         gateway = add_gateway(s, 'g', '-lease=300s').up()
         create_buckets(gateway)
         before = epochs(s)
@@ -201,7 +201,7 @@ def an_object_is_purged_after_its_lookup(c):
             holder.must('purge', 's3://photos')
         return False
 
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         holder = add_holder_behind_proxy(s)
         with LossyProxy(holder.peer_port) as proxy:
             proxy.drops = lambda _: False
@@ -216,7 +216,7 @@ def an_object_is_purged_after_its_lookup(c):
 
 
 def lost_responses_and_replayed_requests_change_nothing(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         holder = add_holder_behind_proxy(s)
         with LossyProxy(holder.peer_port) as proxy:
             holder.up()
@@ -237,7 +237,7 @@ def lost_responses_and_replayed_requests_change_nothing(c):
 
 
 def a_gateway_with_a_wrong_address_gets_no_partition(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         good = add_gateway(s, 'good', '-lease=300s').up()
         create_buckets(good)
         wrong = add_gateway(s, 'wrong', '-ip=127.0.0.3').up()

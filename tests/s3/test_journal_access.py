@@ -30,7 +30,7 @@ class JournalCluster:
         self.cluster = ReplicaCluster(o.dfs, 2, 2, security, security)
 
     def __enter__(self):
-        s = self.cluster.up(0)
+        s = self.cluster.up()
         self.gateway = S3Gateway(o.dfs, s.masters, ['-partitions=1', *self.security])
         s.extras.append(self.gateway)
         self.gateway.up()

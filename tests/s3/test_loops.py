@@ -245,7 +245,7 @@ def a_stop_ends_a_backlog(c):
 
 
 checks = Checks()
-with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+with ReplicaCluster(o.dfs, servers=1).up() as s:
     run_cases(checks, [the_option, changes_of_buckets_reach_all_loops, removed_credentials_end_on_all_loops, loops_share_the_keys_of_an_issuer,
                        uploads_share_the_pool, documents_share_their_budget, the_limit_of_connections, metrics_count_all_loops,
                        many_large_results_at_once, a_stop_completes_the_requests_of_all_loops, a_stop_ends_a_backlog,

@@ -64,7 +64,7 @@ def mistakes_end_the_start(c):
 
 
 def declarations_are_applied(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         def gateway_with(content, **env):
             return S3Gateway(o.dfs, s.masters, ['-partitions=2', f'-provision={file_with(content)}'], {'APP_SECRET': APP.secret, **env})
 
@@ -204,7 +204,7 @@ def a_holder_of_the_last_release_keeps_no_finding(c):
     def has_finding():
         return any(f['Kind'] == 's3_provision' for f in s.ask_leader('/cluster/health').get('Findings', []))
 
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(released_program(), s.masters, ['-partitions=2']).up() as old:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(released_program(), s.masters, ['-partitions=2']).up() as old:
         declared = f'[key late]\nid = {old.new_key("obstacle").id}\nsecret = x\n'
         with S3Gateway(o.dfs, s.masters, env={'DFS_S3_PROVISION_TEXT': declared}).up() as new:
             for n in range(4):  # only a holder reports

@@ -30,7 +30,7 @@ def the_cluster_opens(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         for name, directory in (('m', s[0].mdir), ('v', s.volume_nodes[0].data)):
             shutil.copytree(FIXTURE / name, directory, dirs_exist_ok=True)
-        compare(c, s.up(0), 'Cluster')
+        compare(c, s.up(), 'Cluster')
 
 
 def the_backup_is_restored(c):
@@ -38,7 +38,7 @@ def the_backup_is_restored(c):
         backup = shutil.copytree(FIXTURE / 'backup', os.path.join(temp_dir(), 'backup'))
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', backup])
         c.ok('the restore succeeds', status == 0, text)
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
         c.ok('the rebuild succeeds', status == 0, text)
         compare(c, s, 'Backup')

@@ -231,7 +231,7 @@ def the_holder_is_killed_during_a_command(c):
         return trace.stat().st_size // LINE_BYTES - 1
 
     trace = pathlib.Path(temp_dir(), 'stop-at')
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         gateway.must('s3', 'role', 'new', 'role', '-trust=admin')
         for words in (('role', 'set', 'role', '-trust=admin'), ('policy', 'role', file_with(READ))):
             start(0, *words).communicate()
@@ -247,7 +247,7 @@ def the_holder_is_killed_during_a_command(c):
 def restored(backup):
     with ReplicaCluster(o.dfs, servers=1) as s:
         run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', backup])
-        wait_readable(s.up(0))
+        wait_readable(s.up())
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             yield gateway
 
@@ -283,7 +283,7 @@ def a_restore(c):
 checks, ACCESS_LOG = Checks(), pathlib.Path(temp_dir(), 'access.log')
 cluster = ReplicaCluster(o.dfs, servers=1)
 cluster_clock = WallClock(*cluster.everybody())
-with cluster.up(0), \
+with cluster.up(), \
         S3Gateway(o.dfs, cluster.masters, ['-partitions=2', f'-accessLog={ACCESS_LOG}']).up() as first, \
         S3Gateway(o.dfs, cluster.masters).up() as second:
     admin = first.client()

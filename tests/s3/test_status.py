@@ -31,7 +31,7 @@ def summary(s):
 
 
 def the_page_lists_the_largest_buckets(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
         sizes = [5, 1, 9, 3, 7, 4, 8, 6, 10, 2]
         with gateway.up().client() as s3:
             for size in sizes:
@@ -46,7 +46,7 @@ def the_page_lists_the_largest_buckets(c):
 
 
 def the_holders_report_their_buckets(c):
-    with ReplicaCluster(o.dfs, servers=2).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=2']) as gateway:
+    with ReplicaCluster(o.dfs, servers=2).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=2']) as gateway:
         page = ask(s[0].master, '/')[2].replace(b'S3, file systems and virtual disks stop even for reads', b'')
         c.equal('a cluster without S3 shows none', (summary(s), b'S3' in page), ({}, False))
         with gateway.up().client() as s3:
@@ -81,7 +81,7 @@ def the_holders_report_their_buckets(c):
 
 def problems_are_findings(c):
     """The test is the holder."""
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up() as s:
         r, holder = Registers(s), {'id': 'a0', 'holder': 'a', 'address': '<b>:1'}
         c.equal('open ports are no finding without S3', findings(s, 'security'), [])
         s.wait('journals', lambda: r.result('enable', kind=2) == 'ok')

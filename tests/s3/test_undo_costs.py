@@ -23,7 +23,7 @@ def writes(s):
 
 
 def old_markers_cost_no_writes(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         s3 = gateway.client()
         s3.set_versioning(s3.create_bucket('photos'))
         for first in range(0, len(KEYS), 1000):
@@ -41,7 +41,7 @@ def old_markers_cost_no_writes(c):
 
 
 def many_keys_return_from_behind_old_trash(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         s3 = gateway.client()
         s3.create_bucket('photos')
         old, recent = KEYS[:300], KEYS[300:600]
@@ -57,7 +57,7 @@ def many_keys_return_from_behind_old_trash(c):
 
 
 def the_newest_removal_of_a_file_is_found_at_any_age(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, contextlib.ExitStack() as stack:
+    with ReplicaCluster(o.dfs, servers=1).up() as s, contextlib.ExitStack() as stack:
         store = FileSystem(o.dfs, s.masters, stack)
         store.create()
         with store.mounted() as calls:

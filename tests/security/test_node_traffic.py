@@ -140,7 +140,7 @@ def a_takeover_makes_few_handshakes(c, objects):
     c.ok('the survivors make few handshakes', handshakes <= TAKEOVER_HANDSHAKES_MAX, handshakes)
 
 
-with make_network() as network, secured(o.dfs, network), Deployment(o.dfs, ['-fs', '-s3.partitions=1']).up(3) as s:
+with make_network() as network, secured(o.dfs, network), Deployment(o.dfs, ['-fs', '-s3.partitions=1']).up().with_majority() as s:
     s[0].client().create_bucket('box')
     run_cases(checks, [s3_uses_the_local_replica, the_relay_uses_the_local_replica, other_processes_need_tls_and_tokens,
                        (many_clients_share_connections, CLIENTS), (many_clients_share_connections, CLIENTS + 16),

@@ -144,7 +144,7 @@ def s3_under_load(c):
 
 
 def kills_at_every_step(c):
-    with RotatingCluster(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up() as s:
         gateways = [s.s3_gateway() for _ in range(2)]
         create_buckets(gateways[0])
         states = set()
@@ -170,7 +170,7 @@ def kills_at_every_step(c):
 
 
 def drop_needs_no_force_after_the_longest_session(c):
-    with RotatingCluster(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up() as s:
         s.s3_gateway()
         s.must('secret', 'add', 's3')
         clock = pathlib.Path(temp_dir(), 'clock')
@@ -182,7 +182,7 @@ def drop_needs_no_force_after_the_longest_session(c):
 
 
 def a_lost_label_brings_back_no_secret(c):
-    with RotatingCluster(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up() as s:
         gateway, registers = s.s3_gateway(), Registers(s)
         create_buckets(gateway)
         _, old_secrets = s.back_up()

@@ -34,7 +34,7 @@ def finding_with(s, words):
 def server_with_two_directories(s, uptime_s=0):
     node, dirs = s.volume_nodes[0], [temp_dir(), temp_dir()]
     node.use_disks(dict.fromkeys(dirs, 'hdd'))
-    s.up(0)
+    s.up()
     for n in range(4):
         s.put(b'x', '000', f'collection=c{n}')
     time.sleep(uptime_s)
@@ -89,7 +89,7 @@ def a_record_is_damaged(c):
         path = pathlib.Path(dirs[0], 'dfs.directories')
         for how, damage in ('a changed letter', lambda x: x.replace(b'dfs-', b'dgs-', 1)), ('a short file', lambda x: x[:40]), ('', bytes):
             path.write_bytes(damage(path.read_bytes()))
-            s.up(0)
+            s.up()
             node.end()
             c.equal(f'{how or "the new file"}: warnings', node.last_log_text().count(f"'{path}' is damaged"), int(bool(how)))
 
@@ -98,25 +98,25 @@ def the_master_directory_is_forgotten(c, place):
     with Cluster(o.dfs, 1, 'server') as s:
         node, state_dir = s[0], s[0].mdir
         node.options += [f'-volume.journalDir={state_dir}'] * (place == 'in the journal directory')
-        s.up(0)
+        s.up()
         run([o.dfs, 'collection', 'set', '-master=' + s.masters, 'scans', '-quota=7g'])
         node.end()
         node.mdir = None
         for start in 'first', 'second':
-            s.up(0)
+            s.up()
             c.ok(f'{start} start: the state is there', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
             c.ok('the status names the option', eventually(lambda: finding_with(s, f'without -master.dir={state_dir}')), status(s))
             node.end()
         if place != 'alone':
             return
         original, node.data = node.data, shutil.copytree(node.data, os.path.join(temp_dir(), 'copy'))
-        s.up(0)
+        s.up()
         c.ok('a copy of the data directory gets a state of its own', os.path.exists(f'{node.data}/state'))
         node.end()
         node.data = original
         for name in 'state', 'raft':
             shutil.move(f'{state_dir}/{name}', original)
-        s.up(0)
+        s.up()
         c.ok('the advice for a removal on purpose keeps the state', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
         c.ok('and ends the finding', eventually(lambda: status(s)[0] == 0) and not finding_with(s, '-master.dir'), status(s))
 
@@ -126,7 +126,7 @@ def the_directory_with_the_masters_state_is_forgotten(c):
         node, second = s[0], temp_dir()
         first, node.mdir = node.data, None
         node.options.append(f'-dir={first},{second}')
-        s.up(0)
+        s.up()
         run([o.dfs, 'collection', 'set', '-master=' + s.masters, 'scans', '-quota=7g'])
         node.end()
         node.options[-1] = f'-dir={second}'
@@ -135,7 +135,7 @@ def the_directory_with_the_masters_state_is_forgotten(c):
         c.ok('the state is there', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
         node.end()
         node.options[-1] = f'-dir={second},{first}'
-        s.up(0)
+        s.up()
         c.ok('and also in another order', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
         c.ok('which is no forgotten option', eventually(lambda: status(s)[0] == 0) and 'without -master.dir' not in status(s)[1], status(s))
 
@@ -145,7 +145,7 @@ def the_index_disk_is_missing(c):
         node, indexes = s.volume_nodes[0], bays.dirs()[0]
         os.mkdir(indexes)
         node.options.append(f'-dir.idx={indexes}')
-        fid = s.up(0).put(b'x', '000')
+        fid = s.up().put(b'x', '000')
         node.end()
         index = min(pathlib.Path(node.data).glob('*.idx'))
         shutil.move(index, indexes)
@@ -155,7 +155,7 @@ def the_index_disk_is_missing(c):
         c.ok('it names the directory, and rebuilds nothing', f"index directory '{indexes}'" in node.last_log_text() and not index.exists())
         node.abort()
         bays.mount(0, disk)
-        s.up(0)
+        s.up()
         s.wait('the move of the index', lambda: node.read(fid) == b'x')
         node.end()
         bays.unmount(0)
@@ -167,7 +167,7 @@ def every_master_lacks_its_disk(c):
     with Bays(3) as bays, Cluster(o.dfs, 3, 'server') as s:
         for node, path in zip(s.nodes, bays.dirs('master')):
             node.mdir = path
-        s.up(0).end()
+        s.up().end()
         disks = [bays.unmount(i) for i in range(3)]
         for node in s.nodes:
             node.start()

@@ -154,7 +154,7 @@ def a_directory_keeps_its_identity(c):
 
 
 def small_files_are_corrected_unless_rewritten(c):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         server, = s.volume_nodes
         names, state = pathlib.Path(server.data, 'dfs.collections'), pathlib.Path(server.data, 'state.pb')
 

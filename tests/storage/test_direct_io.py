@@ -170,7 +170,7 @@ def segments_bypass_the_page_cache(c):
     def bytes_read_from_disk():
         return int(pathlib.Path(f'/proc/{server.pid}/io').read_text().split('read_bytes:')[1].split()[0])
 
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1).up() as s:
         (server,), segment, form = s.volume_nodes, bytes(NOISE[:MB]), {'Content-Type': 'application/x-www-form-urlencoded'}
         s.wait('journals', lambda: ask(s[0].master, '/journal', 'POST', 'op=enable', form)[0] == 200)
         s.wait('their collections', pathlib.Path(server.data, 'dfs.collections').exists)

@@ -200,7 +200,7 @@ def a_disk_of_fstab_must_be_mounted(c):
         fstab.write_text('tmpfs %s tmpfs noauto 0 0\n' % disk.mount_point.replace(' ', r'\040'))
         sh('mount', '--bind', str(fstab), '/etc/fstab')
         MOUNTS.callback(run, ['umount', '/etc/fstab'])
-        s.up(0).wait('the unmount', disk.unmount)
+        s.up().wait('the unmount', disk.unmount)
         c.ok('a reload rejects the empty mount point', 'is not mounted' in a.reload(dirs) and not os.listdir(disk.path))
         said = run(check)
         c.ok('config check notes it', said[0] == 0 and f"'{disk.mount_point}' of /etc/fstab is not mounted" in said[1], said)
@@ -312,7 +312,7 @@ def the_last_replica_needs_force(c):
         disk = Disk('dfs')
         a = Host(s, s.volume_nodes[0], disk)
         a.can_fail(disk)
-        fid = s.up(0).put(b'only', '000', 'disk=ssd')
+        fid = s.up().put(b'only', '000', 'disk=ssd')
         a.control.write_text('EIO write')
         s.wait('the failure', lambda: a.dirs()[disk.path]['health'] == 'failed')
         said = run(a.command('replace', disk.path))
@@ -330,7 +330,7 @@ def a_replacement_survives_restarts(c, masters, servers):
     with ReplicaCluster(o.dfs, masters, servers) as s:
         disk = Disk()
         a = Host(s, s.volume_nodes[0], disk)
-        fid = s.up(2 if servers > 1 else 0).put(b'stays', '000', 'disk=hdd')
+        fid = s.up().put(b'stays', '000', 'disk=hdd')
         command = subprocess.Popen(a.command('replace', disk.path), stdout=subprocess.DEVNULL)
         kill_at_exit(command)
         s.wait('the release', lambda: a.replacement(disk).startswith('released'))
@@ -356,7 +356,7 @@ def the_first_directory_has_the_masters_state(c):
     with Cluster(o.dfs, 1, 'server') as s:
         s[0].mdir = None
         a, first, disk = Host(s, s[0]), s[0].data, Disk()
-        s.up(0)
+        s.up()
         with load(c, s, ['000']):
             for dirs in [disk.path, first], [disk.path]:
                 c.ok('it must stay first', 'keep it first' in a.reload(dirs) and set(a.dirs()) == {first})
@@ -372,7 +372,7 @@ def the_first_directory_has_the_masters_state(c):
 def the_allowlist_follows_a_reload(c):
     with Cluster(o.dfs, 1, 'server') as s:
         a = Host(s, s[0])
-        s.up(0)
+        s.up()
         master, volume = Client(s[0].master), Client(s[0].volume)  # both connections stay open
         for value, outcome, want in (('127.0.0.1', "whiteList is now '127.0.0.1'", [200, 404]), ('127.0.0.2', 'is now', [401, 401]),
                                      ('127.0.0.1,x', 'options not reloaded', [401, 401]), ('', 'requires a restart', [401, 401]),

@@ -34,7 +34,7 @@ def flushes_change_as_with_a_battery(c):
         node.data = temp_dir()
         disk = disk_at(node.data)
         with disk.fault('spinning'):
-            s.up(0)
+            s.up()
             expect(c, s, 'an empty directory', ('fast', 'slow'))
         s.put(b'x', '000')
         expect(c, s, 'the battery is charged', ('fast', 'fast'))
@@ -55,7 +55,7 @@ def a_settled_verdict_is_tested_less_often(c):
         node = s.volume_nodes[0]
         node.data = temp_dir()
         disk = disk_at(node.data)
-        write_for(s.up(0), minutes=11)
+        write_for(s.up(), minutes=11)
         with disk.fault('spinning'):
             write_for(s, minutes=3)
             c.equal('no test runs for some minutes', verdicts(s), [('fast', 'fast')])
@@ -69,7 +69,7 @@ def an_overloaded_disk_is_measured_later(c):
         control = pathlib.Path(temp_dir(), 'disk-fault')
         node.env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(control), 'BAD_DISK_DIR': os.path.realpath(node.data)}
         control.write_text('slow read')
-        s.up(0)
+        s.up()
         time.sleep(100)  # a whole test of such reads would take 80 s
         c.equal('the reads have no verdict', verdicts(s)[0][0], None)
         control.unlink()
@@ -81,7 +81,7 @@ def an_option_overrules_one_verdict_of_data_directories(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node = s.volume_nodes[0]
         node.options = [*node.options, '-diskReads=slow', f'-journalDir={temp_dir()}']
-        s.up(0)
+        s.up()
         expect(c, s, 'the rest is measured', ('slow', 'fast'), ('fast', 'fast'))
 
 

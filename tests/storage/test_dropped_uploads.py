@@ -31,7 +31,7 @@ def status_line(connection):
 with ReplicaCluster(o.dfs, servers=1, server_options=['-dirtyMB=4']) as s, contextlib.ExitStack() as stack:
     node, = s.volume_nodes
     disk = simulation.disk_at(node.data)
-    first = s.up(0).put(b'first', '000', f'count={UPLOADS + 1}')
+    first = s.up().put(b'first', '000', f'count={UPLOADS + 1}')
     uploads = {f'{first}_{i + 1}': stack.enter_context(socket.create_connection((node.host, node.port))) for i in range(UPLOADS)}
     for fid, connection in uploads.items():
         connection.sendall(request_text(node.volume, 'PUT', f'/{fid}', BODY)[:-1])

@@ -35,7 +35,7 @@ def deleted_file(s, replication, collection):
 
 def spare_slots_return_after_an_hour(c):
     """The slots come from a collection that gets ids all the time, because the older collection has only one volume."""
-    with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=8']).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=8']).up() as s:
         server, = s.volume_nodes
         queue = deleted_file(s, '000', 'queue')
         s[0].get('/vol/grow?count=7&collection=busy')
@@ -98,7 +98,7 @@ def backup_around(s, change):
 
 def a_backup_tells_a_removed_volume_from_a_lost_one(c, servers):
     """A cluster of one server has no replica sets."""
-    with ReplicaCluster(o.dfs, 1, servers, server_options=[f'-max={2 // servers}']).up(2 if servers > 1 else 0) as s:
+    with ReplicaCluster(o.dfs, 1, servers, server_options=[f'-max={2 // servers}']).up() as s:
         time.sleep(1)
         s.put(b'kept', '000')
         deleted_file(s, '000', 'old')

@@ -171,7 +171,7 @@ def a_probe_without_descriptors_does_not_pass(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
-        s.up(0)
+        s.up()
         disk.set('EIO write')
         s.wait('the disk to fail', lambda: disk.health() == 'failed')
         disk.set('EMFILE open')
@@ -232,7 +232,7 @@ def a_stop_does_not_wait_forever(c):
     with ReplicaCluster(o.dfs, servers=1, server_options=['-stopTimeout=1']) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
-        fid = s.up(0).put(b'x', '000')
+        fid = s.up().put(b'x', '000')
         disk.set('hang all')
         s.wait('the stall', lambda: disk.health() != 'healthy')
         c.equal('it exits', server.end(), 1)
@@ -246,7 +246,7 @@ def an_operator_clears_it(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
-        fid = s.up(0).put(b'x', '000')
+        fid = s.up().put(b'x', '000')
 
         def long_hold_down():
             server.write(fid, os.urandom(9))
@@ -268,7 +268,7 @@ def it_is_not_condemned(c, fault):
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
         disk = Disk(server, server.data)
-        fid = s.up(0).put(b'x', '000')
+        fid = s.up().put(b'x', '000')
         disk.set('slow flush' if fault == 'paused' else fault)
         in_background(lambda: [server.write(fid, os.urandom(9)) for _ in range(6)])
         if fault == 'paused':

@@ -65,7 +65,7 @@ def a_disk_is_missing(c, index, below, end):
     with Bays(3) as bays, ReplicaCluster(o.dfs, servers=1) as s:
         node, dirs = s.volume_nodes[0], bays.dirs(below)
         node.use_disks(dict.fromkeys(dirs, 'hdd'))
-        files = fill(s.up(0), dirs)
+        files = fill(s.up(), dirs)
         lost = files.pop(dirs[index])
         node.end()
         disk = bays.unmount(index)
@@ -126,7 +126,7 @@ def a_disk_is_faulty(c, fault, words):
         node, dirs = s.volume_nodes[0], [temp_dir(), temp_dir()]
         disk = simulation.disk_at(dirs[0])
         node.use_disks(dict.fromkeys(dirs, 'hdd'))
-        files = fill(s.up(0), dirs)
+        files = fill(s.up(), dirs)
         node.end()
         with disk.fault(fault):
             check_reads(c, 'the other disk serves', node.start(), files[dirs[1]])
@@ -141,7 +141,7 @@ def a_disk_hangs(c):
         control = pathlib.Path(node.directory, 'disk-fault')
         node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(control), 'BAD_DISK_DIR': dirs[0]}
         node.use_disks(dict.fromkeys(dirs, 'hdd'))
-        files = fill(s.up(0), dirs)
+        files = fill(s.up(), dirs)
         node.end()
         control.write_text('hang all')
         check_reads(c, 'the other disk serves', node.start(), files[dirs[1]])
@@ -177,7 +177,7 @@ def the_home_directory_moves_to_the_root_file_system(c):
     with Bays(1) as bays, ReplicaCluster(o.dfs, servers=1) as s:
         node, home = s.volume_nodes[0], bays.points[0]
         node.data, node.env = f'{home}/data', {'HOME': home, 'XDG_STATE_HOME': ''}
-        s.up(0)
+        s.up()
         node.end()
         c.equal('the disk has no record of itself', bays.files(0), ['data'])
         shutil.rmtree(node.data)
@@ -191,16 +191,16 @@ def disk_types_follow_their_disks(c):
         node, dirs = s.volume_nodes[0], bays.dirs()
         ssd = pathlib.Path(bays.disks[1], 'dfs')
         node.use_disks(dict(zip(dirs, ['hdd', 'ssd'])))
-        s.up(0)
+        s.up()
         node.end()
         bays.exchange(0, 1)
         for n, types in enumerate([['hdd', 'ssd'], ['hdd', 'ssd'], ['ssd', 'hdd']]):  # at last the operator adapts the option
             node.use_disks(dict(zip(dirs, types)))
-            fid = s.up(0).put(b'x', '000', f'disk=ssd&collection=c{n}')
+            fid = s.up().put(b'x', '000', f'disk=ssd&collection=c{n}')
             c.ok(f'with {types}, a volume for an SSD is on the SSD', (ssd / f'c{n}_{volume_of(fid)}.dat').exists())
             node.end()
         node.use_disks(dict(zip(dirs, ['hdd', 'ssd'])))
-        fid = s.up(0).put(b'x', '000', 'disk=hdd&collection=changed')
+        fid = s.up().put(b'x', '000', 'disk=hdd&collection=changed')
         c.ok('a type can still be changed', (ssd / f'changed_{volume_of(fid)}.dat').exists())
 
 

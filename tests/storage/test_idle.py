@@ -42,7 +42,7 @@ def an_idle_disk_that_fails_is_noticed(c):
         server, = s.volume_nodes
         control = pathlib.Path(server.directory, 'disk-fault')
         server.env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(control), 'BAD_DISK_DIR': os.path.realpath(server.data)}
-        s.up(0)
+        s.up()
 
         def health():
             return server.status()['DiskStatuses'][0]['health']

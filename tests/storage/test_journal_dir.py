@@ -76,7 +76,7 @@ def check_writes_go_on(c, clients, count=10):
 def check_all_after_crash(c, site, clients):
     clients.close()
     site.stop()
-    with Clients(site.up(0)) as successors:
+    with Clients(site.up()) as successors:
         c.equal('nothing is missing after a crash', successors.missing(clients.written), [])
 
 
@@ -94,7 +94,7 @@ def check_nothing_is_given_up(c, site):
 
 def restart(site, node):
     node.end()
-    site.up(0)
+    site.up()
     node.wait_serving()
 
 
@@ -180,7 +180,7 @@ def full_arrays(c):
 def one_ssd_is_lost(c):
     with running() as (site, clients):
         empty_directory(site[1].kill().ssd)
-        site.up(0)
+        site.up()
         check_writes_go_on(c, clients)
         site.wait_healthy()
         c.ok('the replica is rebuilt on the new SSD', list(site[1].journal_dir.glob('*.dat')))
@@ -192,7 +192,7 @@ def faulty_at_the_start(c, fault):
     with running() as (site, clients):
         site[1].end()
         with disk_fault([site[1].ssd], fault):
-            site.up(0)
+            site.up()
             check_writes_go_on(c, clients)
             check_status(c, site, 'runs without its -journalDir')
             c.ok('the replica is rebuilt on the array', eventually(lambda: not site.not_converged()), site.not_converged())
@@ -234,7 +234,7 @@ def all_ssds_are_lost(c, count, with_masters, how='emptied'):
                 empty_directory(node.mdir)
         if snapshot:
             snapshot.roll_back()
-        follow_advice(site.up(0))
+        follow_advice(site.up())
         if not c.ok('the advice leads to a healthy status', site.is_healthy(), site.status_text()):
             return
         with Clients(site) as successors:
@@ -258,7 +258,7 @@ def all_ssds_die_while_serving(c):
         time.sleep(LOSS_MAX_S)
         clients.close()
         site.stop()
-        with Clients(site.up(0)) as successors:
+        with Clients(site.up()) as successors:
             c.equal('nothing is missing a minute later', successors.missing(clients.written), [])
 
 
@@ -330,7 +330,7 @@ def restored(c, target):
         status, text = new.restore(backup)
         c.ok('the restore succeeds', status == 0, text)
         c.equal('its test command starts the gateways', advice_in(text)[-1][-2:], ['-s3', '-fs'])
-        with Clients(new.up(0)) as successors:
+        with Clients(new.up()) as successors:
             c.equal('it has exactly the writes before the backup', [number for _, number in successors.missing(saved + 1)], [saved] * 3)
             successors.write()
             if target == 'with new SSDs':
@@ -366,7 +366,7 @@ def check_deferred_files(c, site, count):
     site.stop()
     for node in site.nodes:
         node.dfs = o.dfs
-    site.up(0).wait('the drain', lambda: queued_bytes(site) == 0)
+    site.up().wait('the drain', lambda: queued_bytes(site) == 0)
     c.equal('and after the drain', differing(), [])
     status, text = site.run('fs', 'check')
     c.ok('dfs fs check passes', status == 0, text)
@@ -385,7 +385,7 @@ def undrained_writes_lose_all_ssds(c, nodes):
         for node in site.nodes:
             empty_directory(node.ssd)
             empty_directory(node.mdir)
-        follow_advice(site.up(0))
+        follow_advice(site.up())
         kept = queued_bytes(site) // DEFERRED_BYTES
         c.ok('only writes of the last minute are lost', 0 <= (count - 1 - kept) * pause_s < LOSS_MAX_S, kept)
         check_deferred_files(c, site, kept)
@@ -401,7 +401,7 @@ def undrained_writes_are_restored(c):
     with without_drain(SsdSite(o.dfs, 1, with_option=False)) as new:
         status, text = new.restore(backup)
         c.ok('the restore succeeds', status == 0, text)
-        check_deferred_files(c, new.up(0), count)
+        check_deferred_files(c, new.up(), count)
 
 
 # ---- mistakes of an operator ----
@@ -437,7 +437,7 @@ def changed_after_a_crash(c, name):
         change(site)
         for node in site.nodes:
             site.configure(node, True)
-        with Clients(site.up(0)) as successors:
+        with Clients(site.up()) as successors:
             successors.written = clients.written
             check_writes_go_on(c, successors, 3)
             check_status(c, site, words)
@@ -467,7 +467,7 @@ def all_unmounted_after_a_crash(c, count):
         with contextlib.ExitStack() as stack:
             for node in site.nodes:
                 stack.enter_context(unmounted(node.ssd))
-            check_status(c, site.up(0), 'its disk is not mounted')
+            check_status(c, site.up(), 'its disk is not mounted')
             time.sleep(LOSS_MAX_S)
             check_nothing_is_given_up(c, site)
             if count > 1:  # one server has no replica sets
@@ -487,7 +487,7 @@ def unmounted_while_another_volume_is_lost(c):
                 stack.enter_context(unmounted(node.ssd))
                 for path in pathlib.Path(node.data).glob(f'lost_{volume}.*'):
                     path.unlink()
-            check_status(c, site.up(0), f'dfs volume accept {volume} none')
+            check_status(c, site.up(), f'dfs volume accept {volume} none')
             text = site.status_text()
             c.ok('the log volumes share other advice', text.count('volume accept') == text.count('so fix that first') == 1, text)
             site.must('volume', 'accept', str(volume), 'none')
@@ -495,7 +495,7 @@ def unmounted_while_another_volume_is_lost(c):
 
 
 def unmounted_on_purpose(c):
-    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, with_option=False, new_ssd=new_ssd).up(0) as site:
+    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, with_option=False, new_ssd=new_ssd).up() as site:
         node = site[0]
         node.journal_dir.mkdir()
         site.configure(node, True)
@@ -504,23 +504,23 @@ def unmounted_on_purpose(c):
         c.ok('a reload records the mount point', eventually(record.exists))
         node.end()
         with unmounted(node.ssd):
-            check_status(c, site.up(0), f'delete {record.name}')
+            check_status(c, site.up(), f'delete {record.name}')
             record.unlink()
             node.end()
-            site.up(0)
+            site.up()
             c.equal('the directory is used after that', len(node.low_directories()), 2)
             site.stop()
 
 
 @contextlib.contextmanager
 def stopped_with_a_mount_record():
-    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, new_ssd=new_ssd).up(0) as site:
+    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, new_ssd=new_ssd).up() as site:
         site[0].end()
         yield site, site[0], pathlib.Path(site[0].data, 'dfs.journal-mount')
 
 
 def count_directories_of_a_start(site):
-    count = len(site.up(0)[0].low_directories())
+    count = len(site.up()[0].low_directories())
     site[0].end()
     return count
 
@@ -535,7 +535,7 @@ def unmounted_and_respelled(c):
             node.journal_dir = spelling
             site.configure(node, True)
             c.equal(f'a start does not use {spelling}', count_directories_of_a_start(site), 1)
-        site.up(0)
+        site.up()
         node.journal_dir = node.ssd
         site.configure(node, True)
         node.p.send_signal(signal.SIGHUP)
@@ -550,7 +550,7 @@ def unmounted_and_respelled(c):
 def unmounted_with_a_damaged_record(c):
     with stopped_with_a_mount_record() as (site, node, record):
         intact, inode = record.read_bytes(), record.stat().st_ino
-        site.up(0)
+        site.up()
         node.end()
         c.equal('a start does not rewrite an unchanged record', record.stat().st_ino, inode)
         with unmounted(node.ssd):
@@ -568,10 +568,10 @@ def unmounted_and_given_up(c):
         clients.close()
         site.stop()
         with unmounted(site[0].ssd):
-            check_status(c, site.up(0), 'remove the option')
+            check_status(c, site.up(), 'remove the option')
             site.configure(site[0], False)
             site[0].end()
-            follow_advice(site.up(0))
+            follow_advice(site.up())
             c.ok('without the option, the advice leads to a healthy status', site.is_healthy(), site.status_text())
             site.stop()
 
@@ -583,7 +583,7 @@ def all_read_only_after_a_crash(c, remedy):
         site.stop()
         for node in site.nodes:
             node.journal_dir.chmod(0o555)
-        check_status(c, site.up(0), 'write permission')
+        check_status(c, site.up(), 'write permission')
         check_status(c, site, 'set -journalDir to the copy')
         check_nothing_is_given_up(c, site)
         site.stop()
@@ -622,7 +622,7 @@ def reload_without_the_ssd(c):
     with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={unusable}']) as s:
         node = s.volume_nodes[0]
         node.use_disks({node.data: 'hdd'})
-        s.up(0)
+        s.up()
         status, text = run([o.dfs, 'config', 'check', 'volume', f'-dir={node.data}', f'-journalDir={unusable}'])
         c.ok('the check before a reload passes', status == 0 and 'would start without' in text, text)
         node.use_disks({node.data: 'hdd', temp_dir(): 'hdd'})

@@ -33,7 +33,7 @@ def rolled_back(c):
         time.sleep(0.2)
         crash(site, clients)
         snapshot.roll_back()
-        check_status(c, site.up(0), ROLLBACK)
+        check_status(c, site.up(), ROLLBACK)
         check_steps_after_loss(c, site, clients)
 
 
@@ -45,7 +45,7 @@ def added_by_a_reload_after_a_rollback(c):
         node = site[0]
         (node.journal_dir / 'dfs.serial').unlink()
         site.configure(node, False)
-        site.up(0).configure(node, True)
+        site.up().configure(node, True)
         status, text = run([o.dfs, 'config', 'check', 'server', f'-dir={node.data}', '-conf=ssd.ini'], cwd=node.directory)
         c.ok('the check before the reload passes', status == 0 and 'reload' in text, text)
         c.equal('and changes nothing', quarantined(node), [])
@@ -67,11 +67,11 @@ def no_rollback(c):
                    'neither file': lambda: (own.unlink(), copy.unlink())}
         for name, change in changes.items():
             change()
-            site.up(0)
+            site.up()
             c.equal(f'{name} is no rollback', quarantined(site[0]), [])
             site.wait('both files', lambda: own.exists() and copy.exists() and own.read_text() == copy.read_text())
             site.stop()
-        with Clients(site.up(0)) as successors:
+        with Clients(site.up()) as successors:
             c.equal('nothing is missing', successors.missing(clients.written), [])
 
 
@@ -83,7 +83,7 @@ def forgotten(c):
         for how, with_option in ('another path', True), ('no option', False):
             site.stop()
             site.configure(node, with_option)
-            check_status(c, site.up(0), f'started without -journalDir={path}')
+            check_status(c, site.up(), f'started without -journalDir={path}')
             c.ok(f'{how}: not only as a note', eventually(lambda: 'journal_dir' in site.ask_leader('/cluster/health')['Kinds']),
                  site.status_text())
             c.ok('no advice gives up writes', not any('accept' in words for words in advice_in(site.status_text())), site.status_text())
@@ -98,7 +98,7 @@ def forgotten(c):
 
 
 def in_memory(c):
-    with small_disk('100m', source='memory') as ssd, SsdSite(o.dfs, 1, new_ssd=lambda: ssd).up(0) as site:
+    with small_disk('100m', source='memory') as ssd, SsdSite(o.dfs, 1, new_ssd=lambda: ssd).up() as site:
         check_status(c, site, f"'{site[0].journal_dir}' of {site[0].volume} is in memory")
         c.equal('which is a risk', site.run('status')[0], 1)
         site.stop()

@@ -39,7 +39,7 @@ def rolled_back_with_the_master(c):
         time.sleep(0.2)
         crash(site, clients)
         snapshot.roll_back()
-        check_status(c, site.up(0), 'was rolled back to an earlier state')
+        check_status(c, site.up(), 'was rolled back to an earlier state')
         check_missing_roots(c, site)
         check_steps_after_loss(c, site, clients)
 
@@ -52,7 +52,7 @@ def one_is_rolled_back_twice(c):
             time.sleep(0.2)
             site[0].kill()
             snapshot.roll_back()
-            check_status(c, site.up(0), 'was rolled back to an earlier state')
+            check_status(c, site.up(), 'was rolled back to an earlier state')
             site.wait_healthy()
         c.equal('nothing is missing, without a command', clients.missing(clients.written), [])
 
@@ -63,7 +63,7 @@ def only_a_closed_guest_has_lost_writes(c):
         gateway = clients.gateway.kill()
         site.end()
         empty_directory(site[0].ssd)
-        site.up(0)
+        site.up()
         gateway.start()
         transcript = follow_status(site)
         accepted = [entry for entry in transcript if entry.startswith('dfs journal accept')]
@@ -82,7 +82,7 @@ def a_mount_outlives_its_writes(c):
         clients.gateway.end()
         site.stop()
         empty_directory(site[0].ssd)
-        transcript = follow_status(site.up(0))
+        transcript = follow_status(site.up())
         c.ok('the advice leads to a healthy status', site.is_healthy(), [*transcript, site.status_text()])
         c.ok('the command says to mount again', 'mount it again' in ''.join(transcript), transcript)
         clients.write_file('new', b'later')

@@ -74,7 +74,7 @@ def the_ssds_are_replaced_after_a_stop(c, how):
         c.equal('no node warns', warned(site.nodes), [])
         for node in site.nodes:
             empty_directory(node.ssd)
-        with Clients(site.up(0)) as successors:
+        with Clients(site.up()) as successors:
             c.equal('nothing is missing', successors.missing(clients.written), [])
         c.ok('the status becomes healthy without a step', eventually(site.is_healthy), site.status_text())
 
@@ -83,7 +83,7 @@ def check_block_without_ssds(c, site):
     c.equal('no node warns', warned(site.nodes), [])
     for node in site.nodes:
         empty_directory(node.ssd)
-    with Gateway(o.dfs, site.up(0).masters).start() as gateway, gateway.attach(DISK) as disk:
+    with Gateway(o.dfs, site.up().masters).start() as gateway, gateway.attach(DISK) as disk:
         c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
 
 
@@ -119,7 +119,7 @@ def journals_return_after_a_restart(c, role):
         node.end()
         empty_directory(node.data)
         began = time.monotonic()
-        site.up(0).wait_on_ssd()
+        site.up().wait_on_ssd()
         took_s = time.monotonic() - began
         c.ok(f'the start ends the pause, after {took_s:.1f} s', took_s < RETURN_MAX_S)
         clients.write(1)
@@ -128,20 +128,20 @@ def journals_return_after_a_restart(c, role):
 
 def a_reconnection_does_not_end_the_pause(c):
     """The stop of the master begins the pause.  The volume server keeps running, and registers again."""
-    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={temp_dir()}']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={temp_dir()}']).up() as s:
         run([o.dfs, 'nbd', 'create', f'-master={s.masters}', '-size=1m', DISK])
         with Gateway(o.dfs, s.masters).start() as gateway, gateway.attach(DISK):
             s.wait('the SSD', lambda: ssd_journals(s)['active'] == 1)
             s[0].end()
             began = time.monotonic()
-            s.up(0).wait('the return to the SSD', lambda: ssd_journals(s).get('active') == 1)
+            s.up().wait('the return to the SSD', lambda: ssd_journals(s).get('active') == 1)
             took_s = time.monotonic() - began
             c.ok(f'the pause lasts for its full time, {took_s:.1f} s', took_s > RETURN_MAX_S)
 
 
 def separate_daemons_with_the_master_first(c):
     ssd = temp_dir()
-    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={ssd}']).up(0) as s:
+    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={ssd}']).up() as s:
         run([o.dfs, 'nbd', 'create', f'-master={s.masters}', '-size=1m', DISK])
         with Gateway(o.dfs, s.masters).start() as gateway, gateway.attach(DISK) as disk:
             s.wait('the SSD', lambda: ssd_journals(s)['active'] == 1)
@@ -150,7 +150,7 @@ def separate_daemons_with_the_master_first(c):
             s.volume_nodes[0].end()
         c.equal('no daemon warns', warned(s.everybody()), [])
         empty_directory(ssd)
-        with Gateway(o.dfs, s.up(0).masters).start() as gateway, gateway.attach(DISK) as disk:
+        with Gateway(o.dfs, s.up().masters).start() as gateway, gateway.attach(DISK) as disk:
             c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
 
 

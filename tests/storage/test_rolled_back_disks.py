@@ -38,7 +38,7 @@ def snapshot(path):
 
 
 def check_start(c, s, what, rolled_back=''):
-    s.up(0)
+    s.up()
     time.sleep(MARKED_S)
     code, text = status(s)
     c.ok(what, (code == 1 and f"'{rolled_back}' of {s[0].volume} was rolled back" in text) if rolled_back else code == 0, text)
@@ -52,7 +52,7 @@ def single_node(layout):
             s[0].data, s[0].mdir = bays.dirs()
         elif layout == 'two data disks':
             s[0].data, s[0].mdir = ','.join(bays.dirs()), None
-        fid = s.up(0).put(b'old', '000')
+        fid = s.up().put(b'old', '000')
         yield s, fid, next(x for x in s[0].data.split(',') if os.path.exists(f'{x}/{volume_of(fid)}.dat'))
 
 
@@ -60,7 +60,7 @@ def a_single_node_loses_writes(c, layout, stop):
     with single_node(layout) as (s, fid, home):
         s.end()
         older = snapshot(home)
-        s.up(0).wait('a write', lambda: s[0].write(fid, b'new') == 201)
+        s.up().wait('a write', lambda: s[0].write(fid, b'new') == 201)
         if stop == 'crash':
             time.sleep(MARKED_S)
             s[0].kill()
@@ -100,7 +100,7 @@ def a_disk_is_added_while_another_is_unmounted(c):
     with Bays(2) as bays, ReplicaCluster(o.dfs, servers=1) as s:
         node, disks = s.volume_nodes[0], dict(zip(bays.dirs(), ('hdd', 'ssd')))
         node.use_disks(disks)
-        fid = s.up(0).put(b'old', '000')
+        fid = s.up().put(b'old', '000')
         time.sleep(MARKED_S)
         disk = bays.unmount(0)
         node.use_disks({**disks, temp_dir(): 'ssd'})

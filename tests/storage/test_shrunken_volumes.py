@@ -56,7 +56,7 @@ def check_alarm(c, s, volume_id):
     c.ok('the status names the volume', f'Volume {volume_id} on ' in text, text)
     time.sleep(REPORTED_S)
     s.end()
-    s.up(0)
+    s.up()
     time.sleep(REPORTED_S)
     for words in advice_in(s.wait('the finding after a restart of everything', reported)):
         c.equal('the advised command works', run([o.dfs, *words])[0], 0)
@@ -64,7 +64,7 @@ def check_alarm(c, s, volume_id):
 
 
 def every_replica_goes_back(c, servers, replication):
-    with ReplicaCluster(o.dfs, 1, servers).up(2 * (servers > 1)) as s:
+    with ReplicaCluster(o.dfs, 1, servers).up() as s:
         volume_id = volume_of(write(s, replication)[0])
         rollbacks = [snapshot(node) for node in s.listed(volume_id)]
         write(s, replication)
@@ -76,7 +76,7 @@ def every_replica_goes_back(c, servers, replication):
 
 
 def a_vacuum_goes_back_with_later_writes(c):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s:
         server, fid = s.volume_nodes[0], s.put(bytes(100_000), '000')
         write(s, '000')
         server.delete(fid)
@@ -135,7 +135,7 @@ def a_stale_replica_has_only_a_part(c):
 
 def a_new_replica_hides_no_loss(c, masters, returns):
     """The peer with the rest stays offline until a third server has copied the smaller replica."""
-    with ReplicaCluster(o.dfs, masters, 3, master_options=['-repairDelay=20s', '-minReplicas=1']).up(3) as s:
+    with ReplicaCluster(o.dfs, masters, 3, master_options=['-repairDelay=20s', '-minReplicas=1']).up().with_majority() as s:
         volume_id = volume_of(write(s, '001')[0])
         shrunk, intact = s.listed(volume_id)
         put_back = snapshot(shrunk)
@@ -164,7 +164,7 @@ def nothing_is_lost(c):
     with ReplicaCluster(o.dfs, 1, 1) as s:
         server, backup = s.volume_nodes[0], new_backup_path()
         disk = simulation.disk_at(server.data)
-        fids = write(s.up(0), '000')
+        fids = write(s.up(), '000')
         server.kill()
         disk.cut_power()
         check_no_alarm(c, s, 'a power cut')

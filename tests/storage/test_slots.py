@@ -47,7 +47,7 @@ def servers_of_different_sizes_fill_together(c):
 
 
 def an_assign_takes_the_slot_of_an_empty_volume(c, servers, replication):
-    with ReplicaCluster(o.dfs, 1, servers, [f'-defaultReplication={replication}'], ['-max=4']).up(2 if servers > 1 else 0) as s:
+    with ReplicaCluster(o.dfs, 1, servers, [f'-defaultReplication={replication}'], ['-max=4']).up() as s:
         time.sleep(1)
         kept = s.put(b'kept', replication)
         unwritten, server = s.assign(replication, 'collection=pending')
@@ -103,7 +103,7 @@ def emptied_volumes_take_no_automatic_slot(c):
     with small_disk('128m') as disk, ReplicaCluster(o.dfs, 1, 1, server_options=['-max=0']) as s:
         server, = s.volume_nodes
         server.data = disk
-        s.up(0)
+        s.up()
         for day in range(12):
             deleted_file(s, '000', f'day{day}')
             time.sleep(REPORTED_S)
@@ -124,7 +124,7 @@ def more_volumes_than_descriptors(c):
         def scrubbed_bytes():
             return metric(server.volume, 'dfs_volume_scrub_read_bytes_total')
         limit_files(server, 160)
-        s.up(0)[0].get('/vol/grow?count=100&collection=many')
+        s.up()[0].get('/vol/grow?count=100&collection=many')
         c.equal('all are created', len(server.dats()), 100)
         files = {f'{volume},01deadbeef': b'%3d' % volume * (700000 if volume % 40 == 0 else 10) for volume in range(1, 101)}
         c.equal('written', {server.write(fid, data) for fid, data in files.items()}, {201})
@@ -154,7 +154,7 @@ def more_volumes_than_descriptors(c):
 
         limit_files(server, 128)
         server.kill()
-        s.up(0)
+        s.up()
         c.equal('a start with a lower limit serves all', wrong(), [])
         c.ok('and leaves descriptors for clients', len(os.listdir(f'/proc/{server.pid}/fd')) <= 96)
         c.equal('undo', (dfs(s, 'undo', dead[0])[0], server.read(dead[0])), (0, bytes(100000)))
@@ -181,7 +181,7 @@ def leveldb_leaves_descriptors_for_clients(c):
     with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=1000', '-index=leveldb']) as s:
         server, = s.volume_nodes
         limit_files(server, 300)
-        fid = s.up(0).put(b'first', '000')
+        fid = s.up().put(b'first', '000')
         s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=many')
         s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
         for _ in range(6):

@@ -182,7 +182,7 @@ def an_outage_is_reported_and_made_up_for(c):
 
 
 def a_plan_goes_on_after_a_rebuild(c):
-    with ReplicaCluster(o.dfs, 1, 1).up(0) as s, Gateway(o.dfs, s.masters) as gateway:
+    with ReplicaCluster(o.dfs, 1, 1).up() as s, Gateway(o.dfs, s.masters) as gateway:
         disks = Disks(o.dfs, s.masters)
         disks.create('vm')
         disks.must('set', 'vm', '-snapshotPlan=daily=2')

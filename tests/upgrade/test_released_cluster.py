@@ -56,7 +56,7 @@ def the_backup_is_restored(c):
         server, = s.volume_nodes
         status, output = run([o.dfs, 'restore', copy_of_fixture(FIXTURE) / 'backup', '-dir=' + server.data, '-mdir=' + s[0].mdir])
         c.ok('dfs restore', status == 0, output)
-        s.up(0)
+        s.up()
         want = {fid: text.encode() if text else 404 for fid, text in FACTS['Backup'].items()}
         s.wait('every file', lambda: {fid: server.read(fid) for fid in want} == want)
         c.ok('no file key is reused', key_of(s.put(b'new', '000')) > max(map(key_of, want)))

@@ -142,7 +142,7 @@ class Mounts(clients.Load):
 
 
 def new_clients(s, rng):
-    s.up(0)[0].wait_serving().client().create_bucket(clients.BUCKET)
+    s.up()[0].wait_serving().client().create_bucket(clients.BUCKET)
     s.wait('all gateways', lambda: s.command('status')[1].count('3 gateways') == 2)
     s.prepare()
     loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, FileObjects, Guest, Mounts)]

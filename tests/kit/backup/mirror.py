@@ -136,7 +136,7 @@ class Mirror(Process):
                                   *[f'-at={time_text(at)}'] * (at is not None), os.fspath(self.path)], PATIENCE_S)
             if status != 0:
                 raise RestoreFailed(s.said)
-            wait_readable(s.up(0))
+            wait_readable(s.up())
             yield s
 
 

@@ -58,7 +58,7 @@ class GatewayCluster(Cluster):
 
     def begin(self):
         """Starts a new cluster."""
-        self.up(0)[0].wait_serving().client().create_bucket(BUCKET)
+        self.up()[0].wait_serving().client().create_bucket(BUCKET)
         return self
 
     def stop(self):
@@ -97,7 +97,7 @@ class GatewayCluster(Cluster):
         self.end()
         self.ssd = temp_dir()
         self[0].options += [f'-dir={self[0].data},{self.ssd}', '-volume.disk=hdd,ssd']
-        self.up(0)
+        self.up()
         self.wait('the policy', lambda: self.run('collection', 'set', 'dfs-log', '-disk=ssd', '-replication=000')[0] == 0)
         self.wait('the move', lambda: not list(pathlib.Path(self[0].data).glob('dfs-log_*.dat')))
 

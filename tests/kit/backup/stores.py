@@ -109,7 +109,7 @@ class BackedUpStore(contextlib.ExitStack):
             self.cluster = self.enter_context(ReplicaCluster(self.dfs, servers=1, server_options=['-undoDays=0']))
             self.server = self.cluster.volume_nodes[0]
             self.disk = simulation.disk_at(self.server.data)
-            self.cluster.up(0)
+            self.cluster.up()
             self.mirror = self.enter_context(Mirror(self.dfs, self.cluster.masters))
             self.cache = self.mirror.path / 'dfs.checked'
             self.store = self.kind(self.dfs, self.cluster.masters, self)

@@ -53,7 +53,7 @@ class LateRig(contextlib.ExitStack):
             self.network.connect(self.s.add(self.network.new_host()))
             self.server = self.s.add_server(host=self.network.new_host())
             self.network.connect(self.server)
-            self.s.up(0)
+            self.s.up()
             self.gateway = self.enter_context(FsGateway(holder or dfs, self.s.masters, ['-lease=2s'], host=self.network.new_host()))
             self.network.connect(self.gateway)
             self.gateway.up()

@@ -37,8 +37,8 @@ class TwoTypes(ReplicaCluster):
         super().__exit__()
         self.mounts.close()
 
-    def up(self, feature_version: int = 2) -> 'TwoTypes':
-        super().up(feature_version)
+    def up(self) -> 'TwoTypes':
+        super().up()
         self.gateway.up()
         if self.ssd_nodes:
             self.must('collection', 'set', FAST, '-disk=ssd')

@@ -4,7 +4,7 @@
         server.create('home')
     with FsCluster(o.dfs).up() as s:                            # three of them, with replication 002
         s.create('home')
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:           # a separate `dfs fs`
+    with ReplicaCluster(o.dfs, servers=1).up() as s:           # a separate `dfs fs`
         with FsGateway(o.dfs, s.masters).up() as gateway:
             gateway.create('home')"""
 from kit.cluster import Cluster
@@ -93,8 +93,8 @@ class FsCluster(FsCommands, Cluster):
         self.made += 1
         return self.enlist(self.nodes, FsServer(self.dfs, self.options, self.env, f'n{self.made}', host))
 
-    def up(self, feature_version=2):
-        super().up(feature_version)
+    def up(self):
+        super().up()
         for node in self.nodes:
             node.wait_serving()
         return self

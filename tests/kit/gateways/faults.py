@@ -27,7 +27,7 @@ class GatewayRig(contextlib.ExitStack):
             self.network, self.machines, self.gateways = network, self.enter_context(make_machines(network)), []
             self.s = self.enter_context(ReplicaCluster(dfs, 0, 0, [*MASTER_OPTIONS, *master_options], SERVER_OPTIONS))
             self.machines.populate(self.s, masters, ['r1'] * servers, SERVER_DISK_MB)
-            self.s.up(2 if servers > 1 else 0)
+            self.s.up()
 
     @contextlib.contextmanager
     def closed_on_error(self):

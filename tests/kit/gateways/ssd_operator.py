@@ -21,7 +21,7 @@ def written_site(dfs: str, count: int) -> Iterator[tuple[SsdSite, Clients]]:
     """One write of each client is on the SSDs.  The creation of the bucket and of the file system is in the data directories."""
     with SsdSite(dfs, count).begin() as site:
         site.end()
-        with Clients(site.up(0)) as clients:
+        with Clients(site.up()) as clients:
             site.wait_on_ssd()
             clients.write(1)
             yield site, clients

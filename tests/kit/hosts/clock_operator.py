@@ -136,7 +136,7 @@ class ClockOperator:
         self.brief.disconnect()
         self.plain.disconnect()
         self.site.end()
-        self.site.up(0)[0].wait_serving()
+        self.site.up()[0].wait_serving()
         time.sleep(VOTE_S)
 
     def meet(self, event: str) -> None:

@@ -25,7 +25,7 @@ class Life:
         return self.rng.sample(nodes, len(nodes))
 
     def begin(self, think_s):
-        s = self.s.up(0)
+        s = self.s.up()
         s[0].wait_serving().client().create_bucket(clients.BUCKET)
         s.until('fs', 'create', clients.FILE_SYSTEM)
         s.must('nbd', 'create', '-size=1g', clients.DISK)

@@ -83,8 +83,8 @@ class ShapedCluster(Cluster):
         super().__exit__()
         self.mounts.close()
 
-    def up(self, feature_version: int = 0) -> 'ShapedCluster':
-        super().up(2 if len(self.volume_nodes) > 1 else feature_version)
+    def up(self) -> 'ShapedCluster':
+        super().up()
         self.capacities = {server.name: free_bytes(server) for server in self.volume_nodes}
         return self
 

@@ -67,7 +67,7 @@ class MixRig(contextlib.ExitStack):
         return self
 
     def start(self):
-        self.s = self.enter_context(ReplicaCluster(self.dfs, 1, 1, MASTER_OPTIONS).up(0))
+        self.s = self.enter_context(ReplicaCluster(self.dfs, 1, 1, MASTER_OPTIONS).up())
         options = [f'-lease={LEASE_S}s', '-undoDays=0']
         self.holders = [self.enter_context(FsGateway(self.dfs, self.s.masters, options, SHORT_INTERVALS, f'fs{i}').up()) for i in (1, 2)]
         self.gateways = [self.enter_context(S3Gateway(self.dfs, self.s.masters, [*options, f'-loops={i}'], name=f's3-{i}').up())

@@ -4,7 +4,7 @@
         s3 = server.client()
     with S3Cluster(o.dfs).up() as s:                            # three of them, with replication 002
         s3 = s[0].client()
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s:           # a separate `dfs s3`
+    with ReplicaCluster(o.dfs, servers=1).up() as s:           # a separate `dfs s3`
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             s3 = gateway.client()
 
@@ -129,8 +129,8 @@ class S3Cluster(Cluster):
         self.made += 1
         return self.enlist(self.nodes, S3Server(self.dfs, self.options, self.env, f'n{self.made}', host))
 
-    def up(self, feature_version=2):
-        super().up(feature_version)
+    def up(self):
+        super().up()
         for node in self.nodes:
             node.wait_serving()
         return self

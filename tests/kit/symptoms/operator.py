@@ -116,7 +116,7 @@ def run_operator(c: Checks, dfs: str, seed: int, fault_name: str, layout: Layout
     with make_network() as network, secure(dfs, network), Site(dfs, network, layout, kind.disk_mb) as site:
         clients = Clients(site, rng)
         site.cleanup.callback(clients.power_off)
-        site.up(2 if layout.nodes > 1 else 0)
+        site.up()
         clients.begin()
         clients.create(clients.stores, site.nodes, CLIENT_PATIENCE_S)
         if layout.replicas == 1:
