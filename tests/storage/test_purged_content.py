@@ -63,26 +63,26 @@ def objects(c):
 
 def files(c):
     with Store(o.dfs, '128m').up() as s, contextlib.ExitStack() as stack:
-        s.must('fs', 'create', 'home')
-        s.must('fs', 'create', 'home/web')
+        s.must('fs', 'create', 'team')
+        s.must('fs', 'create', 'team/web')
         with contextlib.ExitStack() as mounted:
-            calls = FileData(s, stack).mount(mounted, 'home')
+            calls = FileData(s, stack).mount(mounted, 'team')
             calls.write_file('old', content('<old>'))
-            s.must('fs', 'snapshot', 'home@first')
+            s.must('fs', 'snapshot', 'team@first')
             for name in 'new', 'web/page', 'last':
                 calls.write_file(name, content(f'<{name}>'))
             calls.unlink('old')
             calls.unlink('new')
-            erases(c, s, 'a file', '<new>', 'fs://home/new')
-            spares(c, s, 'a snapshot keeps the content', '<old>', "'first'", 'fs://home')
-            s.must('fs', 'rm', 'home@first')
-            for mistyped in 'fs://home/odl', 'nbd://home':
+            erases(c, s, 'a file', '<new>', 'fs://team/new')
+            spares(c, s, 'a snapshot keeps the content', '<old>', "'first'", 'fs://team')
+            s.must('fs', 'rm', 'team@first')
+            for mistyped in 'fs://team/odl', 'nbd://team':
                 spares(c, s, f'{mistyped} rewrites no volume', '<old>', 'nothing is erased', mistyped)
-            erases(c, s, 'a repetition, when the snapshot is gone', '<old>', 'fs://home/old', '-force')
-            s.must('fs', 'rm', 'home/web', '-force')
-            erases(c, s, 'a subvolume', '<web/page>', 'fs://home/web')
-        s.must('fs', 'rm', 'home', '-force')
-        erases(c, s, 'a file system', '<last>', 'fs://home')
+            erases(c, s, 'a repetition, when the snapshot is gone', '<old>', 'fs://team/old', '-force')
+            s.must('fs', 'rm', 'team/web', '-force')
+            erases(c, s, 'a subvolume', '<web/page>', 'fs://team/web')
+        s.must('fs', 'rm', 'team', '-force')
+        erases(c, s, 'a file system', '<last>', 'fs://team')
 
 
 def disks(c):
