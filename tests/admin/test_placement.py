@@ -3,7 +3,6 @@
 sim: yes
 tier: slow"""
 import contextlib
-import json
 import os
 import pathlib
 import shutil
@@ -22,7 +21,7 @@ from kit.node import empty_directory
 from kit.placement import MixedDisks, files_with, mark_of, marked, types_with
 from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
-from kit.system import run, temp_dir
+from kit.system import json_in, run, temp_dir
 from kit.vdisk.history import wait_readable
 from kit.wait import PATIENCE_S, eventually
 
@@ -381,7 +380,7 @@ def the_guide_works(c):
             c.ok('the commands succeed', status == 0, said)
             gateway.client().put('photos', 'a', marked('photo', MIB)).must()
         c.equal('the object', {p.name.rpartition('_')[0] for p in files_with(s, 'photo')}, {'s3@archive'})
-        listed = {x.get('Collection'): x.get('Policy') for x in json.loads(s.must('collection', 'ls', '-json'))['Collections']}
+        listed = {x.get('Collection'): x.get('Policy') for x in json_in(s.must('collection', 'ls', '-json'))['Collections']}
         c.equal('the cold settings', listed['s3@logs'], {'Disk': 'ssd', 'ColdDisk': 'hdd', 'ColdAfterSeconds': 30 * 86400})
 
 

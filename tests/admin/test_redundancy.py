@@ -2,7 +2,6 @@
 """No command lowers a redundancy without saying so, the manual's procedures leave the policies of tenants alone, and content
 does not spill onto the disks that another tenant's policy names.
 sim: yes"""
-import json
 import os
 import pathlib
 import re
@@ -20,7 +19,7 @@ from kit.nbd import Disks
 from kit.placement import MixedDisks, marked, types_with
 from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
-from kit.system import run, temp_dir
+from kit.system import json_in, run, temp_dir
 
 KIB = 1 << 10
 
@@ -152,7 +151,7 @@ def content_does_not_spill_onto_a_named_type(c):
         c.equal('which collections get a volume', [x for x in ('s3', 'fs', 'dfs-data', 'dfs-log', 'blobs', 'fs@fast') if grows(x)],
                 ['dfs-log', 'blobs', 'fs@fast'])
         s.wait_told('It keeps off the disk types')
-        rooms = {x['Collection']: x['RoomBytes'] for x in json.loads(s.must('collection', 'ls', '-json'))['Collections']}
+        rooms = {x['Collection']: x['RoomBytes'] for x in json_in(s.must('collection', 'ls', '-json'))['Collections']}
         c.ok('the SSDs do not count as its room', 2 * rooms['s3'] < rooms['dfs-log'], rooms)
         s.set_policy('fs@fast', '-disk=none')
         s.wait('an upload once no policy names the SSDs', lambda: upload('later'))

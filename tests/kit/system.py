@@ -4,6 +4,7 @@ import collections
 import contextlib
 import fcntl
 import functools
+import json
 import os
 import random
 import shutil
@@ -90,6 +91,11 @@ def run(argv, timeout=120, cwd=None, env=None):
         return p.returncode, p.stdout
     except subprocess.TimeoutExpired as e:
         return 124, (e.stdout or b'').decode(errors='replace') if isinstance(e.stdout, bytes) else (e.stdout or '')
+
+
+def json_in(output):
+    """The object that a command has printed.  Its remarks, such as that a list may be incomplete, are in the same output."""
+    return json.JSONDecoder().raw_decode(output, output.index('{'))[0]
 
 
 def large_output(argv):

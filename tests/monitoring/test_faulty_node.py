@@ -19,7 +19,7 @@ from kit.every_service import EveryService
 from kit.keys import write_private
 from kit.network import make_network
 from kit.security.deployment import secured
-from kit.system import run, temp_dir
+from kit.system import json_in, run, temp_dir
 
 SETTLE_S = 20
 RESPONSE_S = 3
@@ -81,7 +81,7 @@ def check_report(c, s, victim, evidence):
 
 def check_other_views(c, s, victim):
     healthy = s.others(victim)
-    problems = {n['Node']: n['Problem'] for n in json.loads(command(healthy, 'node', 'ls', '-json')[1])['Nodes'] if 'Problem' in n}
+    problems = {n['Node']: n['Problem'] for n in json_in(command(healthy, 'node', 'ls', '-json')[1])['Nodes'] if 'Problem' in n}
     c.equal('the list of nodes blames only that node', problems, {victim.volume: 'faulty'})
     c.equal('only that node may be stopped', [command(healthy, 'ok-to-stop', n.volume)[0] for n in (victim, *healthy)], [0, 1, 1])
     for node in healthy:

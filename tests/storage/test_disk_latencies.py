@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """A server measures its disks, follows a change, and obeys the options.  unit/net/test_latency_probe has the disks with slow reads.
 sim: yes"""
-import json
 import os
 import pathlib
 import sys
@@ -11,7 +10,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.simulation import disk_at
-from kit.system import preload, run, temp_dir
+from kit.system import json_in, preload, run, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -21,7 +20,7 @@ del os.environ['DFS_TEST_ROTATIONAL']
 def verdicts(s):
     """The reads and flushes of each directory."""
     output = run([o.dfs, 'disk', 'ls', '-json', f'-master={s.masters}'])[1]
-    return [(disk.get('Reads'), disk.get('Flushes')) for disk in json.loads(output)['Disks']]
+    return [(disk.get('Reads'), disk.get('Flushes')) for disk in json_in(output)['Disks']]
 
 
 def expect(c, s, title, *wanted):

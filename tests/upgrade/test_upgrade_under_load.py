@@ -23,6 +23,7 @@ from kit.life.cluster import LifeCluster
 from kit.network import Simulated, make_network
 from kit.release import released_program_with_mount, version_of
 from kit.security.deployment import secured
+from kit.system import json_in
 
 LATEST_FEATURE_VERSION, LATEST_FORMAT = 10, 3
 THINK_S, STEPS_PER_RESTART = 0.7, 2
@@ -58,7 +59,7 @@ class Nodes(LifeCluster):
         self.until('status')
 
     def releases(self):
-        return {x['Release'] for x in json.loads(self.must('node', 'ls', '-json'))['Nodes']}
+        return {x['Release'] for x in json_in(self.must('node', 'ls', '-json'))['Nodes']}
 
     def feature_version(self):
         return self.wait('the feature version', lambda: self.leader().group().get('Level'))

@@ -1,6 +1,5 @@
 """A cluster whose shape is drawn at random, and a computation of what it can place that is independent of the masters'."""
 import contextlib
-import json
 import pathlib
 import random
 import shutil
@@ -10,7 +9,7 @@ from typing import Any, NamedTuple
 from kit.cluster import Cluster
 from kit.full_store import MIB
 from kit.nbd import Registers
-from kit.system import run, small_disk
+from kit.system import json_in, run, small_disk
 
 VOLUME_BYTES = 4 * MIB
 TOTAL_MIB, SMALLEST_MIB, OTHER_TYPE_MIB = 96, 24, 256
@@ -123,7 +122,7 @@ class ShapedCluster(Cluster):
 
     def reported_bytes(self, collection: str) -> int:
         """Release 0.5.0 has one figure for all collections."""
-        row, = (x for x in json.loads(self.must('collection', 'ls', '-json'))['Collections'] if x.get('Collection') == collection)
+        row, = (x for x in json_in(self.must('collection', 'ls', '-json'))['Collections'] if x.get('Collection') == collection)
         if 'RoomBytes' in row:
             return int(row['RoomBytes'])
         return int(Registers(self).must('list').get('roomBytes', 0))

@@ -9,7 +9,6 @@
             s3 = gateway.client()
 
 The admin key is kit.s3.client.ADMIN.  With DFS_S3_LOOPS=4 in the environment, every gateway of a script has four request loops."""
-import json
 import subprocess
 
 from kit.client import NoResponse
@@ -17,7 +16,7 @@ from kit.cluster import MASTER_OPTIONS, Cluster
 from kit.node import Node
 from kit.process import Process
 from kit.s3.client import ADMIN, Client, Key
-from kit.system import free_port, run, temp_dir
+from kit.system import free_port, json_in, run, temp_dir
 
 ADMIN_ENVIRONMENT = {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret}
 SERVER_OPTIONS = ['-volume.max=100', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0', '-pulseSeconds=1', '-volume.loops=1',
@@ -82,7 +81,7 @@ class S3Endpoint:
     def new_key(self, name, *options, **rights):
         """Creates a key, and gives it rights by bucket: new_key('reader', photos='read')."""
         output = self.must('s3', 'key', 'new', name, '-json', *options)
-        fields = {n.lower(): v for n, v in json.JSONDecoder().raw_decode(output, output.index('{'))[0].items()}
+        fields = {n.lower(): v for n, v in json_in(output).items()}
         for bucket, right in rights.items():
             self.must('s3', 'allow', name, bucket, right)
         return Key(fields['id'], fields['secret'])
