@@ -32,10 +32,10 @@ S3_STEPS = 300
 
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
-    'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false'],
+    'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false', 'defaultReplication default 000'],
     'cluster': [r'dfs s3 bucket (site|bound) .*ImplicitDirs = False', 'dfs undo fs://team/missing .*exits with 0',
                 r'\.Acls = True'],  # -acl has no effect, because every mount enforces ACLs
-    's3': [],
+    's3': [r"'partNumber': \d+\}: (status: 400|Error/Code: InvalidPart)$"],  # a missing part gives 416
 }
 # Whether a report has these depends on its moment.
 TRANSIENT = re.compile(r'\.Tasks\[\w|Rows\[\]\.Name = maintenance')
