@@ -22,6 +22,7 @@ enum journal_bug_kind {
     JOURNAL_BUG_SSD_NO_FSYNC,         /* records on the SSDs are written without fsync=true */
     JOURNAL_BUG_SSD_FULL_IS_STORED,   /* a record that full SSDs have rejected is acknowledged */
     JOURNAL_BUG_ALWAYS_READY, /* an S3 gateway that cannot serve passes its readiness probe */
+    JOURNAL_BUG_NEVER_READY,  /* one that can serve fails it */
 };
 
 #endif

@@ -202,6 +202,8 @@ bool s3_serve_health(struct http_req *req)
             return false;
         const char *why = route->needs_ready && !INJECTED(JOURNAL_BUG_ALWAYS_READY) ? why_not_ready(g->health) : NULL;
 
+        if (route->needs_ready && INJECTED(JOURNAL_BUG_NEVER_READY))
+            why = "of an injected bug";
         if (why != NULL)
             http_reply_text(req, 503, "this gateway is not ready, because %s; see `dfs status` and its log\n", why);
         else

@@ -15,7 +15,8 @@ from kit.partial.trial import Plan, run_trial
 # {name: (the bug, the choices of the trial, the rules that the bug breaks)}
 PLANS = {
     'stuck_writer': ('no_verdicts', Plan('thread', 'dfs-writer-0', '3', leads='0', off='never'),
-                     ['work within', 'a third of the time', 'healthy gateways are ready', 'names the evidence']),
+                     ['work within', 'a third of the time', 'names the evidence']),
+    'no_gateway_is_ready': ('never_ready', Plan('port', 'in fs-peer', '3', leads='0', off='never'), ['healthy gateways are ready']),
     'blocked_peer_port': ('no_verdicts', Plan('port', 'in fs-peer', '3', leads='0', holds='fs', off='never'), ['not green']),
     'mtu_of_a_gateway': ('always_ready', Plan('mtu', 'both', '3', leads='0', off='never'), ['cannot serve'])}
 

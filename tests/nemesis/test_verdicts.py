@@ -102,8 +102,10 @@ def certificates_that_expire_together_exclude_nobody(c):
             replace_certificate(node, CERTIFICATE_S)
         for x in t.clients:
             x.is_stopping = True
-        time.sleep(CERTIFICATE_S + 2 * AVOIDED_S)
-        c.ok('they have expired', all('has expired' in str(t.site.health(x)) for x in t.site.nodes))
+        for _ in range(CERTIFICATE_S + 2 * AVOIDED_S):  # no new connection works later, so these must stay open
+            said = [str(t.site.health(x).get('Findings')) for x in t.site.nodes]
+            time.sleep(1)
+        c.ok('they have expired', all('has expired' in x for x in said), said)
         c.equal('no node is faulty', [x['Server'] for x in t.site.health(t.leader)['Findings'] if x.get('FaultyNode')], [])
 
 

@@ -110,6 +110,10 @@ class PartialSite(GatewayCluster):
         return self.wait('a healthy status', lambda: (doc := self.health(self[0])).get('Status') == 0 and doc,
                          explain=lambda: self.run('status')[1])
 
+    def votes(self, node: PartialNode) -> bool:
+        """Of an even number of masters, one is a standby."""
+        return len(self.nodes) % 2 == 1 or any(m['Voter'] and m['Address'] == node.full for m in self.leader().group()['Members'])
+
     def make_leader(self, node: PartialNode) -> None:
         self.wait(f'{node} to lead', lambda: self.leader_now([node]) or (self.run('cluster', 'transfer', node.master) and None))
 

@@ -152,7 +152,7 @@ class Trial:
         if (self.plan.leads or self.draw('leads').choice('01')) == '1':
             self.leader = self.victim
         elif self.leader is self.victim:
-            self.leader = rng.choice(self.healthy)
+            self.leader = rng.choice([n for n in self.healthy if site.votes(n)])
         site.make_leader(self.leader)
         if self.nbd_gateways:
             self.attach_disk()
