@@ -462,7 +462,7 @@ static void done_manifest(struct work *w)
     http_req_drop(r);
 }
 
-/* What is stored as a chunk list can be read as one.  A replica takes what the first server has, unless the request has
+/* What is stored as a chunk list can be read as one.  A replica takes what the primary has, unless the request has
  * the token of an assign, with which a client could pose as that server. */
 static void check_manifest(struct write_op *op)
 {
