@@ -39,14 +39,6 @@ static void on_committed(void *arg, int rc, const char *why)
     log_info("collection '%s' has got a policy with replication %s, which raises its data", p->collection, replication);
 }
 
-/* If this entry is lost, the policy merely stays. */
-static void on_marked(void *arg, int rc, const char *why)
-{
-    (void)arg;
-    (void)rc;
-    (void)why;
-}
-
 /* The plan also evens out the two journal collections above the default, which would undo what an operator has just lowered. */
 static bool is_needed(struct policies *policies, const struct raise_step *step)
 {
@@ -82,9 +74,9 @@ static void take_step(struct policies *policies, const struct raise_step *step)
         return;
     }
     r->is_committing = true;
+    /* If this entry is lost, the policy merely stays. */
     if (!policies->self->options.raises_replication && !policy_sets(&effect.before, POLICY_REPLICATION))
-        (void)raft_cluster_propose(policies->raft, &ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, effect.after.hash), on_marked,
-                                   NULL);
+        (void)raft_cluster_propose(policies->raft, &ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, effect.after.hash), NULL, NULL);
 }
 
 /* A layout follows a volume's first replica, but the others take the new replication only while the policy lasts. */
