@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <sodium.h>
 #include <stdatomic.h>
+#include <stdio.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -10,7 +11,7 @@
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct keyring *ring; /* from sodium_malloc(), which sets MADV_DONTDUMP; never freed */
 static atomic_uint key_count;
-static atomic_bool optional;
+static atomic_bool optional, generated;
 
 int keyring_set(const struct keyring *k)
 {
@@ -64,6 +65,34 @@ size_t keyring_tags(struct bytes text, uint8_t out[KEYRING_KEYS_MAX * KEYRING_TA
         derive_locked(key, text, out + n, KEYRING_TAG_BYTES);
     pthread_rwlock_unlock(&lock);
     return n;
+}
+
+const char *keyring_id_of(const uint8_t key[KEYRING_KEY_BYTES], char out[KEYRING_ID_TEXT])
+{
+    static const uint8_t purpose[] = "dfs key id";
+    uint8_t id[crypto_generichash_BYTES_MIN];
+
+    crypto_generichash(id, sizeof id, purpose, sizeof purpose - 1, key, KEYRING_KEY_BYTES);
+    snprintf(out, KEYRING_ID_TEXT, "%02x%02x-%02x%02x", id[0], id[1], id[2], id[3]);
+    return out;
+}
+
+const char *keyring_id(uint32_t key, char out[KEYRING_ID_TEXT])
+{
+    pthread_rwlock_rdlock(&lock);
+    keyring_id_of(ring->keys[min_u64(key, ring->count - 1)], out);
+    pthread_rwlock_unlock(&lock);
+    return out;
+}
+
+void keyring_set_generated(bool on)
+{
+    atomic_store(&generated, on);
+}
+
+bool keyring_is_generated(void)
+{
+    return atomic_load(&generated);
 }
 
 void keyring_set_optional(bool on)

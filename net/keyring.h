@@ -11,6 +11,7 @@
 #define KEYRING_KEYS_MAX 2u
 #define KEYRING_KEY_BYTES 32u
 #define KEYRING_TAG_BYTES 16u
+#define KEYRING_ID_TEXT   sizeof "91c2-07be"
 
 struct keyring {
     uint8_t keys[KEYRING_KEYS_MAX][KEYRING_KEY_BYTES]; /* the newer one first */
@@ -28,6 +29,15 @@ uint32_t keyring_count(void);
 void keyring_derive(uint32_t key, struct bytes text, uint8_t out[KEYRING_KEY_BYTES]);
 /* Concatenates a shorter keyed BLAKE2b of text for each key, and returns the total length.  There must be a key. */
 size_t keyring_tags(struct bytes text, uint8_t out[KEYRING_KEYS_MAX * KEYRING_TAG_BYTES]);
+
+/* The public name of any key, by which operators and daemons compare keys.  Returns out. */
+const char *keyring_id_of(const uint8_t key[KEYRING_KEY_BYTES], char out[KEYRING_ID_TEXT]);
+/* The same for the key at that index, or the last key if there are fewer.  There must be a key. */
+const char *keyring_id(uint32_t key, char out[KEYRING_ID_TEXT]);
+
+/* Whether the cluster has generated the keys.  Otherwise the operator has configured them, or there are none. */
+void keyring_set_generated(bool on);
+bool keyring_is_generated(void);
 
 /* cluster.optional: this process sends proofs, but still admits every caller that it would admit without a key file. */
 void keyring_set_optional(bool on);
