@@ -520,12 +520,6 @@ static void choose_source_address(const struct config *c)
         sock_set_source(&source, len);
 }
 
-static bool serves_tls(void)
-{
-    return tls_is_on(TLS_GRPC_MASTER) || tls_is_on(TLS_GRPC_VOLUME) || tls_is_on(TLS_HTTP_MASTER) || tls_is_on(TLS_HTTP_VOLUME) ||
-           tls_is_on(TLS_NBD) || tls_is_on(TLS_S3);
-}
-
 /* The directories that are present, and do not hang. */
 struct usable_dirs {
     const char *volumes[STORE_LOCATIONS_MAX];
@@ -671,7 +665,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         record_security(&p, c->common.accepts_weaker_security);
     if (rc == 0)
         rc = state_watch_new(p.main_loop, c, p.dirs, on_state_returned, &p, &p.state_watch);
-    if (rc == 0 && serves_tls())
+    if (rc == 0)
         rc = handshake_slots_start();
     if (rc == 0 && found_dirs_awaits(p.dirs, CMD_MASTER))
         p.waiting_master = waiting_master_listen(&p.main_loop, p.config);

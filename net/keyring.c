@@ -10,7 +10,7 @@
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct keyring *ring; /* from sodium_malloc(), which sets MADV_DONTDUMP; never freed */
-static atomic_uint key_count;
+static atomic_uint key_count, generation;
 static atomic_bool optional, generated;
 
 int keyring_set(const struct keyring *k)
@@ -23,6 +23,7 @@ int keyring_set(const struct keyring *k)
     pthread_rwlock_wrlock(&lock);
     *ring = *k;
     atomic_store(&key_count, k->count);
+    generation++;
     pthread_rwlock_unlock(&lock);
     return 0;
 }
@@ -30,6 +31,11 @@ int keyring_set(const struct keyring *k)
 uint32_t keyring_count(void)
 {
     return atomic_load(&key_count);
+}
+
+uint32_t keyring_generation(void)
+{
+    return atomic_load(&generation);
 }
 
 uint32_t keyring_count_shared(const struct keyring *k)

@@ -25,6 +25,8 @@ int keyring_set(const struct keyring *k);
 uint32_t keyring_count_shared(const struct keyring *k);
 /* The number of keys, which is 0 without a key file.  Costs one atomic load. */
 uint32_t keyring_count(void);
+/* A number that changes with each keyring_set().  Costs one atomic load. */
+uint32_t keyring_generation(void);
 /* Keyed BLAKE2b of text, with the key at that index, or the last key if there are fewer.  There must be a key. */
 void keyring_derive(uint32_t key, struct bytes text, uint8_t out[KEYRING_KEY_BYTES]);
 /* Concatenates a shorter keyed BLAKE2b of text for each key, and returns the total length.  There must be a key. */

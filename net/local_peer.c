@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "net/sys/sock.h"
+#include "net/sys/sock_source.h"
 
 static bool is_same_host(const struct sockaddr_storage *a, const struct sockaddr_storage *b)
 {
@@ -21,6 +22,14 @@ bool peer_is_local(int fd, const struct sockaddr_storage *peer)
     struct sockaddr_storage own;
 
     return sock_name(fd, &own) != -1 && is_same_host(&own, peer);
+}
+
+bool peer_is_on_this_machine(int fd, const struct sockaddr *peer)
+{
+    struct sockaddr_storage whole = {0};
+
+    memcpy(&whole, peer, peer->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in));
+    return sock_is_loopback(peer) || peer_is_local(fd, &whole);
 }
 
 /* Only for an address of its own does a machine choose that same address as the source. */

@@ -9,6 +9,8 @@
 
 /* Whether `peer`, the other end of that socket, has the same address as this end. */
 bool peer_is_local(int fd, const struct sockaddr_storage *peer);
+/* The same, or it is a loopback address.  Such a connection does not leave this machine. */
+bool peer_is_on_this_machine(int fd, const struct sockaddr *peer);
 /* Whether a resolved server has an address of this machine.  Loopback does not count, because all servers are near then. */
 bool server_is_local(const struct addr *server);
 

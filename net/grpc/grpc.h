@@ -150,6 +150,8 @@ bool grpc_call_has_peer_status(const struct grpc_call *call);
 const char *grpc_call_path(const struct grpc_call *call);
 /* "host:port" of the other side; valid as long as the call. */
 const char *grpc_call_peer(const struct grpc_call *call);
+/* Its connection, for the questions of net/tls/tls.h. */
+const struct sock *grpc_call_sock(const struct grpc_call *call);
 /* The other end has shown a certificate of our authority, with a common name that is allowed. */
 bool grpc_call_certified(const struct grpc_call *call);
 size_t grpc_call_pending_bytes(const struct grpc_call *call);

@@ -4,6 +4,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/sock.h"
 #include "net/grpc/grpc_internal.h"
 
 /* ---- what users ask ---- */
@@ -45,12 +46,17 @@ const char *grpc_call_path(const struct grpc_call *call)
 
 int grpc_call_fd(const struct grpc_call *call)
 {
-    return h2_fd(call->conn->h2);
+    return grpc_call_sock(call)->fd;
+}
+
+const struct sock *grpc_call_sock(const struct grpc_call *call)
+{
+    return h2_sock(call->conn->h2);
 }
 
 bool grpc_call_certified(const struct grpc_call *call)
 {
-    return h2_is_certified(call->conn->h2);
+    return tls_is_certified(grpc_call_sock(call));
 }
 
 const char *grpc_call_peer(const struct grpc_call *call)

@@ -251,7 +251,8 @@ static void __attribute__((noinline)) receive(struct h2 *h)
 {
     uint8_t buf[READ_BYTES];
     for (int i = 0; i < READS_PER_STEP && !h2_gone(h); i++) {
-        ssize_t n = sock_recv(&h->sock, buf, sizeof buf);
+        h->is_detected = h->is_detected || !h->server || tls_detect(&h->sock, h->tls);
+        ssize_t n = h->is_detected ? sock_recv(&h->sock, buf, sizeof buf) : -1;
         if (n > 0) {
             h->heard_ms = loop_now_ms(h->loop);
             h->free_frames = H2_EMPTY_FRAMES_FREE;
@@ -323,14 +324,9 @@ void h2_set_tls(struct h2 *h, enum tls_use use, const char *host)
     snprintf(h->host, sizeof h->host, "%s", host);
 }
 
-int h2_fd(const struct h2 *h)
+const struct sock *h2_sock(const struct h2 *h)
 {
-    return h->sock.fd;
-}
-
-bool h2_is_certified(const struct h2 *h)
-{
-    return tls_is_certified(&h->sock);
+    return &h->sock;
 }
 
 void h2_accept(struct h2 *h, int fd)

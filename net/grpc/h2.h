@@ -79,10 +79,8 @@ struct h2_options {
 int h2_new(const struct h2_options *o, struct h2 **out);
 /* Before h2_accept() or h2_connect().  host: what a client wants its server's certificate to name; copied. */
 void h2_set_tls(struct h2 *h, enum tls_use use, const char *host);
-/* As tls_is_certified(). */
-bool h2_is_certified(const struct h2 *h);
-/* The socket; -1 when there is none. */
-int h2_fd(const struct h2 *h);
+/* It is closed when there is no connection. */
+const struct sock *h2_sock(const struct h2 *h);
 /* Server: take a connected socket. */
 void h2_accept(struct h2 *h, int fd);
 /* Client: connect after delay_ms, to the first of the addresses that answers; failure is told by on_down, later. */

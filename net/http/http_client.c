@@ -569,6 +569,11 @@ int http_client_socket_of(struct http_client *c, const struct addr *name, union 
     return 0;
 }
 
+void http_client_set_keyless(struct http_client *c)
+{
+    c->is_keyless = true;
+}
+
 bool http_client_is_tls_rejected(struct http_client *c, const struct addr *name)
 {
     struct client_peer *peer;

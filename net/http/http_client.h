@@ -88,6 +88,7 @@ struct http_call_request {
     bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */
+    bool may_be_plain;              /* the cluster key need not encrypt it (net/tls/encryption.h) */
     bool fresh_connection;          /* do not reuse a kept one */
     bool multiplex;                 /* the response is small: if the request is too, it may share a connection (net/mux.h) */
     bool patient;                   /* an answer 429 or 503 that says Retry-After is not told: the call is made again when it says,

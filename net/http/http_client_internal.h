@@ -192,6 +192,7 @@ struct http_client {
     /* A foreign client calls one host outside the cluster, and sends it no proof, token or certificate. */
     const char *foreign_host;        /* its Host header; NULL: the client is not foreign */
     struct tls_context *foreign_tls; /* NULL: plain HTTP */
+    bool is_keyless;                 /* http_client_set_keyless() */
     struct http_client_stats stats;
 };
 

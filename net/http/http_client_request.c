@@ -152,7 +152,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     const char *foreign = call->client->foreign_host;
     struct bytes host = foreign != NULL ? bytes_str(foreign) : bytes_of(peer->host_text, peer->host_n);
     size_t need = strlen(method) + req->target.n + host.n + req->headers.n + NUMBER_TEXT_MAX + 64;
-    bool with_proofs = foreign == NULL && keyring_count() != 0;
+    bool with_credentials = foreign == NULL && !call->client->is_keyless;
+    bool with_proofs = with_credentials && keyring_count() != 0;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
     bool with_tenant = req->tenant != NULL && tenant_is_of_gateway(bytes_str(req->tenant));
 
@@ -191,7 +192,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     w = put(w, req->headers.p, req->headers.n);
     call->target_n = req->target.n;
     call->token = (struct call_token){.longer_s = token_wait_s(req, body_bytes), .is_submit = req->is_submit};
-    if (foreign == NULL && !begins_with_token(req->headers))
+    if (with_credentials && !begins_with_token(req->headers))
         w = put_token(call, w);
     call->body_is_form = req->body_is_form;
     call->proofs_at = with_proofs ? (size_t)(w - call->text) : 0;

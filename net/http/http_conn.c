@@ -210,6 +210,9 @@ static bool wants_read(const struct http_conn *c)
 /* Bytes of a head to come. */
 static bool head_read(struct http_conn *c)
 {
+    c->is_detected = c->is_detected || tls_detect(&c->sock, c->lane->server->opts.tls);
+    if (!c->is_detected)
+        return conn_received(c, -1);
     if (c->buf == NULL && !take_buffer(c)) {
         conn_kill(c, true);
         return true;

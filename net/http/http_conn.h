@@ -179,6 +179,7 @@ struct http_conn {
     bool eof;                /* the client has sent its last byte */
     bool lingering;
     bool big_head;
+    bool is_detected;        /* tls_detect() has seen its first byte */
     bool more;               /* the last receive was full: the next one will not be in vain */
     bool read_deferred;      /* bytes of a head are in the socket, and wait for a turn */
     bool unsent_bounded;     /* http_req_bound_unsent() */

@@ -62,14 +62,19 @@ bool http_req_is_lost(const struct http_req *r)
     return x->body.left > conn_buffered(c) + (uint64_t)unread;
 }
 
+const struct sock *http_req_sock(const struct http_req *r)
+{
+    return mux_carrier(&r->conn->sock);
+}
+
 bool http_req_is_tls(const struct http_req *r)
 {
-    return tls_is_on(r->server->opts.tls);
+    return tls_is_on(r->server->opts.tls) || http_req_sock(r)->layer != NULL;
 }
 
 bool http_req_certified(const struct http_req *r)
 {
-    return tls_is_certified(mux_carrier(&r->conn->sock));
+    return tls_is_certified(http_req_sock(r));
 }
 
 void http_req_resume(struct http_req *r)

@@ -179,7 +179,9 @@ int http_req_fd(const struct http_req *r);
 /* Peer address as text, without port. */
 const char *http_req_peer(struct http_req *r);
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r);
-/* Its port speaks TLS. */
+/* The TCP connection, for the questions of net/tls/tls.h.  Valid until the handler returns to the loop. */
+const struct sock *http_req_sock(const struct http_req *r);
+/* Its connection uses TLS. */
 bool http_req_is_tls(const struct http_req *r);
 /* Its client has shown a certificate of the authority of this port. */
 bool http_req_certified(const struct http_req *r);

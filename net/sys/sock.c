@@ -150,7 +150,7 @@ void sock_set_source(const struct sockaddr_storage *from, socklen_t from_len)
     source_len = from_len;
 }
 
-static bool is_loopback(const struct sockaddr *a)
+bool sock_is_loopback(const struct sockaddr *a)
 {
     if (a->sa_family == AF_INET6)
         return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)(const void *)a)->sin6_addr);
@@ -173,7 +173,7 @@ static int start_connection(const struct sockaddr *to, socklen_t to_len, bool us
 
 int sock_connect(const struct sockaddr *to, socklen_t to_len)
 {
-    return start_connection(to, to_len, to->sa_family == source.ss_family && !is_loopback(to));
+    return start_connection(to, to_len, to->sa_family == source.ss_family && !sock_is_loopback(to));
 }
 
 int sock_connect_foreign(const struct sockaddr *to, socklen_t to_len)

@@ -10,5 +10,7 @@ void sock_set_source(const struct sockaddr_storage *from, socklen_t from_len);
 /* Like sock_connect(), but the routing table chooses the address, because a host outside the cluster may be on another network.
  * Any thread. */
 int sock_connect_foreign(const struct sockaddr *to, socklen_t to_len);
+/* Whether an IPv4 or IPv6 address is one of loopback, for which no source is set. */
+bool sock_is_loopback(const struct sockaddr *a);
 
 #endif

@@ -10,6 +10,8 @@ struct psk_exchange {
     tls_psk_finder *find; /* of a server */
     struct tls_psk key;   /* of a client; or the one that a server has found */
     bool is_offered;      /* to a server, which may not know it */
+    bool is_of_node;      /* it is derived from a cluster key (cluster_psk.h) */
+    bool is_second_try;   /* the caller's first cluster key was unknown to the server */
 };
 
 /* Lets the handshake use *x, which must outlive it.  False: out of memory. */

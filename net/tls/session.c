@@ -15,9 +15,12 @@
 
 #include "needle/bytes.h"
 #include "needle/check.h"
+#include "net/keyring.h"
+#include "net/local_peer.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/tls/cluster_psk.h"
 #include "net/tls/context.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/psk.h"
@@ -32,6 +35,7 @@
 #define HANDSHAKE_MS 10000u
 #define FAIR_MS        2000u /* how long a client may keep us waiting on a contended slot */
 #define LOG_EVERY_MS 5000u
+#define SECOND_KEY_MS 3000u /* how long a caller uses a connection for which the server lacked its first cluster key */
 
 enum phase {
     AWAITING_WIRE, /* waiting for the client's first byte or for connect(); no OpenSSL memory yet */
@@ -72,6 +76,8 @@ struct session {
     struct held_write *held;
     uint64_t deadline_ms;
     uint64_t client_turn_ms, client_took_ms; /* when the current wait for the client began; the sum of earlier waits */
+    uint32_t key_generation;                 /* keyring_generation() when its cluster key was last looked up */
+    bool has_first_key;                      /* the result */
     enum tls_use use;                        /* TLS_NEVER: the context is a foreign one */
     enum phase phase;
     enum direction handshake_needs, recv_needs, send_needs;
@@ -83,6 +89,7 @@ struct session {
 };
 
 static atomic_uint large_held;
+static atomic_bool has_called_node;
 
 static struct session *session_of(struct sock_layer *layer)
 {
@@ -224,6 +231,8 @@ static const char *failure_text(const struct session *s, int reason)
 {
     if (fault_of(s, reason) == TLS_FAULT_PLAIN_PEER)
         return "it does not use TLS";
+    if (s->psk != NULL && s->psk->is_of_node && s->phase != OPEN)
+        return s->server && !s->psk->is_offered ? "this port has no certificate: use http://" : "it has another cluster key";
     if (s->psk != NULL && s->psk->is_offered && s->phase != OPEN)
         return "its key is wrong or was removed; give it one from `dfs nbd key new`";
     if (s->psk != NULL && s->server && !tls_is_on(s->use) && s->phase != OPEN)
@@ -266,7 +275,7 @@ static void log_failure(struct session *s, int reason)
     (void)snprintf(last_host, sizeof last_host, "%s", s->host);
     if (s->use == TLS_NEVER)
         s->context->failure = why;
-    if (s->psk != NULL && !s->server) /* its owner knows better what to say */
+    if (s->psk != NULL && !s->server && !s->psk->is_of_node) /* its owner knows better what to say */
         return;
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))
         log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
@@ -310,13 +319,33 @@ static ssize_t result(struct session *s, size_t n)
 static bool make_ssl(struct session *s)
 {
     if (s->context == NULL)
-        s->context = tls_is_on(s->use) ? tls_context_get(s->use) : tls_context_get_bare();
+        s->context = tls_is_on(s->use) ? tls_context_get(s->use) : tls_context_get_bare(s->server);
     s->ssl = s->context != NULL ? tls_context_session(s->context, s->server ? NULL : s->host) : NULL;
     if (s->ssl == NULL || (s->psk != NULL && !psk_attach(s->ssl, s->psk)))
         return false;
     if (s->is_to_self) /* the request may follow the last record of the handshake at once */
         SSL_set_read_ahead(s->ssl, 0);
     return tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && !s->is_to_self && tls_kernel_has_it());
+}
+
+/* OpenSSL offers only one key, and during a rotation a server may know only the other.  It then rejects the ClientHello, and the
+ * caller begins a second handshake on the same connection.  Returns whether that follows. */
+static bool tries_second_key(struct session *s)
+{
+    struct psk_exchange *x = s->psk;
+
+    if (x == NULL || !x->is_of_node || x->is_second_try)
+        return false;
+    if (s->server ? !x->is_offered || x->key.identity[0] != '\0'
+                  : ERR_GET_REASON(ERR_peek_last_error()) != SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
+        return false;
+    if (!s->server)
+        cluster_psk_make(1, &x->key);
+    x->is_second_try = true;
+    SSL_free(s->ssl);
+    s->ssl = NULL;
+    s->outcome = (struct outcome){EAGAIN, s->server ? IN : OUT};
+    return true;
 }
 
 /* Any thread. */
@@ -328,7 +357,8 @@ static void run_step(struct work *step)
     if (!s->cancelled && (s->ssl != NULL || make_ssl(s))) {
         s->wire.receives_left = SPARE_RECEIVES;
         int rc = SSL_do_handshake(s->ssl);
-        s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
+        if (rc == 1 || !tries_second_key(s))
+            s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
         /* No other session is ever resumed.  A server that lacks the key may have gone on with a certificate. */
         s->has_proved_key = rc == 1 && s->psk != NULL && SSL_session_reused(s->ssl) == 1;
         if (rc == 1 && s->psk != NULL && !s->has_proved_key && !s->context->verifies)
@@ -474,12 +504,27 @@ static int connect_error(struct sock_layer *layer)
     return session_of(layer)->error;
 }
 
+/* Breaks the connection if it was made with a cluster key that this process has dropped. */
+static void check_key(struct session *s)
+{
+    uint32_t generation = keyring_generation();
+
+    if (s->phase != OPEN || !s->has_proved_key || !s->psk->is_of_node || s->key_generation == generation)
+        return;
+    int index = cluster_psk_index(bytes_str(s->psk->key.identity));
+    s->key_generation = generation;
+    s->has_first_key = index == 0;
+    if (index < 0)
+        set_broken(s, ECONNRESET);
+}
+
 /* ---- receiving ---- */
 
 static ssize_t decrypt(struct session *s, char *buf, size_t n, bool peek)
 {
     size_t got = 0;
 
+    check_key(s);
     if (s->phase != OPEN)
         return result(s, 0);
     s->wire.receives_left = n / RECORD_BYTES + SPARE_RECEIVES;
@@ -626,6 +671,7 @@ static ssize_t session_sendv(struct sock_layer *layer, const struct iovec *iov, 
     if (total == 0)
         return 0;
     total = total < SEND_BYTES_MAX ? total : SEND_BYTES_MAX;
+    check_key(s);
     while (s->phase == OPEN && done < total) {
         size_t n = portion(s, iov, done, total - done);
         const char *p = contiguous(iov, done, n, room);
@@ -707,6 +753,23 @@ bool tls_accept(struct sock *s, enum tls_use use)
     return !tls_is_on(use) || session_new(s, use, true, "");
 }
 
+bool tls_detect(struct sock *s, enum tls_use use)
+{
+    uint8_t first = 0;
+
+    if (s->layer != NULL || use == TLS_NEVER || use == TLS_S3 || keyring_count() == 0)
+        return true;
+    if (sock_peek_bytes(s, &first, 1) == -1)
+        return false;
+    if (first != SSL3_RT_HANDSHAKE)
+        return true;
+    bool waits = s->waits_recv;
+    if (sock_wait_recv(s, false) && tls_accept_psk(s, use, cluster_psk_find) && sock_wait_recv(s, waits))
+        return true;
+    errno = ENOMEM;
+    return false;
+}
+
 bool tls_connect(struct sock *s, enum tls_use use, const char *host)
 {
     return !tls_is_on(use) || session_new(s, use, false, host);
@@ -732,12 +795,57 @@ static bool set_psk(struct sock *s, struct psk_exchange exchange)
 
 bool tls_accept_psk(struct sock *s, enum tls_use use, tls_psk_finder *find)
 {
-    return session_new(s, use, true, "") && set_psk(s, (struct psk_exchange){.find = find});
+    return session_new(s, use, true, "") && set_psk(s, (struct psk_exchange){.find = find, .is_of_node = find == cluster_psk_find});
 }
 
 bool tls_connect_psk(struct sock *s, struct tls_context *context, const struct tls_psk *key)
 {
     return tls_connect_foreign(s, context, "") && set_psk(s, (struct psk_exchange){.key = *key});
+}
+
+bool tls_connect_node(struct sock *s, const union addr_socket *to)
+{
+    struct psk_exchange x = {.is_of_node = true};
+
+    if (peer_is_on_this_machine(s->fd, &to->any))
+        return true;
+    has_called_node = true;
+    cluster_psk_make(0, &x.key);
+    return session_new(s, TLS_KEY_CLIENT, false, "") && set_psk(s, x);
+}
+
+bool tls_is_likely_towards(enum addr_role role)
+{
+    return tls_use_towards(role) != TLS_NEVER || has_called_node;
+}
+
+/* The session of an open connection that was made with a cluster key which this process still has, or NULL. */
+static const struct session *session_with_cluster_key(const struct sock *s)
+{
+    struct session *session = s->layer != NULL ? session_of(s->layer) : NULL;
+
+    if (session == NULL || session->phase != OPEN || !session->has_proved_key || !session->psk->is_of_node)
+        return NULL;
+    check_key(session);
+    if (session->phase == OPEN)
+        return session;
+    keep_waiting(session);
+    return NULL;
+}
+
+bool tls_has_cluster_key(const struct sock *s)
+{
+    return session_with_cluster_key(s) != NULL;
+}
+
+bool tls_is_outdated(const struct sock *s)
+{
+    const struct session *session = session_with_cluster_key(s);
+
+    if (session == NULL)
+        return s->layer != NULL && session_of(s->layer)->phase == BROKEN;
+    uint64_t age_ms = clock_mono_ms() + HANDSHAKE_MS - session->deadline_ms;
+    return !session->has_first_key && (!session->psk->is_second_try || age_ms >= SECOND_KEY_MS);
 }
 
 const char *tls_psk_identity(const struct sock *s)

@@ -61,14 +61,14 @@ struct tls_context *tls_context_get(enum tls_use use)
     return c;
 }
 
-struct tls_context *tls_context_get_bare(void)
+struct tls_context *tls_context_get_bare(bool server)
 {
-    static struct tls_context *bare;
+    static struct tls_context *bare[2];
 
     pthread_mutex_lock(&lock);
-    if (bare == NULL)
-        bare = tls_context_new_bare(true);
-    struct tls_context *c = bare;
+    if (bare[server] == NULL)
+        bare[server] = tls_context_new_bare(server);
+    struct tls_context *c = bare[server];
     if (c != NULL)
         c->users++;
     pthread_mutex_unlock(&lock);

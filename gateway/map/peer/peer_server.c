@@ -365,6 +365,7 @@ int peer_server_init(struct partitions *p)
         o.prefix = BYTES_LIT(TASK_PREFIX);
     o.host = p->options.peer_host;
     o.port = p->options.peer_port;
+    o.tls = TLS_PEER_PORT;
     o.max_connections = CONNECTIONS_MAX;
     o.server_header = "dfs Gateway " DFS_VERSION;
     o.handler = &handler;
