@@ -31,6 +31,7 @@
 #define HTTPS_PORT    443
 #define FORGET_MIN_MS 1000u
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
+#define TURN_MS            1000u /* a lone reader stays at one replica for so long, so a slow one costs only its share of time */
 #define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
 #define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
 
@@ -46,6 +47,8 @@ struct places {
     uint32_t volume_id;
     uint32_t count;
     const struct addr *addrs[MASTER_PLACES_MAX];
+    uint32_t turn;     /* their rotation, which keeps a reader at the replica that has read ahead for it */
+    uint64_t turn_ends_ms;
     uint32_t far;      /* a bit for each of those that is in another site; 0 if this process has no site */
     uint32_t own;      /* the same for those on this machine */
     uint32_t offering; /* and for those that take range lists */
@@ -745,17 +748,17 @@ void master_client_prefer_host(struct master_client *m, const char *host)
     m->preferred_host = host;
 }
 
-static uint32_t shuffle_places(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
+static uint32_t order_places(struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
+    uint64_t now_ms = loop_now_ms(p->client->o.loop);
     uint32_t silent = 0;
 
-    memcpy(out, p->addrs, p->count * sizeof *out);
-    for (uint32_t n = p->count; n > 1; n--) {
-        uint32_t i = rand_below(n);
-        const struct addr *last = out[n - 1];
-        out[n - 1] = out[i];
-        out[i] = last;
+    if (now_ms >= p->turn_ends_ms) {
+        p->turn = p->turn_ends_ms == 0 ? rand_below(UINT16_MAX) : p->turn + 1;
+        p->turn_ends_ms = now_ms + TURN_MS;
     }
+    for (uint32_t i = 0; i < p->count; i++)
+        out[i] = p->addrs[(p->turn + i) % p->count];
     for (uint32_t i = 0; i < p->count; i++) {
         const struct addr *server = out[i];
 
@@ -795,7 +798,7 @@ uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const
     if (!places_fresh(m, p))
         return 0;
     refresh_if_far(p);
-    return shuffle_places(p, out);
+    return order_places(p, out);
 }
 
 bool master_client_is_far(struct master_client *m, uint32_t volume_id, const struct addr *server)
@@ -915,7 +918,7 @@ static void on_looked_up(struct master_question *q, int rc, int status)
     while (p->finishing != NULL) {
         struct master_lookup *l = p->finishing;
         p->finishing = l->next;
-        l->count = rc == 0 ? shuffle_places(p, l->places) : 0;
+        l->count = rc == 0 ? order_places(p, l->places) : 0;
         l->is_unknown = is_unknown;
         l->is_wrong_port = wrong_port != NULL;
         if (rc != 0)

@@ -214,6 +214,38 @@ def changes_drop_privileges(c):
     c.equal('chmod', after(member, 'chmod u-s f', 0o6666), ('2666', ['security.capability']))
 
 
+def only_owners_and_writers_drop_privileges(c):
+    path = directory(c) / 'f'
+    user = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups']
+    keep_owner = ['/usr/bin/python3', '-c', 'import os; os.chown("f", -1, -1)']
+
+    def after(caller, command, owner, mode):
+        os.chown(path, owner, 77)
+        path.chmod(mode)
+        return run([*caller, *command], cwd=path.parent)[0], path.stat().st_mode & 0o7777
+    path.write_text('content')
+    modes = 0o6777, 0o4666, 0o2666
+    c.equal('chown(-1, -1) of a stranger', [after(user, keep_owner, 0, x) for x in modes], [(1, x) for x in modes])
+    c.equal('of the owner, and of root', [after(x, keep_owner, NOBODY, 0o6777) for x in (user, [])], [(0, 0o777)] * 2)
+    with opened(path):
+        c.equal('of a stranger while the file is open', [after(user, keep_owner, 0, x)[1] for x in modes], list(modes))
+    for command in 'echo x 1<>f', 'echo x >>f', 'truncate -s 1 f', 'fallocate -l 8k f', 'fallocate -n -l 16k f', 'fallocate -p -l 2 f':
+        c.equal(f'a stranger runs {command}', [after(user, ['sh', '-c', command], 0, x) for x in modes], [(0, x & 0o777) for x in modes])
+
+
+def a_write_takes_one_request(c):
+    def responses():
+        with open(f'/proc/{mount.pid}/task/{mount.pid}/io') as f:
+            return int(re.search(r'syscw: (\d+)', f.read())[1])
+    (path := directory(c) / 'f').touch()
+    with opened(path) as fd:
+        before = responses()
+        for _ in range(400):
+            os.write(fd, bytes(4096))
+        each = (responses() - before) / 400
+    c.ok('and not two', 1 <= each < 1.5, each)
+
+
 def entry_at(fd, offset):
     """(name, next offset) of the directory's entry at that offset, or None at the end."""
     entry = ctypes.create_string_buffer(280)
@@ -311,7 +343,7 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         offsets_end_at_16_tib, random_changes_match_a_model, a_removed_file_stays_usable, times_follow_changes,
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
         a_directory_can_be_flushed, holes_are_found, changes_drop_privileges, directory_offsets_stay_valid,
-        an_overlay_has_its_upper_directory_here])
+        an_overlay_has_its_upper_directory_here, only_owners_and_writers_drop_privileges, a_write_takes_one_request])
     checks.equal('the mount logs no warning, except of slow calls',
                  [x for x in mount.warnings() if ' is unavailable: ' not in x and not re.search('a write of .*: timed out$', x)], [])
 checks.done()

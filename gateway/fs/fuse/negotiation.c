@@ -2,6 +2,7 @@
  * flags on its way to the kernel:
  *
  * - Since Linux 6.6, a file that bypasses the page cache can be mapped.
+ * - Since 5.11, the mount can clear set-ID bits itself, and the kernel then does not ask for an xattr before each write.
  * - Since 5.13, an extended SETXATTR says whether an ACL clears the set-group-ID bit.
  * - Since 6.12, the mount can get an id mapping. */
 #include "gateway/fs/fuse/negotiation.h"
@@ -15,8 +16,9 @@
 
 #include "needle/err.h"
 
+#define FLAGS_HANDLE_KILLPRIV_V2    (1u << 28) /* an older kernel ignores it */
 #define FLAGS_HAVE_FLAGS2           (1u << 30) /* FUSE_INIT_EXT */
-#define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4)  /* an older kernel ignores it */
+#define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4)  /* likewise */
 #define FLAGS2_ALLOW_IDMAP          (1u << 8)  /* likewise */
 #define MINOR_WITH_EXPIRY           38u        /* of the protocol; Linux 6.2 */
 #define MINOR_WITH_DIRECT_MMAP      39u        /* Linux 6.6 */
@@ -58,7 +60,7 @@ static int forward_response(const struct fuse_channel *c, int file)
 
     if (pread(file, &response, sizeof response, 0) != sizeof response) /* libfuse has refused the kernel */
         return DFS_EPROTO;
-    response.body.flags |= FLAGS_HAVE_FLAGS2;
+    response.body.flags |= FLAGS_HAVE_FLAGS2 | FLAGS_HANDLE_KILLPRIV_V2;
     response.body.flags2 |= FLAGS2_DIRECT_IO_ALLOW_MMAP;
     if (c->allows_id_mappings)
         response.body.flags2 |= FLAGS2_ALLOW_IDMAP;

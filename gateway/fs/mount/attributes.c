@@ -283,10 +283,10 @@ static void start_change(struct attribute_change *c, uint64_t id)
     struct mount_request *r = op->request;
     struct vnode *v = vnode_find(m, id);
     struct mount_attributes a = with_time(c->wanted, op->time);
+    int error = a.handle != NULL && a.handle->is_fenced ? EIO : privileges_adjust(op, v, &a);
 
-    privileges_adjust(m, r, v, &a);
-    if (a.handle != NULL && a.handle->is_fenced) {
-        operation_end(op, EIO);
+    if (error != 0) {
+        operation_end(op, error);
         return;
     }
     c->wanted = a;
@@ -304,7 +304,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
 static void change_if_permitted(struct operation *op, struct vnode *v)
 {
     struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
-    int error = permissions_check_change(op, v, &c->wanted);
+    int error = permissions_need_check(op) ? permissions_check_change(op, v, &c->wanted) : 0;
 
     if (error != 0)
         operation_end(op, error);
@@ -316,11 +316,12 @@ static void set_attributes(struct mount *m, struct mount_request *r, uint64_t id
 {
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
+    bool needs_mode = privileges_may_change(wanted) && !vnode_is_fresh(m, v);
 
     if (c == NULL)
         return;
     c->wanted = *wanted;
-    if (wanted->handle != NULL || !permissions_need_check(&c->op))
+    if (wanted->handle != NULL || (!permissions_need_check(&c->op) && !needs_mode))
         start_change(c, id);
     else if (!wanted->sets_size && vnode_is_dirty(v) && may_stay_buffered(m, v, wanted))
         change_if_permitted(&c->op, v);
@@ -375,6 +376,26 @@ static void continue_allocation(struct operation *op)
     }
 }
 
+static void on_privileges_removed(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error != 0)
+        operation_end(op, outcome->error);
+    else
+        continue_allocation(op);
+}
+
+static void begin_allocation(struct operation *op)
+{
+    const struct mount_attributes removal = privileges_removal(op->mount, op->request, op->handle);
+
+    if (removal.mask == 0 || op->handle->error != 0) {
+        continue_allocation(op);
+        return;
+    }
+    prepare_commit(op, op->vnode->id, &removal, on_privileges_removed);
+    operation_send(op);
+}
+
 /* Nothing is reserved, because every write goes to a new needle. */
 void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handle *h, int mode, uint64_t offset, uint64_t length)
 {
@@ -402,7 +423,7 @@ void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handl
     a->offset = offset;
     a->length = length;
     a->unpunched_bytes = (mode & zeroing) != 0 ? length : 0;
-    held_writes_settle(&a->op, continue_allocation);
+    held_writes_settle(&a->op, begin_allocation);
 }
 
 /* ---- xattrs ---- */

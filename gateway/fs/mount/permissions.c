@@ -153,7 +153,7 @@ int permissions_check_owner(const struct operation *op, const struct vnode *v)
     return check_capability(op, owner, CAP_FOWNER);
 }
 
-/* Before any user's write, the kernel may clear set-ID bits, or set nothing. */
+/* Before any user's write, the kernel may set nothing, or before Linux 5.11 clear set-ID bits. */
 static bool only_clears_set_id(const struct stat *st, const struct mount_attributes *a)
 {
     uint32_t set_id = st->st_mode & (S_ISUID | S_ISGID);

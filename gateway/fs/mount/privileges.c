@@ -1,7 +1,5 @@
 #include "gateway/fs/mount/privileges.h"
 
-#include <fcntl.h>
-
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -42,40 +40,60 @@ static bool is_open_for_writing(const struct vnode *v)
     return false;
 }
 
-/* Before a write or fallocate(), the kernel clears the set-user-ID bit, or without that bit sets nothing.  Any user can also set
- * nothing, with chown(-1, -1). */
-static bool removes_privileges(const struct mount_request *r, const struct vnode *v, const struct stat *st,
-                               const struct mount_attributes *a)
+static void clear_bits(const struct stat *st, uint32_t bits, struct mount_attributes *a)
 {
-    if (a->sets_size || (a->mask & (FS_SET_UID | FS_SET_GID)) != 0)
-        return true;
-    if (a->mask == FS_SET_MODE)
-        return (st->st_mode & S_ISUID) != 0 && a->mode == (st->st_mode & ALLPERMS & ~(uint32_t)S_ISUID);
-    return a->mask == 0 && (r->uid == st->st_uid || is_open_for_writing(v));
-}
-
-void privileges_adjust(const struct mount *m, struct mount_request *r, const struct vnode *v, struct mount_attributes *a)
-{
-    if (v == NULL || S_ISDIR(v->mode))
-        return;
-    const struct stat st = vnode_entry(m, v).attributes;
-
-    if ((st.st_mode & (S_ISGID | S_IXGRP)) != S_ISGID || !removes_privileges(r, v, &st, a))
-        return;
-    if ((cleared_bits(m, r, &st, false) & S_ISGID) == 0)
+    if (bits == 0)
         return;
     if ((a->mask & FS_SET_MODE) == 0)
-        a->mode = st.st_mode & ALLPERMS;
+        a->mode = st->st_mode & ALLPERMS;
     a->mask |= FS_SET_MODE;
-    a->mode &= ~(uint32_t)S_ISGID;
+    a->mode &= ~bits;
 }
 
-/* ---- writes ---- */
-
-/* Before a write through its cache, the kernel has already asked to clear the bit if the user is outside the group. */
-static bool has_kernel_checked_group(const struct mount_handle *h, int flags)
+bool privileges_may_change(const struct mount_attributes *a)
 {
-    return !h->bypasses_pages && (flags & O_DIRECT) == 0;
+    return a->sets_size || a->mask == 0 || (a->mask & (FS_SET_UID | FS_SET_GID)) != 0;
+}
+
+/* The kernel sets nothing before a write or an allocation that clears bits, but also for any user's chown(-1, -1), and checks
+ * neither.  So only the owner's request clears them, and the write or the allocation does so for others. */
+int privileges_adjust(const struct operation *op, struct vnode *v, struct mount_attributes *a)
+{
+    if (v == NULL || S_ISDIR(v->mode) || !privileges_may_change(a))
+        return 0;
+    const struct stat st = vnode_entry(op->mount, v).attributes;
+    bool sets_nothing = !a->sets_size && a->mask == 0;
+    bool may_precede_write = sets_nothing && is_open_for_writing(v);
+    uint32_t bits = cleared_bits(op->mount, op->request, &st, false);
+
+    if (!a->sets_size && !may_precede_write) /* no capability exempts a chown() */
+        bits |= st.st_mode & ((st.st_mode & S_IXGRP) != 0 ? S_ISUID | S_ISGID : S_ISUID);
+    if (bits == 0)
+        return 0;
+    if (!sets_nothing || op->request->uid == st.st_uid || permissions_have_capability(op->mount, op->request, CAP_FOWNER))
+        clear_bits(&st, bits, a);
+    else if (may_precede_write)
+        v->file->may_have_outside_writer = true;
+    else
+        return permissions_check_owner(op, v);
+    return 0;
+}
+
+/* ---- changes of content ---- */
+
+/* Before a change through its cache, the kernel announces a user who is outside the group. */
+static bool may_be_in_group(const struct mount_handle *h)
+{
+    return !h->bypasses_pages && !h->vnode->file->may_have_outside_writer;
+}
+
+struct mount_attributes privileges_removal(const struct mount *m, struct mount_request *r, const struct mount_handle *h)
+{
+    const struct stat st = vnode_entry(m, h->vnode).attributes;
+    struct mount_attributes a = {0};
+
+    clear_bits(&st, cleared_bits(m, r, &st, may_be_in_group(h)), &a);
+    return a;
 }
 
 static void resume_write(struct operation *op)
@@ -93,18 +111,15 @@ static void resume_write(struct operation *op)
 /* Each result has brought the vnode up to date, so a mode that another host has set meanwhile is not overwritten. */
 static void remove_next(struct operation *op, const struct outcome *outcome)
 {
-    const struct deferred_write *w = CONTAINER_OF(op, struct deferred_write, op);
     struct vnode *v = op->vnode;
 
     if (outcome->error != 0 && outcome->error != ENODATA) {
         operation_end(op, outcome->error);
         return;
     }
-    const struct stat st = vnode_entry(op->mount, v).attributes;
-    uint32_t bits = cleared_bits(op->mount, op->request, &st, has_kernel_checked_group(op->handle, w->flags));
+    const struct mount_attributes a = privileges_removal(op->mount, op->request, op->handle);
 
-    if (bits != 0) {
-        const struct mount_attributes a = {.mask = FS_SET_MODE, .mode = st.st_mode & ALLPERMS & ~bits};
+    if (a.mask != 0) {
         Fs__Attributes attributes = commits_encode_attributes(&a);
         Fs__Commit *commit = FS_MESSAGE(Commit, commit, .inode = v->id, .attributes = &attributes);
 
@@ -114,19 +129,18 @@ static void remove_next(struct operation *op, const struct outcome *outcome)
             FS_MESSAGE(SetXattr, set_xattr, .inode = v->id, .name = binary_of(bytes_str(FS_CAPABILITY_XATTR)), .removes = true);
 
         operation_call(op, FS_CALL(SET_XATTR, set_xattr, removal), remove_next);
-    } else {
-        vnode_outdate(op->mount, v); /* the kernel has the old mode */
+    } else if (op->handle->bypasses_pages) {
+        vnode_outdate(op->mount, v); /* the kernel may have the mode from before the open */
         operation_await_invalidation(op, resume_write);
+    } else { /* the announcement of the write has ended the kernel's caching of the mode */
+        resume_write(op);
     }
 }
 
 bool privileges_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                             int flags, quota_writer *retry)
 {
-    const struct stat st = vnode_entry(m, h->vnode).attributes;
-
-    if (h->error != 0 || data.n == 0 ||
-        (!h->vnode->has_capability && cleared_bits(m, r, &st, has_kernel_checked_group(h, flags)) == 0))
+    if (h->error != 0 || data.n == 0 || (!h->vnode->has_capability && privileges_removal(m, r, h).mask == 0))
         return false;
     struct deferred_write *w = operation_on_handle(m, r, h, sizeof *w + data.n);
     Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = h->vnode->id);

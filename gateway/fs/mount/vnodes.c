@@ -862,8 +862,10 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
 static struct mount_entry show(const struct mount *m, struct vnode *v)
 {
     struct mount_entry entry = vnode_entry(m, v);
+    /* The response to a write cannot tell the kernel that it has cleared these bits. */
+    bool may_lose_set_id = v->file != NULL && (entry.attributes.st_mode & (S_ISUID | S_ISGID)) != 0 && S_ISREG(v->mode);
 
-    if (v->must_repeat_attributes)
+    if (v->must_repeat_attributes || may_lose_set_id)
         entry.timeout_ms = 0;
     v->must_repeat_attributes = false;
     if (entry.timeout_ms > 0)

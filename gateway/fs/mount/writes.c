@@ -172,7 +172,7 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     bool is_mapped = is_of_mapping(flags);
     bool bypasses_pages = h->bypasses_pages && !is_mapped;
 
-    if (bypasses_pages && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
+    if (!is_mapped && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
         return;
     struct file_write *w = operation_on_handle(m, r, h, sizeof *w);
 
