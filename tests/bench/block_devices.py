@@ -36,6 +36,13 @@ def evict(directory):
                     os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def rate_until_flushed(count: int, rate: float) -> float:
+    """So many writes have just ended at that rate.  Returns their rate with the time that it takes to flush them."""
+    began = time.monotonic()
+    os.sync()
+    return count / (count / rate + time.monotonic() - began)
+
+
 def shorten_waits(scale):
     """A shortened run only checks that the benchmark works, possibly on a busy machine."""
     global QUIET_LIMIT_S

@@ -109,20 +109,21 @@ def quobyte_and_beegfs(targets, total_bytes, threads):
 
 
 @contextlib.contextmanager
-def ext4_targets(setup, kinds):
-    """Yields a Target for each of these KINDS, by its name."""
+def ext4_targets(setup, kinds, baseline=None):
+    """Yields a Target for each of these KINDS, and for that other dfs program, by its name."""
     def start(kind):
-        if kind == 'dfs':
-            stack.enter_context(block_devices.store(setup))
-            device = stack.enter_context(Gateway(setup)).create('ext4', DISK_BYTES)
-            files = os.path.join(setup.data, 'v')
+        if kind in ('dfs', 'baseline'):
+            own = setup if kind == 'dfs' else servers.Setup(baseline, setup.build, setup.mport + 80)
+            stack.enter_context(block_devices.store(own))
+            device = stack.enter_context(Gateway(own)).create('ext4', DISK_BYTES)
+            files = os.path.join(own.data, 'v')
         else:
             files = temp_dir('dfs-bench-')
             device = stack.enter_context(block_devices.nbdkit(files, DISK_BYTES, flushes=kind == 'nbdkit-fua'))
             device.directory = temp_dir('dfs-bench-')  # the mounts must not be among the files that leave the page cache
         return Target(stack.enter_context(block_devices.ext4_on(device)), files)
     with contextlib.ExitStack() as stack:
-        yield {kind: start(kind) for kind in kinds}
+        yield {kind: start(kind) for kind in (*kinds, *['baseline'] * bool(baseline))}
 
 
 def on_ext4(setup, total_bytes):
@@ -144,8 +145,8 @@ def comparison(o):
             yield rw, kind, {'rate': target.fio(total_bytes, 1, *random_options(rw, 10, o.scale))}
         for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2)):
             yield op, kind, {'rate': rate}
-    with ext4_targets(o.setup, KINDS) as targets:
-        yield from report.in_rounds(o.rounds, KINDS, turn)
+    with ext4_targets(o.setup, KINDS, o.baseline) as targets:
+        yield from report.in_rounds(o.rounds, targets, turn)
 
 
 def flushing_peer(setup, total_bytes):

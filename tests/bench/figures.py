@@ -34,7 +34,7 @@ class Section(NamedTuple):
 
 PAGE = '{dir}/' + figures_pages.PAGE
 RESULTS_MINUTES = {'s3': 3.6, 'blobs': 2.3, 'disks': 2.6, 'mounts': 5.3, 'slow_disk': 1.2, 'erasure': 1.5, 'reference': 1.2,
-                   'disk_reference': 1.3, 'mount_reference': 1.5}
+                   'disk_reference': 1.3, 'mount_reference': 3.5}
 # Each page keeps its worst row, and each load in which a peer has beaten dfs stays in at least one setup.  Two rounds take the systems
 # once in each order.  The time limit of results.py is raised, so that a slow machine gets about as much patience there as elsewhere.
 SECTIONS = [

@@ -39,6 +39,7 @@ FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} 
 a second, with a final `fsync`."""
 RETIRE_S = 15  # replaced needles are deleted after the next checkpoint
 KINDS = 'dfs', '`weed mount`', 'MooseFS'
+KINDS_WITH_FAIR = *KINDS, '`weed mount`, fair', 'MooseFS, fair'
 KINDS_WITH_CEPH = 'dfs', 'CephFS', '`weed mount`', 'MooseFS'
 MOUNT_COUNTS = 1, 2, 4, 8
 PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
@@ -67,14 +68,21 @@ def ratio_of(figures):
     return report.quotient(figures[0], max(figures[1:], default=None))
 
 
-def start_systems(stack, setup, count, kinds=KINDS):
+def start_systems(stack, setup, count, kinds=KINDS, baseline=None):
     """Returns the systems by name, each with so many mounts, and the records of those that did not start."""
     def start(kind):
-        if kind == 'dfs':
-            shared_mounts.start_dfs(stack, setup)
-            systems[kind] = shared_mounts.dfs(stack, setup, count)
+        if kind in ('dfs', 'baseline'):
+            own = setup if kind == 'dfs' else servers.Setup(baseline, setup.build, setup.mport + 80)
+            shared_mounts.start_dfs(stack, own)
+            systems[kind] = shared_mounts.dfs(stack, own, count)
+            systems[kind].with_writeback = shared_mounts.dfs(stack, own, 1, 'deferred', '-o', 'writeback')
         elif kind == 'MooseFS':
             systems[kind] = shared_mounts.moosefs(stack, count)
+        elif kind == 'MooseFS, fair':
+            systems[kind] = systems['MooseFS'].flushed()
+        elif kind == '`weed mount`, fair':
+            own = servers.Setup(setup.dfs, setup.build, setup.mport + 60)
+            systems[kind] = shared_mounts.seaweedfs(stack, own, count, '-cacheCapacityMB=0').flushed()
         elif kind == 'CephFS':
             systems[kind] = shared_mounts.CephFs(stack, setup.mport + 40, count)
         else:
@@ -87,7 +95,7 @@ def start_systems(stack, setup, count, kinds=KINDS):
 def compare(o, mounts, rounds, loads, kinds=KINDS):
     """Yields the records of loads that take a system and return rates by test."""
     with contextlib.ExitStack() as stack:
-        systems, problems = start_systems(stack, o.setup, mounts, kinds)
+        systems, problems = start_systems(stack, o.setup, mounts, (*kinds, *['baseline'] * bool(o.baseline)), o.baseline)
         yield from problems
         for number in range(rounds):
             for load in loads:
@@ -109,6 +117,10 @@ def names(o, system, processes, mounts):
     who = f"{processes} process{'es' * (processes > 1)}" + f' on {mounts} mounts' * (mounts > 1)
     with system.directories(processes, mounts) as paths:
         return {f'{operation}, {who}': small_files(o, operation, files, paths()) for operation in ('create', 'unlink')}
+
+
+def deferred_names(o, system):
+    return {f'{what}, with `writeback`': rate for what, rate in names(o, system.with_writeback or system, 1, 1).items()}
 
 
 def contents(o, system):
@@ -141,7 +153,7 @@ def comparison(o):
     def sequential(system):
         servers.pause(o.scale)
         return cubefs_patterns(system, round(256 * o.scale) * MIB, 1, 1, PATTERNS[:2])
-    loads = [lambda s: names(o, s, 1, 1), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
+    loads = [lambda s: names(o, s, 1, 1), lambda s: deferred_names(o, s), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
              lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)]
     return compare(o, 8, o.rounds, loads, KINDS_WITH_CEPH)
 
@@ -155,10 +167,13 @@ def cubefs_patterns(system, total_bytes, mounts, processes, patterns=PATTERNS):
         for step, (rw, block) in enumerate(patterns):
             if 'read' in rw:
                 system.make_cold()
+            os.sync()
             job = fio.job_of(':'.join(paths(step)), f'--rw={rw}', f'--bs={block}', '--ioengine=psync', '--direct=1', '--fallocate=none',
                              '--nrfiles=1', f'--numjobs={jobs}', f'--size={max(1, total_bytes // jobs >> 17) << 7}k', '--thread',
                              '--group_reporting', '--end_fsync=1', *(['--runtime=1'] if 'rand' in rw else []))
             out[rw] = job['read']['iops'] + job['write']['iops']
+            if system.awaits_flush and (count := job['write']['total_ios']):
+                out[rw] = block_devices.rate_until_flushed(count, out[rw])
     return out
 
 
@@ -178,7 +193,8 @@ def iozone_lines(system, total_bytes, mounts, threads, random=True):
     file_bytes = max(MIB, total_bytes // mounts // threads)
     with system.directories(mounts, mounts) as paths:
         files = [os.path.join(directory, str(i)) for i in range(threads) for directory in paths()]
-        return iozone.operations(paths()[0], '32k', len(files), file_bytes, '-e', random=random, files=files)
+        rates = iozone.operations(paths()[0], '32k', len(files), file_bytes, '-e', random=random, files=files)
+        return rates | (iozone.flushed_writes(paths()[0], 32, len(files), file_bytes, random, files) if system.awaits_flush else {})
 
 
 def iozone_table(o, systems):
@@ -196,8 +212,8 @@ def reference(o):
     def lines(system, mib, mounts, threads):
         rates = iozone_lines(system, round(mib * o.scale) * MIB, mounts, threads, threads == 1)
         return {f'{operation} {mounts}': rate for operation, rate in rates.items()}
-    return compare(o, 3, 1, [lambda s: cubefs_patterns(s, round(128 * o.scale) * MIB, 1, 16), lambda s: lines(s, 32, 1, 1),
-                             lambda s: lines(s, 180, 3, 15)])
+    return compare(o, 3, o.rounds, [lambda s: cubefs_patterns(s, round(128 * o.scale) * MIB, 1, 16), lambda s: lines(s, 32, 1, 1),
+                                    lambda s: lines(s, 180, 3, 15)], KINDS_WITH_FAIR)
 
 
 # ---- parts with their own servers ----
@@ -287,21 +303,8 @@ def floors(o, systems):
     return [report.paragraph(FLOORS.format(flush_ms=flush_ms, changes=1000 / flush_ms, files=500 / flush_ms, rate=rate))]
 
 
-def chunk_cache(o, setup):
-    """iozone's random reads, beside `weed mount` with and without its cache of chunks.  Without it, they take ten seconds."""
-    options = {'`weed mount`': [], '`weed mount -cacheCapacityMB=0`': ['-cacheCapacityMB=0']}
-    with contextlib.ExitStack() as stack:
-        shared_mounts.start_dfs(stack, setup)
-        systems = {'dfs': shared_mounts.dfs(stack, setup, 1)}
-        for number, name in enumerate(options if o.peers else (), 1):
-            systems[name] = shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20 * number), 1, *options[name])
-        rounds = [in_turn(systems.values(), lambda s: iozone_lines(s, max(2, round(32 * o.scale)) * MIB, 1, 1)) for _ in range(3)]
-    return [Row(f"iozone's random reads a second on {name}", None, statistics.median(x['random read'] for x in runs), digits=0)
-            for name, runs in zip(systems, zip(*rounds))]
-
-
 COMPARISONS = floors, cubefs_table, iozone_table
-ALONE = large_directory, large_file, overwriting, failover, chunk_cache
+ALONE = large_directory, large_file, overwriting, failover
 
 
 def measure(o, setup):

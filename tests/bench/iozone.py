@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 
+import block_devices
 import commands
 from slowdisk import Unavailable
 
@@ -33,6 +34,18 @@ def operations(directory, record, threads, file_bytes, *options, random=True, fi
     """Returns {'write': operations a second, ...}."""
     return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', *['-i', '2', '-i', '8'] * random, '-O',
                *options, files=files)
+
+
+def flushed_writes(directory: str, record_kib: int, threads: int, file_bytes: int, random: bool, files: list[str]) -> dict[str, float]:
+    """The writes of operations(), for a server that ignores `fsync`.  Each phase runs alone, and lasts until the machine has flushed."""
+    phases = {'write': ('-i', '0', '-+n'), 'rewrite': ('-i', '0', '-+n', '-+N')} | ({'random write': ('-i', '2')} if random else {})
+    count, out = threads * (file_bytes >> 20 << 10) // record_kib, {}
+    for name, options in phases.items():
+        os.sync()
+        figures = run(directory, threads, '-r', f'{record_kib}k', '-s', f'{file_bytes >> 20}m', *options, '-O', '-e', '-w', files=files)
+        rate = list(figures.values())[-1 if name == 'random write' else 0]
+        out[name] = block_devices.rate_until_flushed(count, rate)
+    return out
 
 
 def sequential(directory, record, file_bytes):

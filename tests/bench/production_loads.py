@@ -23,6 +23,7 @@ OBJECTS_READ, OBJECTS_WRITTEN = 24, 2000
 FILE_MIB = 128
 
 TREE_FILES = 40
+TREE_REST_S = 13  # until then, the chunk servers of MooseFS serve new files from their own memory
 REBUILD_STEPS = 4
 
 
@@ -172,6 +173,7 @@ def read_tree(system, seconds):
         for tree in trees:
             system.command('tar', 'df', 'tree.tar', '-C', system.mounts[1] / tree.name)
     trees = stored_trees(system, seconds)
+    time.sleep(TREE_REST_S)
     system.site.evict()
     return lambda: rate_of(TREE_FILES * len(trees), compare_all)
 

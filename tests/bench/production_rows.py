@@ -90,7 +90,7 @@ ROWS = [
     put_row('s3-put-4k-64', 'S3 PUT 4 KiB, 64 clients', 4 * KIB, 64, Target(DEPLOYED, 6, 'minio')),
     put_row('s3-put-4m', 'S3 PUT 4 MiB, 8 clients', 4 * MIB, 8, Target(DEPLOYED, 1.3, 'minio')),
     Row('mount-tar', 'mount, `tar x`, files', loads.untar, targets=against('moosefs', 1)),
-    Row('mount-read-tree', 'mount, read that tree on another mount, files', loads.read_tree, targets=against('moosefs')),
+    Row('mount-read-tree', 'mount, read that tree on another mount, files', loads.read_tree, targets=against('moosefs', 8, plain_factor=8)),
     Row('mount-rm', 'mount, `rm -r`, files', loads.remove_tree, targets=[Target(DEPLOYED, 0.8, 'dfs-fast')]),
     Row('mount-write', 'mount, write 1 MiB', loads.file_write, targets=against('moosefs', 1),
         limit='write', size=MIB, hops=WRITE_HOPS),

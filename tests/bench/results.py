@@ -36,7 +36,7 @@ ROOT = pathlib.Path(servers.ROOT)
 SECTIONS = {
     's3': (s3.comparison, 315), 'blobs': (writes.comparison, 200), 'disks': (disks.comparison, 205), 'mounts': (file_systems.comparison, 450),
     'slow_disk': (special.comparison, 70), 'erasure': (erasure.comparison, 90), 'reference': (reference.comparison, 70),
-    'disk_reference': (disk_reference.comparison, 110), 'mount_reference': (file_systems.reference, 90),
+    'disk_reference': (disk_reference.comparison, 110), 'mount_reference': (file_systems.reference, 300),
 }
 MINUTES, STOP_S, SMOKE_SCALE = 35, 15, 0.05
 
@@ -115,6 +115,7 @@ def main():
     a.add_argument('--dir', type=pathlib.Path, help='keep the figures and the pages there, and print the targets')
     a.add_argument('--smoke', action='store_true', help='one round with tiny sizes, to check that it works; implies --dir build/bench/smoke')
     a.add_argument('--whole', action='store_true', help='add the loads and rounds that only the scorecard needs')
+    a.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which also runs on mounts and in disk_reference')
     a.add_argument('--rounds', type=int)
     a.add_argument('--minutes', type=float, default=MINUTES, help='the time limit of all sections')
     a.add_argument('--records', help=argparse.SUPPRESS)

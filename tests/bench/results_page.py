@@ -23,8 +23,10 @@ METHOD = """Clients, servers and replicas share this virtual machine, its one di
 settings, unless the text says otherwise, and the same client as dfs. **dfs flushes every write before it responds; most of the others do
 not**, as each section says. The systems take turns in each round, because the machine's speed drifts, so compare only within a row. Memory
 is not touched beforehand: every server gets the same pause before its large writes. Figures are medians. A ratio is dfs divided by the best
-peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
-1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
+peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** A figure in brackets is of
+other work, and is not compared. KB means 1,024 bytes, and MB 1,000,000.
+[DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
+UNFLUSHED_MOUNTS = '`weed mount`', 'MooseFS'
 FLUSHING_PEERS = 'MinIO', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
 
 
@@ -37,6 +39,7 @@ class Line(NamedTuple):
     headline: str | None = None  # its name in the README
     published: object = None
     publisher: str | None = None  # the system for which that figure was published
+    unequal: tuple[str, ...] = ()  # peers that do other work in this load, so they are shown but not compared
 
     @property
     def label(self) -> str:
@@ -49,6 +52,11 @@ Table = collections.namedtuple('Table', 'heading section text unit peers lines f
 def s3_lines(what, test, clients, rate, cpu, headline=None):
     return [Line(f'{what}, {clients} clients', test, {None: rate} if rate else {}, headline=headline),
             Line(f'{what}, CPU ms', test, {None: cpu}, 'cpu_ms', True)]
+
+
+def mount_line(what: str, test: str, figure: object, publisher: str) -> Line:
+    targets = {} if publisher == 'CubeFS' else {'MooseFS, fair': 1.3} if 'write' in test else {None: 2.5} if 'random' in test else {}
+    return Line(what, test, targets, published=figure, publisher=publisher, unequal=UNFLUSHED_MOUNTS)
 
 
 TABLES = [
@@ -65,17 +73,19 @@ TABLES = [
     Table('Shared file systems', 'mounts',
           """dfs flushes every change of a name, every `close` and every `fsync`. CephFS (`ceph-fuse`, one OSD) waits for its disk in `fsync`,
           and also in every direct write, which slows its sequential writes. SeaweedFS and MooseFS leave flushing to the kernel, even after
-          `fsync`. Reads use another mount than the writes did, and the servers' files first leave the page cache; the gateway of dfs may
-          still hold files of 4 KiB.""",
+          `fsync`. So one process that changes names is compared with CephFS, and with the others when dfs has `-o writeback`. Reads use
+          another mount than the writes did, and the servers' files first leave the page cache; the gateway of dfs may still hold files of
+          4 KiB.""",
           'operations/s', ('`weed mount`', 'MooseFS', 'CephFS'),
-          [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
-           *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
+          [*(Line(f'{x}, 1 process', None, {'CephFS': 1.2}, unequal=UNFLUSHED_MOUNTS) for x in ('create', 'unlink')),
+           *(Line(f'{x}, 1 process, with `writeback`', None, {'MooseFS': 2}) for x in ('create', 'unlink')),
+           Line('untar, entries', None, {None: 0.5, '`weed mount`': 1}),
            Line('create, 16 processes', None, {None: 1}),
            *(Line(x, None, {None: 1})
              for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts')),
            Line('create, write 4 KiB, `fsync`, close', None, {None: 1}, headline='File system: create, write 4 KiB, `fsync`, close'),
            *(Line(x, None, {None: 1}) for x in ('`stat`', 'open and read 4 KiB')),
-           Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1}),
+           Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1.5}),
            Line('sequential read 128 KiB', 'read', {None: 1})]),
     Table('Virtual disks', 'disks',
           """fio uses a disk of 512 MiB over a Unix socket or TCP, and Ceph (one OSD) through librbd without its cache. nbdkit serves a local
@@ -83,14 +93,14 @@ TABLES = [
           sequential at depth 8, with a flush after 8 writes. nbdkit overwrites blocks, but dfs appends, which is slower on this disk. So the
           floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.""",
           'requests/s', ('nbdkit', 'ceph'),
-          [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 1.5}),
+          [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 2.5}),
            Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2},
                 headline='Virtual disk: random write 4 KiB, depth 32, a flush every 32'),
            Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1}),
            Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}),
            Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
            Line('read 1 MiB', 'read-1m', {'nbdkit': 1, 'ceph': 1}), Line('read 1 MiB, TCP', 'read-1m-tcp', {'nbdkit': 1}),
-           Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})],
+           Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.4})],
           {'fio': 'fio', 'null': 'null'}, 'iops'),
     Table('Blobs', 'blobs',
           """`dfs benchmark` writes with 16 connections, and a write includes its assign. wrk reads from memory. SeaweedFS flushes only with
@@ -131,22 +141,24 @@ TABLES = [
              for (mode, c), figure in published.RADOS.items())]),
     Table('Reference workloads on a virtual disk', 'disk_reference',
           """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither tool flushes, so nbdkit
-          flushes only with `fuamode=force`, and then for every write. The rounds use the same disks, so nbdkit may overwrite blocks, whereas
-          dfs always appends. Small reads may come from the memory of dfs.""",
-          'load', ('nbdkit', 'nbdkit-fua'),
-          [*(Line(f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth 10, IOPS", rw,
-                  published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog') for rw in ('randread', 'randrw')),
-           *(Line(f'{op} 512 KiB, MiB/s', op, published=figure, publisher='Sheepdog')
+          flushes only with `fuamode=force`, and then for every write, as dfs does. The rounds use the same disks, so nbdkit may overwrite
+          blocks, whereas dfs always appends. Small reads may come from the memory of dfs.""",
+          'load', ('nbdkit-fua', 'nbdkit'),
+          [*(Line(f'{what}, 4 KiB, depth 10, IOPS', rw, targets, published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog',
+                  unequal=('nbdkit',) * (rw == 'randrw'))
+             for what, rw, targets in (('random read', 'randread', {}), ('four reads per write', 'randrw', {'nbdkit-fua': 0.9}))),
+           *(Line(f'{op} 512 KiB, MiB/s', op, published=figure, publisher='Sheepdog', unequal=('nbdkit',) * (op == 'write'))
              for op, figure in zip(('write', 'read'), published.SHEEPDOG_SEQUENTIAL['512k'].split(' / ')))]),
     Table('Reference workloads on a mount', 'mount_reference',
           """CubeFS's fio lines run with 16 processes. The iozone lines (32 KiB) run with one thread as published for Quobyte / BeeGFS, and
           with 15 threads on each of 3 mounts as for BeeGFS. Writes end with `fsync`. fio reads from the disk, and iozone what it has just
-          written.""",
-          'operations/s', ('`weed mount`', 'MooseFS'),
-          [*(Line(f'{rw} {block}', rw, published=figures[2], publisher='CubeFS') for (rw, block), figures in published.CUBEFS.items()),
-           *(Line(op, f'{op} 1', published=published.IOZONE[1, 1][op], publisher='Quobyte / BeeGFS')
-             for op in ('write', 'read', 'random read', 'random write')),
-           *(Line(f'{op}, 3 mounts', f'{op} 3', published=published.IOZONE[3, 15][op], publisher='BeeGFS')
+          written. By default both peers ignore that `fsync`, and `weed mount` serves direct reads from a cache of its own. So the *fair*
+          columns time each write until the server's files are flushed, and `weed mount` has `-cacheCapacityMB=0` there.""",
+          'operations/s', (*(f'{x}, fair' for x in UNFLUSHED_MOUNTS), *UNFLUSHED_MOUNTS),
+          [*(mount_line(f'{rw} {block}', rw, figures[2], 'CubeFS') for (rw, block), figures in published.CUBEFS.items()),
+           *(mount_line(op, f'{op} 1', published.IOZONE[1, 1][op], 'Quobyte / BeeGFS')
+             for op in ('write', 'rewrite', 'read', 'random read', 'random write')),
+           *(mount_line(f'{op}, 3 mounts', f'{op} 3', published.IOZONE[3, 15][op], 'BeeGFS')
              for op in ('write', 'rewrite', 'read', 'reread'))]),
 ]
 
@@ -172,14 +184,15 @@ class Result:
 
     def __init__(self, table, line, r):
         self.table, self.line = table, line
-        found = {kind: values for kind in ('dfs', *table.peers, *table.floors)
+        found = {kind: values for kind in ('dfs', 'baseline', *table.peers, *table.floors)
                  if (values := dict(r.values(line.test or line.what, kind, 'figures', line.field or table.field)))}
         compared = [set(values) for kind, values in found.items() if kind not in table.floors]
         shared = set.intersection(*compared) if compared else set()
         self.rounds = {kind: {n: x for n, x in values.items() if n in shared} or values for kind, values in found.items()}
         self.medians = {kind: statistics.median(values.values()) for kind, values in self.rounds.items()}
         self.busy = r.figure(line.test, 'dfs', 'busy')
-        self.peers = sorted((kind for kind in table.peers if kind in found), key=self.medians.get, reverse=not line.less)  # the best first
+        self.peers = sorted((kind for kind in table.peers if kind in found and kind not in line.unequal), key=self.medians.get,
+                            reverse=not line.less)  # the best first
 
     def ratio(self, kind, of='dfs'):
         return report.quotient(self.medians.get(of), self.medians.get(kind))
@@ -196,7 +209,8 @@ class Result:
         return None not in (ours, theirs) and (theirs < ours if self.line.less else theirs > ours)
 
     def figure(self, kind):
-        return ('**{}**' if self.beats_dfs(kind) else '{}').format(text_of(self.medians.get(kind)))
+        is_winner = kind in self.peers and self.beats_dfs(kind)
+        return ('({})' if kind in self.line.unequal else '**{}**' if is_winner else '{}').format(text_of(self.medians.get(kind)))
 
     def comparison(self) -> Comparison:
         """CephFS counts as flushing only in the loads that call `fsync` for each write."""
@@ -233,8 +247,9 @@ def section(table, saved):
     if not (rows := results_of(table, saved)):
         return ['', '## ' + table.heading, '', 'This was not measured.']
     has_published, count = table.lines[0].published is not None, max(len(x.rounds.get('dfs', ())) for x in rows)
-    head = [table.unit, *['published'] * has_published, 'dfs', *map(name_of, table.peers), 'ratio', *['floor'] * bool(table.floors)]
-    cells = [[x.line.label, *[x.line.published] * has_published, *map(x.figure, ('dfs', *table.peers)), x.ratio_text(),
+    kinds = 'dfs', *['baseline'] * any('baseline' in x.medians for x in rows), *table.peers
+    head = [table.unit, *['published'] * has_published, *map(name_of, kinds), 'ratio', *['floor'] * bool(table.floors)]
+    cells = [[x.line.label, *[x.line.published] * has_published, *map(x.figure, kinds), x.ratio_text(),
               *[x.floors()] * bool(table.floors)] for x in rows]
     picture = ['', '![Files written per second over time](cliff.svg)'] * (table.section == 'slow_disk')
     return ['', '## ' + table.heading, '', report.paragraph(f"{table.text} {f'{count} rounds' if count > 1 else 'One run'}."), '',

@@ -1,5 +1,6 @@
 """The shared file systems that are compared.  Each has one server with one replica, and the default options of its mounts."""
 import contextlib
+import copy
 import os
 import pathlib
 import shutil
@@ -30,7 +31,11 @@ def isolate():
 
 
 class FileSystem:
-    """`points` are the mount points, and `mounts` their servers.Running.  `directory` has the files of the server."""
+    """`points` are the mount points, and `mounts` their servers.Running.  `directory` has the files of the server.
+
+    With `awaits_flush`, the reference workloads time a write until those files are flushed.  `with_writeback` is the same file system with
+    mounts that do not wait for a flush, if these do."""
+    awaits_flush, with_writeback = False, None
 
     def __init__(self, name, stack, directory):
         self.name, self.stack, self.directory, self.points, self.mounts, self.made = name, stack, directory, [], [], 0
@@ -60,16 +65,21 @@ class FileSystem:
     def make_cold(self):
         block_devices.evict(self.directory)
 
+    def flushed(self) -> 'FileSystem':
+        other = copy.copy(self)
+        other.awaits_flush = True
+        return other
+
 
 def start_dfs(stack, setup, *options):
-    stack.callback(servers.start_store(setup, 'dfs', ['-fs', *options]).stop)
+    stack.callback(servers.start_store(setup, 'dfs', ['-fs', f'-fs.port.peer={setup.other}', *options]).stop)
 
 
-def dfs(stack, setup, count, name='bench'):
+def dfs(stack, setup, count, name='bench', *mount_options):
     """A new file system of the server that start_dfs() has started."""
     sh(setup.dfs, 'fs', 'create', name, '-master', setup.master)
     return FileSystem('dfs', stack, os.path.join(setup.data, 'v')).mount(count, lambda point: [
-        setup.dfs, 'mount', '-foreground', '-master', setup.master, name, point])
+        setup.dfs, 'mount', '-foreground', '-master', setup.master, *mount_options, name, point])
 
 
 def seaweedfs(stack, setup, count, *mount_options):

@@ -215,6 +215,7 @@ class Row:
     factor: float = 0  # the least ratio of the rate to that of `peer`
     peer: str = 'moosefs'
     is_distant: bool = False
+    default_factor: float = 0  # the least ratio without `writeback`, if there is one
 
     @property
     def is_contended(self):
@@ -225,7 +226,7 @@ ROWS = [
     Row('tar', '`tar x`', untar, (2.3, 0.1), 4),
     Row('rsync', '`rsync -a`', rsync, (5.3, 0.1)),
     Row('pip', '`pip install`', pip_install, (3.3, 0.2)),
-    Row('rm', "`rm -r` after another host's listing", remove_listed, (1.2, 0.3), 1),
+    Row('rm', "`rm -r` after another host's listing", remove_listed, (1.2, 0.3), 1.5, default_factor=0.35),
     Row('import', 'second Python import', import_again, (0.1, 0.1)),
     Row('make', '`make` with nothing to do', make_nothing, (0.1, 0.1)),
     Row('epoch-1', 'training, first epoch', epoch, (1.2, 1.2)),

@@ -12,7 +12,7 @@ from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES, START_REST_
 from small_files_systems import SYSTEMS
 
 OURS = 'dfs', 'writeback'
-HEADLINE = 'tar', 'writeback'
+HEADLINE = 'tar'
 PAGE = """# Many small files
 
 `tests/bench/small_files.py` wrote this page. **All nodes and clients share one machine and its disk:**
@@ -78,9 +78,9 @@ class Page:
         ours, theirs = self.median(row, system, 'rate'), self.median(row, row.peer, 'rate')
         if not ours or not theirs:
             return ''
-        if not row.factor or (system == 'dfs' and not row.is_contended):
+        if not (factor := row.default_factor if system == 'dfs' and not row.is_contended else row.factor):
             return ratio(ours, theirs)
-        return f'{ratio(ours, theirs)} ({row.factor}: {verdict(ours >= row.factor * theirs)})'
+        return f'{ratio(ours, theirs)} ({factor}: {verdict(ours >= factor * theirs)})'
 
     def waits(self):
         lines = [[row.title, *(self.waits_cell(row, x) for x in self.options.systems)] for row in self.options.rows if row.waits]
@@ -94,10 +94,10 @@ class Page:
         return table(['load', *(SYSTEMS[x].title for x in systems), *(f'{SYSTEMS[x].title} / {SYSTEMS[peer].title}' for x in ours)], lines)
 
     def comparisons(self) -> list[Comparison]:
-        return [Comparison(SMALL_FILES, f'Mount: {row.title}' + ', with `writeback`' * (system == 'writeback') + '; files/s',
-                           self.median(row, system, 'rate'), {SYSTEMS['moosefs'].title: theirs},
-                           is_headline=(row.name, system) == HEADLINE)
-                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate')) for system in OURS]
+        """MooseFS flushes nothing, so only `writeback` does the same work."""
+        return [Comparison(SMALL_FILES, f'Mount: {row.title}, with `writeback`; files/s', self.median(row, 'writeback', 'rate'),
+                           {SYSTEMS['moosefs'].title: theirs}, is_headline=row.name == HEADLINE)
+                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate'))]
 
     def results(self):
         sections = {'Round trips that a program waits for, for each file': self.waits(),

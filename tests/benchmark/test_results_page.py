@@ -63,8 +63,9 @@ c.ok('it names the best peer that flushes', 'close; operations/s | 400 | CephFS:
 
 mounts = next(table for table in TABLES if table.section == 'mounts')
 save(mounts, lambda kind, line: [1] if (kind, line.what) == ('dfs', 'create, 1 process') else [200])
-readme = render()[2]
-c.ok('CephFS is no flushing peer in a load without fsync', '(one run) | 1 | not measured | `weed mount`: **200** |' in readme, readme)
+status, page, readme = render()
+c.ok('peers that do other work are not compared', '| create, 1 process | 1 | (200) | (200) | **200** | 0.01 |' in page, page)
+c.ok('CephFS is no flushing peer in a load without fsync', '(one run) | 1 | not measured | CephFS: **200** |' in readme, readme)
 c.equal('the worst result is the last row', re.findall(r'(?m)^\| (one node[^|]*) \|', readme)[-1], 'one node, worst result')
 save(mounts, lambda *_: [200])
 
