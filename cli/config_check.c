@@ -190,7 +190,7 @@ static void note_lost_protection(const struct found_dirs *found)
         bool is_of_master = w == found_dirs_of(found, CMD_MASTER);
 
         if ((is_of_master || wanted_dir_holds_volumes(w)) && can_be_read(w) &&
-            protection_record_objects(w->path, is_of_master ? CMD_MASTER : CMD_VOLUME, why)) {
+            protection_record_objects(&found->config, w->path, is_of_master ? CMD_MASTER : CMD_VOLUME, why)) {
             config_error(NULL, NULL, "note: dfs would not start: %s", why);
             return;
         }
@@ -205,7 +205,7 @@ static int check_directories(const struct config *c, bool has_security)
     if (found_dirs_new(c, NULL, &found) != 0)
         return config_error(NULL, NULL, "out of memory");
     int rc = check_found_dirs(c, found);
-    if (has_security && !c->common.accepts_weaker_security)
+    if (has_security)
         note_lost_protection(found);
     found_dirs_free(found);
     return rc;

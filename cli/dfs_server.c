@@ -425,7 +425,7 @@ static int start_awaited(struct process *p, const struct found_dirs *later)
             http_server_drain(p->waiting_master);
         log_info("starting the master in '%s'", p->config->master.dir);
         const char *dir = p->config->master.dir;
-        bool is_admitted = p->config->common.accepts_weaker_security || protection_record_admits(dir, CMD_MASTER);
+        bool is_admitted = protection_record_admits(p->config, dir, CMD_MASTER);
 
         rc = !is_admitted || restore_is_unfinished(dir) ? DFS_EBUSY : start_master(p, true);
         if (rc == 0)
@@ -571,14 +571,12 @@ static bool admit_security(const struct process *p)
 {
     const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
 
-    if (p->config->common.accepts_weaker_security) {
+    if (p->config->common.accepts_weaker_security)
         log_warning("-acceptWeakerSecurity is set: remove it, so that a lost security file cannot open the directories");
-        return true;
-    }
     for (uint32_t i = 0; i < dirs.volume_count; i++)
-        if (!protection_record_admits(dirs.volumes[i], CMD_VOLUME))
+        if (!protection_record_admits(p->config, dirs.volumes[i], CMD_VOLUME))
             return false;
-    return dirs.master == NULL || protection_record_admits(dirs.master, CMD_MASTER);
+    return dirs.master == NULL || protection_record_admits(p->config, dirs.master, CMD_MASTER);
 }
 
 static void record_security(struct process *p, bool forgets)

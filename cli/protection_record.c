@@ -98,8 +98,10 @@ static size_t list_names(unsigned all, const char *separator, char out[RECORD_BY
     return n;
 }
 
-bool protection_record_objects(const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
+bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
 {
+    if (c->common.accepts_weaker_security)
+        return false;
     char path[PATH_MAX], list[RECORD_BYTES_MAX];
     unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
 
@@ -113,10 +115,10 @@ bool protection_record_objects(const char *dir, enum command_id part, char why[P
     return true;
 }
 
-bool protection_record_admits(const char *dir, enum command_id part)
+bool protection_record_admits(const struct config *c, const char *dir, enum command_id part)
 {
     char why[PROTECTION_WHY_MAX];
-    bool objects = protection_record_objects(dir, part, why);
+    bool objects = protection_record_objects(c, dir, part, why);
 
     if (objects)
         log_error("%s", why);

@@ -5,16 +5,18 @@
 
 #include <stdbool.h>
 
+#include "conf/config.h"
 #include "conf/option.h"
 
 #define PROTECTION_WHY_MAX 1024u
 
 /* A value that changes with the protections that are enforced. */
 unsigned protection_in_effect(void);
-/* `part` is CMD_MASTER or CMD_VOLUME.  Returns true, with cause and remedy, if the present settings lack a recorded protection. */
-bool protection_record_objects(const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX]);
+/* `part` is CMD_MASTER or CMD_VOLUME.  Returns true, with cause and remedy, if the present settings lack a recorded protection,
+ * and -acceptWeakerSecurity is not set. */
+bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX]);
 /* The opposite, and it logs the objection. */
-bool protection_record_admits(const char *dir, enum command_id part);
+bool protection_record_admits(const struct config *c, const char *dir, enum command_id part);
 /* Adds the protections that are enforced now, and with `forgets` removes those that are absent.  Logs a failure. */
 void protection_record_update(const char *dir, enum command_id part, bool forgets);
 
