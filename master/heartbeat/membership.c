@@ -126,8 +126,10 @@ void membership_check_masters(struct heartbeats *heartbeats)
 /* On a first start all servers are empty and know no cluster; anything else existed before our state. */
 static void compare_state(struct heartbeats *heartbeats, const struct data_node *n, const struct node_claim *c)
 {
-    if (sequencer_missed_volume(heartbeats->sequencer, c->known_volume_id))
+    if (sequencer_missed_volume(heartbeats->sequencer, c->known_volume_id)) {
         doubt_registers(heartbeats->journals, n, "the volume id", c->known_volume_id);
+        heartbeats->min_replicas->has_lost_log = true;
+    }
     if ((!sequencer_settled(heartbeats->sequencer) && c->was_used_before) ||
         sequencer_missed_volume(heartbeats->sequencer, c->known_volume_id))
         doubt_state(heartbeats, c->known_volume_id);

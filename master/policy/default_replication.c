@@ -40,16 +40,20 @@ struct replica_placement default_replication_that_fits(struct policies *policies
     return best;
 }
 
-/* Whether three `dfs server` name one another as peers.  They count as three hosts, so a trial on one machine behaves alike. */
+/* Whether three `dfs server` are, or are to be, masters.  They count as three hosts, so a trial on one machine behaves alike. */
 static bool has_three_nodes(const struct policies *policies)
 {
-    return policies->self->options.has_volume_server && raft_view(policies->raft)->listed_count >= REPLICAS;
+    const struct raft_view *v = raft_view(policies->raft);
+
+    return policies->self->options.has_volume_server && max_u64(v->listed_count, v->member_count) >= REPLICAS;
 }
 
 bool default_replication_is_imminent(const struct policies *policies)
 {
-    if (default_replication_stage(policies) != REPLICATION_PENDING)
-        return false;
+    enum replication_stage stage = default_replication_stage(policies);
+
+    if (stage != REPLICATION_PENDING)
+        return stage == REPLICATION_LOST;
     bool is_founding = has_three_nodes(policies) && raft_cluster_fsm(policies->raft)->ids.max_volume_id == 0 &&
                        loop_now_ms(policies->loop) < policies->lookups->warm_up_since_ms + MASTER_WARM_UP_MS;
 
@@ -113,14 +117,52 @@ static void choose(struct policies *policies)
     propose(policies, raft_cluster_fsm(policies->raft)->ids.max_volume_id > 0 ? REPLICATION_RAISING : REPLICATION_CHOSEN, value);
 }
 
+struct census {
+    uint32_t volumes, by_placement[UINT8_MAX + 1];
+    struct replica_placement commonest;
+};
+
+static uint32_t *volumes_with(struct census *c, struct replica_placement placement)
+{
+    return &c->by_placement[replica_placement_to_byte(placement)];
+}
+
+static int count_volumes(struct volume_layout *l, void *arg)
+{
+    struct census *c = arg;
+
+    c->volumes += l->volume_count;
+    *volumes_with(c, l->placement) += l->volume_count;
+    if (*volumes_with(c, l->placement) > *volumes_with(c, c->commonest))
+        c->commonest = l->placement;
+    return 0;
+}
+
+/* A value that `auto` may have chosen returns if most volumes have it, so no data has to be raised. */
+static void recover(struct policies *policies)
+{
+    struct census c = {0};
+
+    volume_layout_each(policies->topology, count_volumes, &c);
+    if (replica_placement_copies(c.commonest) == REPLICAS && *volumes_with(&c, c.commonest) > c.volumes / 2)
+        propose(policies, REPLICATION_CHOSEN, c.commonest);
+    else
+        propose(policies, REPLICATION_UNMANAGED, (struct replica_placement){0});
+}
+
 void default_replication_update(struct policies *policies)
 {
     const struct fsm *state = raft_cluster_fsm(policies->raft);
 
-    if (state->replication.stage != REPLICATION_PENDING || !master_leads(policies->self) || policies->is_choosing_replication)
+    if (!master_leads(policies->self) || policies->is_choosing_replication)
+        return;
+    if (state->replication.stage == REPLICATION_LOST && !lookup_may_miss(policies->lookups))
+        recover(policies);
+    if (state->replication.stage != REPLICATION_PENDING)
         return;
     if (policies->min_replicas->adopted_volumes && !cluster_is_restored(state))
-        propose(policies, REPLICATION_UNMANAGED, (struct replica_placement){0});
+        propose(policies, policies->min_replicas->has_lost_log ? REPLICATION_LOST : REPLICATION_UNMANAGED,
+                (struct replica_placement){0});
     else if (policies->self->has_auto_replication && policies->topology->nodes_up >= REPLICAS &&
              !lookup_may_miss(policies->lookups))
         choose(policies);

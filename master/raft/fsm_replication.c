@@ -20,7 +20,7 @@ void fsm_replication_apply(struct fsm_replication *r, struct fsm_policies *polic
 
     if (field == REPLICATION_FIELD_TEMPORARY && policy_sets(policy, POLICY_REPLICATION))
         policies->all[policy - policies->all].has_temporary_replication = true;
-    if (field != REPLICATION_FIELD_STAGE || value >> 8 > REPLICATION_CHOSEN ||
+    if (field != REPLICATION_FIELD_STAGE || value >> 8 > REPLICATION_LOST ||
         replica_placement_from_byte((uint8_t)value, &placement) != 0)
         return;
     *r = (struct fsm_replication){.stage = (enum replication_stage)(value >> 8), .value = placement};

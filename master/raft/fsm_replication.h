@@ -12,6 +12,7 @@ enum replication_stage {
     REPLICATION_PENDING,   /* it is 000 until three replicas fit */
     REPLICATION_RAISING,   /* it is chosen, and the existing data is being converted */
     REPLICATION_CHOSEN,
+    REPLICATION_LOST, /* with the log; the volumes will show it */
 };
 
 /* What an entry changes, and the meaning of its value. */

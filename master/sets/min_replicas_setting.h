@@ -21,6 +21,7 @@ struct min_replicas_setting {
 
     bool proposing;       /* an entry is in flight */
     bool adopted_volumes; /* a server has reported a volume that this cluster did not create */
+    bool has_lost_log;    /* and an earlier Raft log has created it, not SeaweedFS */
 };
 
 struct min_replicas_decision {

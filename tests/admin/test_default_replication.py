@@ -134,6 +134,13 @@ def found_volumes_keep_their_replication(c):
         c.equal('a new one', of_a_new_collection(s, 'new'), '000')
 
 
+def a_lost_log_keeps_three_replicas(c):
+    with separate_servers([('r1', 1), ('r2', 2), ('r3', 3)]).up() as s:
+        c.equal('before the loss', of_a_new_collection(s, 'old'), '020')
+        s[0].wipe()
+        c.equal('after it', of_a_new_collection(s.up(), 'new'), '020')
+
+
 def a_restored_cluster_chooses_again(c):
     backup = temp_dir() + '/backup'
     with Cluster(o.dfs, 1, 'server', SMALL).up() as s:
@@ -150,7 +157,8 @@ def a_restored_cluster_chooses_again(c):
 
 checks = Checks()
 run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, the_policy_of_an_operator_stays,
-                   found_volumes_keep_their_replication, a_restored_cluster_chooses_again, small_disks_do_not_count,
+                   found_volumes_keep_their_replication, a_lost_log_keeps_three_replicas, a_restored_cluster_chooses_again,
+                   small_disks_do_not_count,
                    (the_servers_decide, [('r1', 1), ('r1', 1), ('r1', 1)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 2)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 3)], '002'),
