@@ -19,6 +19,8 @@
 #define ASK_MS 1000u
 /* A joining master without a log searches again if it finds no leader within this time. */
 #define JOIN_MS 3000u
+/* After a running master has failed to open its port. */
+#define LISTEN_AGAIN_MS 10000u
 /* The pauses before the attempts to reload the log, each of which reads all of it. */
 #define RELOAD_BACKOFF ((struct backoff){.first_ms = 1000, .limit_ms = 8000})
 
@@ -536,7 +538,7 @@ static void bootstrap_cluster(struct node *n)
         apply_safety_margin(n, &state.ids);
     state.may_lack_sets = n->was_used;
     state.balance.mode = n->was_used ? BALANCE_MODE_UNSET : BALANCE_MODE_ON;
-    state.replication.stage = n->was_used ? REPLICATION_UNMANAGED : REPLICATION_PENDING;
+    state.replication.stage = REPLICATION_PENDING;
     if (n->list.count > 1)
         log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
     bootstrap_with(n, &state);
@@ -598,6 +600,10 @@ void bootstrap_step(struct node *n)
 {
     if (n->may_reload && !n->writing && loop_now_ms(n->loop) >= n->phase_ms + backoff_ms(RELOAD_BACKOFF, n->reloads + 1))
         reload(n);
+    if (n->peers.listener == NULL && n->expects_masters && node_has_log(n) && loop_now_ms(n->loop) >= n->listen_ms) {
+        n->listen_ms = loop_now_ms(n->loop) + LISTEN_AGAIN_MS;
+        (void)peers_listen(&n->peers); /* it logs why it fails */
+    }
     if (n->peers.listener != NULL)
         keep_links(n);
     if (n->phase == NODE_ASKING) {

@@ -51,6 +51,8 @@ struct node {
     bool unannounced;  /* it has bootstrapped the cluster again, and that is not on disk yet */
     bool removed;
     bool leaving;
+    bool expects_masters; /* raft_cluster_listen() */
+    uint64_t listen_ms;   /* the earliest time for the next attempt */
     bool handing_over;
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to rejoin with an empty log */

@@ -341,12 +341,15 @@ int peers_listen(struct peers *ps)
         .on_accept = on_accept,
         .arg = ps,
     };
-    int rc = l.port != 0 ? listener_new(&l, &ps->listener) : DFS_EINVAL;
+    int rc = ps->names == NULL ? work_pool_new("dfs-m-peers", 2, &ps->names) : 0;
 
+    if (rc != 0)
+        return rc;
+    rc = l.port != 0 ? listener_new(&l, &ps->listener) : DFS_EINVAL;
     if (rc != 0)
         log_error("cannot listen at %s:%u (-master.raftPort): %s; free that port, or give every master another one", l.host, l.port,
                   listener_error_text(rc));
-    return rc != 0 ? rc : work_pool_new("dfs-m-peers", 2, &ps->names);
+    return rc;
 }
 
 void peers_release(struct peers *ps)

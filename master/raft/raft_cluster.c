@@ -65,7 +65,7 @@ struct raft_cluster {
     uint32_t silent_ms; /* of the Raft thread */
 
     /* Set by either, read by the Raft thread at each step. */
-    atomic_bool leaving, out_of_memory;
+    atomic_bool leaving, out_of_memory, expects_masters;
     _Atomic uint64_t volumes, check_wanted_ms;
     _Atomic uint8_t min_replicas_option, leader_preference;
     _Atomic uint64_t abandoned_epoch; /* the last leader epoch that the master's loop has ended by itself */
@@ -312,6 +312,7 @@ static void act(struct raft_cluster *g)
     struct node *n = &g->node;
 
     n->leaving = g->leaving;
+    n->expects_masters = g->expects_masters;
     n->options.min_replicas = g->min_replicas_option;
     n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
@@ -450,6 +451,12 @@ static void on_nudge(struct loop_msg *msg)
 static void nudge(struct raft_cluster *g)
 {
     (void)post(g, (struct request){0}, on_nudge);
+}
+
+void raft_cluster_listen(struct raft_cluster *g)
+{
+    if (!atomic_exchange(&g->expects_masters, true))
+        nudge(g);
 }
 
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option)

@@ -1,7 +1,8 @@
 /* The Raft cluster as the rest of the master sees it: the leader, the committed state, and a way to propose entries.
  *
  * A separate thread finds the other masters, bootstraps or joins a cluster, and maintains the log (see DESIGN.md).  A master
- * without peers is a cluster of one, which opens no port and is the leader as soon as raft_cluster_open() returns.
+ * without peers is a cluster of one, which is the leader as soon as raft_cluster_open() returns, and opens no port until
+ * raft_cluster_listen().
  *
  * Everything here runs on the master's loop.  Only raft_cluster_open() and raft_cluster_stop() block. */
 #ifndef DFS_MASTER_RAFT_RAFT_CLUSTER_H
@@ -178,6 +179,8 @@ const struct fsm *raft_cluster_fsm(const struct raft_cluster *g);
 /* fn is called for each set that changes in the FSM, before the view is updated; with two NULLs if all may have changed.
  * shard_fn is called for each shard set that changes. */
 void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg);
+/* Makes a single master open its Raft port, because others are expected.  It logs a failure, and tries again. */
+void raft_cluster_listen(struct raft_cluster *g);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Replaces raft_options.leader_preference. */

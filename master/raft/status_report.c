@@ -114,7 +114,7 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
             p->name);
         return NOTICE_DUPLICATE;
     }
-    if (s->list_digest != n->list.digest) {
+    if (s->list_digest != n->list.digest && s->raft_cluster_id == 0 && self->raft_cluster_id == 0) { /* else the log has the list */
         say(text, "master %s has a different list of peers, %s; this master has %s: give every master the same -master.peers",
             p->name, s->list_text, n->list.text);
         return NOTICE_LIST;

@@ -277,6 +277,8 @@ void cluster_clock_vote(const struct clock_ballot *b)
 {
     struct clock_guard *g = enter();
 
+    if (g->role == CLOCK_ALONE && b->are_masters && b->count > 0) /* others have joined a single master */
+        g->role = CLOCK_VOTER;
     if (g->role != CLOCK_UNGUARDED)
         guard_take_ballot(g, b);
     leave(g);
