@@ -517,7 +517,7 @@ const struct option option_table[] = {
     {"cert.file", NULL, IN(S3), OPTION_TEXT, S3(cert_file), 0, 0, 0, NULL, "", "file",
      "Certificate chain in PEM format, with which the S3 port serves HTTPS. It is reloaded when the file changes.", NULL},
     {"key.file", NULL, IN(S3), OPTION_TEXT, S3(tls_key_file), 0, 0, 0, NULL, "", "file",
-     "Private key of that certificate, in PEM format.", NULL},
+     "Private key of that certificate for TLS, in PEM format. The keys that encrypt objects are in keyFile.", NULL},
     {"keyFile", NULL, IN(S3), OPTION_TEXT, S3(service.key_file), 0, 0, 0, NULL, "", "file",
      "File with the keys for server-side encryption (SSE-S3), the same on all gateways. If empty, SSE-S3 is rejected.", NULL},
     {"provision", NULL, IN(S3), OPTION_TEXT, S3(provision_file), 0, 0, 0, NULL, "", "file",

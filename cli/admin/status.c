@@ -148,7 +148,7 @@ static void report_no_response(const struct tool_options *o, const struct survey
         survey_advise(o, advice);
         if (!s->masters[0].is_expired)
             finding_say(f.advice, "%c%s.", toupper((unsigned char)advice[0]), advice + 1);
-        if (!s->masters[0].is_expired && o->unreadable_conf == NULL)
+        if (!s->masters[0].is_expired && !survey_is_guess(o))
             finding_say(f.advice, "If the only node has lost its disks, restore a backup (docs/backup.md).");
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);

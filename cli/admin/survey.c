@@ -7,6 +7,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/client/master_start.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
@@ -71,10 +72,19 @@ int survey_started_masters(const char *tool, const struct tool_options *o, struc
     return status;
 }
 
+bool survey_is_guess(const struct tool_options *o)
+{
+    return o->unreadable_conf != NULL || strcmp(o->server, DEFAULT_MASTER_ADDRESS) == 0;
+}
+
 void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])
 {
-    if (o->unreadable_conf == NULL)
+    if (!survey_is_guess(o))
         snprintf(out, SURVEY_ADVICE_MAX, "start the masters, or name them with -master or DFS_MASTER");
+    else if (o->unreadable_conf == NULL)
+        snprintf(out, SURVEY_ADVICE_MAX,
+                 "only loopback was tried: if the masters have other addresses, name them with -master or DFS_MASTER; otherwise "
+                 "start them");
     else
         snprintf(out, SURVEY_ADVICE_MAX,
                  "this user may not read %.200s, which names the masters: run dfs as root or as a member of that file's group, or "

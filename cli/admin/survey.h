@@ -15,6 +15,8 @@ int survey_started_masters(const char *tool, const struct tool_options *o, struc
 /* One of those two, but it is an error unless survey_best() is a master of a Raft cluster. */
 int survey_group(const char *tool, const struct tool_options *o, bool awaits_start, struct survey **out);
 
+/* Whether the command has only tried the default address, so that a cluster may well be running elsewhere. */
+bool survey_is_guess(const struct tool_options *o);
 #define SURVEY_ADVICE_MAX 400u
 /* What the user should do when no master responds: one sentence in lower case, without a period. */
 void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX]);

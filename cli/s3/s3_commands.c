@@ -91,8 +91,11 @@ static int store_key(struct command_run *run)
     if (rc != DFS_EEXIST)
         return rc;
     rc = COMMAND_ADMIN(run, s3_admin_get_key, key.id, &stored);
+    if (rc == DFS_ENOTFOUND)
+        return command_fail(run, DFS_EEXIST, "the key '%s' already exists; to rotate it, give a key of another name the same "
+                                             "rights, move the clients to that one, and remove this one", key.name);
     if (rc != 0)
-        return rc == DFS_ENOTFOUND ? command_fail(run, DFS_EEXIST, "the key '%s' already exists", key.name) : rc;
+        return rc;
     if (strcmp(stored->name, key.name) != 0)
         return command_fail(run, DFS_EEXIST, "the key '%s' already has this id", stored->name);
     if (!s3_is_same_key(stored, &key))

@@ -64,6 +64,14 @@ def an_unreadable_configuration_is_named(c):
         c.ok(' '.join(words), status == expected and 'may not read dfs.ini' in text and 'start the masters' not in text.lower(), (status, text))
 
 
+def a_guessed_address_is_no_reason_to_restore(c):
+    require_namespaces()
+    alone = ['unshare', '--net', 'sh', '-c', 'ip link set lo up; exec "$@"', 'sh', o.dfs, 'status', '-timeout=1s']
+    guessed, named = (run(alone + more, cwd=node_with(''))[1] for more in ([], ['-master=127.0.0.1:1']))
+    c.ok('without an address', 'Only loopback was tried' in guessed and 'restore' not in guessed, guessed)
+    c.ok('with one', 'restore a backup' in named, named)
+
+
 def typos_of(name):
     last = name.rfind(' ') + 1
     return {name[:-1], name + 'x', name[:-1] + 'q', name[:last] + name[last + 1:], name[1:]}
@@ -85,5 +93,6 @@ def typos_are_not_pointed_to_destructive_commands(c):
 
 
 checks = Checks()
-run_cases(checks, [tools_find_the_masters, an_unreadable_configuration_is_named, typos_are_not_pointed_to_destructive_commands])
+run_cases(checks, [tools_find_the_masters, an_unreadable_configuration_is_named, a_guessed_address_is_no_reason_to_restore,
+                   typos_are_not_pointed_to_destructive_commands])
 checks.done()
