@@ -15,6 +15,7 @@
 #include "master/health/health.h"
 #include "master/health/master_metrics.h"
 #include "master/health/page.h"
+#include "master/heartbeat/admission.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
 #include "master/inventory/inventory.h"
@@ -127,7 +128,7 @@ static void on_vacuum_timer(void *arg)
     uint32_t interval_s = m->self.options.vacuum_interval_s;
 
     if (master_leads(&m->self) && !m->vacuums.is_disabled && !m->self.draining)
-        vacuum_start(&m->vacuums, m->self.options.garbage_threshold, 0, NULL, NULL);
+        vacuum_start(&m->vacuums, m->self.options.garbage_threshold, 0, NULL, false, NULL);
     loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
 }
 
@@ -351,7 +352,7 @@ static bool admits(struct grpc_call *call)
     struct master_server *m = CONTAINER_OF(grpc_call_server_arg(call), struct master_server, receivers);
     bool from_server = cluster_key_equals(raft_cluster_fsm(m->raft)->ids.cluster_key, grpc_call_issued_key(call));
 
-    return gate_admits_call(&m->gate, call, from_server);
+    return gate_admits_call(&m->gate, call, from_server, admission_may_be_member);
 }
 
 static int start_grpc(struct master_server *m)

@@ -257,6 +257,7 @@ static void connect_operations(struct master_server *m)
         .coding = m->coding,
     };
     m->heartbeats = (struct heartbeats){
+        .gate = &m->gate,
         .loop = m->loop,
         .names = m->names,
         .client = m->client,

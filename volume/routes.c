@@ -183,13 +183,13 @@ static void reply_no_route(struct http_req *r)
 
 /* A token may be enough for SeaweedFS's replicated writes. dfs servers send more parameters, and a key with them. Without a key
  * file they get a key only from a dfs master, so it is then required only for a delete without a cookie, which happens under no
- * other master. */
+ * other master.  A dfs server that lacks a generated key is in no managed set, but still sends its timestamps. */
 static void ask_as_replica(const struct http_params *params, struct gate_request *q)
 {
     struct replica_params t;
 
     (void)replica_params_parse(params, true, &t); /* the handler rejects invalid parameters */
-    q->has_dfs_terms = t.stamp_ns != 0 || t.generation != 0 || t.relayed || t.undo.count > 0;
+    q->has_dfs_terms = (t.stamp_ns != 0 && !keyring_is_generated()) || t.generation != 0 || t.relayed || t.undo.count > 0;
     q->permission = t.any_cookie ? PERM_SERVER : PERM_REPLICA;
 }
 
@@ -247,13 +247,12 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
             q.last_file = last_of_run(params, path, last_file);
         http_params_release(params);
     }
-    q.is_for_journal = route->path[0] == '\0' && keyring_count() != 0 && names_journal_needle(s, path);
+    q.is_for_gateway = route->path[0] == '\0' && keyring_count() != 0 && names_gateway_needle(s, path);
     if (route == &range_list_route) { /* the token for its path does not cover the other needles */
         q.file = BYTES_NONE;
-        q.is_for_journal = keyring_count() != 0;
+        q.is_for_gateway = keyring_count() != 0;
     }
-    if (!keyring_enforced() &&
-        (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(vs_port_of(r)->gate)->n != 0)))
+    if (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(vs_port_of(r)->gate)->n != 0))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
     if (gate_admits(vs_port_of(r)->gate, r, &q))
         return true;

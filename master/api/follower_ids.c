@@ -116,6 +116,8 @@ bool follower_ids_assign(struct master_api *api, struct assign *a, const char *c
     /* A token limits the chunks of a manifest by the order of the keys (token_first_chunk_key()), which blocks would break. */
     if (tokens_needed(TOKEN_WRITE))
         return false;
+    if (a->is_keyless && a->collection.n != 0 && topology_collection_role(api->topology, a->collection.p) != COLLECTION_USER)
+        return false;
     /* An order carries no parameters for growth, and a client that asks for several ids has a block of its own. */
     if (a->count > 1 || a->growth_count != 0 || a->preallocate_bytes != 0 || api->self->draining || api->relay->leader[0] == '\0' ||
         !id_terms_init(&terms, values, a->expected_bytes))

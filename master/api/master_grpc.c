@@ -126,7 +126,7 @@ static void on_assigned(struct assign *a, int rc)
     free_assign(g);
 }
 
-static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignRequest *req)
+static struct assign assign_of(struct grpc_call *call, struct bytes message, const MasterPb__AssignRequest *req)
 {
     return (struct assign){
         .assigner = api_of_call(call)->assigner,
@@ -139,6 +139,7 @@ static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignReq
                    .data_node = bytes_str(req->data_node)},
         .preferred_node = bytes_str(req->upload_server),
         .is_upload = req->upload_server[0] != '\0',
+        .is_keyless = relay_is_keyless(call, message),
         .near_data_center = bytes_str(req->near_data_center),
         .needs_writable = req->upload_server[0] != '\0' && !req->upload_has_token,
         .uses_reserve = req->reserve,
@@ -182,7 +183,7 @@ static void start_assign(struct grpc_call *call, struct bytes message, bool stre
     g->call = call;
     g->request = req;
     g->streamed = streamed;
-    g->assign = assign_of(call, req);
+    g->assign = assign_of(call, message, req);
     rc = assign_start(&g->assign);
     if (rc == DFS_EAGAIN)
         grpc_call_set_user(call, g);
@@ -230,7 +231,7 @@ static bool assign_from_block(struct grpc_call *call, struct bytes message, bool
     MasterPb__AssignRequest *req = (void *)grpc_unpack(&master_pb__assign_request__descriptor, message);
     if (req == NULL)
         return false;
-    struct grpc_assign g = {.assign = assign_of(call, req), .call = call, .request = req, .streamed = streamed};
+    struct grpc_assign g = {.assign = assign_of(call, message, req), .call = call, .request = req, .streamed = streamed};
     bool is_assigned =
         req->http_client[0] == '\0' && req->upload_server[0] == '\0' && follower_ids_assign(api_of_call(call), &g.assign, "");
     if (is_assigned)
@@ -397,35 +398,35 @@ static const struct grpc_call_ops configuration_ops = {.on_message = on_configur
 #define LEADER(ops, by) LEADER_OPS(ops, by)
 
 const struct grpc_method master_grpc_methods[] = {
-    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, PERM_SERVER},
+    {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, PERM_LEGACY},
     {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, PERM_SERVER},
     {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, PERM_SERVER},
     {"/dfs_pb.Masters/Echo", ANY_MASTER(echo_ops), 2 * PORT_CHECK_BYTES, PERM_SERVER},
     {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/Assign", &assign_method.front, 0, PERM_CLIENT},
     {"/master_pb.Seaweed/StreamAssign", &stream_assign_method.front, 0, PERM_CLIENT},
-    {"/dfs_pb.Uploads/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_SERVER},
+    {"/dfs_pb.Uploads/Assign", LEADER(assign_ops, BY_LEADER), 0, PERM_LEGACY},
     {"/master_pb.Seaweed/LookupVolume", ANY_MASTER(lookup_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/LookupEcVolume", LEADER(lookup_ec_volume_ops, BY_LEADER), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/GetMasterConfiguration", ANY_MASTER(configuration_ops), 0, PERM_CLIENT},
-    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/Ping", ANY_MASTER(ping_ops), 0, PERM_LEGACY},
     {"/master_pb.Seaweed/ListClusterNodes", LEADER(list_cluster_nodes_ops, BY_LEADER), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/Statistics", LEADER(statistics_ops, BY_LEADER), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/CollectionList", LEADER(collection_list_ops, BY_LEADER), 0, PERM_CLIENT},
-    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/CollectionDelete", LEADER(collection_delete_ops, BY_LEADER_LONG), 0, PERM_LEGACY},
     {"/master_pb.Seaweed/CollectionStatistics", LEADER(collection_statistics_ops, BY_LEADER), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/VolumeList", LEADER(volume_list_ops, BY_LEADER), 0, PERM_CLIENT},
-    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, PERM_ADMIN},
-    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, PERM_ADMIN_ALLOWLISTED},
-    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, PERM_ADMIN_ALLOWLISTED},
-    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, PERM_ADMIN_ALLOWLISTED},
-    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, PERM_SERVER},
+    {"/master_pb.Seaweed/VolumeGrow", LEADER(volume_grow_ops, BY_LEADER_ONCE), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/VacuumVolume", LEADER(vacuum_volume_ops, BY_LEADER_LONG), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/DisableVacuum", LEADER(disable_vacuum_ops, BY_LEADER), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/EnableVacuum", LEADER(enable_vacuum_ops, BY_LEADER), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/LeaseAdminToken", LEADER(lease_token_ops, BY_LEADER), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/ReleaseAdminToken", LEADER(release_token_ops, BY_LEADER), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/GetAdminLockStatus", LEADER(lock_status_ops, BY_LEADER), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/RaftListClusterServers", ANY_MASTER(raft_list_ops), 0, PERM_LEGACY},
+    {"/master_pb.Seaweed/RaftAddServer", LEADER(raft_add_ops, BY_LEADER_LONG), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/RaftRemoveServer", LEADER(raft_remove_ops, BY_LEADER_ONCE), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/RaftLeadershipTransfer", LEADER(raft_transfer_ops, BY_LEADER_ONCE), 0, PERM_ADMIN},
+    {"/master_pb.Seaweed/VolumeMarkReadonly", LEADER(mark_readonly_ops, BY_LEADER), 0, PERM_LEGACY},
 };
 const uint32_t master_grpc_method_count = ARRAY_LEN(master_grpc_methods);

@@ -15,6 +15,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/grpc/pb_text.h"
 
 /* ---- ListClusterNodes, Statistics ---- */
@@ -212,6 +213,7 @@ struct arena {
     void **blocks;
     size_t n, cap;
     bool failed;
+    bool only_blobs; /* SeaweedFS's shell would try to check and move the gateways' volumes, and be rejected */
 };
 
 static void *arena_new(struct arena *a, size_t n)
@@ -286,6 +288,8 @@ static void list_volumes(struct arena *a, MasterPb__DiskInfo *d, struct data_nod
     for (uint32_t i = 0; !a->failed && i < n->volume_count; i++) {
         struct topo_volume *v = n->volumes[i];
 
+        if (a->only_blobs && volume_layout_role(v->layout) != COLLECTION_USER)
+            continue;
         if (topo_volume_replica(v, n)->disk_type == disk_type && (!v->by_set || topo_volume_names(v, n)))
             d->volume_infos[d->n_volume_infos++] = describe_volume(a, n, v);
     }
@@ -407,9 +411,8 @@ static void on_volume_list(struct grpc_call *call, struct bytes message)
     MasterPb__TopologyInfo t = MASTER_PB__TOPOLOGY_INFO__INIT;
     struct master_api *api = api_of_call(call);
     struct place_disks sums = {0};
-    struct arena a = {0};
+    struct arena a = {.only_blobs = relay_is_keyless(call, message)};
 
-    (void)message;
     TOPOLOGY_FOREACH_NODE(n, api->topology)
         if (n->up)
             add_node(&sums, n);
@@ -437,7 +440,7 @@ static void on_grown(struct job_waiter *w, int rc, const char *why)
     pending_finish(p, rc == 0 ? GRPC_OK : GRPC_UNKNOWN, rc == DFS_ESTALE ? GROWTH_IN_DOUBT : why);
 }
 
-static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest *req)
+static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest *req, bool is_keyless)
 {
     struct growth_request g = {.count = req->writable_volume_count};
     struct assign *a = calloc(1, sizeof *a);
@@ -454,6 +457,7 @@ static void start_grow(struct grpc_call *call, const MasterPb__VolumeGrowRequest
     a->ttl = bytes_str(req->ttl);
     a->disk = bytes_str(req->disk_type);
     a->grows = true;
+    a->is_keyless = is_keyless;
     g.filter = a->filter = (struct placement_filter){
         .data_center = bytes_str(req->data_center), .rack = bytes_str(req->rack), .data_node = bytes_str(req->data_node)};
     rc = assign_layout(a, &g.layout);
@@ -478,7 +482,7 @@ static void on_volume_grow(struct grpc_call *call, struct bytes message)
 
     if (req == NULL)
         return;
-    start_grow(call, req);
+    start_grow(call, req, relay_is_keyless(call, message));
     grpc_request_free(req);
 }
 
@@ -491,7 +495,7 @@ static void on_vacuum_volume(struct grpc_call *call, struct bytes message)
     if (p != NULL) {
         p->wait.fn = on_job_ended;
         rc = vacuum_start(p->api->vacuums, req->garbage_threshold, req->volume_id,
-                          req->collection[0] != '\0' ? req->collection : NULL, &p->wait);
+                          req->collection[0] != '\0' ? req->collection : NULL, relay_is_keyless(call, message), &p->wait);
         if (rc != 0) {
             grpc_call_finish(call, grpc_status_from_err(rc), "%s", dfs_err_text(rc));
             pending_free(p);
@@ -504,7 +508,11 @@ static void on_disable_vacuum(struct grpc_call *call, struct bytes message)
 {
     MasterPb__DisableVacuumResponse resp = MASTER_PB__DISABLE_VACUUM_RESPONSE__INIT;
 
-    (void)message;
+    /* It would also stop the gateways' collections from freeing space. */
+    if (relay_is_keyless(call, message) && raft_cluster_fsm(api_of_call(call)->raft)->journals.log_collection[0] != '\0') {
+        grpc_call_finish(call, GRPC_UNAUTHENTICATED, GATE_GATEWAYS_NEED_KEY);
+        return;
+    }
     vacuum_policy_enable(api_of_call(call)->vacuums, false);
     grpc_call_reply(call, &resp.base);
 }
@@ -520,7 +528,7 @@ static void on_enable_vacuum(struct grpc_call *call, struct bytes message)
 
 /* ---- VolumeMarkReadonly ---- */
 
-/* The volume server itself reports the change too; this only makes it quick. */
+/* The volume server itself reports the change too; this only makes it quick.  Nobody without the key speaks for one that has it. */
 static void on_mark_readonly(struct grpc_call *call, struct bytes message)
 {
     MasterPb__VolumeMarkReadonlyRequest *req = grpc_request(call, &master_pb__volume_mark_readonly_request__descriptor, message);
@@ -537,7 +545,7 @@ static void on_mark_readonly(struct grpc_call *call, struct bytes message)
     n = topology_find_node(api->topology, bytes_str(url));
     v = topology_find(api->topology, req->volume_id);
     r = n != NULL && v != NULL ? topo_volume_replica(v, n) : NULL;
-    if (r != NULL) {
+    if (r != NULL && !(n->has_key && relay_is_keyless(call, message))) {
         struct replica now = *r;
 
         now.read_only = req->is_readonly;

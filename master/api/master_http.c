@@ -384,7 +384,7 @@ static void run_vacuum(struct master_req *q)
         return;
     }
     q->job_wait.fn = on_vacuumed;
-    rc = vacuum_start(q->api->vacuums, threshold, (uint32_t)only, NULL, &q->job_wait);
+    rc = vacuum_start(q->api->vacuums, threshold, (uint32_t)only, NULL, master_req_is_keyless(q), &q->job_wait);
     if (rc != 0) {
         http_reply_error(q->http, http_status_from_err(rc), "%s", dfs_err_text(rc));
         return;
@@ -490,8 +490,8 @@ static const struct master_route routes[] = {
     {"/disk/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_disk_ls},
     {"/vol/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_volume_ls},
     {"/col/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_collection_ls},
-    {"/vol/grow", PERM_ADMIN, 0, BY_LEADER_ONCE, run_grow},
-    {"/vol/vacuum", PERM_ADMIN, 0, BY_LEADER_LONG, run_vacuum},
+    {"/vol/grow", PERM_LEGACY, 0, BY_LEADER_ONCE, run_grow},
+    {"/vol/vacuum", PERM_LEGACY, 0, BY_LEADER_LONG, run_vacuum},
     {"/vol/vacuum/run", PERM_ADMIN, 0, BY_LEADER, master_vacuum_run},
     {"/vol/seal", PERM_ADMIN, 0, BY_LEADER_LONG, master_seal},
     {"/vol/repair", PERM_ADMIN, 0, BY_LEADER, master_repair},
@@ -510,7 +510,7 @@ static const struct master_route routes[] = {
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},
     {"/ec/discard", PERM_ADMIN, 0, BY_LEADER, master_coding_discard},
     {"/ec/adopt", PERM_ADMIN, 0, BY_LEADER, master_adopt},
-    {"/col/delete", PERM_ADMIN, 0, BY_LEADER_ONCE, run_collection_delete},
+    {"/col/delete", PERM_LEGACY, 0, BY_LEADER_ONCE, run_collection_delete},
     {"/col/rm", PERM_ADMIN, 0, BY_LEADER_ONCE, master_collection_remove},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
     {"/delete", PERM_DELETE, 0, BY_LEADER_ONCE, batch_delete},
@@ -592,7 +592,7 @@ static bool admitted(struct http_req *r, const struct master_route *route)
     struct gate_request q = {
         .permission = route->permission,
         .port = r->server == api->http_admin ? PORT_ADMIN : PORT_MAIN,
-        .is_for_journal = route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report,
+        .is_for_gateway = route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report,
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 

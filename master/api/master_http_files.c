@@ -195,6 +195,7 @@ int master_req_assign(struct master_req *q)
     a->filter.rack = http_params_get(p, "rack");
     a->filter.data_node = http_params_get(p, "dataNode");
     a->near_data_center = http_params_get(p, SITE_PARAMETER);
+    a->is_keyless = master_req_is_keyless(q);
     a->uses_reserve = http_params_bool(p, "reserve", false);
     a->is_for_tables = http_params_bool(p, "tables", false);
     if (http_params_u64(p, "preallocate", 0, &a->preallocate_bytes) != 0 || a->preallocate_bytes > INT64_MAX) {

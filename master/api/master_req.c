@@ -13,6 +13,11 @@ bool master_req_pretty(const struct master_req *q)
     return http_params_get(&q->params, "pretty").n != 0;
 }
 
+bool master_req_is_keyless(const struct master_req *q)
+{
+    return gate_is_keyless(q->http, http_header_get(&q->http->head, RELAY_CLIENT_HEADER));
+}
+
 void master_reply_json(struct master_req *q, int status, struct jsonw *w)
 {
     struct bytes text;
@@ -49,7 +54,7 @@ static void handle_locally(struct http_req *r)
 void master_req_forward(struct master_req *q, enum handled_by by)
 {
     const char *key = raft_cluster_fsm(q->api->raft)->ids.cluster_key;
-    const char *client = gate_client_name(q->api->gate, q->http);
+    const char *client = gate_client_name(q->api->gate, q->http, q->route->permission);
     bool is_form = q->body == &q->form_read;
 
     q->forwarded = true;

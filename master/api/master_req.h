@@ -37,6 +37,8 @@ struct master_req {
 /* ---- master_req.c ---- */
 /* Whether the client wants its JSON indented. */
 bool master_req_pretty(const struct master_req *q);
+/* gate_is_keyless() */
+bool master_req_is_keyless(const struct master_req *q);
 /* Responds with the document, and releases it. */
 void master_reply_json(struct master_req *q, int status, struct jsonw *w);
 /* {"error": "..."} with the precise reason as one word in X-Dfs-Reason. */

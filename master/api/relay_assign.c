@@ -63,6 +63,8 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     uint8_t marked[RELAY_MARK_BYTES + REQUEST_BYTES_MAX] = RELAY_MARK;
     struct relay_call call = {.path = "/master_pb.Seaweed/Assign", .deadline_ms = deadline_ms, .ops = &ops, .user = s};
 
+    if (a->is_keyless)
+        memcpy(marked, RELAY_KEYLESS_MARK, RELAY_MARK_BYTES);
     req.count = a->count;
     req.collection = text_of(a->collection);
     req.replication = text_of(a->replication);

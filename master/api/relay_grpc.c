@@ -8,6 +8,7 @@
 #include "master/api/master_api.h"
 #include "master/raft/raft_cluster.h"
 #include "needle/check.h"
+#include "net/auth/gate.h"
 
 /* A follower's status for a request with RELAY_MARK; no method uses it otherwise. */
 #define SENT_BACK GRPC_ABORTED
@@ -124,7 +125,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     g->connected = false;
     if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
         rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
-    if (g->own_channel != NULL) /* all calls that have PERM_ADMIN_ALLOWLISTED are among these */
+    if (g->own_channel != NULL) /* all calls that have PERM_ADMIN are among these */
         grpc_channel_set_issued_key(g->own_channel, raft_cluster_fsm(api_of_call(g->request.call)->raft)->ids.cluster_key);
     call.channel = g->own_channel;
     call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
@@ -168,9 +169,19 @@ static void on_client_closed(struct grpc_call *call, enum grpc_status status, st
     free(g);
 }
 
+static bool has_mark(struct bytes message, const char *mark)
+{
+    return message.n >= RELAY_MARK_BYTES && memcmp(message.p, mark, RELAY_MARK_BYTES) == 0;
+}
+
 bool relay_is_marked(struct bytes message)
 {
-    return message.n >= RELAY_MARK_BYTES && memcmp(message.p, RELAY_MARK, RELAY_MARK_BYTES) == 0;
+    return has_mark(message, RELAY_MARK) || has_mark(message, RELAY_KEYLESS_MARK);
+}
+
+bool relay_is_keyless(struct grpc_call *call, struct bytes message)
+{
+    return gate_admits_keyless() && (has_mark(message, RELAY_KEYLESS_MARK) || !gate_call_has_key(api_of_call(call)->gate, call));
 }
 
 void relay_grpc(struct relay *r, const struct relay_message *m)
@@ -189,7 +200,7 @@ void relay_grpc(struct relay *r, const struct relay_message *m)
         return;
     }
     *g = (struct grpc_task){.request = *m};
-    memcpy(g->marked, RELAY_MARK, RELAY_MARK_BYTES);
+    memcpy(g->marked, relay_is_keyless(m->call, m->message) ? RELAY_KEYLESS_MARK : RELAY_MARK, RELAY_MARK_BYTES);
     if (m->message.n != 0)
         memcpy(g->marked + RELAY_MARK_BYTES, m->message.p, m->message.n);
     g->request.message.p = g->marked + RELAY_MARK_BYTES;

@@ -23,9 +23,13 @@ void relay_grpc(struct relay *r, const struct relay_message *m);
 /* Field 1070 = true, in front of a request of any type: it was forwarded. */
 #define RELAY_MARK "\xf0\x42\x01"
 #define RELAY_MARK_BYTES (sizeof RELAY_MARK - 1)
+/* The same with the value 2: its client was keyless (net/auth/gate.h). */
+#define RELAY_KEYLESS_MARK "\xf0\x42\x02"
 
-/* Whether the message begins with that mark. */
+/* Whether the message begins with one of those marks. */
 bool relay_is_marked(struct bytes message);
+/* Whether the message of that call is keyless, or was forwarded for a keyless client. */
+bool relay_is_keyless(struct grpc_call *call, struct bytes message);
 
 struct relay_call {
     struct grpc_channel *channel; /* NULL: the one to the leader that relay tasks share */

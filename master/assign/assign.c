@@ -20,6 +20,7 @@
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/ack_watch.h"
+#include "net/auth/gate.h"
 #include "net/cookie.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_util.h"
@@ -111,7 +112,9 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "invalid ttl '%.*s': use 1..255 with a unit m, h, d, w, M or y", BYTES_SHOWN(a->ttl, 40));
     enum collection_role role = topology_collection_role(assigner->topology, collection);
-    if (collection_holds_journals(role) && a->is_upload && keyring_enforced())
+    if (role != COLLECTION_USER && a->is_keyless)
+        return refuse(a, DFS_EINVAL, 401, "collection '%.100s': " GATE_GATEWAYS_NEED_KEY, collection);
+    if (role != COLLECTION_USER && a->is_upload && keyring_enforced())
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and takes no uploads", collection);
     a->filter.role = role;
     if (role != COLLECTION_USER && !ttl_is_none(ttl))

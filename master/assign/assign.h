@@ -42,6 +42,7 @@ struct assign {
     struct placement_filter filter;
     struct bytes preferred_node; /* a server's "host:port" or host: its volumes go first if they match and have room */
     bool is_upload;              /* that server asks for an upload without an id */
+    bool is_keyless;             /* net/auth/gate.h */
     struct stripe_volumes stripe; /* these three: net/stripe.h */
     bool wants_plan;
     struct bytes stream_node;

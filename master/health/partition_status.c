@@ -205,8 +205,35 @@ static const char *harm_of_open_ports(const struct findings *all)
     return all->vdisks.count > 0 ? "read and overwrite every disk" : NULL;
 }
 
+static void check_keyless(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
+    const struct data_node *first = NULL;
+    uint32_t count = 0;
+
+    if (is_exposed(e->monitor) && gate_allowlist(e->monitor->gate)->n == 0) {
+        finding_say(f.what, "Blobs and SeaweedFS's calls are open to every address, as in SeaweedFS.");
+        finding_say(f.advice, "To restrict them, set -whiteList.");
+    }
+    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
+        if (n->up && n->claim.is_keyless && n->version.release[0] != '\0' && count++ == 0)
+            first = n;
+    if (first != NULL) {
+        finding_say(f.what, "%u volume server%s of dfs, such as %s, lack%s the cluster key.", count, count == 1 ? "" : "s",
+                    first->url, count == 1 ? "s" : "");
+        finding_say(f.what, "Such a server stores only blobs, and replicates them as one of SeaweedFS does.");
+        finding_say(f.advice, "To join a server, run `dfs token new storage` on a node, and restart the server with -join TOKEN.");
+    }
+    if (f.what[0] != '\0')
+        findings_add(e->out, &f);
+}
+
 void check_open_ports(const struct cluster_check *e)
 {
+    if (gate_admits_keyless()) {
+        check_keyless(e);
+        return;
+    }
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
     bool gives_anyone_tokens = e->monitor->gate->o.http_exposed && gate_allowlist(e->monitor->gate)->n == 0;
     const char *harm = harm_of_open_ports(e->out);
@@ -214,10 +241,9 @@ void check_open_ports(const struct cluster_check *e)
     if (harm == NULL || !is_exposed(e->monitor) || (gate_enforces_all_keys() && !gives_anyone_tokens))
         return;
     finding_say(f.what,
-                "The ports of the masters and volume servers are open to other hosts without %s. They bypass the gateways' access "
-                "control, so whoever reaches them can %s.",
+                "The ports of the masters and volume servers are open to other hosts without %s. Whoever reaches them can %s.",
                 gate_enforces_all_keys() ? "an allowlist for tokens" : "keys",
-                keyring_enforced() ? "store files, and read or delete any content whose file ids they know" : harm);
+                keyring_enforced() ? "store files, and read or delete any blob whose id they know" : harm);
     finding_say(f.advice, "Enforce the keys of `dfs key new` and set -whiteList (docs/security.md), or block these ports.");
     if (e->out->s3.partitions > 0)
         finding_say(f.advice, "A single node can open only S3, with -s3.ip.bind=0.0.0.0 in place of -ip.");

@@ -16,6 +16,7 @@
 #include "master/base/emptied_volumes.h"
 #include "master/base/grpc_receivers.h"
 #include "master/base/registration_queue.h"
+#include "master/heartbeat/admission.h"
 #include "master/heartbeat/duplicates.h"
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/heartbeat/membership.h"
@@ -34,6 +35,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
+#include "net/auth/gate.h"
 #include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/grpc.h"
 #include "net/health/findings_format.h"
@@ -116,8 +118,12 @@ static void node_down(struct heartbeats *heartbeats, struct data_node *n, const 
 /* Whether it is still ours.  hb may be NULL. */
 static bool review(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    if (!membership_review(heartbeats, n, hb))
+    if (gate_admits_keyless() && !n->has_key && !n->claim.is_keyless) {
+        grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "the cluster key is now enforced: register again");
+        node_down(heartbeats, n, "it has registered before the cluster key was enforced");
+    } else if (!membership_review(heartbeats, n, hb)) {
         node_down(heartbeats, n, "it is rejected");
+    }
     return n->up;
 }
 
@@ -148,6 +154,10 @@ static bool follow_directories(struct heartbeats *heartbeats, struct data_node *
             return false;
         }
         has_news |= owner == NULL && strlen(hb->location_uuids[i]) == DATA_NODE_UUID_BYTES;
+    }
+    if (has_news && n->claim.is_keyless && !admission_admit(heartbeats, n->stream, &n->addr, hb)) {
+        node_down(heartbeats, n, "it is rejected");
+        return false;
     }
     if (has_news) {
         log_info("volume server %s has changed its data directories", n->url);
@@ -186,6 +196,8 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     }
     if (hb->leadership == NULL && heartbeat_response_redirect(heartbeats, call))
         return NULL;
+    if (!admission_admit(heartbeats, call, &addr, hb))
+        return NULL;
     if (topology_node(heartbeats->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many volume servers");
         return NULL;
@@ -223,8 +235,9 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
     take_uuids(heartbeats->topology, n, hb);
     n->version = version;
-    n->keeps_sets = hb->keeps_sets;
-    heartbeats->journals->registry.were_enabled |= hb->knows_journals;
+    n->has_key = gate_call_has_key(heartbeats->gate, call);
+    n->keeps_sets = hb->keeps_sets && !n->claim.is_keyless;
+    heartbeats->journals->registry.were_enabled |= hb->knows_journals && !n->claim.is_keyless;
     n->named_all = false;
     controller_server_changed(heartbeats->controller, n);
     heartbeats->on_change(heartbeats->arg);
@@ -237,6 +250,8 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
 
 static void report(struct heartbeats *heartbeats, struct data_node *n, const struct volume_report *r)
 {
+    if (n->claim.is_keyless && !admission_takes_report(heartbeats->topology, r))
+        return;
     int rc = topology_report(heartbeats->topology, n, r);
 
     if (rc == 0 || rc == DFS_EEXIST) { /* refused, which was logged: the number is taken all the same */
@@ -492,7 +507,7 @@ static void take_heartbeat(struct heartbeats *heartbeats, struct data_node *n, c
 
 static void take_health_report(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    if (hb->health_check.len > FINDINGS_JSON_MAX)
+    if (hb->health_check.len > FINDINGS_JSON_MAX || n->claim.is_keyless)
         return;
     json_t *report = json_loadb((const char *)hb->health_check.data, hb->health_check.len, 0, NULL);
     struct traffic served = node_health_take(n, report, hb->peer_list, heartbeats->loop);

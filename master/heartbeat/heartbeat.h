@@ -17,6 +17,7 @@ struct heartbeats {
     struct master_node *self;
     struct topology *topology;
     struct raft_cluster *raft;
+    struct gate *gate;
     struct sequencer *sequencer;
     struct locations *locations;
     struct registration_queue *registration_queue;

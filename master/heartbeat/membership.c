@@ -11,6 +11,7 @@
 #include "master/lookup/lookup.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/min_replicas_setting.h"
+#include "net/auth/gate.h"
 #include "net/sys/log.h"
 
 #define LOST_ENTRIES_LOG_MS 10000u
@@ -43,8 +44,9 @@ static void read_claim(const struct master_node *self, struct node_claim *c, con
         claim_cluster(c, hb->cluster_ids[i]);
     if (hb->n_cluster_ids > 0) {
         c->several_dirs = hb->n_cluster_ids > 1;
-        c->known_volume_id = hb->known_volume_id;
-        claim_directories(c, hb);
+        c->known_volume_id = c->is_keyless ? 0 : hb->known_volume_id;
+        if (!c->is_keyless)
+            claim_directories(c, hb);
     }
     if (hb->max_volume_id != 0)
         c->max_volume_id = hb->max_volume_id;
@@ -52,7 +54,7 @@ static void read_claim(const struct master_node *self, struct node_claim *c, con
     if (a == NULL)
         return;
     claim_cluster(c, a->cluster_id);
-    c->term = a->term < FENCING_TOKEN_TERM_MAX ? a->term : 0;
+    c->term = a->term < FENCING_TOKEN_TERM_MAX && !c->is_keyless ? a->term : 0;
     c->follows_other = a->leader[0] != '\0' && strcmp(a->leader, self->grpc_address) != 0;
 }
 
@@ -141,11 +143,11 @@ static bool accept_cluster(struct heartbeats *heartbeats, const struct node_clai
 {
     const char *ours = sequencer_cluster_id(heartbeats->sequencer);
     /* If the server follows a live leader, ours is not that cluster's lost state. */
-    bool may_ask = !master_leads(heartbeats->self) || !c->follows_other || strcmp(id, ours) == 0;
+    bool may_ask = (!c->is_keyless && (!master_leads(heartbeats->self) || !c->follows_other)) || strcmp(id, ours) == 0;
 
     if (id[0] == '\0' || uuid_succeeds(ours, id))
         return true;
-    if (uuid_succeeds(id, ours)) {
+    if (uuid_succeeds(id, ours) && !c->is_keyless) {
         snprintf(why, DATA_NODE_REJECTION_MAX,
                  "it belongs to cluster %s, which was recovered from this master's cluster, %s: this master serves again when it "
                  "has joined the recovered cluster",
@@ -190,7 +192,9 @@ static bool judge(struct heartbeats *heartbeats, struct grpc_call *call, struct 
 
 bool membership_admit(struct heartbeats *heartbeats, struct grpc_call *call, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
-    struct node_claim c = {.to_all = hb->leadership != NULL, .was_used_before = !hb->has_no_volumes};
+    struct node_claim c = {.to_all = hb->leadership != NULL,
+                           .was_used_before = !hb->has_no_volumes,
+                           .is_keyless = gate_admits_keyless() && !gate_call_has_key(heartbeats->gate, call)};
 
     read_claim(heartbeats->self, &c, hb);
     if (!judge(heartbeats, call, n, &c)) /* its volume ids are not ours */

@@ -35,7 +35,7 @@ size_t lookup_issue_token(struct topology *t, const struct token_grant *grant, c
     out[0] = '\0';
     if (tokens_needed(grant->use) && volume_id_parse(lookup_volume_part(grant->file), &id) == 0)
         v = topology_find(t, id);
-    return v != NULL && collection_holds_journals(volume_layout_role(v->layout)) ? 0 : token_issue(grant, out);
+    return v != NULL && volume_layout_role(v->layout) != COLLECTION_USER ? 0 : token_issue(grant, out);
 }
 
 bool lookup_starting(const struct lookups *lookups)

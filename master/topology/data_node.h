@@ -123,7 +123,8 @@ struct data_node {
     bool was_primary;              /* an assign has named it in the current round of turns */
     uint64_t streams_until_ms;     /* a gateway on its node counts as writing a stream: master/assign/spread.h */
     bool attends; /* it has reported on its open Attend stream, which only the leader serves */
-    bool keeps_sets;               /* it runs dfs, and not SeaweedFS */
+    bool keeps_sets;               /* it runs dfs, and is not keyless (master/heartbeat/admission.h) */
+    bool has_key;                  /* its last stream has proved the cluster key */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */

@@ -16,6 +16,7 @@ struct node_claim {
     bool follows_other;                 /* it has a stream to another leader with a valid term */
     bool was_used_before;               /* it has or had volumes, or names a cluster */
     bool several_dirs;
+    bool is_keyless;                    /* what it says of the masters' state is not believed */
     char cluster_id[NODE_CLAIM_ID_MAX]; /* the newest that it names; "" = none */
     char odd_id[NODE_CLAIM_ID_MAX];     /* of a directory from an unrelated cluster; "" = none */
     uint64_t term;

@@ -38,7 +38,7 @@
 struct vacuum_scope {
     double threshold;
     uint32_t only_volume; /* 0 = all */
-    bool any_collection;
+    bool any_collection, only_blobs;
     char collection[COLLECTION_NAME_MAX + 1];
     bool asked_for; /* on request, not periodic */
     struct vacuum_tally *tally; /* or NULL */
@@ -449,6 +449,7 @@ static void collect(struct topo_volume *v, void *arg)
     struct vacuum_run *r = arg;
 
     if ((r->scope.only_volume == 0 || v->id == r->scope.only_volume) &&
+        (!r->scope.only_blobs || volume_layout_role(v->layout) == COLLECTION_USER) &&
         (r->scope.any_collection || strcmp(v->layout->collection, r->scope.collection) == 0))
         r->ids[r->id_count++] = v->id;
 }
@@ -597,7 +598,8 @@ static const struct job_kind vacuum_kind = {
 static bool same_scope(const struct vacuum_scope *a, const struct vacuum_scope *b)
 {
     return a->threshold == b->threshold && a->only_volume == b->only_volume && a->any_collection == b->any_collection &&
-           a->asked_for == b->asked_for && a->tally == b->tally && strcmp(a->collection, b->collection) == 0;
+           a->only_blobs == b->only_blobs && a->asked_for == b->asked_for && a->tally == b->tally &&
+           strcmp(a->collection, b->collection) == 0;
 }
 
 /* A queued run with the same scope, which all such requests share. */
@@ -631,10 +633,14 @@ static struct vacuum_run *new_run(struct vacuums *vacuums, const struct vacuum_s
     return r;
 }
 
-int vacuum_start(struct vacuums *vacuums, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w)
+int vacuum_start(struct vacuums *vacuums, double threshold, uint32_t only_volume, const char *collection, bool only_blobs,
+                 struct job_waiter *w)
 {
-    struct vacuum_scope scope = {
-        .threshold = threshold, .only_volume = only_volume, .any_collection = collection == NULL, .asked_for = w != NULL};
+    struct vacuum_scope scope = {.threshold = threshold,
+                                 .only_volume = only_volume,
+                                 .any_collection = collection == NULL,
+                                 .only_blobs = only_blobs,
+                                 .asked_for = w != NULL};
     struct vacuum_run *r;
 
     if (vacuums->self->draining)

@@ -38,9 +38,10 @@ struct vacuums {
 /* Looks at every volume (or one, or those of a collection when it is not NULL) and vacuums what is over the threshold; w->fn is
  * called when all is done, with 0, or DFS_ECANCELLED when the master ends before, DFS_ESTALE when it leads no more; never inside.
  * While a run is under way the next one waits for it: what was passed already is looked at again.  w NULL: by the clock; nothing
- * when a run is under way.  Only on the leader.
+ * when a run is under way.  only_blobs leaves the gateways' collections out.  Only on the leader.
  * DFS_ECANCELLED when the master is stopping, DFS_EINVAL, DFS_ENOMEM. */
-int vacuum_start(struct vacuums *vacuums, double threshold, uint32_t only_volume, const char *collection, struct job_waiter *w);
+int vacuum_start(struct vacuums *vacuums, double threshold, uint32_t only_volume, const char *collection, bool only_blobs,
+                 struct job_waiter *w);
 /* The same with the threshold of a new tally, in which the run counts until it marks the tally as done or unused. */
 int vacuum_start_tallied(struct vacuums *vacuums, uint32_t only_volume, const char *collection, struct vacuum_tally *tally);
 /* The last run and the volumes whose vacuum fails, for /dir/status: a JSON value. */

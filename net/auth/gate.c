@@ -76,7 +76,11 @@ static bool reject_for_key(struct access_check *v)
     if (v->proof == PROOF_STALE)
         return reject(v, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
-        return reject(v, REJECTED_KEY, "the caller's key is not this cluster's key (cluster.key_file)");
+        return reject(v, REJECTED_KEY, "the caller's key is not this cluster's key%s",
+                      keyring_is_generated() ? "" : " (cluster.key_file)");
+    if (keyring_is_generated())
+        return reject(v, REJECTED_KEY, "this request requires the cluster key: run the command on a node, as the server's user or "
+                                       "as root, or join this machine with `dfs token new`");
     return reject(v, REJECTED_KEY, "this request requires the cluster key (cluster.key_file) or a client certificate");
 }
 
@@ -127,20 +131,35 @@ static bool demands_key(const struct access_check *v)
     return v->lenient ? keyring_enforced() : has_key_file();
 }
 
+static bool demands_configured_key(const struct access_check *v)
+{
+    return demands_key(v) && !keyring_is_generated();
+}
+
+static bool demands_generated_key(const struct access_check *v)
+{
+    return demands_key(v) && keyring_is_generated();
+}
+
 static bool demands_token(const struct access_check *v, enum token_use use)
 {
     return v->lenient ? tokens_enforced(use) : tokens_needed(use);
 }
 
-static bool demands_any_key(const struct access_check *v)
+static bool demands_any_configured_key(const struct access_check *v)
 {
-    return demands_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
+    return demands_configured_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
 }
 
 bool gate_has_optional_key(void)
 {
     return has_key_file() != keyring_enforced() || tokens_needed(TOKEN_WRITE) != tokens_enforced(TOKEN_WRITE) ||
            tokens_needed(TOKEN_READ) != tokens_enforced(TOKEN_READ);
+}
+
+bool gate_admits_keyless(void)
+{
+    return keyring_is_generated() && keyring_enforced();
 }
 
 bool gate_enforces_all_keys(void)
@@ -173,7 +192,7 @@ static bool proves_key(struct access_check *v, enum proof_verdict proof, const s
 
 static bool issued_key_counts(const struct access_check *v, const struct gate_request *q)
 {
-    return q->has_issued_key && !demands_key(v);
+    return q->has_issued_key && !demands_configured_key(v);
 }
 
 /* For a request that another master has forwarded, the client's address is checked, not that master's.  Only that master has seen
@@ -240,7 +259,7 @@ static bool is_watcher(struct http_req *r)
 
 static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    if (!demands_any_key(v))
+    if (!demands_any_configured_key(v) && (!demands_generated_key(v) || gate_allowlist(v->gate)->n == 0))
         return true;
     if (q->port == PORT_PUBLIC)
         return reject(v, REJECTED_CLOSED, "this port is read-only");
@@ -249,7 +268,7 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
            (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
-/* In a cluster with keys, an empty allowlist does not make everyone an administrator. */
+/* In a cluster with configured keys, an empty allowlist does not make everyone an administrator. */
 static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
@@ -258,7 +277,7 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
         return reject(v, REJECTED_ADMIN, "this request is served only on -master.port.admin");
-    if (!demands_any_key(v))
+    if (!demands_any_configured_key(v))
         return true;
     return gate_allowlist(v->gate)->n != 0 || http_req_certified(r) ||
            (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
@@ -270,8 +289,8 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
 
 static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    if (q->is_for_journal && demands_key(v))
-        return reject(v, REJECTED_KEY, GATE_JOURNALS_NEED_KEY);
+    if (q->is_for_gateway && demands_key(v))
+        return reject(v, REJECTED_KEY, GATE_GATEWAYS_NEED_KEY);
     switch (q->permission) {
     case PERM_PUBLIC:
         return true;
@@ -299,15 +318,17 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
     case PERM_REPLICA:
         if (demands_key(v) && q->has_dfs_terms)
             return reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
-        if (demands_key(v) && !settings.replicate_by_token && !http_req_certified(r))
+        if (demands_configured_key(v) && !settings.replicate_by_token && !http_req_certified(r))
             return reject(v, REJECTED_KEY,
                           "type=replicate requires the cluster key, a client certificate or cluster.replicate_by_token");
         return may_write(v, r, q) && is_not_from_page(v, r);
-    case PERM_ADMIN:
-    case PERM_ADMIN_ALLOWLISTED:
+    case PERM_LEGACY:
         return may_administrate(v, r, q);
+    case PERM_ADMIN:
+        return demands_generated_key(v) ? reject_for_key(v) : may_administrate(v, r, q);
     case PERM_SERVER:
-        return issued_key_counts(v, q) || reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
+        return (q->has_issued_key && !demands_key(v)) ||
+               reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
     case PERM_UNSET:
         break;
     }
@@ -356,6 +377,11 @@ bool gate_lacks_key(const struct http_req *r)
         return false;
     enum proof_verdict proof = is_for_client(&r->head) ? PROOF_MISSING : proof_of_request(&r->head, &to);
     return proof != PROOF_GOOD;
+}
+
+bool gate_is_keyless(const struct http_req *r, struct bytes client)
+{
+    return gate_admits_keyless() && (gate_lacks_key(r) || (client.p != NULL && !bytes_eq(client, BYTES_LIT(CLIENT_WITH_KEY))));
 }
 
 /* A listed filer has a write token only for its writes.  The destination of the proof is not checked, as in gate_lacks_key(). */
@@ -411,7 +437,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     v.proof = PROOF_MISSING;
     if (request_meets(&v, r, q))
         return true;
-    if (q->permission != PERM_UNSET && !(q->is_for_journal && is_for_client(&r->head)) && request_proves_key(&v, r) &&
+    if (q->permission != PERM_UNSET && !(q->is_for_gateway && is_for_client(&r->head)) && request_proves_key(&v, r) &&
         (bytes_eq(q->client, BYTES_LIT(CLIENT_WITH_KEY)) || client_is_listed(&v, q)))
         return true;
     if (v.misdirected)
@@ -419,17 +445,20 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     v.lenient = true;
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
-    if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_journal)
+    if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_gateway)
         note_stale_proof(http_req_peer(r), http_header_get(&r->head, PROOF_HEADER));
     v.asks_for_watch_token = v.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
 
-/* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A listed client keeps its address. */
-const char *gate_client_name(struct gate *g, struct http_req *r)
+/* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A listed client keeps its address,
+ * unless the leader would then take its request for a keyless one. */
+const char *gate_client_name(struct gate *g, struct http_req *r, enum permission permission)
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
+    if (gate_admits_keyless() && permission != PERM_ADMIN && !gate_lacks_key(r))
+        return CLIENT_WITH_KEY;
     if (is_listed(&v, r, &(struct gate_request){0}))
         return http_req_peer(r);
     if (request_proves_key(&v, r))
@@ -455,28 +484,47 @@ static bool caller_is_listed(struct access_check *v, struct grpc_call *call)
     return address_is_listed(v, bytes_str(addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0 ? peer.host : "the caller"));
 }
 
-static bool call_meets(struct access_check *v, struct grpc_call *call, bool from_server)
+static bool call_proves_key(struct access_check *v, struct grpc_call *call)
 {
-    const struct grpc_method *method = grpc_call_method(call);
-
-    if (method->permission == PERM_UNSET)
-        return reject_unset(v);
-    if (!demands_key(v) && method->permission == PERM_ADMIN_ALLOWLISTED)
-        return from_server || caller_is_listed(v, call);
-    if (!demands_key(v) || grpc_call_certified(call))
-        return true;
-    struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(method->path)};
+    struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(grpc_call_method(call)->path)};
     struct proof_destination to;
-    if (proves_key(v, proof_check(grpc_call_proof(call), &q, &to), &to, grpc_call_fd(call)))
-        return true;
+
+    return grpc_call_certified(call) || proves_key(v, proof_check(grpc_call_proof(call), &q, &to), &to, grpc_call_fd(call));
+}
+
+bool gate_call_has_key(struct gate *g, struct grpc_call *call)
+{
+    return has_key_file() && call_proves_key(&(struct access_check){.gate = g}, call);
+}
+
+/* Whether a key leaves the method to the allowlist.  A node whose proof has failed must learn why, and not go on without it. */
+static bool is_left_open(const struct access_check *v, enum permission permission)
+{
+    if (keyring_is_generated())
+        return v->proof == PROOF_MISSING && (permission == PERM_CLIENT || permission == PERM_BATCH || permission == PERM_LEGACY);
     /* A client that needs a certificate to get tokens over HTTP needs one here too. */
-    bool for_clients = method->permission == PERM_CLIENT && !settings.master_http_certified;
-    return for_clients ? caller_is_listed(v, call) : reject_for_key(v);
+    return permission == PERM_CLIENT && !settings.master_http_certified;
+}
+
+static bool call_meets(struct access_check *v, struct grpc_call *call, bool from_server, bool (*is_member)(struct grpc_call *call))
+{
+    enum permission permission = grpc_call_method(call)->permission;
+
+    if (permission == PERM_UNSET)
+        return reject_unset(v);
+    if (demands_key(v) ? call_proves_key(v, call) : permission == PERM_STATUS)
+        return true;
+    if (demands_key(v) && !is_left_open(v, permission))
+        return reject_for_key(v);
+    if (gate_allowlist(v->gate)->n == 0 || caller_is_listed(v, call))
+        return true;
+    return !demands_configured_key(v) && (from_server || (permission != PERM_ADMIN && is_member != NULL && is_member(call)));
 }
 
 static bool reject_call(struct access_check *v, struct grpc_call *call)
 {
-    bool is_of_server = v->gate->o.of_master && grpc_call_method(call)->permission == PERM_SERVER;
+    bool is_heartbeat = strcmp(grpc_call_path(call), "/master_pb.Seaweed/SendHeartbeat") == 0;
+    bool is_of_server = v->gate->o.of_master && (is_heartbeat || grpc_call_method(call)->permission == PERM_SERVER);
     struct addr from;
 
     if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
@@ -486,18 +534,18 @@ static bool reject_call(struct access_check *v, struct grpc_call *call)
     return false;
 }
 
-bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server)
+bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server, bool (*is_member)(struct grpc_call *call))
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
-    if (call_meets(&v, call, from_server))
+    if (call_meets(&v, call, from_server, is_member))
         return true;
     if (v.misdirected) {
         grpc_call_challenge(call, g->o.identity.node_id, CHALLENGE_TEXT);
         return false;
     }
     v.lenient = true;
-    if (!keyring_enforced() && call_meets(&v, call, from_server))
+    if (!keyring_enforced() && call_meets(&v, call, from_server, is_member))
         return tolerate(&v, grpc_call_peer(call));
     return reject_call(&v, call);
 }
@@ -546,7 +594,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         out[n++] = "anyone who can reach this master gets tokens: list its clients in -whiteList";
     else if (g->o.of_master && serves_anybody && !has_any_key() && !grpc_open && !g->o.has_admin_port)
         out[n++] = "no cluster key: anyone who can reach this master can drop collections; `dfs key new` generates one";
-    else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !tokens_needed(TOKEN_WRITE))
+    else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !keyring_is_generated() && !tokens_needed(TOKEN_WRITE))
         out[n++] = "anyone who can reach this server can write files: set jwt.signing.key or -whiteList";
     return n;
 }

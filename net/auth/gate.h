@@ -2,7 +2,11 @@
  *
  * Each route requires a permission (net/permission.h).  The caller's address, token, certificate or proof of the cluster key can
  * grant it; dfs-security(7) has the table.  The gate is called once, when the request headers have arrived, and sends the error
- * response itself.  Any thread, unless noted otherwise. */
+ * response itself.
+ *
+ * A configured key guards every call between servers.  A generated key leaves SeaweedFS's calls to the allowlist, so a request can
+ * be admitted without it.  Such a request is called keyless, and its handler must keep it from the gateways' collections.
+ * Any thread, unless noted otherwise. */
 #ifndef DFS_NET_AUTH_GATE_H
 #define DFS_NET_AUTH_GATE_H
 
@@ -66,9 +70,9 @@ int gate_init(struct gate *g, const struct gate_options *o);
 void gate_release(struct gate *g);
 
 /* A server proves the cluster key in all its requests.  It adds this query parameter to one for a file that a client has named, so
- * that its key does not give that client access to a journal. */
+ * that its key does not give that client access to a gateway's data. */
 #define GATE_FOR_CLIENT "forClient=true"
-#define GATE_JOURNALS_NEED_KEY "the journals of virtual disks and S3 require the cluster key (cluster.key_file)"
+#define GATE_GATEWAYS_NEED_KEY "the data of virtual disks, S3 and file systems requires the cluster key"
 
 struct gate_request {
     enum permission permission;
@@ -76,16 +80,20 @@ struct gate_request {
     struct bytes file;   /* the decoded path, where a token may be needed */
     struct bytes last_file; /* of a run that begins with `file`, or none; a token must cover both */
     bool as_manifest;    /* that file is to be written as a chunk manifest */
-    bool is_for_journal; /* a register or a needle of a journal: an enforced cluster key is required, whatever the permission */
+    bool is_for_gateway; /* a register or a gateway's needle: an enforced cluster key is required, whatever the permission */
     bool has_dfs_terms;  /* a replica write uses dfs's extensions */
-    bool has_issued_key; /* net/http/cluster_key.h; counts only without a key file */
+    bool has_issued_key; /* net/http/cluster_key.h; it passes the allowlist, unless a configured key is enforced */
     struct bytes client; /* the client for which a master forwards the request, or none */
 };
 /* False: the request was rejected and counted, and its response was sent.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q);
 /* How a master names the client of an admitted request that it forwards: by its address, or as a holder of the cluster key or a
  * watcher if the allowlist lacks that address.  Valid as long as the request. */
-const char *gate_client_name(struct gate *g, struct http_req *r);
+const char *gate_client_name(struct gate *g, struct http_req *r, enum permission permission);
+/* Whether a generated key is enforced, so that there can be keyless requests. */
+bool gate_admits_keyless(void);
+/* Whether an admitted request to a master is keyless.  `client` is as in struct gate_request. */
+bool gate_is_keyless(const struct http_req *r, struct bytes client);
 /* Whether this process has a cluster key, and an admitted request does not speak for a holder of it.  A request that is made on
  * its behalf then needs GATE_FOR_CLIENT. */
 bool gate_lacks_key(const struct http_req *r);
@@ -96,8 +104,11 @@ bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file);
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
 /* Whether the response to an admitted request to a master may carry a token: not if a web page could read it. */
 bool gate_gives_tokens(const struct http_head *head);
-/* gate_admits() for a gRPC call, by the permission of its method.  from_server: as has_issued_key. */
-bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server);
+/* gate_admits() for a gRPC call, by the permission of its method.  from_server: as has_issued_key.  is_member may be NULL; it
+ * is asked about a caller that the allowlist lacks, and admits it to all but PERM_ADMIN. */
+bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server, bool (*is_member)(struct grpc_call *call));
+/* Whether the call has a certificate, or a proof that is valid now. */
+bool gate_call_has_key(struct gate *g, struct grpc_call *call);
 /* Checks a message of that call that a master forwards for the client at that address; "" if it is not forwarded. */
 bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *client);
 /* Checks a message in which a volume server asks for ids for the client at that address, who has sent it an upload without one.

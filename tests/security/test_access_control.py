@@ -9,7 +9,6 @@ import hashlib
 import http.client
 import json
 import os
-import pathlib
 import re
 import socket
 import struct
@@ -23,6 +22,7 @@ from kit.grpc_client import MASTER, Code, Peer, message
 from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import Master, Server
 from kit.process import Process
+from kit.security.routes import master_methods, master_routes, volume_methods, volume_routes
 from kit.system import ROOT, free_port, require_namespaces, run, temp_dir
 from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S, wait_for
@@ -54,17 +54,8 @@ def call(source, addr, target, method='GET', body=None, headers=None):
         return r.status, r.getheader('X-Dfs-Reason'), {'Authorization': token}, shown.pop() if token or r.status == 201 else shown[-1]
 
 
-def rows(source, table):
-    """The paths of a table of routes."""
-    with open(os.path.join(ROOT, source)) as f:
-        found = re.split(r'^    \{', re.search(rf' {table}\[\] = \{{\n(.*?)^\}};', f.read(), re.S | re.M)[1], flags=re.M)[1:]
-    unsaid = [row for row in found if not re.search(r'\bPERM_(?!UNSET)', row)]
-    c.ok(f'{source}: each of {len(found)} routes says what it needs', found and not unsaid, unsaid)
-    return [row.split('"')[1] for row in found]
-
-
 def http_routes(c):
-    master, volume = rows('master/api/master_http.c', 'routes'), rows('volume/routes.c', 'routes')
+    master, volume = master_routes(), volume_routes()
     for name, addr, paths in (('master', s.master, master), ('admin port', admin, master), ('volume server', s.volume, volume)):
         paths = [p or '/' + fid for p in paths]
         for method in ('GET', 'POST', 'DELETE'):
@@ -87,24 +78,13 @@ def http_routes(c):
             [401, 200])
 
 
-def volume_methods():
-    """The paths of all its tables, which spell them with macros."""
-    code = '\n'.join(x.read_text() for x in [*sorted(pathlib.Path(ROOT, 'volume').glob('*/*.[ch]')),
-                                             pathlib.Path(ROOT, 'net/cluster/file_version.h')])
-    macros = dict(re.findall(r'#define (\w+) +"(/\w+_pb\..*)"', code))
-    tables = ''.join(re.findall(r'^const struct rpc_method \w+\[\] = \{$(.*?)^    \{0\}', code, re.S | re.M))
-    found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, PERM_(?!UNSET)', tables, re.M)
-    c.ok(f'each of {len(found)} methods of a volume server says what it needs', 30 < len(found) == tables.count('\n    {'))
-    return [macros.get(macro, '') + name for macro, name in found]
-
-
 def watchers(c):
     """The page of the volume server stays closed without access.ui."""
     def basic(password):
         return {'Authorization': 'Basic ' + base64.b64encode(f'anybody:{password}'.encode()).decode()}
     ways = {'an address': (WATCHER, {}), 'a token': (STRANGER, {'Authorization': f'Bearer {WATCH_TOKEN}'}),
             'a password': (STRANGER, basic(WATCH_TOKEN))}
-    master, volume = rows('master/api/master_http.c', 'routes'), [p or '/' + fid for p in rows('volume/routes.c', 'routes')]
+    master, volume = master_routes(), [p or '/' + fid for p in volume_routes()]
     for way, (source, headers) in ways.items():
         for addr, paths, watched in (s.master, master, WATCHED), (admin, master, WATCHED), (s.volume, volume, WATCHED_OF_VOLUMES):
             opened = {p for p in paths for method in ('GET', 'POST') if call(source, addr, p, method, headers=headers)[0] != 401}
@@ -119,8 +99,7 @@ def watchers(c):
 
 def grpc_routes(c):
     """The message is none that could be parsed, so a call that gets in changes nothing."""
-    for port, paths in ((s.grpc, rows('master/api/master_grpc.c', 'master_grpc_methods')),
-                        (s.vgrpc, volume_methods())):
+    for port, paths in ((s.grpc, master_methods()), (s.vgrpc, volume_methods())):
         with Peer(f'127.0.0.1:{port}') as peer:
             for path in paths:
                 proofs = ({}, proof(OTHER_KEY, peer.addr, 'gRPC', path), proof(k.key, peer.addr, 'gRPC', path, 3600),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Without a key file, the allowlist guards the same gRPC calls as in SeaweedFS, and the cluster's own servers pass it.
+"""Without a key file, the allowlist guards the gRPC calls, and the members of the cluster pass it.
 sim: yes"""
 import os
 import sys
@@ -8,27 +8,22 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster
-from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.grpc_client import MASTER, Code, Peer, message
 from kit.keys import proof
-from kit.node import Server
+from kit.node import Node, Server, VolumeServer
+from kit.security.routes import master_methods, volume_methods
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
 CLIENT = '127.0.0.2'  # the servers and the stranger all call from 127.0.0.1
-# What SeaweedFS 4.48 guards, and then what only dfs does.
-AT_VOLUME = [VOLUME + x for x in '''
-    AllocateVolume BatchDelete DeleteCollection FetchAndWriteNeedle ReadAllNeedles ScrubVolume SetState VacuumVolumeCleanup
-    VacuumVolumeCommit VacuumVolumeCompact VolumeConfigure VolumeConsolidateIndex VolumeCopy VolumeDelete VolumeMarkReadonly
-    VolumeMarkWritable VolumeMount VolumeNeedleStatus VolumeServerLeave VolumeTailReceiver VolumeUnmount
-    ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take',
-                                               '/dfs_pb.Files/List', '/dfs_pb.Attic/Expire', '/dfs_pb.Attic/RemoveEmpty']
+AT_VOLUME = [x for x in volume_methods() if not x.endswith('/GetSets')]  # which is a status
 AT_MASTER = [MASTER + x for x in ('RaftAddServer', 'RaftRemoveServer', 'RaftLeadershipTransfer')]
 
 
-def denied(port, paths, **more):
+def denied(port, paths, host='127.0.0.1', **more):
     """The message cannot be parsed, so a call that gets in changes nothing."""
-    with Peer(f'127.0.0.1:{port}') as peer:
+    with Peer(f'{host}:{port}') as peer:
         return [p for p in paths if peer.code(p, b'\xff', **more) == Code.PERMISSION_DENIED]
 
 
@@ -39,9 +34,24 @@ def strangers(c):
         for port, paths in ((s.vgrpc, AT_VOLUME), (s.grpc, AT_MASTER)):
             for shown in ([], [('x-dfs-cluster-key', 32 * '0')]):
                 c.equal(f'-whiteList={listed} {shown}', denied(port, paths, metadata=shown), paths if rejected else [])
-        c.equal('what SeaweedFS leaves open stays so', denied(s.vgrpc, [VOLUME + 'CopyFile', VOLUME + 'Ping']) +
-                denied(s.grpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
+        c.equal("the address of a member admits to the master's other calls", denied(s.grpc, master_methods()), AT_MASTER * rejected)
         c.equal('it ends', s.end(), 0)
+
+
+def only_known_servers_join(c):
+    """The volume servers call from 127.0.0.1, which is not the master's address."""
+    m = Node(o.dfs, 'master', options=['-pulseSeconds=1'], host='127.0.0.3').start()
+    member = VolumeServer(o.dfs, m.full, host='127.0.0.5')
+    m.wait('a volume', lambda: 'fid' in m.assign())
+    member.end()
+    m.end()
+    m.start('-whiteList=' + CLIENT)
+    c.equal('a stranger', denied(m.grpc, master_methods(), host=m.host), master_methods()[1:])
+    with Peer(f'{m.host}:{m.grpc}') as peer:
+        c.equal('its heartbeat', peer.code(MASTER + 'SendHeartbeat', message({1: '127.0.0.6', 2: 1, 12: 1})), Code.PERMISSION_DENIED)
+    member.start()
+    c.ok('a known server returns', eventually(lambda: ask(member.volume, '/readyz')[0] == 200))
+    c.equal('they end', (member.end(), m.end()), (0, 0))
 
 
 def forwarded_by_a_follower(c):
@@ -71,5 +81,5 @@ def the_key_counts_through_a_follower(c):
             c.equal(f'{n} admits nobody who only claims to watch', ask(n.master, '/', headers={'X-Dfs-Passed-For': 'watcher'})[0], 401)
 
 
-run_cases(c, [strangers, forwarded_by_a_follower, the_key_counts_through_a_follower])
+run_cases(c, [strangers, only_known_servers_join, forwarded_by_a_follower, the_key_counts_through_a_follower])
 c.done()

@@ -15,6 +15,7 @@
 #include "net/http/cluster_key.h"
 #include "net/sys/thread.h"
 #include "volume/base/fence.h"
+#include "volume/base/keyless.h"
 #include "volume/base/node.h"
 
 #define METHODS_MAX 96u
@@ -238,7 +239,9 @@ static int pass_fence(struct job *j)
 static void job_run(struct job *j)
 {
     struct rpc *c = &j->rpc;
-    int rc = j->fenced ? pass_fence(j) : 0;
+    int rc = keyless_check_request(c, j->g->deps.store);
+    if (rc == 0 && j->fenced)
+        rc = pass_fence(j);
     if (rc == 0 && j->method->effect == RPC_WRITES && atomic_load(&j->g->deps.node->maintenance))
         rc = rpc_fail(c, DFS_EREADONLY, "volume server %s is in maintenance mode: try again later", j->g->deps.node->self_url);
     if (rc == 0)
@@ -283,7 +286,7 @@ static int job_start(struct job *j)
 {
     struct rpc_server *g = j->g;
     struct bytes fencing_token = grpc_call_fencing_token(j->call);
-    j->fenced = j->method->effect != RPC_LOOKS && fencing_token.n > 0;
+    j->fenced = j->method->effect != RPC_LOOKS && !j->rpc.is_keyless && fencing_token.n > 0;
     if (j->fenced && fencing_token_parse(fencing_token, &j->fencing_token) != 0)
         return rpc_fail(&j->rpc, DFS_EINVAL, "dfs-mandate must contain a cluster id and a term");
     switch (j->method->executor) {
@@ -342,6 +345,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     }
     *j = (struct job){
         .rpc = {.arg = g->args[row], .request = q}, .g = g, .method = m, .request = q, .call = call, .flush.run = on_flush};
+    j->rpc.is_keyless = gate_admits_keyless() && !gate_call_has_key(g->deps.gate, call);
     pthread_mutex_init(&j->lock, NULL);
     pthread_cond_init(&j->news, NULL);
     grpc_call_set_user(call, j);
@@ -387,7 +391,7 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 static bool admits(struct grpc_call *call)
 {
     struct rpc_server *g = grpc_call_server_arg(call);
-    return gate_admits_call(g->deps.gate, call, cluster_key_accepts(g->deps.cluster_key, grpc_call_issued_key(call)));
+    return gate_admits_call(g->deps.gate, call, cluster_key_accepts(g->deps.cluster_key, grpc_call_issued_key(call)), NULL);
 }
 
 /* ---- lifecycle ---- */
@@ -402,8 +406,7 @@ static uint32_t list_methods(struct rpc_server *g, const struct rpc_service *ser
             CHECK(n < METHODS_MAX);
             g->methods[n] = m;
             g->args[n] = services->arg;
-            bool changes = m->effect != RPC_LOOKS && m->permission != PERM_UNSET;
-            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, changes ? PERM_ADMIN_ALLOWLISTED : m->permission};
+            g->rows[n++] = (struct grpc_method){m->path, &ops, m->message_max, m->permission};
         }
     return n;
 }

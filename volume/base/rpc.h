@@ -27,6 +27,7 @@ struct volume_node;
 struct rpc {
     void *arg;                 /* the argument of the method's service */
     const void *request;       /* has the method's request type */
+    bool is_keyless;           /* net/auth/gate.h, volume/base/keyless.h */
     enum grpc_status status;   /* of a failure; GRPC_OK = use grpc_status_from_err() */
     char error[RPC_ERROR_MAX]; /* of a failure; "" = use the text of the error code */
 };
@@ -47,7 +48,7 @@ enum rpc_executor {
 /* A table ends with a zeroed entry. */
 struct rpc_method {
     const char *path; /* "/package.Service/Method" */
-    enum permission permission; /* PERM_ADMIN_ALLOWLISTED applies instead, unless the effect is RPC_LOOKS */
+    enum permission permission;
     enum rpc_effect effect;
     enum rpc_executor executor;
     const ProtobufCMessageDescriptor *request;

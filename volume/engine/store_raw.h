@@ -62,6 +62,9 @@ void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES])
 int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix, int (*next)(void *arg, struct bytes *piece),
                      void *arg);
 
+/* Finds the collection of a volume by the name of its file, so also if it is not mounted.  Blocks on the disks. */
+bool raw_find_collection(struct store *s, uint32_t volume_id, char out[COLLECTION_NAME_MAX + 1]);
+
 /* ---- receiving a volume ---- */
 enum arrival_file { ARRIVAL_DAT, ARRIVAL_IDX, ARRIVAL_VIF, ARRIVAL_FILES };
 

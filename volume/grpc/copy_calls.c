@@ -6,6 +6,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/base/budget.h"
+#include "volume/base/keyless.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -207,7 +208,9 @@ static int copy_from_source(struct copy *k)
     if (rc != 0)
         return failed(k, rc, ask.why);
     k->status = (const void *)status;
-    rc = bring(k);
+    rc = keyless_check_collection(k->call, deps_of(k->call)->store, k->status->collection);
+    if (rc == 0)
+        rc = bring(k);
     if (rc == 0)
         rc = response(k);
     protobuf_c_message_free_unpacked(status, NULL);
@@ -233,6 +236,6 @@ static int volume_copy(struct rpc *c)
 }
 
 const struct rpc_method copy_calls[] = {
-    {SERVICE "VolumeCopy", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
+    {SERVICE "VolumeCopy", PERM_LEGACY, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
     {0},
 };

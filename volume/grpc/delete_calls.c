@@ -51,8 +51,9 @@ static int batch_delete(struct rpc *c)
     for (size_t i = 0; i < q->n_file_ids; i++)
         b->fids[i] = bytes_str(q->file_ids[i]);
     struct data_path *data = deps_of(c)->data;
+    struct batch_rights rights = {.skip_cookie = q->skip_cookie_check, .lacks_key = c->is_keyless};
     int rc = batch_delete_start(&data->loops[rand_below(data->node->o.loops)], deps_of(c)->control, b->fids,
-                                (uint32_t)q->n_file_ids, (struct batch_rights){.skip_cookie = q->skip_cookie_check}, on_batch, b);
+                                (uint32_t)q->n_file_ids, rights, on_batch, b);
     if (rc != 0)
         free(b);
     return rc != 0 ? rc : RPC_LATER;

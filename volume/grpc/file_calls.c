@@ -4,6 +4,7 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "volume/base/budget.h"
+#include "volume/base/keyless.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/legacy_shards/legacy_shards.h"
@@ -157,7 +158,10 @@ static int store_file(struct rpc *c, struct receiving *r)
     if (q->info->is_ec_volume)
         return rpc_fail(c, DFS_EUNSUPPORTED, "dfs does not accept shards of erasure-coded volumes");
     r->announced_bytes = q->info->file_size;
-    int rc = raw_store_beside(deps_of(c)->store, q->info->volume_id, q->info->ext, next_piece, r);
+    int rc = keyless_check_volume(c, deps_of(c)->store, q->info->volume_id);
+    if (rc != 0)
+        return rc;
+    rc = raw_store_beside(deps_of(c)->store, q->info->volume_id, q->info->ext, next_piece, r);
     if (rc == DFS_EINVAL)
         return rpc_fail(c, rc, "invalid file extension");
     if (rc == DFS_EDENIED)
@@ -176,9 +180,9 @@ static int receive_file(struct rpc *c)
 }
 
 const struct rpc_method file_calls[] = {
-    {SERVICE "VolumeSyncStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_sync_status), sync_status, 0},
-    {SERVICE "ReadVolumeFileStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_volume_file_status), file_status, 0},
-    {SERVICE "CopyFile", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(copy_file), copy_file, 0},
-    {SERVICE "ReceiveFile", PERM_ADMIN, RPC_WRITES, RPC_ON_RECEIVER, REQUEST(receive_file), receive_file, 0},
+    {SERVICE "VolumeSyncStatus", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_sync_status), sync_status, 0},
+    {SERVICE "ReadVolumeFileStatus", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_volume_file_status), file_status, 0},
+    {SERVICE "CopyFile", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(copy_file), copy_file, 0},
+    {SERVICE "ReceiveFile", PERM_LEGACY, RPC_WRITES, RPC_ON_RECEIVER, REQUEST(receive_file), receive_file, 0},
     {0},
 };

@@ -149,7 +149,7 @@ static int run_etags(struct rpc *c)
 
 /* The response of List contains cookies, so the allowlist applies as it does to a call that reads needles. */
 const struct rpc_method list_calls[] = {
-    {"/dfs_pb.Files/List", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__file_list_request__descriptor, run_list, 0},
+    {"/dfs_pb.Files/List", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__file_list_request__descriptor, run_list, 0},
     {"/dfs_pb.Files/Stamps", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__etags_request__descriptor, run_etags, 0},
     {0},
 };

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
+#include "volume/base/keyless.h"
 #include "volume/base/stamps.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -333,19 +334,20 @@ static int query(struct rpc *c)
         struct fid fid;
         if (fid_parse(bytes_str(q->from_file_ids[i]), &fid) != 0)
             return rpc_fail(c, DFS_EINVAL, "wrong fid format: '%.64s'", q->from_file_ids[i]);
-        rc = access_read(c, fid.volume_id, query_file, &fid);
+        rc = keyless_check_volume(c, deps_of(c)->store, fid.volume_id);
+        if (rc == 0)
+            rc = access_read(c, fid.volume_id, query_file, &fid);
     }
     return rc;
 }
 
 const struct rpc_method record_calls[] = {
-    {SERVICE "ReadNeedleBlob", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_blob), read_blob, 0},
-    {SERVICE "ReadNeedleMeta", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_meta), read_meta, 0},
-    {SERVICE "VolumeNeedleStatus", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_needle_status), needle_status,
-     0},
-    {SERVICE "WriteNeedleBlob", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(write_needle_blob), write_blob, RECORD_MESSAGE_MAX},
-    {SERVICE "FetchAndWriteNeedle", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(fetch_and_write_needle), fetch_and_write, 0},
-    {SERVICE "ReadAllNeedles", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_all_needles), read_all, 0},
-    {SERVICE "Query", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(query), query, 0},
+    {SERVICE "ReadNeedleBlob", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_blob), read_blob, 0},
+    {SERVICE "ReadNeedleMeta", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_needle_meta), read_meta, 0},
+    {SERVICE "VolumeNeedleStatus", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_needle_status), needle_status, 0},
+    {SERVICE "WriteNeedleBlob", PERM_LEGACY, RPC_WRITES, RPC_ON_THREAD, REQUEST(write_needle_blob), write_blob, RECORD_MESSAGE_MAX},
+    {SERVICE "FetchAndWriteNeedle", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(fetch_and_write_needle), fetch_and_write, 0},
+    {SERVICE "ReadAllNeedles", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(read_all_needles), read_all, 0},
+    {SERVICE "Query", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(query), query, 0},
     {0},
 };

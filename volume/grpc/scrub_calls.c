@@ -71,7 +71,8 @@ static int scrub_each(struct rpc *c, const struct volume_info *all, size_t count
     int rc = r.m.broken_volume_ids == NULL ? DFS_ENOMEM : 0;
     for (size_t i = 0; i < count && rc == 0; i++) {
         uint32_t id = all != NULL ? all[i].id : q->volume_ids[i];
-        rc = access_failed(c, id, scrub_one(&r, id));
+        if (all == NULL || !c->is_keyless || all[i].role == COLLECTION_USER)
+            rc = access_failed(c, id, scrub_one(&r, id));
     }
     if (rc == 0)
         rc = rpc_send(c, &r.m.base);
@@ -97,6 +98,6 @@ static int scrub_volume(struct rpc *c)
 }
 
 const struct rpc_method scrub_calls[] = {
-    {SERVICE "ScrubVolume", PERM_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(scrub_volume), scrub_volume, 0},
+    {SERVICE "ScrubVolume", PERM_LEGACY, RPC_CHANGES, RPC_ON_THREAD, REQUEST(scrub_volume), scrub_volume, 0},
     {0},
 };

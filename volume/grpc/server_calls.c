@@ -7,6 +7,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/version.h"
+#include "volume/base/keyless.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/health/volume_status.h"
@@ -67,6 +68,9 @@ static int get_state(struct rpc *c)
 static int set_state(struct rpc *c)
 {
     const VolumeServerPb__SetStateRequest *q = c->request;
+    int rc = q->state != NULL ? keyless_check_server(c, deps_of(c)->store) : 0;
+    if (rc != 0)
+        return rc;
     if (q->state != NULL && maintenance_set(deps_of(c)->node, deps_of(c)->store, q->state) != 0)
         return rpc_fail(c, DFS_ESTALE, "version mismatch: have %u, got %u", atomic_load(&deps_of(c)->node->state_version),
                         q->state->version);
@@ -115,16 +119,19 @@ static int ping(struct rpc *c)
 static int leave(struct rpc *c)
 {
     VolumeServerPb__VolumeServerLeaveResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_LEAVE_RESPONSE__INIT;
+    int rc = keyless_check_server(c, deps_of(c)->store);
+    if (rc != 0)
+        return rc;
     log_info("leaving the cluster on request");
     heartbeat_stop(deps_of(c)->heartbeat);
     return rpc_send(c, &m.base);
 }
 
 const struct rpc_method server_calls[] = {
-    {SERVICE "VolumeServerStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
-    {SERVICE "GetState", PERM_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
-    {SERVICE "SetState", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(set_state), set_state, 0},
-    {SERVICE "Ping", PERM_ADMIN, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
-    {SERVICE "VolumeServerLeave", PERM_ADMIN, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
+    {SERVICE "VolumeServerStatus", PERM_LEGACY, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_server_status), server_status, 0},
+    {SERVICE "GetState", PERM_LEGACY, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(get_state), get_state, 0},
+    {SERVICE "SetState", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(set_state), set_state, 0},
+    {SERVICE "Ping", PERM_LEGACY, RPC_LOOKS, RPC_ON_CONTROL, REQUEST(ping), ping, 0},
+    {SERVICE "VolumeServerLeave", PERM_LEGACY, RPC_CHANGES, RPC_ON_CONTROL, REQUEST(volume_server_leave), leave, 0},
     {0},
 };

@@ -283,8 +283,8 @@ static int tail_receiver(struct rpc *c)
 }
 
 const struct rpc_method tail_calls[] = {
-    {SERVICE "VolumeIncrementalCopy", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_incremental_copy), incremental_copy, 0},
-    {SERVICE "VolumeTailSender", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_tail_sender), tail_sender, 0},
-    {SERVICE "VolumeTailReceiver", PERM_ADMIN, RPC_CHANGES, RPC_ON_THREAD, REQUEST(volume_tail_receiver), tail_receiver, 0},
+    {SERVICE "VolumeIncrementalCopy", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_incremental_copy), incremental_copy, 0},
+    {SERVICE "VolumeTailSender", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_tail_sender), tail_sender, 0},
+    {SERVICE "VolumeTailReceiver", PERM_LEGACY, RPC_CHANGES, RPC_ON_THREAD, REQUEST(volume_tail_receiver), tail_receiver, 0},
     {0},
 };

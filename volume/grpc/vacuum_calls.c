@@ -69,9 +69,9 @@ static int vacuum_cleanup(struct rpc *c)
 }
 
 const struct rpc_method vacuum_calls[] = {
-    {SERVICE "VacuumVolumeCheck", PERM_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(vacuum_volume_check), vacuum_check, 0},
-    {SERVICE "VacuumVolumeCompact", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
-    {SERVICE "VacuumVolumeCommit", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_commit), vacuum_commit, 0},
-    {SERVICE "VacuumVolumeCleanup", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_cleanup), vacuum_cleanup, 0},
+    {SERVICE "VacuumVolumeCheck", PERM_LEGACY, RPC_LOOKS, RPC_ON_STORE, REQUEST(vacuum_volume_check), vacuum_check, 0},
+    {SERVICE "VacuumVolumeCompact", PERM_LEGACY, RPC_WRITES, RPC_ON_THREAD, REQUEST(vacuum_volume_compact), vacuum_compact, 0},
+    {SERVICE "VacuumVolumeCommit", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_commit), vacuum_commit, 0},
+    {SERVICE "VacuumVolumeCleanup", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(vacuum_volume_cleanup), vacuum_cleanup, 0},
     {0},
 };

@@ -2,6 +2,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/base/keyless.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/legacy_shards/legacy_shards.h"
@@ -67,6 +68,10 @@ static const char *text_of(int rc)
 static int mount(struct rpc *c)
 {
     const VolumeServerPb__VolumeMountRequest *q = c->request;
+    char collection[COLLECTION_NAME_MAX + 1];
+    if (c->is_keyless && raw_find_collection(deps_of(c)->store, q->volume_id, collection) &&
+        keyless_check_collection(c, deps_of(c)->store, collection) != 0)
+        return DFS_EDENIED;
     int rc = store_mount(deps_of(c)->store, q->volume_id);
     return rc != 0 ? rpc_fail(c, rc, "cannot mount volume %u: %s", q->volume_id, text_of(rc)) : rpc_send(c, NULL);
 }
@@ -87,7 +92,8 @@ static int delete_volume(struct rpc *c)
     if (set.role == SET_IN_SYNC && set.full == 0 && set.count > 0 && !only_empty)
         return rpc_fail(c, DFS_EBUSY, "this is the only complete replica of volume %u: another is being backfilled from it",
                         q->volume_id);
-    int rc = store_delete_volume(deps_of(c)->store, q->volume_id, only_empty);
+    int rc = c->is_keyless && !only_empty ? store_drop_volume(deps_of(c)->store, q->volume_id)
+                                          : store_delete_volume(deps_of(c)->store, q->volume_id, only_empty);
     if (rc == DFS_EBUSY && only_empty)
         return rpc_fail(c, rc, "cannot delete volume %u: volume not empty", q->volume_id);
     if (rc == 0)
@@ -151,14 +157,14 @@ static int consolidate(struct rpc *c)
 
 const struct rpc_method volume_calls[] = {
     {SERVICE "AllocateVolume", PERM_SERVER, RPC_WRITES, RPC_ON_STORE, REQUEST(allocate_volume), allocate, 0},
-    {SERVICE "DeleteCollection", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
-    {SERVICE "VolumeMount", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
-    {SERVICE "VolumeUnmount", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
-    {SERVICE "VolumeDelete", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
-    {SERVICE "VolumeMarkReadonly", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
-    {SERVICE "VolumeMarkWritable", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
-    {SERVICE "VolumeConfigure", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
-    {SERVICE "VolumeStatus", PERM_ADMIN, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
-    {SERVICE "VolumeConsolidateIndex", PERM_ADMIN, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate, 0},
+    {SERVICE "DeleteCollection", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(delete_collection), delete_collection, 0},
+    {SERVICE "VolumeMount", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mount), mount, 0},
+    {SERVICE "VolumeUnmount", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_unmount), unmount, 0},
+    {SERVICE "VolumeDelete", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_delete), delete_volume, 0},
+    {SERVICE "VolumeMarkReadonly", PERM_LEGACY, RPC_CHANGES, RPC_ON_STORE, REQUEST(volume_mark_readonly), mark_readonly, 0},
+    {SERVICE "VolumeMarkWritable", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_mark_writable), mark_writable, 0},
+    {SERVICE "VolumeConfigure", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_configure), configure, 0},
+    {SERVICE "VolumeStatus", PERM_LEGACY, RPC_LOOKS, RPC_ON_STORE, REQUEST(volume_status), volume_status, 0},
+    {SERVICE "VolumeConsolidateIndex", PERM_LEGACY, RPC_WRITES, RPC_ON_STORE, REQUEST(volume_consolidate_index), consolidate, 0},
     {0},
 };

@@ -65,7 +65,7 @@ static int shard_read(struct rpc *c)
 }
 
 const struct rpc_method legacy_shard_calls[] = {
-    {SERVICE "VolumeEcShardRead", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_ec_shard_read), shard_read, 0},
+    {SERVICE "VolumeEcShardRead", PERM_LEGACY, RPC_LOOKS, RPC_ON_THREAD, REQUEST(volume_ec_shard_read), shard_read, 0},
     {0},
 };
 

@@ -494,7 +494,7 @@ static int get_sets(struct rpc *call)
 }
 
 const struct rpc_method sets_calls[] = {
-    {GET_SETS_PATH, PERM_SERVER, RPC_LOOKS, RPC_ON_CONTROL, &dfs_pb__get_sets_request__descriptor, get_sets, 0},
+    {GET_SETS_PATH, PERM_STATUS, RPC_LOOKS, RPC_ON_CONTROL, &dfs_pb__get_sets_request__descriptor, get_sets, 0},
     {0},
 };
 

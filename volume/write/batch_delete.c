@@ -213,8 +213,10 @@ static bool batch_begin(struct batch_slot *t)
         batch_result(t, 400, 0, "Wrong fid format.");
         return false;
     }
-    if (b->rights.lacks_key && keyring_enforced() && store_volume_holds_journals(b->l->data->store, t->fid.volume_id)) {
-        batch_result(t, 401, 0, GATE_JOURNALS_NEED_KEY);
+    struct volume_facts v;
+    if (b->rights.lacks_key && keyring_enforced() && store_volume_facts(b->l->data->store, t->fid.volume_id, &v) &&
+        v.role != COLLECTION_USER) {
+        batch_result(t, 401, 0, GATE_GATEWAYS_NEED_KEY);
         return false;
     }
     struct set_view set;

@@ -7,6 +7,7 @@
 #include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/health/probe_padding.h"
 
 #define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
@@ -320,7 +321,7 @@ static int reject(struct http_req *r, int rc)
     uint64_t suppressed;
 
     if (rc == DFS_EDENIED && log_every(&p->rejection_gate, TROUBLE_LOG_MS, &suppressed))
-        log_warning("the peer port has rejected a request from %s, which does not have this cluster's secret", http_req_peer(r));
+        log_warning("the peer port has rejected a request from %s, which lacks this cluster's secret or key", http_req_peer(r));
     if (rc == DFS_EDENIED) /* this gateway may have missed a rotation */
         peer_keyring_refresh(partitions_of(r));
     http_req_close_after(r);
@@ -393,6 +394,8 @@ static int take_header(struct served_request *q, struct bytes in, size_t *taken)
     int rc = peer_reader_feed(&q->reader, bytes_of(in.p, *taken));
     if (rc != 0 || q->reader.body_bytes == 0)
         return rc;
+    if (!has_key(q) && gate_admits_keyless() && gate_lacks_key(q->http)) /* every backup has the secret */
+        return DFS_EDENIED;
     if (q->reader.header.partition >= p->count || (q->reader.header.uses_aes && !p->has_aes))
         return DFS_EPROTO;
     if (!is_relay_loop(q->partitions)) {

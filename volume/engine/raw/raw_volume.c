@@ -15,6 +15,7 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/replica/version_table.h"
+#include "volume/engine/store_internal.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define FOUND 1
@@ -463,4 +464,32 @@ int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix, in
 
     volume_unref(v);
     return rc;
+}
+
+struct name_search {
+    uint32_t volume_id;
+    char *collection;
+};
+
+static int on_name(const char *name, void *arg)
+{
+    const struct name_search *search = arg;
+    struct bytes base, collection;
+    uint32_t id;
+    bool is_wanted = name_strip_suffix(bytes_str(name), ".dat", &base) && volume_base_parse(base, &collection, &id) == 0 &&
+                     id == search->volume_id;
+
+    return is_wanted && collection_name_text(collection, search->collection) == 0 ? FOUND : 0;
+}
+
+bool raw_find_collection(struct store *s, uint32_t volume_id, char out[COLLECTION_NAME_MAX + 1])
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        const struct disk_location *loc = s->locations[i];
+
+        if (loc->state == DIR_IN_USE && !disk_monitor_hangs(loc->monitor) &&
+            disk_list(loc->dir, on_name, &(struct name_search){volume_id, out}) == FOUND)
+            return true;
+    }
+    return false;
 }

@@ -1,0 +1,143 @@
+/* Compares a caller with the masters, the registered servers and the directories in the Raft log. */
+#include "master/heartbeat/admission.h"
+
+#include "master/base/grpc_receivers.h"
+#include "master/raft/raft_cluster.h"
+#include "master/topology/volume_layout.h"
+#include "needle/check.h"
+#include "net/auth/gate.h"
+#include "net/local_peer.h"
+
+static bool has_host(const char *address, const char *host)
+{
+    struct addr a;
+
+    return addr_parse(bytes_str(address), &a) == 0 && strcmp(a.host, host) == 0;
+}
+
+static bool is_from_master(const struct heartbeats *heartbeats, struct grpc_call *call, const char *host)
+{
+    const struct raft_view *view = raft_view(heartbeats->raft);
+    struct sockaddr_storage peer;
+    socklen_t length;
+
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
+        if (strcmp(m->numeric_host, host) == 0 || has_host(m->address, host))
+            return true;
+    return addr_numeric(host, 0, &peer, &length) == 0 && peer_is_local(grpc_call_fd(call), &peer);
+}
+
+/* Once a key is enforced, the address of a node that has it gives nothing to the other users of that machine. */
+static bool is_from_member(struct grpc_call *call)
+{
+    const struct heartbeats *heartbeats = grpc_receivers_of(call)->heartbeats;
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
+    struct addr peer;
+
+    if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
+        return false;
+    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
+        if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host))
+            return true;
+    if (gate_admits_keyless())
+        return false;
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
+        if (l->use == LOCATION_IN_USE && has_host(l->server, peer.host))
+            return true;
+    return is_from_master(heartbeats, call, peer.host);
+}
+
+bool admission_may_be_member(struct grpc_call *call)
+{
+    return grpc_call_method(call)->ops == &heartbeat_ops || is_from_member(call);
+}
+
+static bool names_directory(const MasterPb__Heartbeat *hb, const char *uuid)
+{
+    for (size_t i = 0; uuid[0] != '\0' && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++)
+        if (strcmp(hb->location_uuids[i], uuid) == 0)
+            return true;
+    return false;
+}
+
+static bool has_known_directory(const struct fsm *fsm, const MasterPb__Heartbeat *hb)
+{
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
+        if (l->use == LOCATION_IN_USE && names_directory(hb, l->uuid))
+            return true;
+    return false;
+}
+
+/* The log has only a hash of each collection, so a derived one is recognized only while a replica is online. */
+static bool is_of_gateway(struct topology *t, const struct set_record *set, const uint64_t bases[4])
+{
+    const struct topo_volume *v = topology_find(t, set->volume_id);
+
+    if (v != NULL)
+        return volume_layout_role(v->layout) != COLLECTION_USER;
+    return set->collection == bases[0] || set->collection == bases[1] || set->collection == bases[2] || set->collection == bases[3];
+}
+
+/* The other members of such a set would send their writes to this server. */
+static bool claims_gateway_volume(const struct heartbeats *heartbeats, const char *url, const MasterPb__Heartbeat *hb)
+{
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
+    const char *names[] = {fsm->journals.log_collection, fsm->journals.data_collection, fsm->journals.s3_collection,
+                           fsm->journals.fs_collection};
+    struct set_record set = {0};
+    uint64_t bases[ARRAY_LEN(names)];
+
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        bases[i] = fsm_collection_hash(names[i][0] != '\0' ? names[i] : names[0]);
+    while (names[0][0] != '\0' && fsm_sets_next(&fsm->sets, set.volume_id, &set)) {
+        if ((set.flags & SET_IS_DELETED) != 0 || !is_of_gateway(heartbeats->topology, &set, bases))
+            continue;
+        for (uint32_t i = 0; i < set.count; i++) {
+            const struct fsm_location *l = &fsm->locations[set.members[i].location - 1];
+
+            if (strcmp(l->server, url) == 0 || names_directory(hb, l->uuid))
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool claims_running_server(struct topology *t, const char *url, const MasterPb__Heartbeat *hb)
+{
+    const struct data_node *n = topology_find_node(t, bytes_str(url));
+    bool claims = n != NULL && n->up && n->has_key;
+
+    for (size_t i = 0; !claims && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
+        n = topology_uuid_owner(t, NULL, bytes_str(hb->location_uuids[i]));
+        claims = n != NULL && n->has_key;
+    }
+    return claims;
+}
+
+bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb)
+{
+    char url[ADDR_TEXT_MAX];
+
+    if (gate_call_has_key(heartbeats->gate, call))
+        return true;
+    bool has_lost_key = gate_admits_keyless() && grpc_call_proof(call).n != 0; /* a rotation has ended since the call began */
+    bool is_new = gate_allowlist(heartbeats->gate)->n != 0 && !has_known_directory(raft_cluster_fsm(heartbeats->raft), hb);
+
+    if ((has_lost_key || is_new) && !gate_admits_call(heartbeats->gate, call, false, is_from_member))
+        return false;
+    addr_format(addr, url);
+    if (!gate_admits_keyless() ||
+        (!claims_running_server(heartbeats->topology, url, hb) && !claims_gateway_volume(heartbeats, url, hb)))
+        return true;
+    grpc_call_finish(call, GRPC_UNAUTHENTICATED,
+                     "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`", url);
+    return false;
+}
+
+bool admission_takes_report(struct topology *t, const struct volume_report *r)
+{
+    const struct topo_volume *v = topology_find(t, r->id);
+
+    return topology_collection_role(t, r->collection.p) == COLLECTION_USER &&
+           (v == NULL || volume_layout_role(v->layout) == COLLECTION_USER);
+}

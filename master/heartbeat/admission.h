@@ -1,0 +1,20 @@
+/* Decides who may register as a volume server.
+ *
+ * A server that the allowlist lacks stays admitted if the cluster already knows it.  A keyless server (net/auth/gate.h) counts as
+ * one of SeaweedFS, whatever it runs, so it stores only blobs.  It can take neither the address nor a directory of a server that
+ * has the key.  Runs on the master's loop. */
+#ifndef DFS_MASTER_HEARTBEAT_ADMISSION_H
+#define DFS_MASTER_HEARTBEAT_ADMISSION_H
+
+#include "master/heartbeat/heartbeat.h"
+#include "master/topology/topology.h"
+#include "net/pb/master.pb-c.h"
+
+/* For gate_admits_call(): whether the call comes from the address of a member.  A heartbeat passes until admission_admit(). */
+bool admission_may_be_member(struct grpc_call *call);
+/* Checks a heartbeat with the directories of the server at that address.  False: the call was finished with the reason. */
+bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb);
+/* Whether a keyless server may have that volume. */
+bool admission_takes_report(struct topology *t, const struct volume_report *r);
+
+#endif
