@@ -5,6 +5,8 @@
 
 #include "needle/err.h"
 
+#define ANNOUNCE_MS 3000u /* a later renewal of a holder that its relay has left would prolong the move too much */
+
 void lease_reset(struct lease *l, const struct journal_register *reg, uint64_t inherited_ms)
 {
     lease_release(l);
@@ -73,8 +75,9 @@ void lease_note_move(struct lease *l, const struct gateway_name *client, uint64_
 bool lease_is_abandoned(const struct lease *l, const struct gateway_name *client, uint64_t now_ms)
 {
     const struct lease_move *m = &l->move;
+    bool is_told = m->is_announced || now_ms >= m->since_ms + ANNOUNCE_MS;
 
-    return m->is_announced && now_ms < m->until_ms && client->id == m->client_id && client->connection < m->connection;
+    return is_told && now_ms < m->until_ms && client->id == m->client_id && client->connection < m->connection;
 }
 
 void lease_note_client(struct lease *l, const struct gateway_name *client)

@@ -121,6 +121,7 @@ static void a_holder_that_its_relay_has_left_gets_one_more_renewal(void **state)
     (void)state;
     lease_note_move(&lease, &moved, 0);
     assert_false(lease_is_abandoned(&lease, &old, 1));
+    assert_true(lease_is_abandoned(&lease, &old, 3000)); /* unless it asks too late */
     lease_note_client(&lease, &old);
     assert_true(lease_is_abandoned(&lease, &old, end_ms - 1));
     assert_false(lease_is_abandoned(&lease, &old, end_ms)); /* the other gateway has given up */
