@@ -16,6 +16,7 @@
 #include "cli/fs/umount_command.h"
 #include "cli/fs/user_access.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/machine/machine_commands.h"
 #include "cli/nbd/attach/attach_command.h"
 #include "cli/nbd/attach/detach_command.h"
 #include "cli/nbd/disk_commands.h"
@@ -84,6 +85,10 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
     [CMD_SECRET] = tool_secret,
+    [CMD_TOKEN] = tool_token,
+    [CMD_KEY_STATUS] = tool_key_status,
+    [CMD_KEY_ROTATE] = tool_key_rotate,
+    [CMD_NODE_RM] = tool_node_rm,
 };
 
 /* Whether any argument is an address with this scheme. */

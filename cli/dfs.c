@@ -14,6 +14,8 @@
 #include "cli/fs/mount_helper.h"
 #include "cli/fs/umount_command.h"
 #include "cli/help.h"
+#include "cli/machine/key_agent.h"
+#include "cli/machine/machine_start.h"
 #include "cli/restore/restore_command.h"
 #include "cli/version.h"
 #include "conf/config.h"
@@ -55,7 +57,9 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         advice_set_security_file(c->common.security_file);
     if (rc == 0)
         rc = security_start(c, command_for_security(cmd, argc - *rest, argv + *rest));
-    return rc != 0 ? rc : security_check_https(c, cmd);
+    if (rc == 0)
+        rc = security_check_https(c, cmd);
+    return rc != 0 ? rc : machine_start_command(c, cmd);
 }
 
 static int command_main(enum command_id cmd, int argc, char **argv)
@@ -72,7 +76,8 @@ static int command_main(enum command_id cmd, int argc, char **argv)
         rc = 0;
     } else if (rc < 0) {
         rc = EXIT_USAGE;
-    } else if (cmd != CMD_MOUNT && cmd != CMD_NBD_ATTACH && security_watch_start() != 0) { /* those fork first */
+    } else if (cmd != CMD_MOUNT && cmd != CMD_NBD_ATTACH && /* those fork first */
+               (security_watch_start() != 0 || key_agent_start() != 0)) {
         fprintf(stderr, "dfs: cannot start the thread that reloads certificates and keys\n");
         rc = 1;
     } else {

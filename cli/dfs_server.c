@@ -15,6 +15,8 @@
 #include "cli/found_dirs.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/ssd_flush.h"
+#include "cli/machine/key_agent.h"
+#include "cli/machine/machine_start.h"
 #include "cli/protection_record.h"
 #include "cli/state_watch.h"
 #include "cli/version.h"
@@ -71,6 +73,7 @@ struct process {
     uint32_t stopping_gateways;
     struct daemon *daemon;
     struct clock_keeper *clock;
+    struct machine_watch machine;
     struct ssd_flush ssd_flush;
     char own_master[ADDR_TEXT_MAX];
     struct loop_msg nbd_stopped, s3_stopped, fs_stopped, hand_over, drain_volume, drain_master, master_drained;
@@ -567,6 +570,17 @@ static void warn_of_root(const struct usable_dirs *dirs)
         warn_of_root_in(dirs->master);
 }
 
+static bool was_protected(const struct process *p)
+{
+    const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
+    char why[PROTECTION_WHY_MAX];
+
+    for (uint32_t i = 0; i < dirs.volume_count; i++)
+        if (protection_record_objects(p->config, dirs.volumes[i], CMD_VOLUME, why))
+            return true;
+    return dirs.master != NULL && protection_record_objects(p->config, dirs.master, CMD_MASTER, why);
+}
+
 static bool admit_security(const struct process *p)
 {
     const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
@@ -636,12 +650,12 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         found_dirs_free(p.dirs);
         return 1;
     }
-    if (!admit_security(&p)) {
+    choose_source_address(c);
+    if (!machine_start_daemon(p.dirs, was_protected(&p)) || !admit_security(&p)) {
         found_dirs_free(p.dirs);
         return 2; /* as for other faults of the settings, which a restart does not cure */
     }
     calls.reload.found = p.config;
-    choose_source_address(c);
     examine_own_name(c, with_volume);
     name_own_daemons(p.config);
     rc = loop_new("dfs-main", &p.main_loop);
@@ -649,6 +663,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         rc = daemon_new(p.main_loop, c, calls, &p.daemon);
     if (rc == 0)
         rc = clock_keeper_new(p.main_loop, &p.clock);
+    if (rc == 0)
+        rc = machine_watch_start(&p.machine, p.main_loop, on_secured, &p);
     if (rc == 0 && found_dirs_can_run(p.dirs, CMD_MASTER))
         rc = start_master(&p, with_volume);
     if (rc == 0 && with_volume)
@@ -695,6 +711,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         loop_stop(p.master_loop);
         loop_join(p.master_loop);
     }
+    machine_watch_release(&p.machine);
     clock_keeper_free(p.clock);
     master_server_free(p.master);
     loop_free(p.master_loop);
@@ -706,5 +723,5 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
                     p.ssd_flush.why);
     else if (rc == 0)
         log_info("stopped cleanly");
-    return rc == 0 ? 0 : 1;
+    return key_agent_removed_s() != 0 ? 2 : rc != 0;
 }

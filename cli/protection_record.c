@@ -108,9 +108,12 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
     if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || present(true) != 0))
         return false;
     list_names(lacking, ", ", list);
+    if (lacking == BIT(CLUSTER_KEY))
+        snprintf(list, sizeof list, "cluster.key_file or dfs.key");
     snprintf(why, PROTECTION_WHY_MAX,
-             "directory '%.500s' has been protected by %s, which the security settings now lack. Restore security.toml, or name "
-             "it with -security. To turn that protection off, start once with -acceptWeakerSecurity",
+             "directory '%.480s' has been protected by %s, which the security settings now lack. Restore security.toml, or name "
+             "it with -security. If dfs.key is lost, start with -join and a token from `dfs token new`; the data stays. "
+             "To turn that protection off, start once with -acceptWeakerSecurity",
              dir, lacking != 0 ? list : "keys or TLS");
     return true;
 }

@@ -38,7 +38,7 @@ static bool differs(const struct config *a, const struct config *b, const struct
     if (from->value != NULL && from->where == NULL) /* the command line cannot change, but a key in it is wiped */
         return false;
     if (option_is_secret(o))
-        return strcmp(a->master.key, b->master.key) != 0;
+        return strcmp(o->name, "key") == 0 && strcmp(a->master.key, b->master.key) != 0;
     return strcmp(option_value(a, o), option_value(b, o)) != 0;
 }
 

@@ -48,6 +48,8 @@ struct common_options {
     const char *options_file;
     const char *conf_file;
     const char *security_file;
+    const char *join_token;
+    bool generates_key;
     bool strict_security;
     bool accepts_weaker_security;
     uint32_t cert_days;

@@ -80,6 +80,7 @@ static void report_if_unknown(const char *variable)
             consider(&s, variable_of(o), settings_variable_name(PREFIX, o->name));
     for (size_t i = 0; (setting = security_setting_name(i)) != NULL; i++)
         consider(&s, settings_variable_name(PREFIX, setting), settings_variable_name(PREFIX, setting));
+    consider(&s, (struct variable_name){KEY_PATH_VARIABLE}, (struct variable_name){KEY_PATH_VARIABLE});
     consider(&s, (struct variable_name){S3_PROVISION_TEXT}, (struct variable_name){S3_PROVISION_TEXT});
     consider(&s, (struct variable_name){FS_PROVISION_TEXT}, (struct variable_name){FS_PROVISION_TEXT});
     if (s.is_known)

@@ -9,6 +9,9 @@
 
 #include "conf/option.h"
 
+/* The dfs.key of a command, or "none" for a process that is to take no key from this machine. */
+#define KEY_PATH_VARIABLE "DFS_KEY_PATH"
+
 /* Sets the options that no other source has set; of a tool, only -security, -strictSecurity, -probeSocket and -dataCenter.
  * Warns of variables that name no option.  Returns 0, or -1 after a line for each invalid value. */
 int environment_read(struct config *c, enum command_id cmd);

@@ -98,8 +98,29 @@ int find_masters(struct config *c, enum command_id cmd)
     } else if (masters != NULL) {
         master_list_set_origin(masters, path != NULL ? path : "the environment");
     }
-    /* Not through the option, because the masters that a benchmark run has saved take precedence over these. */
     if (masters != NULL)
-        c->tool.server = c->files.masters = c->bench.server = c->mode.masters = masters;
+        set_default_masters(c, masters);
     return 0;
+}
+
+/* Not through the option, because the masters that a benchmark run has saved take precedence over these. */
+void set_default_masters(struct config *c, const char *masters)
+{
+    c->tool.server = c->files.masters = c->bench.server = c->mode.masters = masters;
+}
+
+bool are_masters_given(const struct config *c, enum command_id cmd)
+{
+    const char *variable = getenv(VARIABLE);
+
+    return c->given[masters_option(cmd) - option_table].value != NULL || (variable != NULL && variable[0] != '\0');
+}
+
+const char *masters_of_command(const struct config *c, enum command_id cmd)
+{
+    const struct option *o = masters_option(cmd);
+
+    if (o == NULL)
+        return NULL;
+    return c->given[o - option_table].value != NULL ? *(const char *const *)((const char *)c + o->offset) : c->tool.server;
 }

@@ -40,7 +40,7 @@ bool option_is_shown(const struct option *o, enum command_id cmd)
 
 bool option_is_secret(const struct option *o)
 {
-    return o->offset == offsetof(struct config, master.key);
+    return o->offset == offsetof(struct config, master.key) || o->offset == offsetof(struct config, common.join_token);
 }
 
 const char *option_value(const struct config *c, const struct option *o)
@@ -299,7 +299,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
         *(uint32_t *)at = d > 0 && d < 1 ? 1 : (uint32_t)(d + 0.5); /* 0 often means "off" */
         return NULL;
     case OPTION_TEXT:
-        *(const char **)at = option_is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
+        *(const char **)at = at == (void *)&c->master.key ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
         return *(const char **)at != NULL ? NULL : "out of memory";
     case OPTION_ADDRESSES:
         *(const char **)at = text;

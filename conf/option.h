@@ -109,6 +109,7 @@ enum command_id {
     CMD_PURGE,
     CMD_CLUSTER,
     CMD_OK_TO_STOP,
+    CMD_NODE_RM,
     CMD_BALANCE,
     CMD_DRAIN,
     CMD_DISK_DRAIN,
@@ -139,6 +140,9 @@ enum command_id {
     CMD_EXPORT,
     CMD_SHOW,
     CMD_CERT,
+    CMD_TOKEN,
+    CMD_KEY_STATUS,
+    CMD_KEY_ROTATE,
     CMD_KEY,
     CMD_SECRET,
     CMD_COUNT
@@ -162,11 +166,12 @@ typedef __uint128_t option_scope;
 #define IN_EC (IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE) | IN(EC_DISCARD) | IN(EC_ADOPT))
 #define IN_CODE (IN(COLLECTION_SET) | IN(EC_POLICY))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
+#define IN_MACHINES (IN(TOKEN) | IN(KEY_STATUS) | IN(KEY_ROTATE) | IN(NODE_RM))
 /* The administration commands that have -dryRun, and all of them. */
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
 #define IN_ADMIN \
-    (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(OK_TO_STOP) | IN(SCRUB) | IN(DISK_CLEAR))
+    (IN_CHANGES | IN_EC | IN_LISTS | IN_MACHINES | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(OK_TO_STOP) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS IN_RANGE(NBD_CREATE, NBD_KEY)
 #define IN_DISK_REPORTS                                                                                                            \

@@ -252,6 +252,8 @@ const struct option option_table[] = {
     {"strictSecurity", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS | IN_MODES | IN_ADMIN | IN(BACKUP) | IN_JOURNALS, OPTION_BOOL,
      COMMON(strict_security), 0, 0, 0, NULL, "false", NULL,
      "Treat warnings about the security settings as errors, and verify host names in gRPC certificates.", NULL},
+    {"join", NULL, IN_PROCESS, OPTION_TEXT, COMMON(join_token), 0, 0, 0, NULL, "", "token",
+     "Token from `dfs token new`, by which this machine gets the cluster's key. It is ignored once the machine has joined.", NULL},
     {"acceptWeakerSecurity", NULL, IN_DAEMONS, OPTION_BOOL, COMMON(accepts_weaker_security), 0, 0, 0, NULL, "false", NULL,
      "Start although the security settings lack a key or TLS that has protected the directories. Use it for one start only.", NULL},
     {"options", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS, OPTION_TEXT, COMMON(options_file), 0, 0, 0, NULL, "", "file",
@@ -296,6 +298,8 @@ const struct option option_table[] = {
      "Number of masters that must be reachable to bootstrap a new cluster. With 0, all peers must be, because an unreachable peer "
      "may already hold cluster state.",
      NULL},
+    {"generateKey", NULL, IN(MASTER), OPTION_BOOL, COMMON(generates_key), 0, 0, 0, NULL, "false", NULL,
+     "Generate the key of a new cluster, unless one is configured.", NULL},
     {"recover", NULL, IN(MASTER), OPTION_BOOL, MASTER(recover), 0, 0, 0, NULL, "false", NULL,
      "After a permanent loss of quorum, make this master a new Raft cluster that the others then join. Use it for one start of "
      "one master.",
@@ -1171,6 +1175,15 @@ const struct option option_table[] = {
     {"all", NULL, IN(PURGE), OPTION_BOOL, TOOL(purge_all), 0, 0, 0, NULL, "false", NULL, "Act on all volumes and disks.", NULL},
     {"dryRun", "dry,dry-run", IN_DRY_RUN, OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
      "Print what would be done, and change nothing.", NULL},
+    {"count", NULL, IN(TOKEN), OPTION_U32, TOOL(token_count), 0, 1, 65536, NULL, "1", "machines",
+     "Number of machines that may join with a new token.", NULL},
+    {"for", NULL, IN(TOKEN), OPTION_DURATION, TOOL(token_life_ms), 0, 0, 0, NULL, "1h", NULL, "Lifetime of a new token.", NULL},
+    {"all", NULL, IN(KEY_ROTATE), OPTION_BOOL, TOOL(rotates_all), 0, 0, 0, NULL, "false", NULL,
+     "After a theft: also remove every machine that is offline, which then needs a token.", NULL},
+    {"adopt", NULL, IN(KEY_ROTATE), OPTION_BOOL, TOOL(adopts_key), 0, 0, 0, NULL, "false", NULL,
+     "Replace the configured key with a generated one. Only the daemons that are running get it without a token.", NULL},
+    {"force", NULL, IN(NODE_RM), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Remove the machine although its volume server is not drained.", NULL},
     {"file", NULL, IN(KEY), OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "Path of the cluster key file.",
      NULL},
 

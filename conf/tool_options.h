@@ -91,6 +91,8 @@ struct tool_options {
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
     bool waits_for_balance;     /* also for the ec commands; separate from `wait`, whose default differs */
     int auto_balance;           /* enum auto_balance */
+    uint32_t token_count, token_life_ms; /* token new */
+    bool rotates_all, adopts_key;        /* key rotate */
     bool unpin;
     bool json, now, apply, cancel, wait, watch, dry_run;
 };

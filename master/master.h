@@ -18,6 +18,7 @@
 #include "master/inventory/inventory.h"
 #include "master/journals/journals.h"
 #include "master/lookup/lookup.h"
+#include "master/machines/machines.h"
 #include "master/master_server.h"
 #include "master/policy/policy.h"
 #include "master/sets/min_replicas_setting.h"
@@ -39,6 +40,7 @@ struct master_server {
     struct registration_queue registration_queue;
     struct admin_locks locks;
     struct planned_stops stops;
+    struct machines machines;
     struct emptied_volumes emptied;
     struct grower grower;
     struct controller *controller;

@@ -106,6 +106,7 @@ static void on_sweep(void *arg)
     node_reach_sweep(&m->heartbeats);
     admin_locks_sweep(&m->locks);
     planned_stops_sweep(&m->stops);
+    machines_sweep(&m->machines);
     membership_check_masters(&m->heartbeats);
     registry_sweep(&m->journals);
     root_watch_step(&m->journals);
@@ -393,6 +394,8 @@ static int start_parts(struct master_server *m)
     policies_init(&m->policies);
     inventory_init(&m->inventory);
     if (rc == 0)
+        rc = machines_init(&m->machines);
+    if (rc == 0)
         rc = follower_ids_init(&m->api);
     if (rc == 0)
         rc = empty_volumes_new(&m->assigner, &m->assigner.empty_volumes);
@@ -565,6 +568,7 @@ void master_server_free(struct master_server *m)
     topology_release(&m->topology);
     registry_release(&m->journals.registry);
     policies_release(&m->policies);
+    machines_release(&m->machines);
     sequencer_free(m->sequencer);
     raft_cluster_free(m->raft);
     relay_free(m->relay);

@@ -144,6 +144,12 @@ static void connect_base(struct master_server *m)
         .topology = &m->topology,
         .raft = m->raft,
     };
+    m->machines = (struct machines){
+        .loop = m->loop,
+        .self = &m->self,
+        .topology = &m->topology,
+        .raft = m->raft,
+    };
     m->emptied = (struct emptied_volumes){
         .loop = m->loop,
         .self = &m->self,
@@ -314,6 +320,7 @@ static void connect_reports(struct master_server *m)
         .registration_queue = &m->registration_queue,
         .locks = &m->locks,
         .stops = &m->stops,
+        .machines = &m->machines,
         .grower = &m->grower,
         .controller = m->controller,
         .leader_check = m->leader_check,
@@ -346,6 +353,7 @@ static void connect_api(struct master_server *m)
         .locations = &m->grower.plans.locations,
         .locks = &m->locks,
         .stops = &m->stops,
+        .machines = &m->machines,
         .emptied = &m->emptied,
         .grower = &m->grower,
         .controller = m->controller,

@@ -28,6 +28,13 @@ int keyring_set(const struct keyring *k)
     return 0;
 }
 
+void keyring_get(struct keyring *out)
+{
+    pthread_rwlock_rdlock(&lock);
+    *out = *ring;
+    pthread_rwlock_unlock(&lock);
+}
+
 uint32_t keyring_count(void)
 {
     return atomic_load(&key_count);

@@ -21,6 +21,8 @@ struct keyring {
 /* Replaces the keys with a copy of these, of which there is at least one.  The first call is on the main thread.
  * DFS_ENOMEM. */
 int keyring_set(const struct keyring *k);
+/* Copies the keys, of which there must be one.  The caller wipes *out. */
+void keyring_get(struct keyring *out);
 /* How many of these keys are in use.  There must be a key. */
 uint32_t keyring_count_shared(const struct keyring *k);
 /* The number of keys, which is 0 without a key file.  Costs one atomic load. */

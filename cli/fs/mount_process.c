@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cli/notify.h"
+#include "cli/machine/key_agent.h"
 #include "conf/security.h"
 #include "conf/security/security_watch.h"
 #include "needle/err.h"
@@ -58,7 +59,9 @@ int mount_process_start(struct mount_process *p, bool detaches)
     }
     if (rc == 0)
         rc = detaches ? system_log_start_thread(p->log_name) : log_start_thread();
-    return rc != 0 ? rc : security_watch_start();
+    if (rc == 0)
+        rc = security_watch_start();
+    return rc != 0 ? rc : key_agent_start();
 }
 
 static void on_signal(evutil_socket_t fd, short what, void *arg)

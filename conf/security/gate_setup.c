@@ -77,6 +77,8 @@ int gate_check_reload(struct security_settings *s)
 {
     const struct setting *key = key_source(&s->options);
 
+    if (keyring_is_generated()) /* a configured key then counts only at a start */
+        return is_set(key) ? read_keys(s, false) : 0;
     if (!is_set(key) && keyring_count() != 0)
         return security_settings_fail(s, "%s was removed: disabling the cluster key requires a restart", key->name);
     if (is_set(key) && keyring_count() == 0 && s->options.cluster_optional.number == 0)
@@ -109,8 +111,10 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
         };
         gate_configure(&at_start);
     }
-    keyring_set_optional(o->cluster_optional.number != 0);
     warn_of_change(&o->access_ui, at_start.ui);
     warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
+    if (keyring_is_generated())
+        return 0;
+    keyring_set_optional(o->cluster_optional.number != 0);
     return is_set(key_source(o)) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);
 }

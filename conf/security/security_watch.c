@@ -66,7 +66,7 @@ static bool renew_keys(struct watch *w, char why[KEY_FILE_WHY_MAX])
     memcpy(path, key_path, sizeof path);
     pthread_mutex_unlock(&lock);
     uint64_t etag = file_etag(0, path);
-    bool is_due = path[0] != '\0' && etag != w->key_taken && etag == w->key_seen;
+    bool is_due = path[0] != '\0' && !keyring_is_generated() && etag != w->key_taken && etag == w->key_seen;
 
     w->key_seen = etag;
     if (is_due && !take_keys(path, why))

@@ -23,6 +23,7 @@ struct master_api {
     struct locations *locations;
     struct admin_locks *locks;
     struct planned_stops *stops;
+    struct machines *machines;
     struct emptied_volumes *emptied;
     struct grower *grower;
     struct controller *controller;

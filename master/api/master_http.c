@@ -32,6 +32,7 @@
 #include "net/health/process_metrics.h"
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
+#include "net/keyring.h"
 #include "net/sys/process.h"
 #include "net/version.h"
 #include "net/wire_phrases.h"
@@ -514,6 +515,12 @@ static const struct master_route routes[] = {
     {"/col/rm", PERM_ADMIN, 0, BY_LEADER_ONCE, master_collection_remove},
     {"/submit", PERM_UPLOAD, ROUTE_CORS | ROUTE_SUBMIT, BY_LEADER_LONG, submit_run},
     {"/delete", PERM_DELETE, 0, BY_LEADER_ONCE, batch_delete},
+    {"/cluster/machine/join", PERM_PUBLIC, 0, BY_LEADER, master_machine_join},
+    {"/cluster/machine/key", PERM_PUBLIC, 0, BY_ANY, master_machine_grant},
+    {"/cluster/machine/report", PERM_CLIENT, 0, BY_LEADER, master_machine_report},
+    {"/cluster/token", PERM_ADMIN, 0, BY_LEADER, master_token},
+    {"/cluster/key", PERM_ADMIN, 0, BY_LEADER, master_key},
+    {"/node/rm", PERM_ADMIN, 0, BY_LEADER, master_node_remove},
     {"/collection/info", PERM_CLIENT, 0, BY_LEADER, run_collection_info},
     {"/cluster/status", PERM_PROBE, 0, BY_ANY, run_cluster_status},
     {"/cluster/health", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_cluster_health},
@@ -586,13 +593,22 @@ static void reply_options(struct http_req *r)
     http_reply_bytes(r, BYTES_NONE);
 }
 
+/* Whether the route needs an enforced key of either kind.  Those of the machines lead to the key, so no allowlist opens them. */
+static bool needs_key(const struct master_route *route)
+{
+    bool manages_keys = route->run == master_token || route->run == master_key || route->run == master_node_remove;
+
+    return route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report ||
+           route->run == master_machine_report || (manages_keys && !keyring_is_generated());
+}
+
 static bool admitted(struct http_req *r, const struct master_route *route)
 {
     struct master_api *api = r->server_arg;
     struct gate_request q = {
         .permission = route->permission,
         .port = r->server == api->http_admin ? PORT_ADMIN : PORT_MAIN,
-        .is_for_gateway = route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report,
+        .is_for_gateway = needs_key(route),
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 
@@ -624,7 +640,7 @@ static bool is_disabled(const struct http_req *r, const struct master_route *rou
 {
     const struct master_api *api = r->server_arg;
 
-    if (!api->self->options.disable_http || r->server == api->http_admin)
+    if (!api->self->options.disable_http || r->server == api->http_admin || (route != NULL && route->run == master_machine_report))
         return false;
     return route == NULL || route->run == run_metrics ||
            (route->permission != PERM_PUBLIC && route->permission != PERM_PROBE && route->permission != PERM_STATUS);

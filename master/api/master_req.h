@@ -32,6 +32,7 @@ struct master_req {
     struct job_waiter job_wait;
     struct volume_layout *grow_layout;
     struct submit *submit;
+    void (*reply)(struct master_req *q); /* of master_req_commit_machines() */
 };
 
 /* ---- master_req.c ---- */
@@ -87,6 +88,21 @@ void master_collection_remove(struct master_req *q);
 /* ---- stop_http.c ---- */
 /* /node/ok-to-stop, on the leader. */
 void master_ok_to_stop(struct master_req *q);
+
+/* ---- machines_http.c: the routes of master/machines/grant.h; only the second is served by any master ---- */
+void master_machine_join(struct master_req *q);
+void master_machine_grant(struct master_req *q);
+void master_machine_report(struct master_req *q);
+
+/* ---- keys_http.c ---- */
+/* /cluster/token, /cluster/key and /node/rm, on the leader. */
+void master_token(struct master_req *q);
+void master_key(struct master_req *q);
+void master_node_remove(struct master_req *q);
+/* Responds to a failure of machines_begin(), if rc is one.  Returns whether it is 0. */
+bool master_req_has_begun(struct master_req *q, int rc, const char *why);
+/* Commits the change of the machines, and then calls `reply`, or responds with the error. */
+void master_req_commit_machines(struct master_req *q, void (*reply)(struct master_req *q));
 
 /* ---- moves_http.c ---- */
 /* /disk/drain and /vol/move, on the leader. */

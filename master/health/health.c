@@ -17,6 +17,7 @@
 #include "master/health/journal_dir_health.h"
 #include "master/health/leader_traffic.h"
 #include "master/health/load_sources.h"
+#include "master/health/machine_health.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/offline_servers.h"
@@ -329,6 +330,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_journal_dirs(&e);
         check_plans(&e);
         check_mirrors(&e, &h->mirrors);
+        check_machines(&e);
         check_gateway_reports(&e, &h->gateways);
         check_rate_limits(&e, &h->load);
         check_weak_replication(&e);

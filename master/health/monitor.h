@@ -19,6 +19,7 @@ struct monitor {
     const struct registration_queue *registration_queue;
     struct admin_locks *locks;
     struct planned_stops *stops;
+    struct machines *machines;
     struct grower *grower;
     struct controller *controller;
     struct leader_check *leader_check;

@@ -113,7 +113,7 @@ static int prepare_only_voter(struct node *n, struct fsm *state, enum state_foun
     struct entry step[FEATURE_STEP_ENTRIES_MAX];
     int rc = 0;
 
-    if (state->feature_version == FEATURE_LATEST && !is_file_lost)
+    if (state->feature_version >= FEATURE_REQUIRED && !is_file_lost)
         return 0;
     /* An only voter never appends in a term from before its start. */
     raftlog_set_vote(&n->raftlog, n->raftlog.term + 1, n->raftlog.self_id);

@@ -132,6 +132,20 @@ void codec_text(struct codec *c, char *text, size_t cap)
     codec_require(c, strlen(text) == in.n);
 }
 
+void codec_array(struct codec *c, void *v, size_t n)
+{
+    if (!c->reads) {
+        codec_append(c, bytes_of(v, n));
+        return;
+    }
+    struct bytes in = take(c, n);
+
+    if (in.n != 0)
+        memcpy(v, in.p, n);
+    else
+        memset(v, 0, n);
+}
+
 void codec_bytes(struct codec *c, struct bytes *v)
 {
     uint32_t n = c->reads ? 0 : (uint32_t)v->n;

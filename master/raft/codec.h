@@ -40,6 +40,8 @@ void codec_u64(struct codec *c, uint64_t *v);
 void codec_count(struct codec *c, uint32_t *v, uint32_t max);
 /* A C string in a buffer of cap bytes. */
 void codec_text(struct codec *c, char *text, size_t cap);
+/* Exactly n bytes, without a length prefix. */
+void codec_array(struct codec *c, void *v, size_t n);
 /* When reading, *v points into the input. */
 void codec_bytes(struct codec *c, struct bytes *v);
 /* Makes a reader fail unless the condition holds. */

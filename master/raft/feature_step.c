@@ -4,7 +4,7 @@
 #include "net/previous_release.h"
 #include "net/sys/log.h"
 
-_Static_assert(FEATURE_LATEST == FEATURE_DISK_CLIENTS,
+_Static_assert(FEATURE_REQUIRED == FEATURE_DISK_CLIENTS,
                "the step waits for no master, so the previous release must support it: see Upgrades in DESIGN.md");
 
 uint32_t feature_step_entries(const struct fsm *state, struct entry out[FEATURE_STEP_ENTRIES_MAX])
@@ -17,8 +17,8 @@ uint32_t feature_step_entries(const struct fsm *state, struct entry out[FEATURE_
     /* Without sets a server's disks were never balanced, and an upgrade must not begin to move data. */
     if (has_volumes_without_sets && state->location_count > 1 && state->balance.mode == BALANCE_MODE_ON)
         out[count++] = ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET);
-    if (state->feature_version < FEATURE_LATEST)
-        out[count++] = (struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_LATEST};
+    if (state->feature_version < FEATURE_REQUIRED)
+        out[count++] = (struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_REQUIRED};
     return count;
 }
 
@@ -30,7 +30,7 @@ static const struct peer *find_master_left_behind(const struct node *n)
     PEERS_EACH (p, &n->peers) {
         if (!node_is_with(n, p))
             continue;
-        if (p->status.feature_version >= FEATURE_LATEST)
+        if (p->status.feature_version >= FEATURE_REQUIRED)
             return NULL;
         if (peer_status_is_too_old(&p->status))
             found = p;
@@ -48,13 +48,13 @@ static void propose(struct node *n)
     for (uint32_t i = 0; rc == 0 && i < count; i++)
         rc = consensus_propose(&n->consensus, &entries[i]);
     if (rc == 0 && count > 0)
-        log_info("the masters move to feature version %d", FEATURE_LATEST);
+        log_info("the masters move to feature version %d", FEATURE_REQUIRED);
     fsm_release(&state);
 }
 
 void feature_step_take(struct node *n)
 {
-    if (n->consensus.state.feature_version == FEATURE_LATEST)
+    if (n->consensus.state.feature_version >= FEATURE_REQUIRED)
         return;
     const struct peer *old = find_master_left_behind(n);
 

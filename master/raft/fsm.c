@@ -152,6 +152,9 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_REMOVE_DISK_KEY:
         codec_u64(c, &e->disk_key.id);
         break;
+    case ENTRY_MACHINES:
+        machines_change_code(c, &e->machines_change);
+        break;
     }
 }
 
@@ -182,7 +185,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_REMOVE_DISK_KEY || version != ENTRY_VERSION)
+    if (op > ENTRY_MACHINES || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -425,11 +428,26 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_REMOVE_DISK_KEY:
         disk_keys_remove(&a->disk_keys, e->disk_key.id);
         break;
+    case ENTRY_MACHINES:
+        a->feature_version = (uint32_t)max_u64(a->feature_version, FEATURE_MACHINES);
+        return a->brief ? 0 : fsm_machines_apply(&a->machines, &e->machines_change);
     }
     return 0;
 }
 
 /* ---- snapshots: the shortest sequence of entries that rebuilds the state ---- */
+
+static void encode_machines(const struct fsm_machines *machines, struct codec *out)
+{
+    struct codec records = {0};
+    const struct entry e = {.op = ENTRY_MACHINES, .machines_change = fsm_machines_as_change(machines, &records)};
+
+    if (records.rc != 0)
+        out->rc = records.rc;
+    else if (machines->revision != 0)
+        entry_encode(&e, out);
+    codec_release(&records);
+}
 
 static void encode_without_sets(const struct fsm *a, struct codec *out)
 {
@@ -454,6 +472,7 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
     for (uint32_t i = 0; i < a->disk_keys.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_ADD_DISK_KEY, .disk_key = a->disk_keys.all[i]}, out);
+    encode_machines(&a->machines, out);
 }
 
 static void encode_balance(const struct fsm_balance *b, struct codec *out)
@@ -577,5 +596,6 @@ void fsm_release(struct fsm *a)
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
     disk_keys_release(&a->disk_keys);
+    fsm_machines_release(&a->machines);
     *a = (struct fsm){0};
 }

@@ -19,6 +19,7 @@
 #include "master/raft/codec.h"
 #include "master/raft/fsm_balance.h"
 #include "master/raft/fsm_journals.h"
+#include "master/raft/fsm_machines.h"
 #include "master/raft/fsm_policies.h"
 #include "master/raft/fsm_replication.h"
 #include "master/raft/fsm_sets.h"
@@ -29,8 +30,8 @@
 #include "net/cluster/uuid.h"
 #include "net/http/cluster_key.h"
 
-/* What a master must support to take part.  A leader is always at the latest one (feature_step.h), and the others
- * remain so that the logs of earlier releases replay as they were written. */
+/* What a master must support to take part.  A leader is at least at FEATURE_REQUIRED (feature_step.h), and the earlier
+ * ones remain so that the logs of earlier releases replay as they were written. */
 enum feature_version {
     FEATURE_STATE_FILE,   /* one voter, which also kept its ids in the file `state` */
     FEATURE_MULTI_VOTER,  /* several voters */
@@ -43,7 +44,9 @@ enum feature_version {
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
     FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, the keys of disks, and snapshot plans */
-    FEATURE_LATEST = FEATURE_DISK_CLIENTS,
+    FEATURE_MACHINES,     /* a generated cluster key; the first ENTRY_MACHINES raises the log to it */
+    FEATURE_REQUIRED = FEATURE_DISK_CLIENTS,
+    FEATURE_LATEST = FEATURE_MACHINES,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -157,9 +160,10 @@ struct fsm {
     struct fsm_journals journals;
     struct fsm_policies policies;
     struct disk_keys disk_keys;
+    struct fsm_machines machines;
     struct fsm_balance balance;
     struct fsm_replication replication;
-    bool brief; /* stores no locations, plans, sets, shard sets, journals, policies or keys, which its owner does not need */
+    bool brief; /* stores no locations, plans, sets, shard sets, journals, policies, keys or machines */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
 };
@@ -185,6 +189,7 @@ enum entry_op {
     ENTRY_SUPERSEDE,        /* superseded: from FEATURE_SHARDS on; it never lowers the time */
     ENTRY_ADD_DISK_KEY,     /* disk_key: from FEATURE_DISK_CLIENTS on, as is the next */
     ENTRY_REMOVE_DISK_KEY,  /* disk_key.id */
+    ENTRY_MACHINES,         /* machines_change: only when all members support FEATURE_MACHINES */
 };
 
 /* These set and clear fsm.is_new.  They have the form that earlier releases have stored, which those without the flag
@@ -221,6 +226,7 @@ struct entry {
         struct policy_change policy_change;
         struct fsm_superseded superseded;
         struct disk_key disk_key;
+        struct machines_change machines_change;
     };
 };
 

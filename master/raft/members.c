@@ -24,6 +24,14 @@ const struct raft_member *member_named(const struct raft_view *v, const char *ad
     return NULL;
 }
 
+bool members_support(const struct raft_view *v, enum feature_version feature)
+{
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
+        if (m->feature_version < feature)
+            return false;
+    return v->member_count > 0;
+}
+
 bool member_leads(const struct raft_view *v, const struct raft_member *m)
 {
     return m->voter && strcmp(m->address, v->leader) == 0;

@@ -16,6 +16,9 @@ const struct raft_member *member_named(const struct raft_view *v, const char *ad
 /* Whether it is the leader that the view names. */
 bool member_leads(const struct raft_view *v, const struct raft_member *m);
 
+/* Whether every member is known to support that feature version. */
+bool members_support(const struct raft_view *v, enum feature_version feature);
+
 /* What is wrong with those ports of the member: a clause that can follow "because". */
 struct port_faults_text {
     char text[RAFT_TEXT_MAX];

@@ -71,7 +71,7 @@ bool node_runs(const struct node *n)
 
 bool node_leads(const struct node *n)
 {
-    return node_runs(n) && consensus_serves(&n->consensus) && n->consensus.state.feature_version == FEATURE_LATEST &&
+    return node_runs(n) && consensus_serves(&n->consensus) && n->consensus.state.feature_version >= FEATURE_REQUIRED &&
            !n->handing_over && !n->unannounced;
 }
 

@@ -56,7 +56,7 @@ static int make_dir(const char *path)
     return 0;
 }
 
-static int make_dirs(const char *dir)
+int state_dir_create(const char *dir)
 {
     size_t n = strlen(dir);
     int rc = 0;
@@ -80,7 +80,7 @@ int state_dir_open(struct state_dir *f, const char *dir)
 {
     char path[PATH_MAX];
     uint64_t lock_bytes = 0;
-    int rc = make_dirs(dir);
+    int rc = state_dir_create(dir);
 
     *f = (struct state_dir){.dir = dir, .lock_fd = -1, .log_fd = -1};
     if (rc != 0)

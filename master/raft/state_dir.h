@@ -31,6 +31,8 @@ struct state_dir_write {
     bool state;               /* STATE_TEXT_IN_LOG, which may replace ids that the log now has */
 };
 
+/* Creates a directory and those above it, if they are missing, so that they outlast a crash. */
+int state_dir_create(const char *dir);
 /* Creates the directory if it is missing, and locks it; `dir` is borrowed.  DFS_EBUSY: another master has it.  These three
  * functions log their failures.  Always call state_dir_close() afterwards. */
 int state_dir_open(struct state_dir *f, const char *dir);

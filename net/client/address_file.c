@@ -20,25 +20,32 @@ static const char *directory_in(const char *variable)
 }
 
 /* HOME does not count for root, because the mounts of fstab have it under sudo, but not when the host boots. */
-void address_file_path(const char *prefix, const char *given, char out[PATH_MAX])
+bool address_file_in_state_home(const char *name, char out[PATH_MAX])
 {
     const char *state_home = directory_in("XDG_STATE_HOME");
     const char *home = geteuid() != 0 ? directory_in("HOME") : NULL;
+
+    if (state_home != NULL)
+        snprintf(out, PATH_MAX, "%s/dfs/%s", state_home, name);
+    else if (home != NULL)
+        snprintf(out, PATH_MAX, "%s/.local/state/dfs/%s", home, name);
+    return state_home != NULL || home != NULL;
+}
+
+void address_file_path(const char *prefix, const char *given, char out[PATH_MAX])
+{
     unsigned char hash[crypto_hash_sha256_BYTES];
-    char name[2 * HASH_BYTES + 1];
+    char digits[2 * HASH_BYTES + 1], name[NAME_MAX];
 
     crypto_hash_sha256(hash, (const unsigned char *)given, strlen(given));
-    sodium_bin2hex(name, sizeof name, hash, HASH_BYTES);
-    if (state_home != NULL)
-        snprintf(out, PATH_MAX, "%s/dfs/addresses/%s-%s", state_home, prefix, name);
-    else if (home != NULL)
-        snprintf(out, PATH_MAX, "%s/.local/state/dfs/addresses/%s-%s", home, prefix, name);
-    else
-        snprintf(out, PATH_MAX, ADDRESS_DIR_OF_ROOT "/%s-%s", prefix, name);
+    sodium_bin2hex(digits, sizeof digits, hash, HASH_BYTES);
+    snprintf(name, sizeof name, "addresses/%s-%s", prefix, digits);
+    if (!address_file_in_state_home(name, out))
+        snprintf(out, PATH_MAX, ADDRESS_DIR_OF_ROOT "/%s-%s", prefix, digits);
 }
 
 /* Only the last error counts, because a directory above may exist and yet reject the attempt. */
-static int create_parents(const char *path)
+int address_file_create_parents(const char *path)
 {
     char parent[PATH_MAX];
     int rc = 0;
@@ -58,7 +65,7 @@ int address_file_replace(const char *path, struct bytes contents)
     if (contents.n == 0)
         return disk_unlink(path);
     snprintf(lock, sizeof lock, "%.*s/lock", (int)(strrchr(path, '/') - path), path);
-    int rc = create_parents(path);
+    int rc = address_file_create_parents(path);
 
     if (rc == 0)
         rc = disk_lock(lock, &fd);

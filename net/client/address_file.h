@@ -10,6 +10,10 @@
 
 #define ADDRESS_DIR_OF_ROOT "/var/lib/dfs-addresses"
 
+/* Writes the path of `name` in this user's state directory.  Returns false if there is none. */
+bool address_file_in_state_home(const char *name, char out[PATH_MAX]);
+/* Creates the directories above the file.  Blocks.  An error of net/sys/disk.h. */
+int address_file_create_parents(const char *path);
 /* Writes the path of the file for the addresses `given`.  Its name begins with `prefix`. */
 void address_file_path(const char *prefix, const char *given, char out[PATH_MAX]);
 /* Creates the file's directory, and replaces the file atomically.  Empty contents remove it.  Blocks.  DFS_EBUSY: another process

@@ -50,7 +50,7 @@ SERVER_ORDER = [*(f'volume/{part}' for part in (
     'encoding', 'repair', 'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
 # The directories of the master, in the same way.
 MASTER_ORDER = [*(f'master/{part}' for part in (
-    'topology', 'raft', 'restore', 'base', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
+    'topology', 'raft', 'restore', 'base', 'machines', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
     'repair', 'coding', 'adoption', 'admin', 'heartbeat', 'inventory', 'health', 'api')), 'master']
 # The only files of master/ that may name struct master_server.
 MASTER_OWNERS = {f'master/{name}' for name in ('master.h', 'master_server.h', 'master_server.c', 'wiring.c', 'leadership.c')}
@@ -312,6 +312,9 @@ DOORS = {
     'cli/config_check.c': (['stat'], 'whether the folders are there'),
     'cli/probe.c': (['socket', 'setsockopt', 'connect', 'send', 'recv', 'close', 'unlink'], 'the Unix socket of `dfs probe`'),
     'cli/reload_socket.c': (['accept4', 'getsockopt', 'connect', 'send', 'recv', 'close'], 'the Unix socket of `dfs config check`'),
+    'cli/machine/key_socket.c': (['accept4', 'getsockopt', 'connect', 'send', 'recv', 'close', 'realpath'],
+                                 'the Unix socket that tells the path of dfs.key'),
+    'master/machines/dfs_key.c': (['fchmod'], 'the group that may read dfs.key'),
     'cli/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'lstat', 'stat'], 'security.toml and master.toml'),

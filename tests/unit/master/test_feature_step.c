@@ -19,7 +19,7 @@ static void only_disks_that_were_never_balanced_lose_the_setting(void **state)
         uint32_t feature_version, max_volume_id, locations, entries;
     } rows[] = {
         {FEATURE_STATE_FILE, 0, 2, 1},  {FEATURE_STATE_FILE, 5, 1, 2}, {FEATURE_STATE_FILE, 5, 2, 3},
-        {FEATURE_MULTI_VOTER, 5, 2, 3}, {FEATURE_SETS, 5, 2, 1},       {FEATURE_LATEST, 5, 2, 0},
+        {FEATURE_MULTI_VOTER, 5, 2, 3}, {FEATURE_SETS, 5, 2, 1},       {FEATURE_REQUIRED, 5, 2, 0},
     };
 
     (void)state;
@@ -72,15 +72,15 @@ static void it_halts_only_beside_a_running_master_that_cannot_follow(void **stat
     const struct other_master old = {TOO_OLD, FEATURE_SETS, OWN_CLUSTER, true};
     const struct other_master stopped = {TOO_OLD, FEATURE_SETS, OWN_CLUSTER, false};
     const struct other_master foreign = {TOO_OLD, FEATURE_SETS, OWN_CLUSTER + 1, true};
-    const struct other_master previous = {FEATURE_LATEST, FEATURE_SETS, OWN_CLUSTER, true};
-    const struct other_master ahead = {FEATURE_LATEST, FEATURE_LATEST, OWN_CLUSTER, true};
+    const struct other_master previous = {FEATURE_REQUIRED, FEATURE_SETS, OWN_CLUSTER, true};
+    const struct other_master ahead = {FEATURE_REQUIRED, FEATURE_REQUIRED, OWN_CLUSTER, true};
 
     (void)state;
     assert_true(halts_beside(FEATURE_SETS, (struct other_master[]){old, previous}));
     assert_false(halts_beside(FEATURE_SETS, (struct other_master[]){stopped, previous}));
     assert_false(halts_beside(FEATURE_SETS, (struct other_master[]){foreign, previous}));
     assert_false(halts_beside(FEATURE_SETS, (struct other_master[]){old, ahead}));
-    assert_false(halts_beside(FEATURE_LATEST, (struct other_master[]){old, old}));
+    assert_false(halts_beside(FEATURE_REQUIRED, (struct other_master[]){old, old}));
 }
 
 int main(void)

@@ -1,0 +1,302 @@
+/* In each period the agent compares its file, reports, and fetches a grant if the leader has another generation or is silent. */
+#include "cli/machine/key_agent.h"
+
+#include <inttypes.h>
+#include <libgen.h>
+#include <sodium.h>
+#include <stdatomic.h>
+#include <stdio.h>
+
+#include "cli/machine/key_client.h"
+#include "cli/machine/key_socket.h"
+#include "master/machines/machines.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/client/master_client.h"
+#include "net/client/sync_client.h"
+#include "net/marker_files.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "net/sys/thread.h"
+#include "net/text/ascii.h"
+#include "net/text/text_buffer.h"
+
+#define CALL_MS 2000u
+
+/* Its memory is excluded from core dumps. */
+struct agent {
+    uint32_t id;
+    struct dfs_key own, other;
+    bool has_key_pair;
+    uint64_t confirmed; /* the generation that it reports */
+    uint64_t report_ms; /* of the next report, while it has no key pair */
+    char trouble[JOIN_WHY_MAX], logged[JOIN_WHY_MAX];
+    struct grant grant;
+    struct sync_client *client;
+    struct master_call call;
+    struct sync_wait outcome;
+    int status;
+    struct bytes body;
+    char response[sizeof(uint64_t) + GRANT_BYTES_MAX];
+};
+
+static struct key_agent_options options;
+static _Atomic uint64_t removed_s;
+
+bool key_agent_may_use(const struct shared_secrets *s)
+{
+    char id[KEYRING_ID_TEXT];
+
+    return keyring_count() == 0 || keyring_is_generated() || strcmp(s->adopted, keyring_id(0, id)) == 0;
+}
+
+bool key_agent_copy_local(const char *masters, struct dfs_key *out)
+{
+    char path[PATH_MAX];
+
+    if (!key_socket_find(masters, false, out, path))
+        return false;
+    log_info("taking the cluster key from '%s', which belongs to another daemon on this machine", path);
+    out->role = MACHINE_STORAGE;
+    return true;
+}
+
+/* ---- the file ---- */
+
+static void store(struct agent *a)
+{
+    int rc = options.writes_file ? dfs_key_write(dfs_key_path(), &a->own) : 0;
+
+    if (rc == 0 || !options.is_daemon)
+        a->confirmed = a->own.shared.generation;
+    else
+        snprintf(a->trouble, sizeof a->trouble, "cannot write '%.500s': %s", dfs_key_path(), dfs_err_text(rc));
+}
+
+/* A daemon with a full disk must still be able to follow the cluster, so the keys are used before they are stored. */
+static void take_other(struct agent *a, bool is_stored)
+{
+    char id[KEYRING_ID_TEXT];
+
+    if (!key_agent_may_use(&a->other.shared) && a->other.removed_s == 0)
+        return;
+    bool is_new = a->other.shared.keys.count != 0 &&
+                  sodium_memcmp(a->own.shared.keys.keys[0], a->other.shared.keys.keys[0], KEYRING_KEY_BYTES) != 0;
+
+    if (dfs_key_use(&a->other) != 0)
+        return;
+    a->own = a->other;
+    a->has_key_pair = true;
+    if (is_new && options.is_daemon)
+        log_info("this process now uses the cluster key %s", keyring_id(0, id));
+    if (is_stored)
+        a->confirmed = a->own.shared.generation;
+    else
+        store(a);
+    atomic_store(&removed_s, a->own.removed_s);
+}
+
+/* An empty mount point must not get the file. */
+static bool is_dir_in_use(void)
+{
+    static const char *const markers[] = {MARKER_FILE_NAMES};
+    char copy[PATH_MAX], marker[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", dfs_key_path());
+    const char *dir = dirname(copy);
+
+    for (size_t i = 0; i < ARRAY_LEN(markers); i++) {
+        snprintf(marker, sizeof marker, "%s/%s", dir, markers[i]);
+        if (disk_stat(marker, &(struct stat){0}) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Another process may have written a later generation.  A daemon restores a file that is lost, damaged or old. */
+static void compare_file(struct agent *a)
+{
+    int rc = dfs_key_read(dfs_key_path(), &a->other);
+
+    if (rc == 0 && a->other.shared.generation > a->own.shared.generation)
+        take_other(a, true);
+    else if (rc == 0 && a->other.shared.generation == a->own.shared.generation)
+        a->confirmed = a->own.shared.generation;
+    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_dir_in_use()))
+        store(a);
+}
+
+/* ---- reports ---- */
+
+static void put_field(struct text_buffer *form, const char *name, const char *value)
+{
+    char escape[3];
+
+    text_printf(form, "&%s=", name);
+    for (; *value != '\0'; value++) {
+        ascii_put_percent(escape, *value);
+        text_append(form, ascii_is_alnum(*value) ? bytes_of(value, 1) : bytes_of(escape, sizeof escape));
+    }
+}
+
+static void on_response(struct master_call *c, int rc, int status, struct bytes body)
+{
+    struct agent *a = CONTAINER_OF(c, struct agent, call);
+
+    a->status = rc == 0 ? status : 0;
+    a->body = body;
+    sync_finish(&a->outcome, rc);
+}
+
+/* Sets a->status, which is 0 without a response, and a->body.  Only a machine that knows no master takes a grant from here. */
+static void report(struct agent *a)
+{
+    char error[SYNC_ERROR_MAX], machine[2 * MACHINE_KEY_BYTES + 1];
+    struct text_buffer form = {0};
+
+    a->status = 0;
+    if (a->client == NULL && sync_client_new(options.masters, CALL_MS, false, &a->client, error) != 0)
+        return;
+    text_printf(&form, "process=%" PRIu32 "&generation=%" PRIu64 "&grant=%d", a->id, a->confirmed, a->own.shared.master_count == 0);
+    if (a->has_key_pair)
+        put_field(&form, "machine", sodium_bin2hex(machine, sizeof machine, a->own.public_key, MACHINE_KEY_BYTES));
+    put_field(&form, "name", options.name);
+    put_field(&form, "master", options.own_master);
+    put_field(&form, "trouble", a->logged);
+    a->outcome = (struct sync_wait){0};
+    a->call = (struct master_call){.path = ROUTE_OF_REPORT,
+                                   .form = bytes_of(form.data, form.len),
+                                   .response = a->response,
+                                   .response_cap = sizeof a->response,
+                                   .is_urgent = true,
+                                   .done = on_response};
+    if (!form.failed)
+        sync_await(a->client, &a->outcome, master_call_start(sync_client_objects(a->client)->masters, &a->call));
+    text_release(&form);
+}
+
+/* ---- a period ---- */
+
+static bool has_generation(const struct agent *a)
+{
+    return a->status == 200 && a->body.n >= sizeof(uint64_t);
+}
+
+/* The key pair is on disk before it is sent. */
+static void ask_to_be_listed(struct agent *a)
+{
+    if (options.copies_local_file && keyring_count() == 0 && key_agent_copy_local(options.masters, &a->other)) {
+        take_other(a, false);
+        return;
+    }
+    if (clock_mono_ms() < a->report_ms)
+        return;
+    report(a);
+    a->report_ms = clock_mono_ms() + (has_generation(a) ? 0 : REPORT_UNLISTED_PERIOD_MS - REPORT_PERIOD_MS);
+    if (!has_generation(a))
+        return;
+    dfs_key_init(&a->own, options.own_master[0] != '\0' ? MACHINE_MASTER : MACHINE_STORAGE);
+    store(a);
+    a->has_key_pair = a->trouble[0] == '\0' && dfs_key_use(&a->own) == 0;
+}
+
+static void take_first_grant(struct agent *a)
+{
+    const size_t head = sizeof(uint64_t);
+
+    if (!has_generation(a) || grant_unseal(bytes_of(a->body.p + head, a->body.n - head), &a->own, &a->grant) != 0)
+        return;
+    a->other = a->own;
+    grant_apply(&a->grant, &a->other);
+    take_other(a, false);
+}
+
+static void fetch(struct agent *a)
+{
+    char why[JOIN_WHY_MAX];
+
+    a->other = a->own;
+    int rc = machine_fetch(&(struct fetch_request){.masters = options.masters}, &a->other, why);
+
+    if (rc == 0)
+        take_other(a, false);
+    else if (rc == DFS_ECORRUPT || (rc == DFS_EDENIED && a->status != 200 && a->status != 204 && a->status != 503))
+        memcpy(a->trouble, why, sizeof why);
+}
+
+static void follow(struct agent *a)
+{
+    uint64_t generation = a->own.shared.generation;
+
+    report(a);
+    if (a->own.shared.master_count == 0)
+        take_first_grant(a);
+    else if (!has_generation(a) || be64_get(a->body.p) != generation)
+        fetch(a);
+    if (a->own.shared.generation != generation) /* the leader need not wait for the next period */
+        report(a);
+    compare_file(a);
+}
+
+static void *run(void *arg)
+{
+    struct agent *a = arg;
+
+    pthread_setname_np(pthread_self(), "dfs-key-agent");
+    a->id = rand_u32();
+    a->report_ms = clock_mono_ms() + REPORT_UNLISTED_PERIOD_MS - REPORT_PERIOD_MS;
+    if (options.is_daemon && a->own.shared.generation != 0)
+        compare_file(a);
+    while (atomic_load(&removed_s) == 0) {
+        if (a->client != NULL)
+            sync_wait_for(a->client, &(struct sync_wait){0}, REPORT_PERIOD_MS);
+        else
+            clock_sleep_ms(REPORT_PERIOD_MS);
+        a->trouble[0] = '\0';
+        a->has_key_pair = dfs_key_current(&a->own);
+        if (a->has_key_pair)
+            follow(a);
+        else
+            ask_to_be_listed(a);
+        if (a->trouble[0] != '\0' && strcmp(a->trouble, a->logged) != 0)
+            log_error("%s", a->trouble);
+        memcpy(a->logged, a->trouble, sizeof a->logged);
+    }
+    sync_client_free(a->client);
+    sodium_free(a);
+    return NULL;
+}
+
+void key_agent_configure(const struct key_agent_options *o)
+{
+    options = *o;
+}
+
+int key_agent_start(void)
+{
+    pthread_t thread;
+
+    if (options.name[0] == '\0')
+        return 0;
+    struct agent *a = sodium_malloc(sizeof *a);
+
+    if (a == NULL)
+        return DFS_ENOTHREAD;
+    memset(a, 0, sizeof *a);
+    dfs_key_current(&a->own);
+    a->confirmed = options.is_daemon ? 0 : a->own.shared.generation;
+    int rc = thread_start(&thread, run, a);
+
+    if (rc == 0)
+        pthread_detach(thread);
+    else
+        sodium_free(a);
+    return rc;
+}
+
+uint64_t key_agent_removed_s(void)
+{
+    return atomic_load(&removed_s);
+}

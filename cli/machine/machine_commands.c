@@ -1,0 +1,212 @@
+/* Sends the commands to the leader, and prints its responses. */
+#include "cli/machine/machine_commands.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+
+#include "cli/admin/admin_call.h"
+#include "cli/admin/tool_run.h"
+#include "conf/option.h"
+#include "master/machines/token.h"
+#include "net/health/advice.h"
+#include "net/sys/clock.h"
+#include "net/text/reporter.h"
+
+#define ID_TEXT sizeof "5be10a77"
+#define POLL_MS 250u
+
+/* ---- tokens ---- */
+
+/* Standard output gets only the token, so that a script can take it. */
+static int print_token(const struct admin *a, json_t *response)
+{
+    if (response == NULL || a->options->json)
+        return admin_print(a, response);
+    const char *story = json_string_value(json_array_get(json_object_get(response, "Story"), 0));
+
+    fprintf(stderr, "%s Give it to `dfs join`, or to a daemon as -join.\n", story != NULL ? story : "");
+    puts(survey_text(response, "Token"));
+    json_decref(response);
+    return 0;
+}
+
+int tool_token(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/cluster/token");
+    const char *verb = argc > 0 ? argv[0] : "";
+    bool creates = command_is_verb(verb, "new") && argc <= 2;
+    struct join_token token;
+    char id[ID_TEXT];
+    struct admin a;
+
+    if (creates) {
+        admin_target_text(&target, "action", "new");
+        admin_target_text(&target, "role", argc == 2 ? argv[1] : NULL);
+        admin_target_number(&target, "count", o->token_count);
+        admin_target_number(&target, "seconds", ((uint64_t)o->token_life_ms + 999) / 1000);
+    } else if (command_is_verb(verb, "ls") && argc == 1) {
+        admin_target_text(&target, "action", "ls");
+    } else if (command_is_verb(verb, "rm") && argc == 2) {
+        if (join_token_parse(argv[1], &token) == 0)
+            snprintf(id, sizeof id, "%08" PRIx32, token.id);
+        else
+            snprintf(id, sizeof id, "%s", strlen(argv[1]) < sizeof id ? argv[1] : "");
+        admin_target_text(&target, "action", "rm");
+        admin_target_text(&target, "id", id);
+    } else {
+        return tool_usage("token", "expected new [ROLE], ls, or rm ID");
+    }
+    int status = admin_open(&a, "token", o);
+
+    if (status != 0)
+        return status;
+    status = (creates ? print_token : admin_print)(&a, admin_post(&a, &target));
+    admin_close(&a);
+    return status;
+}
+
+/* ---- the key ---- */
+
+static void print_machine(const json_t *m)
+{
+    uint64_t joined_s = survey_number(m, "JoinedAt"), removed_s = survey_number(m, "RemovedAt");
+    const char *state = json_is_true(json_object_get(m, "Running")) ? "running" : "offline";
+    char line[1024];
+    int n = snprintf(line, sizeof line, "%-8.8s  %-7.7s  %-7s  %-23s  %.300s", survey_text(m, "Id"), survey_text(m, "Role"),
+                     removed_s != 0 ? "removed" : state,
+                     removed_s + joined_s != 0 ? phrase_time(removed_s != 0 ? removed_s : joined_s).text : "founder",
+                     survey_text(m, "Name"));
+
+    advice_print(stdout, line, (size_t)n);
+    putchar('\n');
+}
+
+static int print_status(const struct admin *a, json_t *response)
+{
+    const json_t *machines = json_object_get(response, "Machines");
+    bool has_offline = false;
+
+    if (response == NULL || a->options->json)
+        return admin_print(a, response);
+    printf("%-8s  %-7s  %-7s  %-23s  %s\n", "ID", "ROLE", "STATE", "JOINED OR REMOVED", "NAME");
+    for (size_t i = 0; i < json_array_size(machines); i++) {
+        const json_t *m = json_array_get(machines, i);
+
+        print_machine(m);
+        has_offline |= !json_is_true(json_object_get(m, "Running")) && survey_number(m, "RemovedAt") == 0;
+    }
+    if (has_offline)
+        puts("A machine that is offline gets the key when it returns.");
+    return admin_print(a, response);
+}
+
+static struct admin_target status_target(bool with_machines)
+{
+    struct admin_target target = admin_target("/cluster/key");
+
+    admin_target_text(&target, "action", "status");
+    admin_target_flag(&target, "machines", with_machines);
+    return target;
+}
+
+int tool_key_status(const struct tool_options *o, int argc, char **argv)
+{
+    const struct admin_target target = status_target(true);
+    struct admin a;
+    int status = admin_open(&a, "key status", o);
+
+    (void)argc, (void)argv;
+    if (status != 0)
+        return status;
+    status = print_status(&a, admin_post(&a, &target));
+    admin_close(&a);
+    return status;
+}
+
+/* "" without a dfs.key. */
+static void own_id(char out[ID_TEXT])
+{
+    struct dfs_key k;
+
+    out[0] = '\0';
+    if (dfs_key_current(&k))
+        snprintf(out, ID_TEXT, "%08" PRIx32, machine_id(k.public_key));
+    sodium_memzero(&k, sizeof k);
+}
+
+static bool is_removed(const json_t *response, const char *id)
+{
+    const json_t *machines = json_object_get(response, "Machines");
+
+    for (size_t i = 0; i < json_array_size(machines); i++)
+        if (strcmp(survey_text(json_array_get(machines, i), "Id"), id) == 0)
+            return survey_number(json_array_get(machines, i), "RemovedAt") != 0;
+    return false;
+}
+
+/* Prints each new state, and returns whether the rotation has ended. */
+static bool follow(struct admin *a)
+{
+    const struct admin_target target = status_target(false);
+    json_t *response, *printed = NULL;
+
+    while ((response = admin_post(a, &target)) != NULL && admin_judge_done(response) != ADMIN_DONE) {
+        const char *step = json_string_value(json_array_get(json_object_get(response, "Story"), 0));
+
+        if (printed == NULL || survey_number(printed, "Generation") != survey_number(response, "Generation"))
+            tool_say(a->options, "%s\n", step != NULL ? step : "");
+        json_decref(printed);
+        printed = response;
+        clock_sleep_ms(POLL_MS);
+    }
+    json_decref(printed);
+    json_decref(response);
+    return response != NULL;
+}
+
+/* A machine that removes itself loses the key on the way, and so cannot see the end. */
+static int change_key(const char *tool, const struct tool_options *o, struct admin_target *target)
+{
+    const struct admin_target final = status_target(true);
+    char id[ID_TEXT];
+    struct admin a;
+    int status = admin_open(&a, tool, o);
+
+    if (status != 0)
+        return status;
+    own_id(id);
+    admin_target_text(target, "caller", id);
+    admin_target_flag(target, "machines", true);
+    json_t *response = admin_post(&a, target);
+
+    if (response != NULL && !is_removed(response, id)) {
+        json_decref(response);
+        response = follow(&a) ? admin_post(&a, &final) : NULL;
+    }
+    status = print_status(&a, response);
+    admin_close(&a);
+    return status;
+}
+
+int tool_key_rotate(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/cluster/key");
+
+    (void)argc, (void)argv;
+    admin_target_text(&target, "action", "rotate");
+    admin_target_flag(&target, "all", o->rotates_all);
+    admin_target_flag(&target, "adopt", o->adopts_key);
+    return change_key("key rotate", o, &target);
+}
+
+int tool_node_rm(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/node/rm");
+
+    if (argc != 1)
+        return tool_usage("node rm", "expected one machine: its host, the address of one of its daemons, or its id");
+    admin_target_text(&target, "node", argv[0]);
+    admin_target_flag(&target, "force", o->force);
+    return change_key("node rm", o, &target);
+}

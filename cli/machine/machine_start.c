@@ -1,0 +1,375 @@
+/* Chooses the path of dfs.key, and decides what a process does if the file is missing, damaged or outdated. */
+#include "cli/machine/machine_start.h"
+
+#include <signal.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cli/machine/key_agent.h"
+#include "cli/machine/key_client.h"
+#include "conf/config_error.h"
+#include "conf/environment.h"
+#include "conf/find_masters.h"
+#include "master/machines/machines.h"
+#include "master/raft/state_dir.h"
+#include "needle/err.h"
+#include "net/address_forms.h"
+#include "net/client/address_file.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk.h"
+#include "net/sys/log.h"
+
+#define JOIN_PATIENCE_MS 10000u
+#define RETRY_MS         250u
+#define REMOVED_TEXT \
+    "this machine was removed from the cluster at %s. To return, it needs a new token (`dfs token new`). Its disks still hold data"
+
+static struct key_agent_options agent;
+
+static const char *path_variable(void)
+{
+    const char *value = getenv(KEY_PATH_VARIABLE);
+
+    return value != NULL ? value : "";
+}
+
+static bool exists(const char *path)
+{
+    return disk_stat(path, &(struct stat){0}) == 0;
+}
+
+/* Only a later generation changes *k, so a failure leaves the process with what it has. */
+static void catch_up(struct dfs_key *k)
+{
+    char why[JOIN_WHY_MAX];
+
+    if (k->removed_s == 0 && k->shared.master_count != 0 &&
+        machine_fetch(&(struct fetch_request){agent.masters, true}, k, why) == 0)
+        dfs_key_write(dfs_key_path(), k); /* the agent of a daemon repeats it */
+}
+
+static void name_by_host(void)
+{
+    if (gethostname(agent.name, sizeof agent.name - 1) != 0 || agent.name[0] == '\0')
+        snprintf(agent.name, sizeof agent.name, "localhost");
+}
+
+/* ---- commands ---- */
+
+void machine_default_path(char out[PATH_MAX])
+{
+    if (path_variable()[0] != '\0')
+        snprintf(out, PATH_MAX, "%s", path_variable());
+    else if (geteuid() == 0 || !address_file_in_state_home(DFS_KEY_NAME, out))
+        snprintf(out, PATH_MAX, SERVICE_STATE "/" DFS_KEY_NAME);
+}
+
+/* A user may be unable to read the service's file, and then has no key. */
+static int read_for_command(const char *masters, struct dfs_key *k, char path[PATH_MAX])
+{
+    agent.writes_file = true;
+    machine_default_path(path);
+    if (path_variable()[0] != '\0')
+        return dfs_key_read(path, k);
+    if (key_socket_find(masters, !exists(path), k, path)) {
+        agent.writes_file = false;
+        return 0;
+    }
+    machine_default_path(path);
+    if (!exists(path))
+        snprintf(path, PATH_MAX, SERVICE_STATE "/" DFS_KEY_NAME);
+    int rc = dfs_key_read(path, k);
+
+    return rc == DFS_ECORRUPT || rc == DFS_EVERSION || rc == 0 ? rc : DFS_ENOTFOUND;
+}
+
+/* The settings of a node without a master may name none. */
+static int default_to_known_masters(struct config *c, enum command_id cmd, const struct dfs_key *k)
+{
+    char list[MACHINE_MASTERS_TEXT_MAX];
+    struct addr first;
+
+    if (are_masters_given(c, cmd) || k->shared.master_count == 0 ||
+        (k->role == MACHINE_MASTER && strcmp(masters_of_command(c, cmd), DEFAULT_MASTER_ADDRESS) != 0) ||
+        addr_parse(bytes_str(k->shared.masters[0].address), &first) != 0 || addr_text_is_loopback(first.host))
+        return 0;
+    shared_secrets_list_masters(&k->shared, list);
+    const char *kept = config_keep(c, list, strlen(list));
+
+    if (kept == NULL)
+        return config_error(NULL, NULL, "out of memory");
+    set_default_masters(c, kept);
+    master_list_set_origin(kept, dfs_key_path());
+    return 0;
+}
+
+static int start_command(struct config *c, enum command_id cmd, struct dfs_key *k)
+{
+    const char *name = command_table[cmd].name;
+    char path[PATH_MAX];
+    int rc = read_for_command(masters_of_command(c, cmd), k, path);
+
+    if (rc != 0 && keyring_count() == 0 && (rc != DFS_ENOTFOUND || path_variable()[0] != '\0'))
+        return config_error(name, NULL, "cannot read '%s': %s", path, dfs_err_text(rc));
+    if (rc != 0 || !key_agent_may_use(&k->shared) || (k->shared.keys.count == 0 && k->removed_s == 0))
+        return 0;
+    dfs_key_set_path(path);
+    if (default_to_known_masters(c, cmd, k) != 0)
+        return -1;
+    snprintf(agent.masters, sizeof agent.masters, "%s", masters_of_command(c, cmd));
+    if (agent.writes_file)
+        catch_up(k);
+    if (k->removed_s != 0)
+        return config_error(name, path, REMOVED_TEXT, phrase_time(k->removed_s).text);
+    name_by_host();
+    key_agent_configure(&agent);
+    return dfs_key_use(k) == 0 ? 0 : config_error(name, NULL, "out of memory");
+}
+
+int machine_start_command(struct config *c, enum command_id cmd)
+{
+    struct dfs_key k;
+
+    if (masters_of_command(c, cmd) == NULL || strcmp(path_variable(), "none") == 0 || sodium_init() < 0)
+        return 0;
+    int rc = start_command(c, cmd, &k);
+
+    sodium_memzero(&k, sizeof k);
+    return rc;
+}
+
+/* ---- the start of a daemon ---- */
+
+/* Returns whether the file exists there.  The first directory is the place for a new one. */
+static bool consider_dir(const char *dir)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/" DFS_KEY_NAME, dir);
+    bool is_there = exists(path);
+
+    if (is_there || dfs_key_path()[0] == '\0')
+        dfs_key_set_path(path);
+    return is_there;
+}
+
+static void choose_path(const struct found_dirs *dirs)
+{
+    const struct config *c = &dirs->config;
+    const struct discovery *d = dirs->discovery;
+
+    if (found_dirs_can_run(dirs, CMD_MASTER) && consider_dir(c->master.dir))
+        return;
+    for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++)
+        if ((w->role == ROLE_OF_DATA || w->role == ROLE_OF_GATEWAY) && !wanted_dir_is_missing(w) && consider_dir(w->path))
+            return;
+    if (c->common.service)
+        consider_dir(SERVICE_STATE);
+}
+
+static void describe_daemon(const struct found_dirs *dirs)
+{
+    const struct config *c = &dirs->config;
+    bool has_master = found_dirs_of(dirs, CMD_MASTER) != NULL;
+    bool has_volume = c->cmd == CMD_VOLUME || (c->cmd == CMD_SERVER && c->common.run_volume);
+    const char *masters = command_is_gateway(c->cmd) ? config_gateway(c, c->cmd)->masters : c->volume.masters;
+
+    agent.is_daemon = agent.writes_file = true;
+    agent.copies_local_file = !has_master && strcmp(path_variable(), "none") != 0;
+    if (has_master)
+        addr_join(bytes_str(c->master.ip), c->master.port, agent.own_master);
+    snprintf(agent.masters, sizeof agent.masters, "%s", c->cmd == CMD_MASTER ? agent.own_master : masters);
+    if (has_volume || has_master)
+        addr_join(bytes_str(c->common.ip), has_volume ? c->volume.port : c->master.port, agent.name);
+    else if (c->cmd != CMD_NBD)
+        addr_join(bytes_str(c->common.ip), c->cmd == CMD_S3 ? c->s3.peer_port : c->fs.peer_port, agent.name);
+    else
+        name_by_host();
+}
+
+/* Signals are blocked until the main loop runs. */
+static bool is_told_to_stop(void)
+{
+    sigset_t pending;
+
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}
+
+static void wait_or_exit(const char *what, const char *why)
+{
+    static struct log_gate rate;
+    uint64_t skipped;
+
+    if (is_told_to_stop())
+        exit(0);
+    if (log_every(&rate, JOIN_PATIENCE_MS, &skipped))
+        log_warning("waiting to %s: %s", what, why);
+    clock_sleep_ms(RETRY_MS);
+}
+
+/* A token is left over if the machine has joined by it, or has a key and is rejected.  Any other one may follow a recovery. */
+static bool join(const struct config *c, struct dfs_key *k)
+{
+    const struct join_request r = {c->common.join_token, dfs_key_path(), agent.name, agent.own_master[0] != '\0', 0};
+    bool has_key = k->shared.keys.count != 0;
+    char why[JOIN_WHY_MAX], id[KEYRING_ID_TEXT];
+    struct join_token token;
+    int rc;
+
+    if ((has_key || k->removed_s != 0) && join_token_parse(r.token, &token) == 0 && token.id == k->token_id)
+        return true;
+    while ((rc = machine_join(&r, k, why)) == DFS_EUNAVAILABLE && !has_key)
+        wait_or_exit("join the cluster", why);
+    if (rc == 0)
+        log_info("joined the cluster as %s; its key is %s", machine_role_name(k->role), keyring_id_of(k->shared.keys.keys[0], id));
+    else if (has_key)
+        log_info("-join is ignored, because this machine has a key: %s", why);
+    else
+        log_error("cannot join the cluster: %s", why);
+    return rc == 0 || (has_key && dfs_key_read(dfs_key_path(), k) == 0);
+}
+
+static bool store_first(const char *dir, const struct dfs_key *k)
+{
+    int rc = dir != NULL ? state_dir_create(dir) : address_file_create_parents(dfs_key_path());
+
+    if (rc == 0)
+        rc = dfs_key_write(dfs_key_path(), k);
+    if (rc != 0)
+        log_error("cannot write '%s': %s", dfs_key_path(), dfs_err_text(rc));
+    return rc == 0;
+}
+
+static bool is_new_single_master(const struct found_dirs *dirs)
+{
+    const struct master_options *m = &dirs->config.master;
+    char state[PATH_MAX];
+
+    snprintf(state, sizeof state, "%s/%s", m->dir, found_dirs_marker(CMD_MASTER));
+    return found_dirs_can_run(dirs, CMD_MASTER) && !master_has_peers(m) && !exists(state);
+}
+
+/* The leader makes the list of machines from this file. */
+static bool found_alone(const struct config *c, struct dfs_key *k)
+{
+    char id[KEYRING_ID_TEXT];
+
+    dfs_key_init(k, MACHINE_MASTER);
+    dfs_key_generate(k);
+    k->shared.master_count = 1;
+    memcpy(k->shared.masters[0].address, agent.own_master, sizeof agent.own_master);
+    memcpy(k->shared.masters[0].public_key, k->public_key, sizeof k->public_key);
+    if (!store_first(c->master.dir, k))
+        return false;
+    log_info("generated the cluster key %s, which is in '%s'", keyring_id_of(k->shared.keys.keys[0], id), dfs_key_path());
+    return true;
+}
+
+/* A file that names masters but has no key is that of a founder, which another one is about to list. */
+static void await_key(struct dfs_key *k)
+{
+    char why[JOIN_WHY_MAX];
+
+    while (machine_fetch(&(struct fetch_request){.masters = ""}, k, why) != 0)
+        wait_or_exit("get the cluster key", why);
+    dfs_key_write(dfs_key_path(), k); /* the agent repeats it */
+}
+
+/* Returns false after logging an error.  *has_file says whether *k is valid. */
+static bool obtain(const struct found_dirs *dirs, bool was_protected, struct dfs_key *k, bool *has_file)
+{
+    const struct config *c = &dirs->config;
+    int rc = dfs_key_read(dfs_key_path(), k);
+
+    *has_file = true;
+    if (c->common.join_token[0] != '\0' && (rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT))
+        return join(c, k);
+    if (rc != 0 && rc != DFS_ENOTFOUND) {
+        log_error("cannot read '%s': %s. Restore it, or start with -join and a token from `dfs token new`; the data stays",
+                  dfs_key_path(), dfs_err_text(rc));
+        return false;
+    }
+    bool lacks_key = keyring_count() == 0 && k->shared.keys.count == 0 && k->shared.master_count == 0 && k->removed_s == 0;
+
+    if (lacks_key && c->common.generates_key && !was_protected && is_new_single_master(dirs))
+        return found_alone(c, k);
+    if (rc == DFS_ENOTFOUND && lacks_key && agent.copies_local_file && key_agent_copy_local(agent.masters, k))
+        return store_first(NULL, k);
+    *has_file = rc == 0;
+    return true;
+}
+
+static bool start_daemon(const struct found_dirs *dirs, bool was_protected, struct dfs_key *k)
+{
+    bool has_file;
+
+    if (!obtain(dirs, was_protected, k, &has_file))
+        return false;
+    if (!has_file)
+        return true;
+    if (k->shared.generation != 0 && !key_agent_may_use(&k->shared)) {
+        log_warning("'%s' is ignored, because a cluster key is configured", dfs_key_path());
+        agent.name[0] = '\0';
+        return true;
+    }
+    if (k->shared.keys.count == 0 && k->shared.master_count != 0 && k->removed_s == 0)
+        await_key(k);
+    else
+        catch_up(k);
+    if (k->removed_s != 0)
+        log_error(REMOVED_TEXT, phrase_time(k->removed_s).text);
+    return k->removed_s == 0 && dfs_key_use(k) == 0;
+}
+
+bool machine_start_daemon(const struct found_dirs *dirs, bool was_protected)
+{
+    struct dfs_key k;
+
+    choose_path(dirs);
+    describe_daemon(dirs);
+    bool is_fine = start_daemon(dirs, was_protected, &k);
+
+    sodium_memzero(&k, sizeof k);
+    sodium_stackzero(4 * sizeof k);
+    key_agent_configure(&agent);
+    return is_fine;
+}
+
+/* ---- while a daemon runs ---- */
+
+static void open_socket(struct machine_watch *w)
+{
+    if (!w->socket.is_open && keyring_is_generated())
+        key_socket_open(&w->socket, w->loop, agent.masters);
+}
+
+static void on_period(void *arg)
+{
+    struct machine_watch *w = arg;
+
+    if (key_agent_removed_s() != 0) {
+        log_error(REMOVED_TEXT, phrase_time(key_agent_removed_s()).text);
+        kill(getpid(), SIGTERM);
+        return;
+    }
+    open_socket(w);
+    w->on_keys(w->arg);
+    loop_timer_set(&w->timer, REPORT_PERIOD_MS);
+}
+
+int machine_watch_start(struct machine_watch *w, struct loop *loop, void (*on_keys)(void *arg), void *arg)
+{
+    *w = (struct machine_watch){.loop = loop, .on_keys = on_keys, .arg = arg};
+    loop_timer_init(&w->timer, loop, on_period, w);
+    loop_timer_set(&w->timer, REPORT_PERIOD_MS);
+    open_socket(w);
+    return key_agent_start();
+}
+
+void machine_watch_release(struct machine_watch *w)
+{
+    key_socket_close(&w->socket);
+    loop_timer_release(&w->timer);
+}

@@ -1,0 +1,465 @@
+/* The requests of `dfs token`, `dfs key status`, `dfs key rotate` and `dfs node rm`.  Each may be repeated. */
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+
+#include "master/api/master_req.h"
+#include "master/health/health.h"
+#include "master/inventory/node_state.h"
+#include "master/machines/machines.h"
+#include "master/raft/members.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/address_forms.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+#define TOKEN_LIFE_S 3600u
+
+struct id_text {
+    char text[sizeof "5be10a77"];
+};
+
+static struct id_text id_text(uint32_t id)
+{
+    struct id_text t;
+
+    snprintf(t.text, sizeof t.text, "%08" PRIx32, id);
+    return t;
+}
+
+static const char *text_of(const struct master_req *q, const char *key)
+{
+    struct bytes value = http_params_get(&q->params, key);
+
+    return value.n > 0 ? value.p : "";
+}
+
+static bool asks(const struct master_req *q, const char *what)
+{
+    return http_params_bool(&q->params, what, false);
+}
+
+static bool has_action(const struct master_req *q, const char *action)
+{
+    return strcmp(text_of(q, "action"), action) == 0;
+}
+
+/* ---- changes ---- */
+
+bool master_req_has_begun(struct master_req *q, int rc, const char *why)
+{
+    if (rc == DFS_EBUSY)
+        master_reply_rejected(q, 503, "changing", "%s", why);
+    else if (rc != 0)
+        http_reply_error(q->http, 409, "%s", why);
+    return rc == 0;
+}
+
+static void on_committed(void *arg, int rc, const char *why)
+{
+    struct master_req *q = arg;
+
+    if (rc == 0)
+        q->reply(q);
+    else
+        master_reply_rejected(q, 503, "leader", "%s", why);
+    http_req_drop(q->http);
+}
+
+void master_req_commit_machines(struct master_req *q, void (*reply)(struct master_req *q))
+{
+    q->reply = reply;
+    if (machines_commit(q->api->machines, on_committed, q) == 0)
+        http_req_hold(q->http);
+    else
+        master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
+}
+
+/* Returns the vault, or responds with an error and returns NULL. */
+static const struct vault *vault_of(struct master_req *q)
+{
+    const struct vault *v = machines_vault(q->api->machines);
+    char why[RAFT_TEXT_MAX];
+
+    if (v == NULL)
+        master_req_has_begun(q, machines_begin(q->api->machines, why), why);
+    return v;
+}
+
+/* ---- tokens ---- */
+
+static void put_token(struct jsonw *w, const struct vault_token *t)
+{
+    jsonw_put_str(w, "Id", id_text(join_token_id(t->secret)).text);
+    jsonw_put_str(w, "Role", machine_role_name(t->role));
+    jsonw_put_u64(w, "Count", t->uses_left);
+    jsonw_put_u64(w, "ExpiresAt", t->expires_s);
+}
+
+static void say_token(const struct reporter *s, const struct vault_token *t)
+{
+    reportf(s, "Token %s admits %s as %s until %s.", id_text(join_token_id(t->secret)).text,
+            phrase_count(t->uses_left, "machine", "machines").text, machine_role_name(t->role), phrase_time(t->expires_s).text);
+}
+
+static void reply_tokens(struct master_req *q)
+{
+    const struct vault *v = vault_of(q);
+    struct jsonw w;
+
+    if (v == NULL)
+        return;
+    struct reporter s = master_req_begin_story(q, &w);
+
+    for (uint32_t i = 0; i < v->token_count; i++)
+        say_token(&s, &v->tokens[i]);
+    if (v->token_count == 0)
+        reportf(&s, "There is no token.");
+    jsonw_array_end(&w);
+    jsonw_put_array(&w, "Tokens");
+    for (uint32_t i = 0; i < v->token_count; i++) {
+        jsonw_object(&w);
+        put_token(&w, &v->tokens[i]);
+        jsonw_object_end(&w);
+    }
+    jsonw_array_end(&w);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
+/* No other change has begun since, so m->next still has the token. */
+static void reply_new_token(struct master_req *q)
+{
+    const struct vault *v = q->api->machines->next;
+    const struct vault_token *t = &v->tokens[v->token_count - 1];
+    char text[TOKEN_TEXT_MAX];
+    struct jsonw w;
+    struct reporter s = master_req_begin_story(q, &w);
+
+    say_token(&s, t);
+    jsonw_array_end(&w);
+    jsonw_put_str(&w, "Token", join_token_format(t->secret, t->role, &v->shared, text));
+    put_token(&w, t);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
+static void create_token(struct master_req *q, struct vault *next)
+{
+    const char *role = text_of(q, "role");
+    struct vault_token t = {.role = MACHINE_NODE};
+    uint64_t count, seconds;
+
+    while (role[0] != '\0' && t.role < MACHINE_ROLES && strcmp(role, machine_role_name(t.role)) != 0)
+        t.role++;
+    if (t.role == MACHINE_ROLES || http_params_u64(&q->params, "count", 1, &count) != 0 || count == 0 || count > FSM_MACHINES_MAX ||
+        http_params_u64(&q->params, "seconds", TOKEN_LIFE_S, &seconds) != 0 || seconds == 0 || seconds > TOKEN_LIFE_MAX_S) {
+        http_reply_error(q->http, 400, "a token is for a node, master, storage, admin or backup, for 1 to %u machines, and for a "
+                                       "second to a year", FSM_MACHINES_MAX);
+    } else if (vault_is_rotating(next) || next->shared.master_count == 0) {
+        master_reply_rejected(q, 503, "changing", "the key is being rotated: try again when `dfs key status` shows the end");
+    } else if (next->token_count == VAULT_TOKENS_MAX) {
+        http_reply_error(q->http, 409, "there are %u tokens already: remove one with `dfs token rm`", VAULT_TOKENS_MAX);
+    } else {
+        t.uses_left = (uint32_t)count;
+        t.expires_s = loop_wall_s(q->api->loop) + seconds;
+        next->tokens[next->token_count] = t;
+        rand_bytes(next->tokens[next->token_count++].secret, TOKEN_BYTES);
+        master_req_commit_machines(q, reply_new_token);
+    }
+}
+
+static void remove_token(struct master_req *q, struct vault *next)
+{
+    for (uint32_t i = 0; i < next->token_count; i++) {
+        if (strcmp(id_text(join_token_id(next->tokens[i].secret)).text, text_of(q, "id")) != 0)
+            continue;
+        ARRAY_REMOVE(next->tokens, next->token_count, i);
+        master_req_commit_machines(q, reply_tokens);
+        return;
+    }
+    http_reply_error(q->http, 404, "there is no token with that id; `dfs token ls` lists them");
+}
+
+void master_token(struct master_req *q)
+{
+    struct machines *m = q->api->machines;
+    char why[RAFT_TEXT_MAX];
+
+    if (has_action(q, "ls"))
+        reply_tokens(q);
+    else if (!has_action(q, "new") && !has_action(q, "rm"))
+        http_reply_error(q->http, 400, "action must be new, ls or rm");
+    else if (master_req_has_begun(q, machines_begin(m, why), why))
+        (has_action(q, "new") ? create_token : remove_token)(q, m->next);
+}
+
+/* ---- the key ---- */
+
+static void say_rotation(struct machines *m, const struct vault *v, const struct reporter *s)
+{
+    const struct shared_secrets *shared = &v->shared;
+    char id[KEYRING_ID_TEXT];
+
+    keyring_id_of(shared->keys.keys[shared->phase == KEY_STAGED], id);
+    if (shared->phase == KEY_ADOPTED)
+        reportf(s, "The running daemons are being listed.");
+    else if (shared->phase == KEY_STAGED)
+        reportf(s, "Step 1 of 3: the daemons accept the new key %s.", id);
+    else if (shared->phase == KEY_SWITCHED)
+        reportf(s, "Step 2 of 3: the daemons use the new key %s.", id);
+    else if (v->needs_rotation || machines_count_lagging(m, NULL) != 0)
+        reportf(s, "Step 3 of 3: the daemons reject every key but %s.", id);
+    else
+        reportf(s, "Key %s is in use by all running daemons, and earlier keys are rejected.", id);
+    machines_count_lagging(m, s);
+}
+
+static void put_machines(const struct machines *m, struct jsonw *w)
+{
+    const struct fsm_machines *list = machines_list(m);
+
+    jsonw_put_array(w, "Machines");
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
+        jsonw_object(w);
+        jsonw_put_str(w, "Id", id_text(machine_id(record->public_key)).text);
+        jsonw_put_str(w, "Name", record->name);
+        jsonw_put_str(w, "Role", machine_role_name(record->role));
+        jsonw_put_u64(w, "JoinedAt", record->joined_s);
+        jsonw_put_u64(w, "RemovedAt", record->removed_s);
+        jsonw_put_bool(w, "Running", machines_process_of(m, record->public_key) != NULL);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+static void reply_status(struct master_req *q)
+{
+    static const char *const phases[] = {"single", "adopted", "staged", "switched"};
+    struct machines *m = q->api->machines;
+    const struct vault *v = vault_of(q);
+    char id[KEYRING_ID_TEXT];
+    struct jsonw w;
+
+    if (v == NULL)
+        return;
+    struct reporter s = master_req_begin_story(q, &w);
+
+    say_rotation(m, v, &s);
+    jsonw_array_end(&w);
+    jsonw_put_str(&w, "Key", keyring_id_of(v->shared.keys.keys[0], id));
+    jsonw_put_str(&w, "Phase", phases[v->shared.phase]);
+    jsonw_put_u64(&w, "Generation", v->shared.generation);
+    jsonw_put_bool(&w, "Done", !vault_is_rotating(v) && machines_knows_processes(m) && machines_count_lagging(m, NULL) == 0);
+    if (asks(q, "machines"))
+        put_machines(m, &w);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
+static void put_removed(struct master_req *q, const struct fsm_machine *record)
+{
+    struct fsm_machine removed = *record;
+
+    log_warning("removing the machine %s (%s) from the cluster", record->name, id_text(machine_id(record->public_key)).text);
+    removed.removed_s = loop_wall_s(q->api->loop);
+    machines_put(q->api->machines, &removed);
+}
+
+/* The command's own machine may not have reported yet. */
+static void remove_absent_machines(struct master_req *q)
+{
+    const struct fsm_machines *list = machines_list(q->api->machines);
+
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (record->removed_s == 0 && machines_process_of(q->api->machines, record->public_key) == NULL &&
+            strcmp(id_text(machine_id(record->public_key)).text, text_of(q, "caller")) != 0)
+            put_removed(q, record);
+}
+
+/* A request during a rotation only follows that one, so that it can be repeated. */
+static void rotate(struct master_req *q)
+{
+    struct machines *m = q->api->machines;
+    char why[RAFT_TEXT_MAX];
+    int rc = asks(q, "adopt") ? machines_begin_adoption(m, why) : machines_begin(m, why);
+    const struct vault *v = machines_vault(m);
+
+    if (!master_req_has_begun(q, rc, why))
+        return;
+    if (asks(q, "all") && v != NULL && !machines_knows_processes(m)) {
+        master_reply_rejected(q, 503, "starting", "the leader does not know yet which machines are running: try again");
+    } else if (!asks(q, "all") && v != NULL && vault_is_rotating(v)) {
+        reply_status(q);
+    } else {
+        if (asks(q, "all"))
+            remove_absent_machines(q);
+        if (v != NULL)
+            machines_start_rotation(m);
+        master_req_commit_machines(q, reply_status);
+    }
+}
+
+void master_key(struct master_req *q)
+{
+    if (has_action(q, "status"))
+        reply_status(q);
+    else if (has_action(q, "rotate"))
+        rotate(q);
+    else
+        http_reply_error(q->http, 400, "action must be status or rotate");
+}
+
+/* ---- removing a node ---- */
+
+/* Whether the name is that address, or its host. */
+static bool names_address(const char *name, const char *address)
+{
+    char host[ADDR_TEXT_MAX];
+    uint16_t port;
+
+    return strcmp(name, address) == 0 || (address_split(bytes_str(address), host, &port) && strcmp(name, host) == 0);
+}
+
+/* Whether that machine is or runs the daemon at the address, as `matches` compares them. */
+static bool has_daemon(const struct machines *m, const struct fsm_machine *record, const char *text,
+                       bool (*matches)(const char *text, const char *daemon))
+{
+    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
+        if (memcmp(p->public_key, record->public_key, MACHINE_KEY_BYTES) == 0 && (matches(text, p->name) || matches(text, p->master)))
+            return true;
+    return matches(text, record->name);
+}
+
+static bool is_target(const struct master_req *q, const struct fsm_machine *record)
+{
+    const char *node = text_of(q, "node");
+
+    return strcmp(node, id_text(machine_id(record->public_key)).text) == 0 ||
+           has_daemon(q->api->machines, record, node, names_address);
+}
+
+/* A machine that does not run may be known only by its master's address, so the volume server is then found by the host. */
+static bool is_on_host_of(const char *server, const char *daemon)
+{
+    char host[ADDR_TEXT_MAX];
+    uint16_t port;
+
+    return address_split(bytes_str(daemon), host, &port) && names_address(host, server);
+}
+
+static bool is_same(const char *server, const char *daemon)
+{
+    return strcmp(server, daemon) == 0;
+}
+
+/* Returns a volume server of the machine that may still hold data, or NULL. */
+static const char *find_undrained(const struct master_req *q, const struct fsm_machine *record)
+{
+    const struct fsm *state = raft_cluster_fsm(q->api->raft);
+    bool runs = machines_process_of(q->api->machines, record->public_key) != NULL;
+
+    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
+        const struct data_node *n = topology_find_node(q->api->topology, bytes_str(l->server));
+        bool is_up = n != NULL && n->up;
+
+        if (l->use == LOCATION_REPLACED || record->role > MACHINE_STORAGE ||
+            !has_daemon(q->api->machines, record, l->server, runs || is_up ? is_same : is_on_host_of))
+            continue;
+        if (is_up ? (state_of_server(q->api->inventory, health_findings(q->api->monitor), n).states & STATE_BIT(NODE_DRAINED)) == 0
+                  : !fsm_location_server_drains(l))
+            return l->server;
+    }
+    return NULL;
+}
+
+static void on_master_removed(void *arg, int rc, const char *why)
+{
+    struct master_req *q = arg;
+
+    if (rc == DFS_EDENIED)
+        http_reply_error(q->http, 409, "%s", why);
+    else
+        master_reply_rejected(q, 503, "changing", "%s", rc != 0 ? why : "its master has left the Raft cluster: try again");
+    http_req_drop(q->http);
+}
+
+/* Returns whether the machine runs a member of the Raft cluster.  The client is then told to repeat its request. */
+static bool removes_master_first(struct master_req *q, const struct fsm_machine *record)
+{
+    const struct known_master *master = shared_secrets_master(&q->api->machines->next->shared, record->public_key);
+
+    if (master == NULL || member_named(raft_view(q->api->raft), master->address) == NULL)
+        return false;
+    if (raft_cluster_remove(q->api->raft, master->address, on_master_removed, q) == 0)
+        http_req_hold(q->http);
+    else
+        master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
+    return true;
+}
+
+static bool keeps_a_master(const struct master_req *q)
+{
+    const struct shared_secrets *shared = &q->api->machines->next->shared;
+
+    for (const struct known_master *master = shared->masters; master < shared->masters + shared->master_count; master++) {
+        const struct fsm_machine *record = fsm_machines_find(machines_list(q->api->machines), master->public_key);
+
+        if (record != NULL && !is_target(q, record) && member_named(raft_view(q->api->raft), master->address) != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Returns false after responding.  *count is the number of targets that are not removed yet. */
+static bool check_targets(struct master_req *q, uint32_t *count)
+{
+    const struct fsm_machines *list = machines_list(q->api->machines);
+    bool is_known = false;
+
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
+        bool is_due = is_target(q, record) && record->removed_s == 0;
+        const char *server = is_due && !asks(q, "force") ? find_undrained(q, record) : NULL;
+
+        if (server != NULL) {
+            http_reply_error(q->http, 409, "%s may still hold data: run `dfs volume drain %s` first, or add -force if it is lost",
+                             server, server);
+            return false;
+        }
+        is_known |= is_target(q, record);
+        *count += is_due;
+    }
+    if (!is_known)
+        http_reply_error(q->http, 404, "no machine has that name or id; `dfs key status` lists them");
+    else if (!keeps_a_master(q))
+        http_reply_error(q->http, 409, "that would remove every master; `dfs key status` shows the id of each machine");
+    return is_known && keeps_a_master(q);
+}
+
+void master_node_remove(struct master_req *q)
+{
+    struct machines *m = q->api->machines;
+    const struct fsm_machines *list = machines_list(m);
+    char why[RAFT_TEXT_MAX];
+    uint32_t count = 0;
+
+    if (text_of(q, "node")[0] == '\0') {
+        http_reply_error(q->http, 400, "node is required");
+        return;
+    }
+    if (!master_req_has_begun(q, machines_begin(m, why), why) || !check_targets(q, &count))
+        return;
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (is_target(q, record) && removes_master_first(q, record))
+            return;
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (is_target(q, record) && record->removed_s == 0)
+            put_removed(q, record);
+    if (count == 0) {
+        reply_status(q);
+        return;
+    }
+    machines_start_rotation(m);
+    master_req_commit_machines(q, reply_status);
+}
