@@ -6,6 +6,7 @@ machine does not change.  10^7 names take about 6 GB of disk, 3 GiB of memory an
 much disk and CPU.  The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
+import json
 import os
 import pathlib
 import random
@@ -44,6 +45,13 @@ BY_NAMES = (('backup', 'backup after one change, MB transferred', 5),
             ('stat', 'index reads for a random `stat`, warm', 0.1),
             ('s3 check', 'memory of `s3 check`, MiB', 256),
             ('fs check', 'memory of `fs check`, MiB', 256),
+            ('s3 du s', '`dfs du` of the bucket after a start, s for a million names', 10),
+            ('s3 du CPU', 'its CPU time in command and server, s for a million names', None),
+            ('s3 du MiB', 'the memory of the command, MiB', 256),
+            ('fs du s', '`dfs du` of the file system after a start, s for a million names', 10),
+            ('fs du CPU', 'its CPU time in command and server, s for a million names', None),
+            ('fs du MiB', 'the memory of the command, MiB', 256),
+            ('du table', 'the table of `dfs du`, s', 1),
             ('disk s', 'first read of a 4 TiB disk with so many scattered blocks, s', 3),
             ('disk CPU', 'its CPU time in gateway and server, s', None),
             ('disk MiB', 'the memory of its gateway, MiB', 256),
@@ -157,6 +165,20 @@ def backup_costs(store, count):
         yield traffic_mb() - before
 
 
+def scan_costs(store, scheme, count, field):
+    """The second run only checks the sum, so that the first has cold caches."""
+    address = f'{scheme}://{BUCKET if scheme == "s3" else FILE_SYSTEM}'
+    began, cpu = time.monotonic(), cpu_s([store]) + sum(os.times()[2:4])
+    yield scheme + ' du MiB', store.measured('du', address)
+    yield scheme + ' du s', (time.monotonic() - began) * 1e6 / count
+    yield scheme + ' du CPU', (cpu_s([store]) + sum(os.times()[2:4]) - cpu) * 1e6 / count
+    if json.loads(store.must('du', '-json', address))['Totals'][0][field] < count:
+        raise RuntimeError('`dfs du` has missed some names')
+    began = time.monotonic()
+    store.measured('du')
+    yield 'du table', time.monotonic() - began
+
+
 def objects(o, count):
     with Store(o) as store:
         store.serve('s3')
@@ -169,6 +191,7 @@ def objects(o, count):
         with store.client() as s3:
             if s3.get(BUCKET, key_of(count - 1)).must().body != b'x':
                 raise RuntimeError('an object has the wrong content')
+        yield from scan_costs(store, 's3', count, 'Objects')
         yield 'head', store.reads_for_each(lambda numbers: head_all(store, numbers), count, OBJECT_STRIDE)
         if 's3-check' not in o.omit:
             yield 's3 check', store.measured('s3', 'check')
@@ -183,6 +206,7 @@ def files(o, count):
         store.serve()
         fill(o, 'fill_names', 'files', store.masters, count)
         store.serve('fs')
+        yield from scan_costs(store, 'fs', count, 'Files')
         with Mount(store, FILE_SYSTEM) as mount:
             def stat_all(numbers):
                 for number in numbers:
