@@ -4,10 +4,12 @@
 #include <string.h>
 
 #include "cli/admin/tool.h"
+#include "cli/admin/tool_run.h"
 #include "cli/backup/backup_command.h"
 #include "cli/cert.h"
 #include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
+#include "cli/du/du.h"
 #include "cli/fs/fs_commands.h"
 #include "cli/fs/fs_get.h"
 #include "cli/fs/fs_ls.h"
@@ -117,7 +119,7 @@ bool command_needs_only_mounts(const struct config *c, enum command_id cmd, int 
 {
     bool reads_snapshots = (cmd == CMD_LS || cmd == CMD_GET || cmd == CMD_DOWNLOAD) && is_about_files(&c->tool, argc, argv);
 
-    return (cmd == CMD_UNDO || reads_snapshots) && !names_scheme(FS_SCHEME, argc, argv) && !names_scheme(DISK_SCHEME, argc, argv) &&
+    return (cmd == CMD_UNDO || cmd == CMD_DU || reads_snapshots) && !names_scheme(FS_SCHEME, argc, argv) && !names_scheme(DISK_SCHEME, argc, argv) &&
            names_path_in_mount(argc, argv);
 }
 
@@ -139,6 +141,20 @@ static int purge_volumes(const struct tool_options *o, int argc, char **argv)
     int status = o->purge_all && argc == 0 && o->collection[0] == '\0' && !o->is_prefix ? tool_disk_purge(o, 0, argv) : 0;
 
     return status | tool_purge(o, argc, argv);
+}
+
+static int show_space(const struct tool_options *o, int argc, char **argv)
+{
+    const char *address = argc > 0 ? argv[0] : "";
+    bool is_table = argc == 0 || strcmp(address, S3_SCHEME) == 0 || strcmp(address, FS_SCHEME) == 0 || strcmp(address, DISK_SCHEME) == 0;
+
+    if (argc > 1 || (!is_table && names_scheme(DISK_SCHEME, argc, argv)))
+        return tool_usage(DU_TOOL, "name at most one bucket, prefix or directory; `dfs nbd info` describes a disk");
+    if (!is_table && !names_scheme(S3_SCHEME, argc, argv))
+        return du_files(o, address);
+    if (o->key_file[0] != '\0')
+        return tool_usage(DU_TOOL, "a -keyFile needs the address of its own files, such as fs://NAME/PATH");
+    return is_table ? du_cluster(o, address) : du_objects(o, address);
 }
 
 static int restore_cluster(const struct config *c, int argc, char **argv)
@@ -227,6 +243,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return tool_status(&c->tool);
     case CMD_TOP:
         return tool_top(&c->tool);
+    case CMD_DU:
+        return show_space(&c->tool, argc, argv);
     case CMD_BALANCE:
         return tool_balance(&c->tool);
     case CMD_JOURNAL_REBUILD:

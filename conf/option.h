@@ -101,6 +101,7 @@ enum command_id {
     CMD_CSI_NODE,
     CMD_STATUS,
     CMD_TOP,
+    CMD_DU,
     CMD_NODE_LS,
     CMD_DISK_LS,
     CMD_VOLUME_LS,
@@ -183,7 +184,7 @@ typedef __uint128_t option_scope;
 #define IN_FS_TOOLS (IN_RANGE(FS_CREATE, MOUNT) | IN(CSI_CONTROLLER))
 #define IN_JOURNALS                                                                                                                \
     (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN) |     \
-     IN(SECRET) | IN(RESTORE))
+     IN(SECRET) | IN(RESTORE) | IN(DU))
 /* The commands that have -dryRun. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \

@@ -175,6 +175,8 @@ static int open_address(struct user_access *a, const char *tool, const struct to
         return FAIL(a, DFS_EDENIED, "the key is only for a subvolume, so add the name of that to the address");
     snprintf(a->top, sizeof a->top, FS_SCHEME "%.*s", (int)(rest - a->source_text), a->source_text);
     a->root = options.subvolume != 0 ? options.subvolume : FS_ROOT_ID;
+    a->partition = options.partition;
+    a->file_system = options.file_system;
     a->squashes = options.squashes_root;
     if (mount_new(&options, &a->mount) != 0)
         return FAIL(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));

@@ -15,13 +15,16 @@ struct user_access {
     char snapshot[JOURNAL_NAME_MAX]; /* that the address or -snapshot names, or "" */
     char error[JOURNAL_ERROR_MAX];   /* one line, after a failure */
 
+    /* For an address, these say where calls go, and at which inode `path` begins.  For a mount, they are zero. */
+    struct mount_source source;
+    uint32_t partition;
+    uint64_t file_system, root;
+
     /* private */
     int fd; /* of `top`, or -1 */
     bool is_open;
     char source_text[FS_SYSTEM_NAME_MAX + FS_TARGET_MAX + 2];
-    struct mount_source source;
     struct mount *mount;
-    uint64_t root;
     bool squashes;
     struct mount_request request;
     struct sync_wait outcome;

@@ -88,7 +88,7 @@ int abort_uploads(struct command_run *run, const S3__BucketEntry *bucket, uint64
     struct aborting a = {.run = run, .until_s = until_s};
 
     bucket_client_init(&a.bucket, &run->client, &run->arena, bucket);
-    int rc = bucket_client_each_upload(&a.bucket, visit_upload, &a);
+    int rc = bucket_client_each(&a.bucket, S3__LISTING__UPLOADS, "", visit_upload, &a);
 
     if (rc != 0)
         return rc;

@@ -87,14 +87,16 @@ int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *c
     return rc == 0 ? s3_caller_call_in(c, b->bucket, call, out) : rc;
 }
 
-int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, const S3__Item *item), void *arg)
+int bucket_client_each(struct bucket_client *b, S3__Listing listing, const char *prefix,
+                       int (*visit)(void *arg, const S3__Item *item), void *arg)
 {
     struct arena arenas[2] = {0}; /* the key at which a page continues is in the previous one */
     S3__VersionId after = S3__VERSION_ID__INIT;
     S3__List list = S3__LIST__INIT;
     int rc = 0;
 
-    list.listing = S3__LISTING__UPLOADS;
+    list.listing = listing;
+    list.prefix = (char *)prefix;
     list.limit = S3_PAGE_MAX;
     for (unsigned turn = 0;; turn ^= 1) {
         S3__Result *page = NULL;
@@ -109,8 +111,10 @@ int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, c
         }
         if (rc != 0 || !page->is_truncated || page->n_items == 0)
             break;
-        list.after_key = page->items[page->n_items - 1]->key;
-        after.number = page->items[page->n_items - 1]->object->body;
+        const S3__Item *last = page->items[page->n_items - 1];
+
+        list.after_key = last->key;
+        after.number = listing == S3__LISTING__UPLOADS ? last->object->body : last->object->version;
         list.after_version = &after;
     }
     arena_release(&arenas[0]);
@@ -136,7 +140,7 @@ int holder_get_file_usage(struct partition_client *c, struct arena *arena, const
     if (rc == 0)
         rc = bucket_client_call(&bucket, arena, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc == 0 && result != NULL && result->usage != NULL && bucket.bucket->binding != NULL)
-        rc = bucket_client_each_upload(&bucket, count_upload, result->usage);
+        rc = bucket_client_each(&bucket, S3__LISTING__UPLOADS, "", count_upload, result->usage);
     if (rc != 0)
         return rc;
     if (result == NULL || result->usage == NULL)

@@ -27,9 +27,10 @@ void bucket_client_init(struct bucket_client *b, struct partition_client *c, str
 /* The same, but it reads them at once.  S3_NO_SUCH_BUCKET. */
 int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry);
 int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out);
-/* Calls visit() for each open upload, whose item has its object, and stops with its first error.  One page is in memory at a time.
- */
-int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, const S3__Item *item), void *arg);
+/* Calls visit() for each object, version or open upload below the prefix, and stops with its first error.  An item has its object.
+ * One page is in memory at a time. */
+int bucket_client_each(struct bucket_client *b, S3__Listing listing, const char *prefix,
+                       int (*visit)(void *arg, const S3__Item *item), void *arg);
 
 /* The usage of the subvolume or file system that a bucket serves.  The open uploads are those of the bucket, and `bytes` includes
  * them.  S3_INVALID_BUCKET_STATE: the files are removed, or the binding is not complete. */

@@ -22,6 +22,7 @@
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/base/usage.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -528,8 +529,8 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     jsonw_put_u64(w, "UploadBytes", b->binding == NULL ? u->upload_bytes : 0); /* scripts add it to Bytes */
     if (b->binding != NULL)
         jsonw_put_u64(w, "FileUploadBytes", u->upload_bytes);
-    jsonw_put_u64(w, "TrashObjects", u->trash_objects);
-    jsonw_put_u64(w, "TrashBytes", u->trash_bytes);
+    jsonw_put_u64(w, "TrashObjects", usage_trash_objects(u));
+    jsonw_put_u64(w, "TrashBytes", usage_trash_bytes(u));
 }
 
 static void print_usage(const char *what, uint64_t count, uint64_t bytes)
@@ -566,7 +567,7 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *un
     print_usage("objects", u->objects, u->bytes);
     print_usage("old versions", u->old_objects, u->old_bytes);
     print_usage("open uploads", u->uploads, u->upload_bytes);
-    print_usage("trash", u->trash_objects, u->trash_bytes);
+    print_usage("trash", usage_trash_objects(u), usage_trash_bytes(u));
 }
 
 /* A pin covers a partition, and what it keeps no longer belongs to a bucket.  The figure is not worth failing the command. */
@@ -769,8 +770,8 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
         jsonw_object_end(&run->json);
         if (!run->options->json) {
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
-                   phrase_bytes(b->binding != NULL ? u->bytes : u->bytes + u->old_bytes + u->upload_bytes).text,
-                   b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
+                   phrase_bytes(b->binding != NULL ? u->bytes : usage_bytes(u)).text,
+                   b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(usage_trash_bytes(u)).text,
                    publicity_of(b).word, entry->owner);
             s3_collections_print_brief(b);
             if (b->binding != NULL)

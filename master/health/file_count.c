@@ -162,8 +162,8 @@ static struct data_phrase phrase_everything(const struct file_count *c, const st
     if (s3->counted < s3->partitions || (c->has_s3 && s3->partitions == 0))
         snprintf(objects, sizeof objects, "the S3 objects");
     else if (c->has_s3)
-        snprintf(objects, sizeof objects, "%.32s S3 %s", phrase_number(s3->totals.objects).text,
-                 s3->totals.objects == 1 ? "object" : "objects");
+        snprintf(objects, sizeof objects, "%.32s S3 %s", phrase_number(s3_current_objects(&s3->totals)).text,
+                 s3_current_objects(&s3->totals) == 1 ? "object" : "objects");
     if (fs->counted < fs->partitions || (c->has_fs && fs->partitions == 0))
         snprintf(file_systems, sizeof file_systems, "the file systems");
     else if (fs->count > 0)

@@ -231,8 +231,11 @@ static bool check_completeness(const struct cluster_check *e)
 static uint64_t default_room_bytes(struct policies *policies, const struct capacity *c)
 {
     struct collection_room room = policy_room_of(policies, "");
+    uint64_t share_bytes = c->available_bytes / max_u64(c->replicas, 1);
 
-    return room.smallest_disk_bytes != 0 ? room.usable_bytes : c->available_bytes / max_u64(c->replicas, 1);
+    if (room.smallest_disk_bytes == 0)
+        return share_bytes;
+    return c->has_shared_devices ? min_u64(room.usable_bytes, share_bytes) : room.usable_bytes;
 }
 
 /* What is written while a server is down gets its last replica later, so that needs room too. */

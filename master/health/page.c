@@ -13,6 +13,7 @@
 #include "master/health/s3_page.h"
 #include "master/health/top.h"
 #include "master/health/vdisk_health.h"
+#include "master/sets/node_health.h"
 #include "needle/err.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
@@ -146,6 +147,15 @@ static void reply(struct http_req *r, struct text_buffer *text)
     text_release(text);
 }
 
+/* Whether the loss of one server would lose buckets, file systems or virtual disks. */
+static bool has_sole_replicas(const struct topology *t)
+{
+    TOPOLOGY_FOREACH_NODE (n, t)
+        if (n->up && n->health != NULL && n->health->sole.data.needles > n->health->sole.data.files)
+            return true;
+    return false;
+}
+
 static void respond(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
@@ -158,6 +168,7 @@ static void respond(struct master_page *p, struct reader *reader)
                       .now_s = loop_wall_s(monitor->loop),
                       .view = &reader->view,
                       .findings = health_findings(monitor),
+                      .has_sole_replicas = has_sole_replicas(monitor->topology),
                       .timeline = p->timeline,
                       .locations = &servers,
                       .collections = &reader->collections.table,
@@ -170,7 +181,7 @@ static void respond(struct master_page *p, struct reader *reader)
 
     page_table_of_servers(monitor, f.view, &servers);
     page_table_of_tenants(monitor, health_load(monitor), f.view, &tenants);
-    page_table_of_buckets(monitor, f.view, &contents[BUCKETS]);
+    page_table_of_buckets(monitor, f.view, &reader->collections, &contents[BUCKETS]);
     page_table_of_file_systems(monitor, f.view, &contents[FILE_SYSTEMS]);
     page_table_of_subvolumes(monitor->journals, f.view, &contents[SUBVOLUMES]);
     page_table_of_vdisks(monitor, f.view, &contents[VDISKS]);

@@ -258,8 +258,16 @@ static void describe_policy(const struct collection_policy *p, char *out)
             add_item(out, "%s %s", s->label, policy_setting_phrase(s, p).text);
 }
 
+static void note_offline(struct collection_table *c, const struct collection_entry *e)
+{
+    if (e->role == COLLECTION_S3 && c->offline_count < OFFLINE_COLLECTIONS_MAX)
+        c->offline_hashes[c->offline_count++] = e->hash;
+    else if (e->role == COLLECTION_S3 || collection_holds_journals(e->role))
+        c->affects_all_buckets = true;
+}
+
 /* The page has no "ok" beside "under-replicated". */
-static void offer_collection(struct table *table, const struct collection_entry *e)
+static void offer_collection(struct collection_table *c, const struct collection_entry *e)
 {
     bool is_at_risk = (e->states & 1u << COLLECTION_UNDER_REPLICATED) != 0;
     bool is_offline = (e->states & (1u << COLLECTION_UNAVAILABLE | 1u << COLLECTION_PARTLY_UNAVAILABLE)) != 0;
@@ -282,7 +290,9 @@ static void offer_collection(struct table *table, const struct collection_entry 
     for (uint32_t i = 0; i < e->replication_count; i++)
         add_item(replications, "%s", e->replications[i]);
     describe_policy(e->policy, policy);
-    table_offer(table, &row);
+    table_offer(&c->table, &row);
+    if (is_offline)
+        note_offline(c, e);
 }
 
 bool page_table_of_collections(struct inventory *inventory, const struct view *view, struct collection_table *c)
@@ -298,7 +308,7 @@ bool page_table_of_collections(struct inventory *inventory, const struct view *v
         enum walk_result result = collection_walk_step(&c->walk, inventory, &e);
 
         if (result == WALK_ENTRY)
-            offer_collection(&c->table, &e);
+            offer_collection(c, &e);
         c->table.failed |= result == WALK_OUT_OF_MEMORY;
         c->is_complete = result == WALK_DONE || result == WALK_OUT_OF_MEMORY;
     }

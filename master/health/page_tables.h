@@ -5,6 +5,8 @@
 #include "master/inventory/collection_walk.h"
 #include "net/page/table.h"
 
+#define OFFLINE_COLLECTIONS_MAX 32u
+
 struct monitor;
 
 /* A scan of the topology, and then of the replica sets for the volumes that no server reports.  Zeroed, it is at its start.
@@ -20,6 +22,10 @@ struct collection_table {
     struct table table;
     struct collection_walk walk;
     bool is_complete;
+    /* The collections of S3 that have unreadable volumes.  Those of the journals, and any beyond the array, affect all buckets. */
+    uint64_t offline_hashes[OFFLINE_COLLECTIONS_MAX];
+    uint32_t offline_count;
+    bool affects_all_buckets;
 };
 
 /* Zeroed, it is at its start.  The caller releases the table. */

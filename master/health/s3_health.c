@@ -54,6 +54,7 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->totals.bytes += report->totals.bytes;
     s->totals.trash_objects += report->totals.trash_objects;
     s->totals.trash_bytes += report->totals.trash_bytes;
+    s->totals.old_objects += report->totals.old_objects;
     s->totals.old_bytes += report->totals.old_bytes;
     s->totals.upload_bytes += report->totals.upload_bytes;
     s->totals.lock_bytes += report->totals.lock_bytes;
@@ -120,7 +121,7 @@ static struct advice_command higher_quota(const struct journals *journals, const
         const struct s3_largest_buckets *largest = &p.view.report.s3.largest;
 
         for (const struct s3_bucket_usage *b = largest->list; b < largest->list + largest->listed; b++)
-            if (strcmp(b->name, bucket) == 0)
+            if (!b->is_deleted && strcmp(b->name, bucket) == 0)
                 return advice_size(2 * max_u64(b->quota_bytes, b->bytes));
     }
     return (struct advice_command){"SIZE"};

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/base/registers.h"
 #include "master/health/health.h"
 #include "master/health/partition_status.h"
 #include "net/page/html.h"
@@ -25,6 +26,7 @@ static const struct table_spec buckets_spec = {
     .hint = "Name",
     .choices = VIEW_BUCKETS,
     .columns = {{"Bucket", COLUMN_TEXT},
+                {"State", COLUMN_STATE},
                 {"Objects", COLUMN_COUNT},
                 {"Size", COLUMN_BYTES},
                 {"Trash", COLUMN_BYTES},
@@ -32,13 +34,37 @@ static const struct table_spec buckets_spec = {
                 {"Collection", COLUMN_TEXT}},
 };
 
-static void offer_bucket(struct table *table, const struct s3_bucket_usage *bucket, const char *endpoint)
+/* The masters do not know which objects a volume has, so they judge a bucket by its collection. */
+static bool has_offline_volumes(const struct monitor *monitor, const struct collection_table *c, const struct s3_bucket_usage *b)
 {
+    uint64_t hash = fsm_collection_hash(b->collection[0] != '\0' ? b->collection : registers_of(monitor->raft)->s3_collection);
+
+    for (uint32_t i = 0; i < c->offline_count; i++)
+        if (c->offline_hashes[i] == hash && b->bytes != 0)
+            return true;
+    return c->affects_all_buckets;
+}
+
+static void offer_bucket(struct table *table, const struct s3_bucket_usage *bucket, const struct partition_status *p,
+                         bool is_offline)
+{
+    const char *endpoint = p->view.report.s3.endpoint;
+    bool is_stalled = !p->is_held || p->is_waiting;
+    const char *state = bucket->is_deleted ? "deleted"
+                        : is_offline       ? "objects may be unreadable"
+                        : !p->is_held      ? "no gateway serves it"
+                        : p->is_waiting    ? "requests wait"
+                                           : "ok";
     char link[S3_ENDPOINT_MAX + sizeof BUCKET_PATH + sizeof bucket->name];
     struct phrase quota = phrase_bytes(bucket->quota_bytes);
     struct table_row row = {
-        .link = is_web_address(endpoint) ? link : NULL,
+        .severity = bucket->is_deleted ? SEVERITY_FINE
+                    : is_offline       ? SEVERITY_UNREADABLE
+                    : is_stalled       ? SEVERITY_AT_RISK
+                                       : SEVERITY_FINE,
+        .link = is_web_address(endpoint) && !bucket->is_deleted ? link : NULL,
         .cells = {{.text = bucket->name},
+                  {.text = state},
                   {.number = bucket->objects},
                   {.number = bucket->bytes},
                   {.number = bucket->trash_bytes},
@@ -50,7 +76,8 @@ static void offer_bucket(struct table *table, const struct s3_bucket_usage *buck
     table_offer(table, &row);
 }
 
-void page_table_of_buckets(const struct monitor *monitor, const struct view *view, struct table *out)
+void page_table_of_buckets(const struct monitor *monitor, const struct view *view, const struct collection_table *collections,
+                           struct table *out)
 {
     struct partition_status p;
 
@@ -59,11 +86,14 @@ void page_table_of_buckets(const struct monitor *monitor, const struct view *vie
     table_init(out, &buckets_spec, view);
     for (uint32_t cursor = 0; partition_status_next(monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         const struct s3_report *report = &p.view.report.s3;
+        uint32_t present = 0;
 
-        for (uint32_t i = 0; i < report->largest.listed; i++)
-            offer_bucket(out, &report->largest.list[i], report->endpoint);
-        if (!report->is_counted || report->largest.listed < report->totals.buckets)
-            out->caveat = "There may be more, because gateways report only their largest buckets. `dfs s3 bucket` lists all.";
+        for (const struct s3_bucket_usage *b = report->largest.list; b < report->largest.list + report->largest.listed; b++) {
+            offer_bucket(out, b, &p, has_offline_volumes(monitor, collections, b));
+            present += !b->is_deleted;
+        }
+        if (!report->is_counted || present < report->totals.buckets)
+            out->caveat = "There may be more, because gateways report only their largest buckets. `dfs du` lists all.";
     }
     if (!master_leads(monitor->self))
         out->caveat = "Only the leader lists buckets.";
@@ -133,7 +163,7 @@ void s3_cluster_page(const struct monitor *monitor, const struct view *view, str
                       {0},
                       {.text = p.view.reg.address},
                       {.number = totals->buckets},
-                      {.number = totals->objects},
+                      {.number = s3_current_objects(totals)},
                       {.number = totals->bytes},
                       {.number = totals->trash_bytes}},
         };

@@ -2,12 +2,12 @@
 #ifndef DFS_MASTER_HEALTH_S3_PAGE_H
 #define DFS_MASTER_HEALTH_S3_PAGE_H
 
-#include "net/page/table.h"
+#include "master/health/page_tables.h"
 
-struct monitor;
-
-/* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */
-void page_table_of_buckets(const struct monitor *monitor, const struct view *view, struct table *out);
+/* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions.  `collections` is
+ * complete. */
+void page_table_of_buckets(const struct monitor *monitor, const struct view *view, const struct collection_table *collections,
+                           struct table *out);
 /* Appends the sections about gateways and partitions, unless the cluster has no partitions. */
 void s3_cluster_page(const struct monitor *monitor, const struct view *view, struct text_buffer *out);
 

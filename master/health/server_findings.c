@@ -13,8 +13,10 @@
 #include "master/sets/node_health.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
+#include "net/cluster/id_table.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
 #include "net/wrong_clocks.h"
@@ -61,7 +63,24 @@ static void merge_finding(const struct cluster_check *e, struct finding f)
     findings_add(e->out, &f);
 }
 
-static void merge_report(const struct cluster_check *e, const struct data_node *n)
+/* A row of the table of the servers whose space is counted. */
+struct counted_server {
+    uint32_t id; /* of its host and its devices */
+    const struct data_node *node;
+};
+
+/* Whether the same file systems are already counted for another server of its host.  If not, it notes this one. */
+static bool is_space_counted(struct id_table *counted, const struct data_node *n, const struct capacity *c)
+{
+    uint32_t id = crc32c(c->devices_crc, n->addr.host, strlen(n->addr.host)) | 1;
+    struct counted_server *first = c->devices_crc != 0 && !n->draining ? id_table_get(counted, id, sizeof *first) : NULL;
+
+    if (first != NULL && first->node == NULL)
+        first->node = n;
+    return first != NULL && first->node != n && strcmp(first->node->addr.host, n->addr.host) == 0;
+}
+
+static void merge_report(const struct cluster_check *e, const struct data_node *n, struct id_table *counted)
 {
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
@@ -74,6 +93,15 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
     if (n->draining) {
         c.reserved_bytes += c.available_bytes;
         c.available_bytes = 0;
+    }
+    if (is_space_counted(counted, n, &c)) { /* only its trash and its garbage are its own */
+        uint64_t usable_bytes = min_u64(c.trash_bytes, c.available_bytes);
+
+        c = (struct capacity){.available_bytes = usable_bytes,
+                              .reserved_bytes = c.trash_bytes - usable_bytes,
+                              .trash_bytes = c.trash_bytes,
+                              .garbage_bytes = c.garbage_bytes};
+        e->out->capacity.has_shared_devices = true;
     }
     capacity_add(&e->out->capacity, &c);
     for (uint32_t i = 0; current && i < h->count; i++)
@@ -339,14 +367,14 @@ static void check_other_clocks(const struct cluster_check *e)
         report_step(e, step_s);
 }
 
-static void check_server(const struct cluster_check *e, const struct data_node *n)
+static void check_server(const struct cluster_check *e, const struct data_node *n, struct id_table *counted)
 {
     uint64_t now_ms = loop_now_ms(e->monitor->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
 
     if (n->up)
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
-        merge_report(e, n);
+        merge_report(e, n, counted);
         check_speed(e, n);
         if (master_leads(e->monitor->self))
             check_probes(e, n);
@@ -361,10 +389,12 @@ static void check_server(const struct cluster_check *e, const struct data_node *
 void check_servers(const struct cluster_check *e)
 {
     const struct topology *t = e->monitor->topology;
+    struct id_table counted = {0};
 
     TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
-            check_server(e, n);
+            check_server(e, n, &counted);
+    id_table_release(&counted);
     check_offline_servers(e);
     if (!master_leads(e->monitor->self))
         return;

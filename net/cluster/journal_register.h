@@ -174,6 +174,7 @@ struct journal_request {
 /* The sums over the buckets of an S3 partition.  Objects include old versions, and their bytes also include open uploads. */
 struct s3_totals {
     uint64_t buckets, objects, bytes, trash_objects, trash_bytes;
+    uint64_t old_objects;             /* the part of `objects` that is noncurrent versions and delete markers */
     uint64_t old_bytes, upload_bytes; /* the parts of `bytes` that noncurrent versions and open uploads take */
     uint64_t lock_bytes;              /* of the objects and versions in buckets with object lock, retained or not */
     uint64_t full_buckets; /* have used at least S3_FULL_PERCENT of their quota */
@@ -187,7 +188,8 @@ struct s3_totals {
 
 struct s3_bucket_usage {
     char name[64];
-    uint64_t objects, bytes, trash_bytes; /* as in s3_totals */
+    uint64_t objects, bytes, trash_bytes; /* as in s3_totals, but only the current objects */
+    bool is_deleted;                      /* it has only trash */
     uint64_t quota_bytes;                 /* 0: there is no quota */
     char collection[JOURNAL_NAME_MAX];    /* of the class STANDARD; "" for the base */
 };

@@ -275,7 +275,7 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         return out;
     }
     if (c->available_bytes + c->reserved_bytes == c->free_bytes + c->trash_bytes)
-        finding_say(out, "%s of %s are available for new data: %s are free, plus %s of undo trash, minus %s reserved.",
+        finding_say(out, "%s of %s are available for new data: %s are free, plus %s in the trash of blobs, minus %s reserved.",
                     phrase_bytes(c->available_bytes).text, phrase_bytes(c->total_bytes).text, phrase_bytes(c->free_bytes).text,
                     phrase_bytes(c->trash_bytes).text, phrase_bytes(c->reserved_bytes).text);
     else /* the details do not add up */

@@ -146,6 +146,8 @@ struct capacity {
     uint64_t reserved_bytes;  /* the part of the free space and the trash that new data cannot use */
     uint64_t trash_bytes;
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
+    uint32_t devices_crc;     /* of one server: the same for those of a host that use the same file systems; or 0 */
+    bool has_shared_devices;  /* of a cluster: some servers do */
     uint64_t room_bytes;      /* for files of the default collection, counting one replica; valid with `replicas` */
     uint16_t replicas;        /* of the default replication; 0 except for a whole cluster */
     bool awaits_servers;      /* there are enough servers for `replicas` only with those that are offline */

@@ -30,6 +30,7 @@ static const struct field capacity_fields[] = {
     FIELD_OF(capacity, trash_bytes, "TrashBytes", U64),
     FIELD_OF(capacity, garbage_bytes, "GarbageBytes", U64),
     FIELD_OF(capacity, bytes_per_day, "BytesPerDay", U64),
+    FIELD_OF(capacity, devices_crc, "DevicesCrc", U32, .omits_empty = true),
     {0},
 };
 
@@ -83,6 +84,7 @@ static const struct field s3_fields[] = {
     FIELD_OF(s3_summary, totals.bytes, "Bytes", U64),
     FIELD_OF(s3_summary, totals.trash_objects, "TrashObjects", U64),
     FIELD_OF(s3_summary, totals.trash_bytes, "TrashBytes", U64),
+    FIELD_OF(s3_summary, totals.old_objects, "NoncurrentObjects", U64),
     FIELD_OF(s3_summary, totals.old_bytes, "NoncurrentBytes", U64),
     FIELD_OF(s3_summary, totals.upload_bytes, "UploadBytes", U64),
     FIELD_OF(s3_summary, totals.lock_bytes, "ObjectLockBytes", U64),

@@ -36,6 +36,12 @@ struct s3_summary {
     uint64_t unheld_since_ms;                    /* only on the leader: since when some partition has had no holder; or 0 */
 };
 
+/* Without old versions and delete markers. */
+static inline uint64_t s3_current_objects(const struct s3_totals *t)
+{
+    return t->objects - min_u64(t->objects, t->old_objects);
+}
+
 /* The number of partitions that holders[index] holds. */
 uint32_t s3_summary_held_by(const struct s3_summary *s, uint32_t index);
 /* Sentences with the gateways, the partitions and the totals.  Returns out. */

@@ -47,17 +47,21 @@ static void begin_document(struct text_buffer *out)
                 page_css);
 }
 
-static const char *verdict_of(const struct findings *all)
+static const char *verdict_of(const struct frame *f)
 {
-    bool has_complaint = all->verdict == SEVERITY_FINE && all->count > 0 && all->list[0].affects_clients;
+    const struct findings *all = f->findings;
 
-    return has_complaint ? "No data is at risk" : verdicts[all->verdict];
+    if (all->verdict != SEVERITY_FINE)
+        return verdicts[all->verdict];
+    if (all->count > 0 && all->list[0].affects_clients)
+        return "No data is at risk";
+    return f->has_sole_replicas ? "Running, but some data has only one replica" : verdicts[SEVERITY_FINE];
 }
 
 static void write_head(const struct frame *f, struct text_buffer *out)
 {
     begin_document(out);
-    text_printf(out, "%s &middot; dfs %s ", verdict_of(f->findings), f->role);
+    text_printf(out, "%s &middot; dfs %s ", verdict_of(f), f->role);
     html_text(out, "", f->server, "</title></head>\n");
     text_printf(out, "<body><header><h1>dfs %s ", f->role);
     html_text(out, "<span>", f->server, "</span></h1>");
@@ -150,16 +154,18 @@ static void write_finding(const struct findings *all, const struct finding *f, c
     text_printf(out, "</article>\n");
 }
 
-static void write_health(const struct findings *all, const char *caveat, uint64_t now_s, struct text_buffer *out)
+static void write_health(const struct frame *frame, struct text_buffer *out)
 {
-    uint64_t age_s = findings_age_s(all, now_s);
+    const struct findings *all = frame->findings;
+    const char *caveat = frame->caveat;
+    uint64_t now_s = frame->now_s, age_s = findings_age_s(all, now_s);
     char impact[FINDING_TEXT_MAX] = "";
     bool is_first = true;
 
     text_printf(out,
                 "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
                 "<time class='note'>%s</time></header>",
-                html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "", verdict_of(all),
+                html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "", verdict_of(frame),
                 caveat != NULL ? " here" : "", phrase_time(now_s).text);
     say_in_html(out, all->summary);
     if (age_s > FINDINGS_OLD_S)
@@ -199,7 +205,7 @@ static void write_capacity(const struct capacity *c, uint64_t now_s, struct text
 void frame_begin(const struct frame *f, struct text_buffer *out)
 {
     write_head(f, out);
-    write_health(f->findings, f->caveat, f->now_s, out);
+    write_health(f, out);
     write_capacity(&f->findings->capacity, f->now_s, out);
     table_write(f->locations, out);
     for (size_t i = 0; i < f->content_count; i++)

@@ -14,6 +14,7 @@ struct frame {
     const struct view *view;
     const struct findings *findings;
     const char *caveat; /* what the findings do not cover; or NULL */
+    bool has_sole_replicas; /* the heading then does not say that all is well */
     struct timeline *timeline;
     uint32_t hidden_charts; /* as for charts_write() */
     struct table *contents; /* what users have made; a zeroed table is left out */

@@ -58,7 +58,7 @@ def a_disk_fills(c):
                 s3.put('history', 'key', data).must()
             upload = s3.create_upload('photos', 'unfinished')
             s3.put_part('photos', 'unfinished', upload, 1, data * 4).must()
-            node.wait('a count', lambda: '3 S3 objects' in report(node)['Summary'])
+            node.wait('a count', lambda: '1 S3 object.' in report(node)['Summary'] and report(node)['S3']['NoncurrentObjects'] == 2)
             node.wait('figures that agree', lambda: figures_agree(node))
             c.equal('a nearly empty disk is fine', report(node)['Kinds'].get('space'), None)
             written = 0

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Tests the S3 gateway's web UI in Chromium, over plain HTTP under a host name, where the browser offers no crypto.subtle.
+"""Tests the S3 gateway's web UI in Chromium, over plain HTTP under a host name, where the browser offers no crypto.subtle;
+behind nginx with TLS; and what the master's page says about buckets.
 PICTURES=DIRECTORY keeps a screenshot of each state.
 scale: full"""
 import json
@@ -7,17 +8,25 @@ import os
 import pathlib
 import random
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.browser import Browser
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.manual import commands
 from kit.s3.client import MIB, Key, multipart_etag_of, quote
 from kit.s3.file_buckets import FileBucketServer
+from kit.s3.proxies import Nginx
+from kit.s3.servers import S3Gateway
 from kit.system import run, temp_dir
+from kit.tls import TlsDirectory
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 ADMIN = Key('admin-of-the-page', 'longer than a block of SHA-256, so that HMAC hashes it first: é' + '.' * 10)
+ADMIN_ENVIRONMENT = {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret}
 HOST = 's3.test'  # Chromium maps it to 127.0.0.1
 MARKUP = '''<img src=x onerror="document.title='&amp;'">'''
 NAMES, LOADED = 'tbody td:first-child', '#browser[aria-busy=false]'
@@ -38,8 +47,9 @@ def click(label):
     b.press('Enter')
 
 
-def open_page(host=HOST):
-    b.open('about:blank').open(f'http://{host}:{server.s3_port}/')
+def open_page(origin=None):
+    origins.add(origin := origin or f'http://{HOST}:{server.s3_port}')
+    b.open('about:blank').open(origin + '/')
 
 
 def submit_key(key):
@@ -56,8 +66,8 @@ def wait_for_list(action):
     return b.each(NAMES, 'textContent')
 
 
-def sign_in(key=ADMIN):
-    open_page()
+def sign_in(key=ADMIN, origin=None):
+    open_page(origin)
     return wait_for_list(lambda: submit_key(key))
 
 
@@ -144,6 +154,10 @@ def buckets(c):
     sign_in()
     enter('#create input', 'photos/a')
     expect(c, '#error', 'Cannot create the bucket photos/a', '3 to 63')
+    for name, rule in (('a..b', 'on both sides of each dot'), ('192.168.1.1', 'not an IP address')):
+        b.value('document.querySelector("#create").reset()')
+        enter('#create input', name)
+        expect(c, '#error', name, rule)
     b.value('document.querySelector("#create").reset()')
     enter('#create input', 'photos')
     expect(c, '#browser', 'This bucket is empty')
@@ -151,6 +165,7 @@ def buckets(c):
     for key, size in (('a', 2048), ('b', 1024), ('b', 3072)):
         s3.put('photos', key, bytes(size)).must()
     s3.put_part('photos', 'c', s3.create_upload('photos', 'c'), 1, bytes(4096)).must()
+    c.equal('a list is refreshed', wait_for_list(lambda: enter('#refresh')), ['a', 'b'])
     s3.create_bucket('spare')
     enter('#path a')
     expect(c, 'tbody tr', 'photos\t2\t5.0 KiB', '+ 4.0 KiB', '90% of 10.0 KiB', '1 (1.0 KiB)', 'spare\t0\t0 B\tnone\tempty')
@@ -328,11 +343,16 @@ def share_links(c):
 
     host = f'{HOST}:{server.s3_port}'
     s3.put(s3.create_bucket('sharing'), 'page.html', b'<p>', {'content-type': 'text/html'}).must()
+    for number in range(40):
+        s3.put('sharing', str(number)).must()
     sign_in(server.new_key('sharer', sharing='read'))
     go('sharing')
     click('Share page.html')
     b.look(c, 's3-share')
     enter('#share [type=button]')
+    target = link('page.html', 604800)
+    c.ok('the link is in view below a long list', b.value('document.querySelector("#done").getBoundingClientRect().top >= 0'))
+    c.equal('an empty object is downloaded', download('0'), ('0', b''))
     target = link('page.html', 604800)
     b.look(c, 's3-link')
     enter('#copy')
@@ -415,6 +435,51 @@ def restoring_a_directory(c):
     expect(c, '#error', '1 version could not be restored', 'does not have the right')
 
 
+def each_state_of_versioning(c):
+    """The directory has objects from before and after each change of the state, and one that was deleted earlier."""
+    def delete_directory():
+        go(bucket)
+        click('Delete the directory q1/')
+        enter('#delete')
+        expect(c, '#done', f'Deleted {len(contents)} objects')
+        c.equal('the directory is gone', s3.keys(bucket), ['other'])
+
+    def check_restored(how):
+        expect(c, '#done', f'Restored {len(contents)} objects of q1/')
+        c.equal(f'{how} restores {bucket}', {key: s3.get(bucket, key).body for key in s3.keys(bucket, 'q1/')}, contents)
+
+    b.call('Security.setIgnoreCertificateErrors', ignore=True)
+    with Nginx(server, commands('docs/s3.md', 'Behind a proxy'), TlsDirectory(o.dfs)) as proxy:
+        for route, origin in (('direct', None), ('proxied', f'https://{HOST}:{proxy.s3_port}')):
+            prepared = {}
+            for states in (['Off'], ['Off', 'Enabled'], ['Off', 'Enabled', 'Suspended']):
+                bucket = s3.create_bucket(f'{route}-{states[-1].lower()}')
+                contents = prepared[bucket] = {}
+                for state in states:
+                    if state != 'Off':
+                        s3.set_versioning(bucket, state)
+                    for key in ('q1/always', f'q1/{state}/a//b +é', 'q1/earlier', 'other'):
+                        s3.put(bucket, key, state.encode()).must()
+                        contents[key] = state.encode()
+                s3.delete(bucket, 'q1/earlier').must()
+                del contents['q1/earlier'], contents['other']
+            time.sleep(3)  # a pause of two seconds ends a run of removals
+            sign_in(origin=origin)
+            for bucket, contents in prepared.items():
+                delete_directory()
+                enter('#undo')
+                check_restored('the button beside the message')
+            time.sleep(3)
+            for bucket, contents in prepared.items():
+                delete_directory()
+                show('trash' if bucket.endswith('off') else 'versions')
+                click('Restore the directory q1/')
+                enter('#restoring .primary')
+                check_restored('the list')
+                b.look(c, 's3-restored-' + bucket)
+            c.equal('a download works too', (go(bucket), download('other')[1]), (['q1/', 'other'], b'Suspended'))
+
+
 def creating_a_directory(c):
     s3.create_bucket('fresh')
     sign_in()
@@ -426,7 +491,7 @@ def creating_a_directory(c):
     wait_for_list(lambda: enter('#find input', MARKUP))
     enter('#new-directory')
     b.look(c, 's3-new-directory')
-    wait_for_list(lambda: enter('#directory .primary'))
+    c.equal('a new directory is empty', wait_for_list(lambda: enter('#directory .primary')), [])
     choose({'a': b'x'})
     expect(c, 'tbody', 'a\t1 B')
     c.equal('the upload is in it', (s3.keys('fresh'), b.each('img')), ([MARKUP + '/', MARKUP + '/a', 'stray'], []))
@@ -476,7 +541,7 @@ def emptying_a_bucket(c):
     delete('used')
     expect(c, '#done', 'Deleted the bucket used')
     empty('vault')
-    expect(c, 'main', 'Deleted 1 version of vault', '1 version could not be deleted')
+    expect(c, 'main', 'Deleted 1 version of vault', '1 version could not be deleted', '"held"', 'object lock')
     c.equal('a lock holds, and what was deleted stays hidden', (versions_of('vault'), s3.keys('vault')), (1, []))
 
 
@@ -495,7 +560,7 @@ def a_file_bucket(c):
     b.look(c, 's3-file-bucket')
     c.equal('its top', go(bucket), ['data/', 'empty/', "it's.txt"])
     c.equal('a download', download("it's.txt")[1], b'text')
-    for directory, label in (('', "it's.txt"), ('empty/', 'empty/'), ('', 'the directory data/')):
+    for directory, label in (('', "it's.txt"), ('', 'the directory empty/'), ('', 'the directory data/')):
         go(bucket, directory)
         click('Delete ' + label)
         enter('#delete')
@@ -595,7 +660,7 @@ def a_stored_page(c):
     s3.create_bucket('site')
     s3.put('site', 'page', b'<iframe src="/-/ui/"></iframe>', {'content-type': 'text/html', 'x-amz-acl': 'public-read'}).must()
     s3.put('site', 'script', b'document.title = "ran"', {'content-type': 'text/javascript', 'x-amz-acl': 'public-read'}).must()
-    open_page('127.0.0.1')
+    open_page(f'http://{server.s3}')
     b.value('document.body.append(Object.assign(document.createElement("script"), '
             '{src: "/site/script", onerror: () => document.title = "blocked"}))')
     title = server.wait('a title', lambda: b.value('document.title.match(/^(ran|blocked)$/)?.[0]'))
@@ -609,29 +674,82 @@ def a_stored_page(c):
     c.equal('and loses a window that it opens', state, 'separate')
 
 
+def the_status_page(c):
+    """A cluster of its own has three servers on one disk, and one replica of the content of the bucket `single`."""
+    def visit():
+        origins.add(f'http://{s[0].master}')
+        b.open(f'http://{s[0].master}/')
+
+    def rows():
+        return {x.split('\t')[0]: x.split('\t')[1:5] for x in b.each('#buckets tbody tr')}
+
+    def capacity(addr):
+        return json.loads(ask(addr, '/cluster/health' if addr == s[0].master else '/health')[2])['Capacity']['TotalBytes']
+
+    with ReplicaCluster(o.dfs, 1, 3, ['-defaultReplication=001', '-repairDelay=1h']).up() as s, \
+            S3Gateway(o.dfs, s.masters, ['-partitions=1'], ADMIN_ENVIRONMENT) as gateway, gateway.start().client(ADMIN) as own:
+        gateway.must('collection', 'set', 's3@single', '-replication=000')
+        gateway.must('s3', 'bucket', 'single', '-collection=s3@single')
+        own.put('single', 'large', bytes(MIB)).must()
+        own.set_versioning(own.create_bucket('history'))
+        own.create_bucket('removed')
+        for bucket in 'history', 'history', 'removed':
+            own.put(bucket, 'a', bytes(1024)).must()
+        own.delete('removed', 'a').must()
+        own.delete('removed').must()
+        own.put(own.create_bucket('restored'), 'a', bytes(1024)).must()
+        own.delete('restored', 'a').must()
+        gateway.must('undo', 's3://restored/a')
+        visit()
+        wanted = {'single': ['ok', '1', '1.0 MiB', '0 B'], 'history': ['ok', '1', '2.0 KiB', '0 B'],
+                  'restored': ['ok', '1', '1.0 KiB', '0 B'], 'removed': ['deleted', '0', '0 B', '1.0 KiB']}
+        c.ok('old versions are no objects, what is restored is no trash, and a deleted bucket has its name',
+             eventually(lambda: time.sleep(0.2) or rows() == wanted, 2 * PATIENCE_S), rows())
+        expect(c, '#health h2', 'some data has only one replica')
+        c.equal('a disk that the servers share counts once', capacity(s[0].master), capacity(s.servers()[0].volume))
+        b.look(c, 'status-buckets')
+
+        sign_in(origin=f'http://{gateway.s3}')
+        go('single')
+        holder = next(x for x in s.servers() if any('single' in p.name and p.stat().st_size > MIB for p in x.dats().values()))
+        holder.kill()
+        click('Download large')
+        expect(c, '#waiting', 'Waiting for large')
+        b.look(c, 's3-waiting')
+        expect(c, '#error', 'Cannot download large')
+        b.look(c, 's3-failed-download')
+        visit()
+        expect(c, '#buckets .grave', 'single', 'objects may be unreadable')
+        c.equal('the other buckets are not affected', [name for name, row in rows().items() if 'unreadable' in row[0]], ['single'])
+        b.look(c, 'status-outage')
+
+
 def the_gateway_is_down(c):
     sign_in()
+    b.value('{ const set = setTimeout; setTimeout = (f, ms) => set(f, ms / 45); }')
+    server.freeze()
+    enter('#refresh')
+    expect(c, '#error', 'Cannot list the buckets', 'The gateway does not respond')
     server.kill()
     b.value('location.hash = "bucket=photos"')
-    expect(c, '#error', 'The gateway does not respond')
+    expect(c, '#error', 'Cannot list the objects', 'The gateway does not respond')
 
 
-checks, downloads = Checks(), temp_dir()
+checks, downloads, origins = Checks(), temp_dir(), set()
 RESOLVER = f'--host-resolver-rules=MAP {HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
-server = FileBucketServer(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'],
-                          {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret})
+server = FileBucketServer(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], ADMIN_ENVIRONMENT)
 with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
-                       share_links, deleting_a_directory, restoring_a_directory, creating_a_directory, emptying_a_bucket,
-                       a_file_bucket])
+                       share_links, deleting_a_directory, restoring_a_directory, each_state_of_versioning, creating_a_directory,
+                       emptying_a_bucket, a_file_bucket, the_status_page])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])
     requests = [x['request'] for x in b.reported('Network.requestWillBeSent')]
-    own = (f'http://{HOST}:{server.s3_port}/', f'http://{server.s3}/', 'data:', 'about:')
-    checks.equal('no other server was asked', [x['url'] for x in requests if not x['url'].startswith(own)], [])
+    allowed = (*(x + '/' for x in origins), 'data:', 'about:')
+    checks.equal('no other server was asked', [x['url'] for x in requests if not x['url'].startswith(allowed)], [])
     checks.ok('no request has the secret', ADMIN.secret not in str(requests))
     checks.equal('the script has thrown nothing', b.reported('Runtime.exceptionThrown'), [])
 checks.done()

@@ -107,6 +107,8 @@ int fs_key_check_call(const struct fs_txn *t)
         return call->op_case == FS__CALL__OP_POLL && call->poll->n_open_inodes != 0 ? EPERM : 0;
     if (call->op_case == FS__CALL__OP_USER_UNDO || call->op_case == FS__CALL__OP_BROWSE)
         return 0;
+    if (call->op_case == FS__CALL__OP_LOOKUP || call->op_case == FS__CALL__OP_LIST) /* for `dfs du`, which is no mount */
+        return 0;
     return call->client != 0 || call->op_case == FS__CALL__OP_REGISTER_CLIENT ? 0 : EPERM;
 }
 

@@ -12,6 +12,7 @@
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/base/usage.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -38,11 +39,11 @@ static void send_head(struct s3_request *r, S3__Result *result)
 
         s3_put_number(r, "x-dfs-objects", u->objects);
         s3_put_number(r, "x-dfs-bytes", u->bytes);
-        s3_put_number(r, "x-dfs-used-bytes", u->bytes + u->old_bytes + u->upload_bytes);
+        s3_put_number(r, "x-dfs-used-bytes", usage_bytes(u));
         s3_put_number(r, "x-dfs-quota-bytes", result->bucket->quota_bytes);
         s3_put_number(r, "x-dfs-public", result->bucket->public_get);
-        s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
-        s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
+        s3_put_number(r, "x-dfs-trash-objects", usage_trash_objects(u));
+        s3_put_number(r, "x-dfs-trash-bytes", usage_trash_bytes(u));
         if (result->bucket->versioning != S3__VERSIONING__OFF)
             http_reply_header(r->http, "x-dfs-versioning",
                               bytes_str(result->bucket->versioning == S3__VERSIONING__ENABLED ? "Enabled" : "Suspended"));

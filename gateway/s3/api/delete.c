@@ -42,9 +42,11 @@ static void call_holder(struct s3_request *r, S3__Deletion **deletions, size_t c
     s3_call(r, r->bucket, S3_CALL(DELETE_OBJECTS, delete_objects, &call), next);
 }
 
-/* The outcome of a deletion has no message.  Only a delete marker can lack room. */
-static const char *message_of(uint32_t error)
+/* The outcome of a deletion has no message.  Only a delete marker can lack room, and the holder denies only what is locked. */
+static const char *message_of(const struct s3_request *r, uint32_t error)
 {
+    if (error == S3_ACCESS_DENIED && r->bucket->lock_enabled)
+        return "The version is protected by object lock.";
     if (error != S3_INSUFFICIENT_STORAGE)
         return s3_error_info(error)->text;
     return "The cluster, or the index of this bucket's partition, has no room for a delete marker. "
@@ -57,7 +59,7 @@ static void on_deleted(struct s3_request *r, S3__Result *result)
     uint32_t error = result->n_items == 1 ? result->items[0]->error : S3_INTERNAL_ERROR;
 
     if (error != S3_OK) {
-        s3_failf(r, error, "%s", message_of(error));
+        s3_failf(r, error, "%s", message_of(r, error));
         return;
     }
     const S3__Object *object = result->items[0]->object;
@@ -154,7 +156,8 @@ static bool parse_batch(struct s3_request *r, struct batch *b)
     return true;
 }
 
-static void write_outcome(struct xml_writer *w, const struct entry *e, uint32_t error, const S3__Object *object)
+static void write_outcome(struct xml_writer *w, const struct entry *e, uint32_t error, const char *message,
+                          const S3__Object *object)
 {
     const char *element = error != S3_OK ? "Error" : "Deleted";
     char text[S3_ID_TEXT_BYTES + 1];
@@ -165,7 +168,7 @@ static void write_outcome(struct xml_writer *w, const struct entry *e, uint32_t 
         xml_echo(w, "VersionId", e->version_text);
     if (error != S3_OK) {
         xml_text(w, "Code", s3_error_info(error)->code);
-        xml_text(w, "Message", message_of(error));
+        xml_text(w, "Message", message);
     } else if (object != NULL && object->is_marker) {
         xml_bool(w, "DeleteMarker", true);
         xml_text(w, "DeleteMarkerVersionId", s3_version_format(object, text));
@@ -184,7 +187,8 @@ static void send_outcomes(struct s3_request *r, const struct batch *b)
         const S3__Item *item = e->error == S3_OK ? *outcome++ : NULL;
         uint32_t error = item != NULL ? item->error : e->error;
         if (error != S3_OK || !b->is_quiet)
-            write_outcome(&w, e, error, item != NULL ? item->object : NULL);
+            write_outcome(&w, e, error, item != NULL ? message_of(r, error) : s3_error_info(error)->text,
+                          item != NULL ? item->object : NULL);
     }
     xml_send(r, &w);
 }

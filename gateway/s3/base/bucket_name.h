@@ -4,9 +4,11 @@
 
 #include <stdbool.h>
 
-#define S3_BUCKET_NAME_RULE "3 to 63 lowercase letters, digits, dots and hyphens, with a letter or digit at both ends"
+#define S3_BUCKET_NAME_RULE \
+    "3 to 63 lowercase letters, digits, dots and hyphens, with a letter or digit at both ends and on both sides of each dot, " \
+    "and is not an IP address"
 
-/* S3_BUCKET_NAME_RULE holds, each part between dots is a valid part of a host name, and the name is not an IPv4 address. */
+/* Whether S3_BUCKET_NAME_RULE holds. */
 bool s3_is_bucket_name(const char *name);
 
 #endif

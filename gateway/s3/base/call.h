@@ -44,6 +44,7 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_LIST_TARGETS:
     case S3__CALL__OP_LIST_QUEUES:
     case S3__CALL__OP_LIST_BINDINGS:
+    case S3__CALL__OP_LIST_USAGE:
     case S3__CALL__OP_LIST_TRASH:
         return false;
     case S3__CALL__OP_UNDO:

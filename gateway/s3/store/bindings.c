@@ -3,10 +3,7 @@
 
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/call.h"
-
-/* A call that lists bindings ends after this many buckets, or bytes of their settings. */
-#define LISTED_BUCKETS_MAX 128u
-#define LISTED_BYTES_MAX   (256u << 10)
+#include "gateway/s3/store/buckets.h"
 
 int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket)
 {
@@ -102,24 +99,5 @@ static int add_if_bound(struct s3_txn *t, struct bytes value)
 
 int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
 {
-    struct row_key from, prefix, to;
-    struct map_cursor *cursor;
-    struct bytes row, value;
-    size_t read_bytes = 0;
-
-    row_of_number(&from, ROW_BUCKET, call->list_bindings->after);
-    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&to, row_begin(&prefix, ROW_BUCKET)), &cursor);
-
-    for (uint32_t visited = 0; rc == 0 && visited < LISTED_BUCKETS_MAX && read_bytes < LISTED_BYTES_MAX; visited++) {
-        rc = map_next(cursor, &row, &value);
-        if (rc != 0)
-            break;
-        if (row.n != ROW_HEAD_BYTES)
-            return DFS_ECORRUPT;
-        t->result.id = be64_get(row.p + 1);
-        read_bytes += value.n;
-        rc = add_if_bound(t, value);
-    }
-    t->result.is_truncated = rc == 0;
-    return rc == DFS_ENOTFOUND ? 0 : rc;
+    return bucket_visit_page(t, ROW_BUCKET, call->list_bindings->after, add_if_bound);
 }

@@ -12,6 +12,10 @@
 #include "gateway/s3/store/rights_history.h"
 #include "net/previous_release.h"
 
+/* A page of buckets ends after this many, or after so many bytes of their settings. */
+#define LISTED_BUCKETS_MAX 128u
+#define LISTED_BYTES_MAX   (256u << 10)
+
 /* Of an encoded Bucket without its earlier policies.  A transaction writes all of it twice: as a row and as its response. */
 #define SETTINGS_MAX (448u << 10)
 /* Terraform destroys such a bucket only if it gets exactly AWS's message. */
@@ -316,4 +320,63 @@ int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
     garbage.kind = S3__GARBAGE__KIND__UPLOADS;
     garbage.bucket = t->bucket_id;
     return t->usage->uploads != 0 ? s3_txn_queue(t, (struct trash_stamp){.number = map_unique(t->map)}, &garbage) : 0;
+}
+
+/* ---- all buckets of the partition ---- */
+
+int bucket_visit_page(struct s3_txn *t, enum row_type type, uint64_t after, int (*visit)(struct s3_txn *t, struct bytes value))
+{
+    struct row_key from, prefix, to;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    size_t read_bytes = 0;
+
+    row_of_number(&from, type, after);
+    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&to, row_begin(&prefix, type)), &cursor);
+
+    for (uint32_t visited = 0; rc == 0 && visited < LISTED_BUCKETS_MAX && read_bytes < LISTED_BYTES_MAX; visited++) {
+        rc = map_next(cursor, &row, &value);
+        if (rc != 0)
+            break;
+        if (row.n != ROW_HEAD_BYTES)
+            return DFS_ECORRUPT;
+        t->result.id = be64_get(row.p + 1);
+        read_bytes += value.n;
+        rc = visit(t, value);
+    }
+    t->result.is_truncated = rc == 0;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int add_usage(struct s3_txn *t, struct bytes value, bool is_deleted)
+{
+    S3__BucketUsage *listed = arena_message(&t->arena, &s3__bucket_usage__descriptor);
+    S3__Bucket *bucket;
+    struct row_key k;
+    int rc = listed != NULL ? s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket) : DFS_ENOMEM;
+
+    if (rc == 0)
+        rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, t->result.id), &s3__usage__descriptor, &listed->usage);
+    if (rc != 0 || bucket->entry == NULL || (is_deleted && listed->usage == NULL))
+        return rc;
+    listed->name = bucket->entry->name;
+    listed->has_binding = bucket->binding != NULL;
+    return s3_txn_append(t, &t->result.bucket_usages, &t->result.n_bucket_usages, listed);
+}
+
+static int add_present_usage(struct s3_txn *t, struct bytes value)
+{
+    return add_usage(t, value, false);
+}
+
+static int add_deleted_usage(struct s3_txn *t, struct bytes value)
+{
+    return add_usage(t, value, true);
+}
+
+int s3_serve_list_usage(struct s3_txn *t, const S3__Call *call)
+{
+    if (call->list_usage->lists_deleted)
+        return bucket_visit_page(t, ROW_DELETED_BUCKET, call->list_usage->after, add_deleted_usage);
+    return bucket_visit_page(t, ROW_BUCKET, call->list_usage->after, add_present_usage);
 }

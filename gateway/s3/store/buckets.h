@@ -6,12 +6,16 @@
 
 /* Sets *out to the bucket as it was when it was deleted, or to NULL. */
 int bucket_find_deleted(struct s3_txn *t, S3__Bucket **out);
+/* Calls visit() with the rows of that type for one page of the ids above `after`, and sets the result's is_truncated.  The
+ * result's id is that of the row.  It needs no selected bucket. */
+int bucket_visit_page(struct s3_txn *t, enum row_type type, uint64_t after, int (*visit)(struct s3_txn *t, struct bytes value));
 
 /* The calls of net/pb/s3.proto. */
 int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call);
+int s3_serve_list_usage(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call);
 int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call);

@@ -152,7 +152,7 @@ static struct space_state space_of(const struct s3_holder *h, const char *collec
 
     if (collection[0] != '\0')
         pins.rotating_peak_bytes = 0; /* that is a room of the base */
-    return trash_room_state(space, &pins, h->sums.totals.trash_bytes);
+    return trash_room_state(space, &pins, h->sums.kept_trash_bytes);
 }
 
 /* The level and the retention both follow from this share. */

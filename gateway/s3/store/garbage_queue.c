@@ -4,6 +4,7 @@
 #include "gateway/s3/store/garbage_queue.h"
 
 #include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/base/usage.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/collections.h"
@@ -87,18 +88,17 @@ int garbage_queue_drop_reference(struct s3_txn *t, const S3__Object *object)
     return 0;
 }
 
-int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Object *object)
+int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
 {
     struct row_key k;
     int rc = s3_txn_load_usage(t);
 
     if (rc != 0)
         return rc;
-    t->usage->trash_objects--;
-    t->usage->trash_bytes -= object->size;
+    usage_remove_trash(t->usage, trash);
     map_delete(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp));
     map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, stamp.time_ms, stamp.number));
-    return object->body != 0 ? garbage_queue_drop_reference(t, object) : 0;
+    return trash->object->body != 0 ? garbage_queue_drop_reference(t, trash->object) : 0;
 }
 
 /* Sets e->trash, unless the row is gone. */
@@ -132,7 +132,7 @@ static int sweep_trash(struct s3_txn *t, struct entry *e)
         return rc;
     CHECK(e->stamp.time_ms == 0 || t->now_ms - min_u64(e->stamp.time_ms, t->now_ms) >= e->grace_ms);
     e->bytes = trash->object->size;
-    return trash_remove(t, key, e->stamp, trash->object);
+    return trash_remove(t, key, e->stamp, trash);
 }
 
 /* ---- parts and uploads ---- */

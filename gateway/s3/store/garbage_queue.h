@@ -16,7 +16,7 @@ uint64_t trash_retention_ms(const struct s3_txn *t, uint32_t day_s);
 int trash_decode(struct s3_txn *t, struct bytes value, S3__Trash **out);
 /* Removes a trash row of the selected bucket, which may be a deleted one, with its entry in the queue and its reference.  If that
  * was the last reference, the body's needles are retired or queued, whether or not they are being read. */
-int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Object *object);
+int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash);
 /* Drops the reference of a row of the selected bucket that has been removed, with the same effect on its body. */
 int garbage_queue_drop_reference(struct s3_txn *t, const S3__Object *object);
 /* Queues all parts of a body of the selected bucket, to which no row refers any more. */

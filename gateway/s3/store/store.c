@@ -106,6 +106,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
     [S3__CALL__OP_LIST_QUEUES] = {s3_serve_list_queues, ANY_PARTITION, false},
     [S3__CALL__OP_LIST_BINDINGS] = {s3_serve_list_bindings, ANY_PARTITION, false},
+    [S3__CALL__OP_LIST_USAGE] = {s3_serve_list_usage, ANY_PARTITION, false},
 };
 
 static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {

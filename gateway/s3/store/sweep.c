@@ -48,6 +48,7 @@ static void on_pass_completed(void *arg, uint32_t job, const struct sweep_step *
 
     if (job == SWEEP_TOTALS) {
         h->sums.totals = sums->totals;
+        h->sums.kept_trash_bytes = sums->kept_trash_bytes;
         h->sums.largest = sums->largest;
         h->sums.has_bindings = sums->has_bindings;
         h->has_totals = true;
@@ -88,7 +89,7 @@ void sweep_report(struct s3_holder *h, struct journal_report *report)
 {
     enum space_level level = space_level_of(collections_scarcest_space(h));
 
-    if (h->sums.totals.trash_bytes > 0 && level >= SPACE_SHORT)
+    if (h->sums.kept_trash_bytes > 0 && level >= SPACE_SHORT)
         sweep_wake(h->sweep, SWEEP_GARBAGE, SHORT_MS);
     report->s3.is_counted = h->has_totals;
     report->s3.totals = h->sums.totals;

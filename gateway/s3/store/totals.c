@@ -14,26 +14,31 @@
 
 #define STEP_SETTINGS_BYTES 4096u /* a step ends once it has read this much, because parsing policies is slow */
 
-static void list_if_large(struct s3_largest_buckets *largest, const S3__Bucket *bucket, const S3__Usage *usage)
+static uint64_t size_of(const struct s3_bucket_usage *b)
 {
-    struct s3_bucket_usage entry = {.quota_bytes = bucket->quota_bytes};
+    return b->bytes + b->trash_bytes;
+}
+
+static void list_if_large(struct s3_largest_buckets *largest, const S3__Bucket *bucket, const S3__Usage *usage, bool is_deleted)
+{
+    struct s3_bucket_usage entry = {.quota_bytes = bucket->quota_bytes, .is_deleted = is_deleted};
     struct s3_bucket_usage *smallest = &largest->list[0];
 
     snprintf(entry.name, sizeof entry.name, "%s", bucket->entry->name);
     snprintf(entry.collection, sizeof entry.collection, "%s", s3_collection_for(bucket, S3__STORAGE_CLASS__STANDARD));
     if (usage != NULL) {
-        entry.objects = usage->objects + usage->old_objects;
+        entry.objects = usage->objects;
         entry.bytes = usage_bytes(usage);
-        entry.trash_bytes = usage->trash_bytes;
+        entry.trash_bytes = usage_trash_bytes(usage);
     }
     if (largest->listed < S3_BUCKETS_LISTED_MAX) {
         largest->list[largest->listed++] = entry;
         return;
     }
     for (uint32_t i = 1; i < largest->listed; i++)
-        if (largest->list[i].bytes < smallest->bytes)
+        if (size_of(&largest->list[i]) < size_of(smallest))
             smallest = &largest->list[i];
-    if (entry.bytes > smallest->bytes)
+    if (size_of(&entry) > size_of(smallest))
         *smallest = entry;
 }
 
@@ -69,7 +74,7 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     totals->buckets++;
     sums->has_bindings |= bucket->binding != NULL || bucket->suspended_binding != NULL;
     if (rc == 0 && bucket->entry != NULL && bucket->binding == NULL) { /* a file system reports the size of its files */
-        list_if_large(&sums->largest, bucket, usage);
+        list_if_large(&sums->largest, bucket, usage, false);
         note_size(t->holder, bucket, usage);
     }
     if (usage == NULL)
@@ -85,30 +90,37 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     return rc;
 }
 
-static int watch_if_deleted(struct s3_txn *t, uint64_t id)
+static int add_if_deleted(struct s3_txn *t, uint64_t id, const S3__Usage *usage, struct s3_sums *sums)
 {
     S3__Bucket *deleted = NULL;
     struct row_key k;
     int rc = s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, id), &s3__bucket__descriptor, &deleted);
 
-    return rc == 0 && deleted != NULL ? collections_watch(t->holder, deleted) : rc;
+    if (rc != 0 || deleted == NULL)
+        return rc;
+    if (deleted->entry != NULL)
+        list_if_large(&sums->largest, deleted, usage, true);
+    return collections_watch(t->holder, deleted);
 }
 
-static int add_usage(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_totals *totals)
+static int add_usage(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_sums *sums)
 {
+    struct s3_totals *totals = &sums->totals;
     S3__Usage *usage;
     int rc = s3_txn_decode(t, value, &s3__usage__descriptor, &usage);
 
     if (rc == 0 && usage->trash_bytes != 0 && usage->objects == 0 && row.n == ROW_HEAD_BYTES)
-        rc = watch_if_deleted(t, be64_get(row.p + 1));
+        rc = add_if_deleted(t, be64_get(row.p + 1), usage, sums);
     if (rc != 0)
         return rc;
     totals->objects += usage->objects + usage->old_objects;
     totals->bytes += usage_bytes(usage);
     totals->old_bytes += usage->old_bytes;
     totals->upload_bytes += usage->upload_bytes;
-    totals->trash_objects += usage->trash_objects;
-    totals->trash_bytes += usage->trash_bytes;
+    totals->old_objects += usage->old_objects;
+    totals->trash_objects += usage_trash_objects(usage);
+    totals->trash_bytes += usage_trash_bytes(usage);
+    sums->kept_trash_bytes += usage->trash_bytes;
     return 0;
 }
 
@@ -124,7 +136,7 @@ int totals_step(struct s3_txn *t, struct sweep_step *step)
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (visited == step->limit)
             return sweep_continue_at(step, row);
-        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, row, value, &sums->totals);
+        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, row, value, sums);
         if (rc != 0)
             return sweep_fail_at(step, row, visited, rc);
     }

@@ -22,6 +22,7 @@ struct skipped_trash {
 /* What the passes of the sweep leave, mostly for the status. */
 struct s3_sums {
     struct s3_totals totals;
+    uint64_t kept_trash_bytes; /* unlike the totals, it includes the restored rows, which keep their bodies too */
     struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
     bool has_bindings;

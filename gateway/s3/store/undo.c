@@ -132,14 +132,15 @@ static int keep_in_trash(struct s3_txn *t, struct bytes key, struct trash_stamp 
 {
     S3__Garbage garbage = S3__GARBAGE__INIT;
     S3__Object restored = S3__OBJECT__INIT;
+    S3__Trash kept = *trash;
     struct row_key k;
 
     garbage.bucket = t->bucket_id;
     if ((garbage.key = arena_text(&t->arena, key)) == NULL)
         return DFS_ENOMEM;
-    t->usage->trash_objects++;
-    t->usage->trash_bytes += trash->object->size;
-    int rc = s3_txn_put(t, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp), &trash->base);
+    kept.is_restored = true;
+    usage_add_trash(t->usage, &kept);
+    int rc = s3_txn_put(t, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp), &kept.base);
     if (rc == 0)
         rc = s3_txn_queue(t, stamp, &garbage);
     return rc != 0 ? rc : body_share(t, trash->object, &restored);
@@ -711,7 +712,7 @@ static int purge_row(struct undo *u, struct bytes row, struct bytes value)
     if (version_is_locked(u->t, trash->object, false))
         rc = S3_ACCESS_DENIED;
     else if (!u->is_dry)
-        rc = trash_remove(u->t, fields.key, fields.stamp, trash->object);
+        rc = trash_remove(u->t, fields.key, fields.stamp, trash);
     return rc == 0 && trash->object->is_marker ? 0 : report(u, fields.key, trash->object, change, rc);
 }
 

@@ -124,11 +124,6 @@ static int reject_locked(struct s3_txn *t)
 
 /* ---- the bucket's rules ---- */
 
-uint64_t usage_bytes(const S3__Usage *usage)
-{
-    return usage->bytes + usage->old_bytes + usage->upload_bytes;
-}
-
 int quota_check(const struct s3_txn *t, uint64_t added_bytes, uint64_t freed_bytes)
 {
     uint64_t quota = t->bucket->quota_bytes;
@@ -253,9 +248,8 @@ static int trash_version(struct s3_txn *t, struct bytes key, struct version v, b
 
     CHECK(!was_replaced || !version_is_locked(t, v.object, false));
     unlink_version(t, key, v);
-    t->usage->trash_objects++;
-    t->usage->trash_bytes += v.object->size;
     trash.object = v.object;
+    usage_add_trash(t->usage, &trash);
     trash.was_replaced = was_replaced;
     trash.rights_stamp = t->rights_stamp;
     trash.remover = &t->remover;
@@ -516,8 +510,7 @@ int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp
         return rc;
     map_delete(t->map, row);
     map_delete(t->map, row_of_pair(&queued, ROW_GARBAGE, stamp.time_ms, stamp.number));
-    t->usage->trash_objects--;
-    t->usage->trash_bytes -= object->size;
+    usage_remove_trash(t->usage, trash);
     if (newest.object == NULL || newest.object->version <= object->version)
         return link_newest(t, key, newest, object);
     if (newest.is_visible && visible.object == NULL) /* the null version that was replaced had hidden it */

@@ -4,6 +4,7 @@
 #ifndef DFS_GATEWAY_S3_STORE_VERSIONS_H
 #define DFS_GATEWAY_S3_STORE_VERSIONS_H
 
+#include "gateway/s3/base/usage.h"
 #include "gateway/s3/store/txn.h"
 
 /* The most that version_delete(), version_restore() or upload_abort() writes.  Check map_room() before each. */
@@ -39,8 +40,6 @@ enum version_origin {
     FROM_BACKUP,      /* the same */
 };
 
-/* The bytes that count against a quota. */
-uint64_t usage_bytes(const S3__Usage *usage);
 /* S3_QUOTA_EXCEEDED if the bucket would grow, and then be above its quota.  The counters are loaded. */
 int quota_check(const struct s3_txn *t, uint64_t added_bytes, uint64_t freed_bytes);
 /* Rejects content without encryption if the bucket encrypts by default.  S3_INVALID_REQUEST; or S3_SERVICE_UNAVAILABLE for a

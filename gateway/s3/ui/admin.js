@@ -24,6 +24,7 @@ function edit(selector, title, save)
             }
             await showList();
             $('#done').replaceChildren(...message);
+            $('#done').scrollIntoView({block : 'nearest'});
         } catch (error) {
             fault.textContent = error.message;
         }

@@ -1,6 +1,7 @@
 // An S3 client with Signature Version 4, for the gateway that has served the page.
 const ALGORITHM = 'AWS4-HMAC-SHA256', UNSIGNED = 'UNSIGNED-PAYLOAD';
 const LINK_LIFETIME_S = 900;
+const SILENCE_MS = 45000; // the gateway gives up after 30 s, and sends spaces during an operation that takes longer
 
 // Texts for the errors whose own text does not tell this page's user what to do.
 const ERROR_TEXTS = {
@@ -10,7 +11,7 @@ const ERROR_TEXTS = {
   BucketNotEmpty: 'It still has objects or old versions. Empty it first.',
 };
 // These messages of the gateway say more than the texts above.
-const NAMES_A_CAUSE = /^The (requests for the trash|access key is disabled|access key has expired|parent of)/;
+const NAMES_A_CAUSE = /^The (requests for the trash|access key is disabled|access key has expired|parent of|version is protected)/;
 
 // The status is 0 if there was no response.  The code is undefined if the response has no error document, as after HEAD.
 class S3Error extends Error {
@@ -48,9 +49,15 @@ function parseXml(text) {
 }
 
 // Resolves when the exchange has ended in any way.  Unlike fetch(), XMLHttpRequest reports the progress of an upload.
+// That may wait for a rate limit, and has a button that cancels it.  Any other request ends if the gateway stays silent.
 function exchange(method, url, headers, {body, signal, onProgress}) {
   return new Promise(resolve => {
     const xhr = new XMLHttpRequest(), abort = () => xhr.abort();
+    let timer;
+    xhr.onloadstart = xhr.onprogress = () => {
+      clearTimeout(timer);
+      timer = body instanceof Blob ? undefined : setTimeout(abort, SILENCE_MS);
+    };
     xhr.open(method, url);
     for (const [name, value] of Object.entries(headers))
       xhr.setRequestHeader(name, value);
@@ -58,6 +65,7 @@ function exchange(method, url, headers, {body, signal, onProgress}) {
       xhr.upload.onprogress = event => onProgress(event.loaded);
     signal?.addEventListener('abort', abort);
     xhr.onloadend = () => {
+      clearTimeout(timer);
       signal?.removeEventListener('abort', abort);
       resolve(xhr);
     };

@@ -107,6 +107,8 @@ async function* pagesToEmpty(bucket, prefix, signal) {
   yield markers ?? [];
 }
 
+const reasonText = (key, error) => `The first is "${key}": ${error.message}`;
+
 // Adds the request to tally.done, or to tally.kept if the gateway rejects it for that one object.
 async function tallyRequest(tally, method, options) {
   try {
@@ -116,7 +118,7 @@ async function tallyRequest(tally, method, options) {
     if (error.status < 400 || error.status > 499)
       throw error;
     tally.kept++;
-    tally.reason ??= error.message;
+    tally.reason ??= reasonText(options.key, error);
   }
 }
 
@@ -130,7 +132,7 @@ async function deleteItems(bucket, items, tally) {
     const errors = xml.querySelectorAll('Error');
     tally.done += batch.length - errors.length;
     tally.kept += errors.length;
-    tally.reason ??= errors[0] && new S3Error(403, errors[0]).message;
+    tally.reason ??= errors[0] && reasonText(textOf(errors[0], 'Key'), new S3Error(403, errors[0]));
   }
   for (const {key, versionId} of items.filter(item => !fitsInXml(item)))
     await tallyRequest(tally, 'DELETE', {bucket, key, query: {versionId}});

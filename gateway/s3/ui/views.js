@@ -77,11 +77,16 @@ function remove(bucket, key, files) {
       }));
 }
 
-// HEAD comes first, because the page does not learn why a download has failed.
+// It reads the first byte itself, because the page does not learn why a download has failed.
 function download(bucket, key, versionId) {
+  const waiting = element('span', {id: 'waiting'}, 'Waiting for ', nameElement(key), '\u2026');
   clearMessages();
+  $('body').append(waiting);
   return attempt(['Cannot download ', nameElement(key)], async () => {
-    await client.request('HEAD', {bucket, key, query: {versionId}});
+    await client.request('GET', {bucket, key, query: {versionId}, headers: {range: 'bytes=0-0'}}).catch(error => {
+      if (error.status !== 416) // it is empty
+        throw error;
+    }).finally(() => waiting.remove());
     element('a', {href: client.downloadLink(bucket, key, {versionId}), download: ''}).click();
   });
 }
@@ -173,7 +178,8 @@ async function listObjects(place, signal) {
   const [{xml}, files] = await Promise.all([client.request('GET', {bucket, query, signal}), filesOfBucket(bucket, signal)]);
   const directories =
       directoryRows(xml, place, path => [button('Delete', `the directory ${path}`, () => removeDirectory(bucket, path, files))]);
-  const objects = Array.from(xml.querySelectorAll('Contents'), node => {
+  const isDirectoryItself = node => keyOf(node) === directory && textOf(node, 'Size') === '0';
+  const objects = Array.from(xml.querySelectorAll('Contents')).filter(node => !isDirectoryItself(node)).map(node => {
     const key = keyOf(node);
     return [
       [keyElement(key, directory)], [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
@@ -346,6 +352,10 @@ $('#files').onchange = ({target}) => {
   const {bucket, directory} = currentPlace();
   upload(bucket, directory, Array.from(target.files, file => [file.name, file]));
   target.value = '';
+};
+$('#refresh').onclick = () => {
+  clearMessages();
+  showList();
 };
 $('#choose').onclick = () => $('#files').click();
 $('#new-directory').onclick = createDirectory;
