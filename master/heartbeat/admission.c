@@ -3,6 +3,7 @@
 
 #include "master/base/grpc_receivers.h"
 #include "master/raft/raft_cluster.h"
+#include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "net/auth/gate.h"
@@ -134,10 +135,30 @@ bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, cons
     return false;
 }
 
-bool admission_takes_report(struct topology *t, const struct volume_report *r)
+/* While a gateway's volume is offline, only the log knows its id. */
+bool admission_takes_volume(const struct heartbeats *heartbeats, uint32_t volume_id, const char *collection)
 {
-    const struct topo_volume *v = topology_find(t, r->id);
+    const struct topo_volume *v = topology_find(heartbeats->topology, volume_id);
+    char text[COLLECTION_NAME_MAX + 1];
+    struct set_record set;
 
-    return topology_collection_role(t, r->collection.p) == COLLECTION_USER &&
-           (v == NULL || volume_layout_role(v->layout) == COLLECTION_USER);
+    if (collection_name_text(bytes_str(collection), text) != 0 ||
+        topology_collection_role(heartbeats->topology, text) != COLLECTION_USER)
+        return false;
+    if (v != NULL)
+        return volume_layout_role(v->layout) == COLLECTION_USER;
+    return !fsm_sets_find(&raft_cluster_fsm(heartbeats->raft)->sets, volume_id, &set) || (set.flags & SET_IS_DELETED) != 0 ||
+           set.collection == fsm_collection_hash(text);
+}
+
+bool admission_takes_shards(const struct heartbeats *heartbeats, const MasterPb__Heartbeat *hb)
+{
+    for (size_t i = 0; i < hb->n_ec_shards + hb->n_new_ec_shards; i++) {
+        const MasterPb__VolumeEcShardInformationMessage *m =
+            i < hb->n_ec_shards ? hb->ec_shards[i] : hb->new_ec_shards[i - hb->n_ec_shards];
+
+        if (!admission_takes_volume(heartbeats, m->id, m->collection))
+            return false;
+    }
+    return true;
 }

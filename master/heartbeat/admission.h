@@ -7,14 +7,15 @@
 #define DFS_MASTER_HEARTBEAT_ADMISSION_H
 
 #include "master/heartbeat/heartbeat.h"
-#include "master/topology/topology.h"
 #include "net/pb/master.pb-c.h"
 
 /* For gate_admits_call(): whether the call comes from the address of a member.  A heartbeat passes until admission_admit(). */
 bool admission_may_be_member(struct grpc_call *call);
 /* Checks a heartbeat with the directories of the server at that address.  False: the call was finished with the reason. */
 bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb);
-/* Whether a keyless server may have that volume. */
-bool admission_takes_report(struct topology *t, const struct volume_report *r);
+/* Whether a keyless server may report that volume. */
+bool admission_takes_volume(const struct heartbeats *heartbeats, uint32_t volume_id, const char *collection);
+/* The same for all of SeaweedFS's shards in the heartbeat. */
+bool admission_takes_shards(const struct heartbeats *heartbeats, const MasterPb__Heartbeat *hb);
 
 #endif

@@ -250,7 +250,7 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
 
 static void report(struct heartbeats *heartbeats, struct data_node *n, const struct volume_report *r)
 {
-    if (n->claim.is_keyless && !admission_takes_report(heartbeats->topology, r))
+    if (n->claim.is_keyless && !admission_takes_volume(heartbeats, r->id, r->collection.p))
         return;
     int rc = topology_report(heartbeats->topology, n, r);
 
@@ -473,7 +473,8 @@ static void take_heartbeat(struct heartbeats *heartbeats, struct data_node *n, c
     n->last_heartbeat_ms = loop_now_ms(heartbeats->loop);
     take_capacity(heartbeats->topology, n, hb);
     take_state(heartbeats->topology, n, hb);
-    take_legacy_shards(heartbeats, n, hb);
+    if (!n->claim.is_keyless || admission_takes_shards(heartbeats, hb))
+        take_legacy_shards(heartbeats, n, hb);
     duplicates_note(n, hb);
     if (hb->max_file_key != 0) {
         sequencer_saw_key(heartbeats->sequencer, hb->max_file_key);

@@ -100,18 +100,24 @@ def machine_id(node):
     return public_key_of(key_of(node).secret)[:4].hex()
 
 
+def give_key(masters, servers=()):
+    """Writes the files with which those nodes begin, and returns their cluster key."""
+    key, secrets = os.urandom(32), [os.urandom(32) for _ in masters]
+    known = [(n.full, public_key_of(secret)) for n, secret in zip(masters, secrets)]
+    for n, secret in zip(masters, secrets):
+        write_dfs_key(key_path(n), [key], known, secret=secret, role='master')
+    for n in servers:
+        write_dfs_key(key_path(n), [key], known)
+    return key
+
+
 class KeyedCluster(Cluster):
     """Masters and volume servers that begin with the same key and know the masters, as founders do."""
 
     def __init__(self, dfs, masters=1, servers=1, master_options=(), server_options=(), env=None):
         super().__init__(dfs, masters, 'master', [*MASTER_OPTIONS, *master_options], {**NO_LOCAL_KEY, **(env or {})},
                          [*SERVER_OPTIONS, *server_options])
-        key, secrets = os.urandom(32), [os.urandom(32) for _ in self.nodes]
-        known = [(n.full, public_key_of(secret)) for n, secret in zip(self.nodes, secrets)]
-        for n, secret in zip(self.nodes, secrets):
-            write_dfs_key(key_path(n), [key], known, secret=secret, role='master')
-        for _ in range(servers):
-            write_dfs_key(key_path(self.add_server()), [key], known)
+        give_key(self.nodes, [self.add_server() for _ in range(servers)])
 
     def up(self):
         """Also waits until every node is listed."""
