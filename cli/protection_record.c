@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "conf/security.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -19,7 +20,7 @@
 #define RECORD_NAME      "dfs.protection"
 #define RECORD_BYTES_MAX 256u
 
-enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOLUME, GRPC_MASTER, HTTPS_MASTER, DAMAGED };
+enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOLUME, GRPC_MASTER, HTTPS_MASTER, GUARD, DAMAGED };
 
 #define BIT(protection) (1u << (protection))
 #define OF_VOLUME       (BIT(CLUSTER_KEY) | BIT(WRITE_TOKENS) | BIT(READ_TOKENS) | BIT(GRPC_VOLUME) | BIT(HTTPS_VOLUME))
@@ -27,15 +28,15 @@ enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOL
 
 /* These names are stored. */
 static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume",
-                                           "https.volume",     "grpc.master",     "https.master"};
+                                           "https.volume",     "grpc.master",     "https.master",         "guard.white_list"};
 
 static unsigned concerning(enum command_id part)
 {
-    return part == CMD_MASTER ? OF_MASTER : OF_VOLUME;
+    return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER : OF_VOLUME);
 }
 
 /* An optional key is not recorded, so that its introduction can be abandoned.  It satisfies a record, because no damage of a file
- * makes a key optional. */
+ * makes a key optional.  The same holds for the option -whiteList, which is no part of the security file. */
 static unsigned present(bool counts_optional)
 {
     bool (*has_tokens)(enum token_use) = counts_optional ? tokens_needed : tokens_enforced;
@@ -47,6 +48,7 @@ static unsigned present(bool counts_optional)
         [HTTPS_VOLUME] = tls_is_on(TLS_HTTP_VOLUME),
         [GRPC_MASTER] = tls_is_on(TLS_GRPC_MASTER),
         [HTTPS_MASTER] = tls_is_on(TLS_HTTP_MASTER),
+        [GUARD] = counts_optional ? security_has_allowlist() : security_has_guard_list(),
     };
     unsigned all = 0;
 
@@ -104,8 +106,9 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
         return false;
     char path[PATH_MAX], list[RECORD_BYTES_MAX];
     unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
+    bool has_security_file = (present(true) & ~BIT(GUARD)) != 0 || security_has_guard_list();
 
-    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || present(true) != 0))
+    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || has_security_file))
         return false;
     list_names(lacking, ", ", list);
     if (lacking == BIT(CLUSTER_KEY))

@@ -30,6 +30,7 @@ static struct {
     bool has_relative_path;
 } started;
 
+static bool has_guard_list;
 static char *white_list;            /* in effect, from join_allowlists() */
 static struct security_files files; /* as last read */
 
@@ -219,8 +220,19 @@ static int apply(struct security_settings *s, const struct config *c, bool again
         return -1;
     if (tokens_configure(o) != 0 || (is_server() && watchers_configure(o->watch_token.text, o->watch_allowlist.text) != 0))
         return security_settings_fail(s, "out of memory");
+    has_guard_list |= o->white_list.text[0] != '\0';
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;
+}
+
+bool security_has_allowlist(void)
+{
+    return has_guard_list || (white_list != NULL && white_list[0] != '\0');
+}
+
+bool security_has_guard_list(void)
+{
+    return has_guard_list;
 }
 
 /* ---- reporting ---- */
