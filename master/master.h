@@ -13,6 +13,7 @@
 #include "master/base/grpc_receivers.h"
 #include "master/base/planned_stops.h"
 #include "master/base/registration_queue.h"
+#include "master/health/key_reports.h"
 #include "master/health/monitor.h"
 #include "master/heartbeat/heartbeat.h"
 #include "master/inventory/inventory.h"
@@ -58,6 +59,7 @@ struct master_server {
     struct stop_checker stop_checker;
     struct heartbeats heartbeats;
     struct inventory inventory;
+    struct key_reports key_reports;
     struct monitor monitor;
     struct master_api api;
     bool is_connected; /* the embedded parts have their pointers to the others */

@@ -558,6 +558,7 @@ void master_server_free(struct master_server *m)
     master_page_free(m->monitor.page);
     inventory_release(&m->inventory);
     health_free(m->monitor.health);
+    id_table_release(&m->key_reports.table);
     root_watch_free(m->journals.roots);
     coding_free(m->coding);
     repair_free(m->repair);

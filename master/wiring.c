@@ -253,6 +253,7 @@ static void connect_operations(struct master_server *m)
     };
     m->stop_checker = (struct stop_checker){
         .loop = m->loop,
+        .key_reports = &m->key_reports,
         .self = &m->self,
         .topology = &m->topology,
         .raft = m->raft,
@@ -293,6 +294,7 @@ static void connect_reports(struct master_server *m)
 {
     m->inventory = (struct inventory){
         .loop = m->loop,
+        .key_reports = &m->key_reports,
         .self = &m->self,
         .topology = &m->topology,
         .raft = m->raft,
@@ -308,6 +310,7 @@ static void connect_reports(struct master_server *m)
     };
     m->monitor = (struct monitor){
         .loop = m->loop,
+        .key_reports = &m->key_reports,
         .client = m->client,
         .gate = &m->gate,
         .self = &m->self,

@@ -9,11 +9,14 @@
 
 #include "cli/machine/key_client.h"
 #include "cli/machine/key_socket.h"
+#include "gateway/s3/data/key_agreement.h"
 #include "master/machines/machines.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/security_notes.h"
 #include "net/client/master_client.h"
 #include "net/client/sync_client.h"
+#include "net/health/own_daemons.h"
 #include "net/marker_files.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
@@ -23,11 +26,14 @@
 #include "net/text/ascii.h"
 #include "net/text/text_buffer.h"
 
-#define CALL_MS 2000u
+#define CALL_MS      2000u
+#define HURRY_MS     100u
+#define HURRY_FOR_MS 10000u
 
 /* Its memory is excluded from core dumps. */
 struct agent {
     uint32_t id;
+    uint64_t started_ms;
     struct dfs_key own, other;
     bool has_key_pair;
     uint64_t confirmed; /* the generation that it reports */
@@ -150,30 +156,57 @@ static void on_response(struct master_call *c, int rc, int status, struct bytes 
     sync_finish(&a->outcome, rc);
 }
 
-/* Sets a->status, which is 0 without a response, and a->body.  Only a machine that knows no master takes a grant from here. */
-static void report(struct agent *a)
+/* Sends the form with the name of the process, and releases it.  Sets a->status, which is 0 without a response, and a->body. */
+static void post(struct agent *a, const char *path, const char *name, struct text_buffer *form)
 {
-    char error[SYNC_ERROR_MAX], machine[2 * MACHINE_KEY_BYTES + 1];
-    struct text_buffer form = {0};
+    char error[SYNC_ERROR_MAX];
 
+    put_field(form, "name", name);
+    put_field(form, "master", options.own_master);
     a->status = 0;
-    if (a->client == NULL && sync_client_new(options.masters, CALL_MS, false, &a->client, error) != 0)
-        return;
-    text_printf(&form, "process=%" PRIu32 "&generation=%" PRIu64 "&grant=%d", a->id, a->confirmed, a->own.shared.master_count == 0);
-    if (a->has_key_pair)
-        put_field(&form, "machine", sodium_bin2hex(machine, sizeof machine, a->own.public_key, MACHINE_KEY_BYTES));
-    put_field(&form, "name", options.name);
-    put_field(&form, "master", options.own_master);
-    put_field(&form, "trouble", a->logged);
     a->outcome = (struct sync_wait){0};
-    a->call = (struct master_call){.path = ROUTE_OF_REPORT,
-                                   .form = bytes_of(form.data, form.len),
+    a->call = (struct master_call){.path = path,
+                                   .form = bytes_of(form->data, form->len),
                                    .response = a->response,
                                    .response_cap = sizeof a->response,
                                    .is_urgent = true,
                                    .done = on_response};
-    if (!form.failed)
+    if (!form->failed && (a->client != NULL || sync_client_new(options.masters, CALL_MS, false, &a->client, error) == 0))
         sync_await(a->client, &a->outcome, master_call_start(sync_client_objects(a->client)->masters, &a->call));
+    text_release(form);
+}
+
+/* Only a machine that knows no master takes a grant from the response. */
+static void report(struct agent *a)
+{
+    char machine[2 * MACHINE_KEY_BYTES + 1];
+    struct text_buffer form = {0};
+
+    text_printf(&form, "process=%" PRIu32 "&generation=%" PRIu64 "&grant=%d", a->id, a->confirmed, a->own.shared.master_count == 0);
+    if (a->has_key_pair)
+        put_field(&form, "machine", sodium_bin2hex(machine, sizeof machine, a->own.public_key, MACHINE_KEY_BYTES));
+    put_field(&form, "trouble", a->logged);
+    post(a, ROUTE_OF_REPORT, options.name, &form);
+}
+
+/* The keys that the operator has configured, for master/health/key_reports.h.  An NBD gateway is otherwise named by its host. */
+static void report_configured_keys(struct agent *a)
+{
+    char obstacle[SECURITY_NOTE_BYTES], id[KEYRING_ID_TEXT];
+    uint32_t count = keyring_is_generated() ? 0 : keyring_count();
+    struct text_buffer form = {0};
+
+    security_obstacle_current(obstacle);
+    text_printf(&form, "uptimeMs=%" PRIu64 "&keys=", clock_mono_ms() - a->started_ms);
+    for (uint32_t i = 0; i < count; i++)
+        text_printf(&form, "%s%s", i != 0 ? "," : "", keyring_id(i, id));
+    put_field(&form, "obstacle", obstacle);
+    bool has_s3 = key_agreement_put(&form);
+
+    if (has_s3 || count != 0 || obstacle[0] != '\0')
+        post(a, "/cluster/key/report", strchr(options.name, ':') != NULL ? options.name : own_daemons_address(OWN_NBD), &form);
+    if (has_s3)
+        key_agreement_take(a->status, a->body);
     text_release(&form);
 }
 
@@ -240,26 +273,43 @@ static void follow(struct agent *a)
     compare_file(a);
 }
 
+/* An S3 gateway that has just started is not ready before its first report. */
+static void wait_for_period(struct agent *a)
+{
+    for (uint64_t until_ms = clock_mono_ms() + REPORT_PERIOD_MS, now_ms; (now_ms = clock_mono_ms()) < until_ms;) {
+        bool hurries = key_agreement_is_pending() && now_ms - a->started_ms < HURRY_FOR_MS;
+        uint32_t ms = hurries ? HURRY_MS : (uint32_t)(until_ms - now_ms);
+
+        if (a->client != NULL)
+            sync_wait_for(a->client, &(struct sync_wait){0}, ms);
+        else
+            clock_sleep_ms(ms);
+        if (!hurries)
+            return;
+        report_configured_keys(a);
+    }
+}
+
 static void *run(void *arg)
 {
     struct agent *a = arg;
 
     pthread_setname_np(pthread_self(), "dfs-key-agent");
     a->id = rand_u32();
+    a->started_ms = clock_mono_ms();
     a->report_ms = clock_mono_ms() + REPORT_UNLISTED_PERIOD_MS - REPORT_PERIOD_MS;
     if (options.is_daemon && a->own.shared.generation != 0)
         compare_file(a);
     while (atomic_load(&removed_s) == 0) {
-        if (a->client != NULL)
-            sync_wait_for(a->client, &(struct sync_wait){0}, REPORT_PERIOD_MS);
-        else
-            clock_sleep_ms(REPORT_PERIOD_MS);
+        wait_for_period(a);
         a->trouble[0] = '\0';
         a->has_key_pair = dfs_key_current(&a->own);
         if (a->has_key_pair)
             follow(a);
         else
             ask_to_be_listed(a);
+        if (options.is_daemon)
+            report_configured_keys(a);
         if (a->trouble[0] != '\0' && strcmp(a->trouble, a->logged) != 0)
             log_error("%s", a->trouble);
         memcpy(a->logged, a->trouble, sizeof a->logged);
@@ -287,6 +337,8 @@ int key_agent_start(void)
     memset(a, 0, sizeof *a);
     dfs_key_current(&a->own);
     a->confirmed = options.is_daemon ? 0 : a->own.shared.generation;
+    if (own_daemons_address(OWN_S3)[0] != '\0')
+        key_agreement_expect();
     int rc = thread_start(&thread, run, a);
 
     if (rc == 0)

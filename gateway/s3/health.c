@@ -11,6 +11,7 @@
 #include "gateway/journal/injected_bugs.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/s3/base/background_call.h"
+#include "gateway/s3/data/key_agreement.h"
 #include "gateway/s3/s3_metrics.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -175,7 +176,7 @@ static const char *why_not_ready(struct s3_health *h)
         return "the leader has excluded it or its node as faulty";
     if (clock_mono_ms() >= until_ms)
         return "it cannot reach the first partition";
-    return h->is_failing ? "its work fails, and it cannot read from the cluster" : NULL;
+    return h->is_failing ? "its work fails, and it cannot read from the cluster" : key_agreement_obstacle();
 }
 
 bool s3_is_ready(struct s3_health *h)

@@ -9,6 +9,7 @@
 #include "master/base/planned_stops.h"
 #include "master/base/registers.h"
 #include "master/coding/coded_volume.h"
+#include "master/health/key_reports.h"
 #include "master/journals/journals.h"
 #include "master/journals/partitions.h"
 #include "master/policy/loss.h"
@@ -38,11 +39,12 @@ enum obstacle {
     OBSTACLE_MASTERS,
     OBSTACLE_GATEWAYS,
     OBSTACLE_RESTART,
+    OBSTACLE_KEYS,
     OBSTACLES,
 };
 
-static const char *const obstacle_names[OBSTACLES] = {"unknown", "replicas", "journals", "shards",
-                                                      "writes",  "masters",  "gateways", "restart"};
+static const char *const obstacle_names[OBSTACLES] = {"unknown", "replicas", "journals", "shards", "writes",
+                                                      "masters", "gateways", "restart",  "keys"};
 
 struct volume_group {
     uint32_t count, example_id;
@@ -552,6 +554,33 @@ static void check_disks(const struct check *c)
                  phrase_count(count, "virtual disk is", "virtual disks are").text, example->name);
 }
 
+/* ---- keys ---- */
+
+/* A restart may be the remedy for a wrong key, so such a daemon may stop, even if there are more of them. */
+static void check_keys(const struct check *c)
+{
+    uint64_t now_ms = loop_now_ms(c->checker->loop);
+    const struct key_report *other = NULL;
+    bool stops_wrong_daemon = false;
+
+    for (const struct key_report *r = NULL; (r = key_reports_next(c->checker->key_reports, r, now_ms)) != NULL;) {
+        const struct data_node *n = topology_node_at(c->checker->topology, bytes_str(r->name));
+        enum key_fault fault = key_report_fault(r);
+        bool stops = stop_targets_have_server(c->targets, n) || stop_targets_have_address(c->targets, r->name);
+
+        if (fault == KEY_FAULT_RESTART && stops && n == NULL) /* else judge_restart() has said it */
+            add_line(object(c, OBSTACLE_RESTART), "%s", key_report_finding(r).what);
+        if (fault == KEY_FAULT_NONE || fault == KEY_FAULT_RESTART)
+            continue;
+        if (stops)
+            add_line(c->out->notes, "%s", key_report_finding(r).what);
+        stops_wrong_daemon |= stops;
+        other = r;
+    }
+    if (other != NULL && !stops_wrong_daemon)
+        add_line(object(c, OBSTACLE_KEYS), "%s", key_report_finding(other).what);
+}
+
 /* ---- the verdict ---- */
 
 static void note_planned_stop(const struct check *c, const char *address)
@@ -624,6 +653,8 @@ static void check_all(struct check *c, int rc)
     if (rc == 0)
         rc = check_service(c, JOURNAL_KIND_FS, OWN_FS, "file system");
     check_disks(c);
+    if (!c->is_permanent)
+        check_keys(c);
     if (rc != 0)
         add_line(object(c, OBSTACLE_UNKNOWN), "The check is incomplete: %s.", dfs_err_text(rc));
     if (c->out->obstacles != 0)

@@ -33,6 +33,7 @@ struct stop_checker {
     struct policies *policies;
     struct journals *journals;
     struct coding *coding;
+    const struct key_reports *key_reports;
 };
 
 /* A lack of memory is an obstacle. */

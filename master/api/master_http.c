@@ -13,6 +13,7 @@
 #include "master/base/emptied_volumes.h"
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
+#include "master/health/key_reports.h"
 #include "master/health/master_metrics.h"
 #include "master/health/master_status.h"
 #include "master/health/mirror_health.h"
@@ -457,6 +458,19 @@ static void run_gateway_report(struct master_req *q)
         http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds and counts must be numbers");
 }
 
+static void run_key_report(struct master_req *q)
+{
+    char verdict[16];
+    int rc = key_reports_take(q->api->monitor->key_reports, &q->params, loop_now_ms(q->api->loop), verdict);
+
+    if (rc != 0)
+        http_reply_error(q->http, http_status_from_err(rc), "a report needs a name, and ids in hexadecimal digits");
+    else if (verdict[0] == '\0')
+        http_reply_empty(q->http, 204);
+    else
+        http_reply_text(q->http, 200, "%s", verdict);
+}
+
 static void run_top(struct master_req *q)
 {
     struct bytes by = http_params_get(&q->params, "by"), text;
@@ -506,6 +520,7 @@ static const struct master_route routes[] = {
     {"/journal/flush", PERM_UPLOAD, 0, BY_LEADER, master_journal_flush},
     {"/backup/report", PERM_ADMIN, 0, BY_LEADER, run_mirror_report},
     {"/gateway/report", PERM_ADMIN, 0, BY_LEADER, run_gateway_report},
+    {"/cluster/key/report", PERM_ADMIN, 0, BY_LEADER, run_key_report},
     {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
     {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},
@@ -599,7 +614,8 @@ static bool needs_key(const struct master_route *route)
     bool manages_keys = route->run == master_token || route->run == master_key || route->run == master_node_remove;
 
     return route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report ||
-           route->run == master_machine_report || (manages_keys && !keyring_is_generated());
+           route->run == master_machine_report || (manages_keys && !keyring_is_generated()) ||
+           route->run == run_key_report;
 }
 
 static bool admitted(struct http_req *r, const struct master_route *route)
@@ -613,7 +629,11 @@ static bool admitted(struct http_req *r, const struct master_route *route)
     };
 
     q.has_issued_key = q.client.p != NULL && cluster_key_is_in(raft_cluster_fsm(api->raft)->ids.cluster_key, &r->head);
-    return gate_admits(api->gate, r, &q);
+    if (gate_admits(api->gate, r, &q))
+        return true;
+    if (route->run == run_key_report)
+        key_reports_note_rejection(api->monitor->key_reports, loop_now_ms(api->loop));
+    return false;
 }
 
 static bool refused_at_once(struct http_req *r, const struct master_route *route)

@@ -15,6 +15,7 @@
 #include "master/health/fs_health.h"
 #include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
+#include "master/health/key_reports.h"
 #include "master/health/leader_traffic.h"
 #include "master/health/load_sources.h"
 #include "master/health/machine_health.h"
@@ -329,6 +330,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
         check_gateway_releases(&e);
+        key_reports_check(monitor->key_reports, loop_now_ms(monitor->loop), e.out);
         check_open_ports(&e);
         check_journal_dirs(&e);
         check_plans(&e);

@@ -33,6 +33,7 @@ struct monitor {
     struct coding *coding;
     struct heartbeats *heartbeats;
     struct inventory *inventory;
+    struct key_reports *key_reports;
 
     struct health *health;
     struct master_page *page;

@@ -37,7 +37,7 @@ static bool is_from_member(struct grpc_call *call)
 
     if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
         return false;
-    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
+    TOPOLOGY_FOREACH_NODE (n, heartbeats->topology)
         if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host))
             return true;
     if (gate_admits_keyless())

@@ -33,6 +33,7 @@ struct inventory {
     struct policies *policies;
     struct repair *repair;
     struct coding *coding;
+    const struct key_reports *key_reports;
     /* The findings of the cluster, valid for the current step of the loop. */
     const struct findings *(*findings)(void *arg);
     void *arg;

@@ -4,6 +4,7 @@
 
 #include "master/base/sequencer.h"
 #include "master/coding/coding.h"
+#include "master/health/key_reports.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/selection.h"
@@ -102,6 +103,33 @@ static void put_version(struct jsonw *w, const struct node_version *v)
     jsonw_put_str(w, "Commit", v->commit);
 }
 
+/* The fault in the keys of the process that has the daemon at that address, or NULL. */
+static const char *key_problem(const struct list_page *p, const char *address)
+{
+    const struct key_report *r = key_reports_find(p->inventory->key_reports, address, loop_now_ms(p->inventory->loop));
+
+    return r != NULL ? key_fault_words(key_report_fault(r)) : NULL;
+}
+
+/* Gateways are no nodes, so one in a process of its own is listed only while its keys have a fault. */
+static void put_gateways(struct list_page *p)
+{
+    uint64_t now_ms = loop_now_ms(p->inventory->loop);
+
+    for (const struct key_report *r = NULL; (r = key_reports_next(p->inventory->key_reports, r, now_ms)) != NULL;) {
+        bool is_listed = r->is_master || topology_node_at(p->inventory->topology, bytes_str(r->name)) != NULL;
+
+        if (is_listed || key_report_fault(r) == KEY_FAULT_NONE || (p->states & STATE_BIT(NODE_UP)) == 0)
+            continue;
+        list_page_add(p);
+        jsonw_put_str(&p->w, "Node", r->name);
+        jsonw_put_str(&p->w, "Role", "gateway");
+        list_page_put_states(p, STATE_BIT(NODE_UP));
+        jsonw_put_str(&p->w, "Problem", key_fault_words(key_report_fault(r)));
+        jsonw_object_end(&p->w);
+    }
+}
+
 static void put_master(struct list_page *p, const struct raft_view *v, const struct raft_member *m)
 {
     uint32_t states = STATE_BIT(m->up ? NODE_UP : NODE_DOWN);
@@ -114,8 +142,10 @@ static void put_master(struct list_page *p, const struct raft_view *v, const str
     jsonw_put_str(&p->w, "Node", master_name(m->address).text);
     jsonw_put_str(&p->w, "Role", "master");
     list_page_put_states(p, states);
-    if (m->up && m->cannot_write)
-        jsonw_put_str(&p->w, "Problem", "cannot write its log");
+    const char *problem = m->up && m->cannot_write ? "cannot write its log" : key_problem(p, master_name(m->address).text);
+
+    if (problem != NULL)
+        jsonw_put_str(&p->w, "Problem", problem);
     if (m->version.release[0] != '\0')
         put_version(&p->w, &m->version);
     if (m->data_center[0] != '\0')
@@ -142,6 +172,7 @@ static void begin_nodes(struct list_page *p)
     qsort(members, v->member_count, sizeof(const struct raft_member *), order_members);
     for (uint32_t i = 0; i < v->member_count; i++)
         put_master(p, v, members[i]);
+    put_gateways(p);
 }
 
 /* Directories on one device share its space, but the sums of a heartbeat count it for each of them. */
@@ -175,6 +206,8 @@ static void put_server(struct list_page *p, const char *url, const struct data_n
     jsonw_put_str(w, "Node", url);
     jsonw_put_str(w, "Role", "volume");
     list_page_put_states(p, state.states);
+    if (state.problem == NULL)
+        state.problem = key_problem(p, url);
     if (state.problem != NULL)
         jsonw_put_str(w, "Problem", state.problem);
     if (n != NULL && (n->up || n->away)) { /* a rejected server has never registered */

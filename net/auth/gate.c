@@ -602,6 +602,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
 void gate_status(const struct gate *g, struct jsonw *w)
 {
     const char *texts[WARNINGS_MAX];
+    char id[KEYRING_ID_TEXT];
 
     jsonw_put_object(w, "Security");
     jsonw_put_u64(w, "ClusterKeys", keyring_count());
@@ -618,6 +619,10 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_object_end(w);
     jsonw_put_bool(w, "LegacyProofs", false); /* the manual has shown this member */
     jsonw_put_u64(w, "Tolerated", g->tolerated);
+    jsonw_put_array(w, "ClusterKeyIds");
+    for (uint32_t i = 0; i < keyring_count(); i++)
+        jsonw_string(w, bytes_str(keyring_id(i, id)));
+    jsonw_array_end(w);
     jsonw_object_end(w);
 }
 

@@ -4,6 +4,13 @@
 #include "net/auth/gate.h"
 #include "net/auth/security_notes.h"
 
+void security_say_obstacle(struct finding *f, const char *obstacle)
+{
+    f->severity = SEVERITY_AT_RISK;
+    finding_say(f->what, "%s would not return after a restart: %s.", f->server, obstacle);
+    finding_say(f->advice, "Correct those files, or their owner. If the change is meant, send the process SIGHUP.");
+}
+
 void security_check(const char *server, struct findings *out)
 {
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, server);
@@ -16,11 +23,8 @@ void security_check(const char *server, struct findings *out)
 
     if (is_fine || findings_find(out, FINDING_SECURITY, server) != NULL)
         return;
-    if (obstacle[0] != '\0') {
-        f.severity = SEVERITY_AT_RISK;
-        finding_say(f.what, "%s would not return after a restart: %s.", server, obstacle);
-        finding_say(f.advice, "Correct those files, or their owner. If the change is meant, send the process SIGHUP.");
-    }
+    if (obstacle[0] != '\0')
+        security_say_obstacle(&f, obstacle);
     if (gate_has_optional_key()) {
         finding_say(f.what, "A key of %s is optional, so requests without it are accepted.", server);
         finding_say(f.advice, "Once every node and client has the key, remove `optional` from security.toml and send SIGHUP.");

@@ -1,6 +1,7 @@
 """What `dfs key` writes, and proofs of the cluster's key as net/auth/proof.h describes them."""
 import hashlib
 import os
+import pathlib
 import re
 import time
 
@@ -52,3 +53,11 @@ class Keys:
 
     def command(self, verb):
         return run([self.dfs, 'key', verb], cwd=self.directory)
+
+    def copy(self):
+        """Another directory with the same keys."""
+        other = Keys(self.dfs)
+        write_private(other.toml, pathlib.Path(self.toml).read_text().replace(self.directory, other.directory))
+        write_private(other.file, pathlib.Path(self.file).read_text())
+        other.key = self.key
+        return other

@@ -64,10 +64,8 @@ def a_rotation_needs_no_signal(c):
 
 
 def a_rejected_key_file_is_reported(c, text):
-    keys, own = Keys(o.dfs), Keys(o.dfs)
-    good = pathlib.Path(keys.file).read_text()
-    write_private(own.toml, pathlib.Path(keys.toml).read_text().replace(keys.directory, own.directory))
-    write_private(own.file, good)
+    keys = Keys(o.dfs)
+    own, good = keys.copy(), pathlib.Path(keys.file).read_text()
     with Cluster(o.dfs, 3, 'server', [*OPTIONS, '-master.defaultReplication=002']) as s:
         for node in s.nodes:
             node.options.append(own.option if node is s[2] else keys.option)
@@ -145,8 +143,19 @@ def a_key_is_recorded_once_it_is_enforced(c):
         c.equal('after the signal that has enforced it', exit_status(s[0], [NO_FILE]), 2)
 
 
+def the_allowlist_of_the_file_is_recorded(c):
+    keys, no_list = Keys(o.dfs), '-whiteList='
+    write_private(keys.toml, '[guard]\nwhite_list = "127.0.0.1"\n')
+    with Cluster(o.dfs, 1, 'server') as s:
+        serve_once(s, [NO_FILE])
+        serve_once(s, [NO_FILE, no_list])  # the option is not recorded, because no lost file removes it
+        serve_once(s, [keys.option, no_list])
+        c.equal('without the file', exit_status(s[0], [NO_FILE, no_list]), 2)
+        serve_once(s, [NO_FILE])
+
+
 checks = Checks()
 run_cases(checks, [a_rotation_needs_no_signal, (a_rejected_key_file_is_reported, 'junk'), (a_rejected_key_file_is_reported, 'ab' * 32),
-                   a_rejected_certificate_is_reported, a_protected_directory_does_not_open, a_key_is_recorded_once_it_is_enforced],
-          at_once=3)
+                   a_rejected_certificate_is_reported, a_protected_directory_does_not_open, a_key_is_recorded_once_it_is_enforced,
+                   the_allowlist_of_the_file_is_recorded], at_once=3)
 checks.done()

@@ -5,6 +5,7 @@
 
 #include "gateway/s3/base/grant_service.h"
 #include "gateway/s3/data/context.h"
+#include "gateway/s3/data/key_agreement.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -38,6 +39,8 @@ static int init_shared(struct s3_data *d)
         TAILQ_INIT(&b->documents[i].incomplete);
 
     int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
+    if (rc == 0)
+        key_agreement_begin(&d->keys);
     if (rc == 0 && (rc = hash_threads_init(&b->hashing, g->loop_count)) != 0)
         log_error("cannot start the S3 gateway: %s", dfs_err_text(rc));
     return rc;

@@ -3,6 +3,7 @@
 
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/data/key_agreement.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -94,10 +95,14 @@ static bool check_method(struct s3_request *r, struct bytes method, bool has_cus
     return true;
 }
 
-/* Without a customer's key, the first master key wraps it. */
+/* Without a customer's key, the first master key that all gateways have wraps it. */
 static bool set_cipher(struct s3_request *r, S3__Object *object, const struct s3_body_key *key, const uint8_t *customer_key)
 {
-    struct master_key *master = r->gateway->data->keys.keys;
+    uint32_t index = key_agreement_index();
+
+    if (customer_key == NULL && index >= r->gateway->data->keys.count)
+        return s3_failf(r, S3_SERVICE_UNAVAILABLE, "SSE-S3 is not available, because the gateways have no key in common.");
+    struct master_key *master = customer_key == NULL ? &r->gateway->data->keys.keys[index] : NULL;
     S3__Cipher *cipher = arena_message(&r->arena, &s3__cipher__descriptor);
     uint8_t *wrapped = arena_alloc(&r->arena, WRAPPED_KEY_BYTES);
 

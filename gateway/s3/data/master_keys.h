@@ -12,7 +12,7 @@ struct master_keys {
     struct master_key {
         uint8_t bytes[CIPHER_KEY_BYTES];
         uint8_t id[MASTER_KEY_ID_BYTES];
-    } *keys; /* the first one is for new bodies; their memory is locked, and excluded from core dumps */
+    } *keys; /* in the order of the file; their memory is locked, and excluded from core dumps */
     uint32_t count;
 };
 
