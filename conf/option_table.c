@@ -1162,9 +1162,11 @@ const struct option option_table[] = {
     {"at", NULL, IN(NBD_RESTORE), OPTION_TEXT, TOOL(since), 0, 0, 0, NULL, "", "time",
      "Use the last recovery point up to this time, such as 14:00, 2026-12-24T14:00, 30m or 3d. The default is the newest.", NULL},
     {"since", NULL, IN(UNDO), OPTION_TEXT, TOOL(since), 0, 0, 0, NULL, "", "time",
-     "Restore what was deleted, overwritten or dropped since this time, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d.", NULL},
+     "Restore what was deleted, overwritten or dropped since this time, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d. Without "
+     "it, one name gets back its last loss, and a directory its last run of removals.",
+     NULL},
     {"overwrite", NULL, IN(UNDO), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
-     "With -since and a directory of a file system, also put earlier versions in place of files that exist.", NULL},
+     "For a directory, also put earlier versions in place of the files or objects that exist.", NULL},
     {"prefix", NULL, IN(UNDO) | IN(PURGE) | IN(RESTORE), OPTION_BOOL, TOOL(is_prefix), 0, 0, 0, NULL, "false", NULL,
      "Act on all S3 objects whose keys begin with the KEY of s3://BUCKET/KEY.", NULL},
     {"newest", NULL, IN(RESTORE), OPTION_BOOL, TOOL(takes_newest), 0, 0, 0, NULL, "false", NULL,

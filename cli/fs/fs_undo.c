@@ -9,16 +9,18 @@
 #include "cli/fs/fs_buckets.h"
 #include "cli/fs/user_access.h"
 #include "cli/journal/needles.h"
+#include "cli/undo/removals.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
 #include "gateway/fs/base/format.h"
+#include "needle/err.h"
 #include "needle/label.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
 #define CENSUS_PAUSE_MS 200u
-/* The ages of the parts of the trash in which a single file is looked for first. */
+/* The ages of the parts of the trash in which a single file or a run of removals is looked for first. */
 #define RECENT_MS       120000u
 #define RECENT_GROWTH   16u
 #define RECENT_MAX_MS   86400000u
@@ -27,17 +29,19 @@ struct command {
     const char *tool;
     const struct tool_options *o;
     struct fs_admin admin;
-    uint64_t since_s;
     struct wipe wipe;
     int status;
 
     /* Of the present target. */
     struct fs_address target;
-    struct user_access *access; /* with a path inside a mount or a -keyFile; `admin` then only has the arena and the error */
+    uint64_t since_s, given_since_s; /* the first may be the start of the last run of removals */
+    struct user_access *access;      /* with a path inside a mount or a -keyFile; `admin` then only has the arena and the error */
     uint64_t done, failed, bytes;
     uint64_t versions, journals, withheld; /* that an undo has left in the trash */
     uint64_t retention_ms;                 /* of the trash; 0: unknown */
-    bool has_match, lacks_path;
+    bool has_match, lacks_path, is_undone, is_directory;
+    struct removal_run undone_run; /* of the directory */
+    struct removals removals;
     bool names_subvolume;    /* one that exists, or is removed and still kept */
     bool has_restored_whole; /* a file system or a subvolume */
 };
@@ -112,6 +116,11 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
             c->withheld += result->withheld;
             c->retention_ms = result->retention_ms;
             c->lacks_path = result->lacks_path;
+            c->is_undone = result->is_undone;
+        }
+        if (rc == 0 && result->undone_run != NULL) {
+            c->is_directory = true;
+            c->undone_run = (struct removal_run){result->undone_run->first_ms, result->undone_run->last_ms};
         }
         for (size_t i = 0; rc == 0 && i < result->n_changes; i++)
             take(c, result->changes[i]);
@@ -133,8 +142,6 @@ static const char *explain(const Fs__Change *change)
         return "its name, or one above it, now belongs to another type of file; rename that, and run this again";
     case ENOENT:
         return "a directory above it is no longer in the trash";
-    case EISDIR:
-        return "it is a directory; to restore it with its files, add -since, such as -since 14:00 or -since 2h";
     case EXDEV:
         return "a subvolume has taken the name of a directory above it";
     case EDQUOT:
@@ -252,7 +259,9 @@ static void print_restored(const struct command *c, const Fs__Change *change)
 
 static void take_restored(struct command *c, const Fs__Change *change)
 {
-    if (change->error == EALREADY || change->error == ECANCELED)
+    if (change->error == EISDIR)
+        c->is_directory = true;
+    else if (change->error == EALREADY || change->error == ECANCELED)
         ++*(change->error == EALREADY ? &c->versions : &c->journals);
     else if (count_change(c, "restore", change))
         print_restored(c, change);
@@ -277,10 +286,53 @@ static int find_recent_entry(struct command *c, const Fs__Entry *entry, Fs__Undo
         start->time_ms = now_ms - age_ms;
         undo.position = start;
         int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, &undo), &undo.position, note_match);
-        if (rc != 0 || c->has_match)
+        if (rc != 0 || c->has_match || c->is_directory)
             return rc;
     }
     start->time_ms = 0;
+    return 0;
+}
+
+static void note_removal(struct command *c, const Fs__Change *change)
+{
+    if (!change->was_truncated && !change->was_replaced)
+        removals_add(&c->removals, change->deleted_ms, change->deleted_ms);
+}
+
+static int note_removed_subvolume(void *arg, const Fs__Subvolume *s)
+{
+    if (s->state == FS__STATE__REMOVED)
+        removals_add(&((struct subvolume_visit *)arg)->command->removals, s->removed_ms, s->removed_ms);
+    return 0;
+}
+
+/* Sets c->since_s to the start of the directory's last run of removals, which an undo may have reverted already.  ENOENT. */
+static int find_last_run(struct command *c, const Fs__Entry *entry)
+{
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .is_dry = true);
+    uint64_t now_ms = clock_wall_ns() / NS_PER_MS;
+    struct removal_run run = {0};
+
+    for (uint64_t age_ms = RECENT_MS; undo->since_ms != 1 && run.first_ms < undo->since_ms + REMOVAL_PAUSE_MS;
+         age_ms *= RECENT_GROWTH) {
+        undo->since_ms = age_ms <= RECENT_MAX_MS && age_ms < now_ms ? now_ms - age_ms : 1;
+        int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, note_removal);
+
+        if (rc == 0 && c->access == NULL && c->target.path[0] == '\0')
+            rc = visit_subvolumes(&(struct subvolume_visit){.command = c, .entry = entry}, note_removed_subvolume);
+        removals_add(&c->removals, c->undone_run.first_ms, c->undone_run.last_ms);
+        if (removals_finish(&c->removals, &run) != 0 && rc == 0)
+            rc = fs_admin_fail(&c->admin, ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+        if (rc != 0)
+            return rc;
+    }
+    c->since_s = run.first_ms / 1000;
+    if (c->since_s == 0)
+        return fs_admin_fail(
+            &c->admin, ENOENT, "the trash has no removal below this directory%s. %s. For replaced files, add -since and -overwrite",
+            c->access != NULL ? " that you may restore" : "", undo_words_of_retention("files", c->retention_ms).text);
+    tool_say(c->o, "The last run of removals under %s %s.\n", shown(c, path_of(&c->target)).text,
+             undo_words_of_run(c->since_s).text);
     return 0;
 }
 
@@ -312,55 +364,87 @@ static void advise_on_nothing(struct command *c)
     tool_say(c->o, "For older files, and for changes within a file, see `dfs ls -snapshots`.\n");
 }
 
+static int fail_for_quota(struct command *c)
+{
+    return fs_admin_fail(&c->admin, EDQUOT, "a quota is reached after %s: raise it with `dfs fs set`, and run this again",
+                         phrase_files(c->done).text);
+}
+
 static int fail_for_nothing(struct command *c)
 {
     if (c->withheld != 0)
         return fs_admin_fail(&c->admin, EACCES, "your permissions do not allow you to restore it; its owner or an operator can");
     return fs_admin_fail(&c->admin, ENOENT,
-                         "the trash has nothing under this exact path%s: the path is wrong, or the file has expired or was purged. "
-                         "%s. For everything below a directory, add -since",
+                         "the trash has nothing under this exact path%s: the path is wrong, or the file was moved, which is not "
+                         "undone, or it has expired or was purged. %s. For a directory, try -since",
                          c->access != NULL ? " that you may see" : "", undo_words_of_retention("files", c->retention_ms).text);
 }
 
-static int undo_files(struct command *c, const Fs__Entry *entry)
+/* Reverts the last loss of the path, unless that is a directory.  Then it sets c->since_s instead. */
+static int undo_name(struct command *c, const Fs__Entry *entry)
 {
-    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
-                                .overwrites = c->o->overwrite);
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .is_dry = c->o->dry_run);
     Fs__Position start = FS__POSITION__INIT;
-    int rc = c->since_s == 0 ? find_recent_entry(c, entry, *undo, &start) : 0;
+    int rc = find_recent_entry(c, entry, *undo, &start);
 
     if (start.time_ms != 0)
         undo->position = &start;
     c->withheld = 0;
-    if (rc == 0)
+    if (rc == 0 && !c->is_directory)
         rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
+    if (rc == EDQUOT)
+        return fail_for_quota(c);
+    if (rc != 0 || c->done + c->failed != 0)
+        return rc;
+    if (c->is_directory)
+        return find_last_run(c, entry);
+    if (!c->is_undone)
+        return fail_for_nothing(c);
+    tool_say(c->o, "%s " UNDO_WORDS_UNDONE, shown(c, path_of(&c->target)).text);
+    return 0;
+}
+
+static int undo_since(struct command *c, const Fs__Entry *entry)
+{
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
+                                .overwrites = c->o->overwrite);
+
+    c->withheld = 0;
+    int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
+
     if (c->versions != 0)
-        tool_say(c->o, "Left in the trash: %s. To put files back as they were at that time, name each one, or add -overwrite.\n",
+        tool_say(c->o,
+                 "Left in the trash: %s. To put files back as they were at that time, add -overwrite, or name each one "
+                 "with -since.\n",
                  phrase_count(c->versions, "earlier version", "earlier versions").text);
     if (c->journals != 0)
         tool_say(c->o, "Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
                  phrase_count(c->journals, "old journal", "old journals").text);
-    if (c->withheld != 0 && c->since_s != 0)
+    if (c->withheld != 0)
         tool_say(c->o, "Left in the trash: %s that your permissions do not allow you to restore.\n",
                  phrase_files(c->withheld).text);
     if (rc == EDQUOT)
-        return fs_admin_fail(&c->admin, rc, "a quota is reached after %s: raise it with `dfs fs set`, and run this again",
-                             phrase_files(c->done).text);
-    if (rc == 0 && c->since_s != 0)
+        return fail_for_quota(c);
+    if (rc == 0)
         tool_say(c->o, "%s with %s %s.\n", phrase_files(c->done).text, phrase_bytes(c->bytes).text,
                  c->o->dry_run  ? "would be restored"
                  : c->done == 1 ? "was restored"
                                 : "were restored");
     if (rc != 0 || c->done + c->failed != 0)
         return rc;
-    if (c->since_s == 0)
-        return fail_for_nothing(c);
     if (c->versions + c->journals + c->withheld != 0 || c->has_restored_whole)
         return 0;
     rc = check_path(c, entry);
     if (rc == 0)
         advise_on_nothing(c);
     return rc;
+}
+
+static int undo_files(struct command *c, const Fs__Entry *entry)
+{
+    int rc = c->since_s == 0 ? undo_name(c, entry) : 0;
+
+    return rc != 0 || c->since_s == 0 ? rc : undo_since(c, entry);
 }
 
 static void restore_chosen(struct subvolume_visit *v)
@@ -444,7 +528,9 @@ static int undo_target(struct command *c)
              "this again with a -since before that time",
              c->target.name, phrase_time(removed_ms / 1000).text);
     else if (active != NULL && is_whole && c->since_s == 0)
-        return fs_admin_fail(&c->admin, EEXIST, "the file system exists; for its removed and replaced files, add -since");
+        rc = undo_name(c, active);
+    if (rc != 0)
+        return rc;
     if (active == NULL) {
         if (!c->o->dry_run && (rc = restore_file_system(c, &removed)) != 0)
             return rc;
@@ -584,14 +670,16 @@ static bool has_other_options(const struct tool_options *o)
 
 static void announce_time(const struct command *c)
 {
-    if (c->since_s != 0)
-        tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
+    if (c->given_since_s != 0)
+        tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->given_since_s).text);
 }
 
 static void begin_target(struct command *c)
 {
     c->done = c->failed = c->bytes = c->versions = c->journals = 0;
-    c->has_restored_whole = c->names_subvolume = false;
+    c->has_restored_whole = c->names_subvolume = c->is_directory = false;
+    c->since_s = c->given_since_s;
+    c->undone_run = (struct removal_run){0};
 }
 
 static void undo_for_user(struct command *c, const char *text)
@@ -661,7 +749,7 @@ int tool_fs_undo(const struct tool_options *o, int argc, char **argv)
 
     if (why != NULL)
         return tool_usage("undo", why);
-    struct command c = {.tool = "undo", .o = o, .since_s = range.since_s};
+    struct command c = {.tool = "undo", .o = o, .given_since_s = range.since_s};
     bool has_address = false;
 
     for (int i = 0; i < argc; i++)

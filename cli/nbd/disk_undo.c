@@ -7,7 +7,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/nbd/open_disk.h"
 #include "cli/undo/since.h"
-#include "cli/undo/undo_json.h"
+#include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/array.h"
@@ -199,6 +199,10 @@ static void undo_disk(struct command *c, const char *name)
         FAIL(c,
              "no removal or rollback of '%s'%s is kept: the name is wrong, or it expired, was purged, or was dropped to free space",
              name, c->since_s != 0 ? " since that time" : "");
+        return;
+    }
+    if (c->since_s == 0 && !e->is_removal && e->pin.tag == JOURNAL_UNDONE_TAG) {
+        tool_say(c->o, "The disk '%s' " UNDO_WORDS_UNDONE, name);
         return;
     }
     int rc = c->o->dry_run ? 0 : disk_roll_back(&c->admin, e->id, e->pin.name);

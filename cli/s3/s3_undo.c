@@ -10,6 +10,7 @@
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/s3/withheld.h"
+#include "cli/undo/removals.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
@@ -30,9 +31,11 @@ struct command {
     /* Of the present target. */
     struct s3_address target;
     uint64_t done, failed, bytes;
+    uint64_t markers;      /* that an undo has restored */
     uint64_t copied;       /* purged versions that shared their content */
     uint64_t retention_ms; /* of the trash; 0: unknown */
-    bool existed, has_reported_lock;
+    bool existed, has_reported_lock, is_undone, has_run;
+    struct removals removals;
 };
 
 #define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
@@ -52,6 +55,12 @@ static struct shown_key shown(const char *key)
 
 /* ---- calls ---- */
 
+static void note_removals(struct command *c, const S3__TrashItem *item)
+{
+    for (size_t i = 0; i < item->n_removals_ms; i++)
+        removals_add(&c->removals, item->removals_ms[i], item->removals_ms[i]);
+}
+
 /* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take().  After an Undo without changes
  * it looks for the next one with dry calls, which cost no flush.  A Purge also removes markers, which it does not report. */
 static int for_each_change(struct command *c, const S3__BucketEntry *bucket, S3__Call *call, S3__Position **position,
@@ -70,7 +79,10 @@ static int for_each_change(struct command *c, const S3__BucketEntry *bucket, S3_
         if ((rc = holder_call(&c->client, &arenas[turn], bucket, call, &result)) != 0)
             break;
         c->existed |= result->existed;
+        c->is_undone |= result->is_undone;
         c->retention_ms = result->retention_ms;
+        for (size_t i = 0; i < result->n_trash_items; i++)
+            note_removals(c, result->trash_items[i]);
         if (*is_dry && !is_dry_run && result->n_changes > 0) {
             *is_dry = false;
             continue;
@@ -98,6 +110,22 @@ static int call_undo(struct command *c, const S3__BucketEntry *bucket, const str
     undo.since_s = since_s;
     undo.is_dry = is_dry;
     return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
+}
+
+/* Reverts the removals under a prefix.  Without a time, it only adds theirs to c->removals. */
+static int call_undo_removals(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t, uint64_t since_s,
+                              bool (*take)(struct command *c, const S3__Change *change))
+{
+    S3__Undo undo = S3__UNDO__INIT;
+
+    undo.key = (char *)t->key;
+    undo.is_prefix = true;
+    undo.removals_since_s = max_u64(since_s, 1);
+    undo.lists_removals = since_s == 0;
+    undo.is_dry = since_s == 0 || c->o->dry_run;
+    int rc = for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
+
+    return rc == S3_INVALID_ARGUMENT ? journal_admin_fail(&c->client.admin, rc, "add -since, or upgrade the gateways") : rc;
 }
 
 static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_prefix, bool is_dry,
@@ -266,6 +294,12 @@ static bool take_restored(struct command *c, const S3__Change *change)
         report_forbidden(c, change);
         return true;
     }
+    if (change->is_marker && change->error == S3_OK) {
+        tool_say(c->o, "s3://%s/%s %s the delete marker of %s back.\n", c->target.bucket, shown(change->key).text,
+                 c->o->dry_run ? "would get" : "gets", phrase_time(change->written_s).text);
+        c->markers++;
+        return true;
+    }
     if (!count_change(c, "restore", change, "the version that it would replace is locked"))
         return true;
     if (change->locked_until_s != 0 && !c->has_reported_lock) {
@@ -277,19 +311,73 @@ static bool take_restored(struct command *c, const S3__Change *change)
     return true;
 }
 
-/* With a time, a key that ends with a slash is a directory, and so is one under which no object was ever deleted or replaced. */
+static void print_total(const struct command *c)
+{
+    tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
+             c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
+}
+
+/* NULL if it cannot be read.  It then counts as an ordinary bucket, whose holder reports the cause. */
+static const S3__Bucket *read_bucket(struct command *c, const S3__BucketEntry *bucket)
+{
+    S3__Result *result = NULL;
+    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+    return rc == 0 ? result->bucket : NULL;
+}
+
+/* Sets c->has_run if the prefix has lost any object. */
+static int undo_last_run(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
+{
+    struct removal_run run;
+    int rc = call_undo_removals(c, bucket, t, 0, take_restored);
+
+    if (removals_finish(&c->removals, &run) != 0 && rc == 0)
+        rc = journal_admin_fail(&c->client.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    if (rc != 0 || run.last_ms == 0)
+        return rc;
+    const S3__Bucket *whole = t->key[0] == '\0' ? read_bucket(c, bucket) : NULL;
+    uint64_t since_s = run.first_ms / 1000;
+
+    c->has_run = true;
+    tool_say(c->o, "The last run of removals under %s %s.\n", shown(t->url).text, undo_words_of_run(since_s).text);
+    c->is_undone = whole != NULL && whole->restored_ms >= run.last_ms;
+    if (c->is_undone)
+        return 0;
+    rc = c->o->overwrite ? call_undo(c, bucket, t, since_s, c->o->dry_run, take_restored)
+                         : call_undo_removals(c, bucket, t, since_s, take_restored);
+    print_total(c);
+    if (rc == 0 && !c->o->overwrite)
+        tool_say(c->o, "Each key has what it has lost last, unless it exists. To put objects back as they were at that time, "
+                       "add -overwrite.\n");
+    return rc;
+}
+
+static int undo_address(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
+{
+    if (t->is_prefix && c->since_s == 0)
+        return undo_last_run(c, bucket, t);
+    return call_undo(c, bucket, t, c->since_s, c->o->dry_run, take_restored);
+}
+
+/* A key that ends with a slash is a directory, and so is one under which no object was ever deleted or replaced. */
 static int undo_objects(struct command *c, const S3__BucketEntry *bucket)
 {
     struct s3_address t = c->target;
     size_t length = strlen(t.key);
 
-    t.is_prefix |= c->since_s != 0 && length != 0 && t.key[length - 1] == '/';
-    int rc = call_undo(c, bucket, &t, c->since_s, c->o->dry_run, take_restored);
-    if (rc != 0 || t.is_prefix || c->existed || c->since_s == 0 || length == S3_KEY_MAX)
+    t.is_prefix |= length != 0 && t.key[length - 1] == '/';
+    int rc = undo_address(c, bucket, &t);
+    bool has_no_run = c->since_s == 0 && !c->has_run && (rc == 0 || rc == S3_INVALID_ARGUMENT);
+
+    if (has_no_run && t.is_prefix && !c->target.is_prefix) /* the directory's own key may have been overwritten */
+        return undo_address(c, bucket, &c->target);
+    if (rc != 0 || t.is_prefix || c->existed || c->is_undone || length == S3_KEY_MAX)
         return rc;
     t.key[length] = '/';
     t.is_prefix = true;
-    return call_undo(c, bucket, &t, c->since_s, c->o->dry_run, take_restored);
+    rc = undo_address(c, bucket, &t);
+    return rc == S3_INVALID_ARGUMENT && c->since_s == 0 ? 0 : rc; /* explain_nothing() has the advice for an older gateway */
 }
 
 /* Tells what to add to a command that has found nothing under its key. */
@@ -357,13 +445,11 @@ static void advise_on_nothing(const struct command *c)
                  advice_command("dfs undo -master %s -dryRun -since %s %s", c->o->server, c->o->since, bucket).text);
 }
 
-/* A bucket that cannot be read counts as an ordinary one, whose holder then reports the cause. */
 static bool serves_files(struct command *c, const S3__BucketEntry *bucket)
 {
-    S3__Result *result = NULL;
-    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    const S3__Bucket *found = read_bucket(c, bucket);
 
-    return rc == 0 && result->bucket != NULL && result->bucket->binding != NULL;
+    return found != NULL && found->binding != NULL;
 }
 
 static int undo_target(struct command *c)
@@ -384,17 +470,26 @@ static int undo_target(struct command *c)
         return rc;
     if (is_restored && t->key[0] == '\0' && serves_files(c, bucket))
         return 0;
-    if (!is_restored && deleted != NULL && (c->since_s != 0 || t->is_prefix) && deleted->entry->id < bucket->id)
+    bool is_displaced = !is_restored && deleted != NULL && deleted->entry->id < bucket->id;
+
+    if (is_displaced && (c->since_s != 0 || t->key[0] == '\0'))
         FAIL(c, "cannot restore the bucket '%s' that was deleted at %s, because a new bucket has its name. Delete that one, and "
              "run this again with a -since before that time", t->bucket, phrase_time(deleted->time_ms / 1000).text);
-    if (t->is_prefix && c->since_s == 0) {
+    if (t->key[0] == '\0' && c->since_s == 0 && (is_restored || is_displaced)) {
         if (is_restored)
             tool_say(c->o, "It is empty. To restore its objects, add -since.\n");
-        else if (c->status == 0)
-            FAIL(c, "the bucket '%s' exists; for its deleted and replaced objects, add -since", t->bucket);
         return 0;
     }
     rc = undo_objects(c, bucket);
+    if (rc == 0 && c->is_undone)
+        tool_say(c->o, "%s " UNDO_WORDS_UNDONE, shown(t->url).text);
+    if (c->is_undone || c->has_run)
+        return rc;
+    if (rc == 0 && t->is_prefix && c->since_s == 0)
+        return journal_admin_fail(&c->client.admin, S3_NO_SUCH_KEY,
+                                  "no removal is kept under it: check its spelling and case. %s. For overwritten objects, "
+                                  "add -since",
+                                  undo_words_of_retention("objects", c->retention_ms).text);
     if (rc == 0 && c->done + c->failed == 0 && c->since_s != 0 && !c->existed && t->key[0] != '\0')
         rc = look_for_keys(c, bucket);
     if (rc != 0)
@@ -402,9 +497,8 @@ static int undo_target(struct command *c)
     if (c->done + c->failed == 0 && !t->is_prefix && (c->since_s == 0 || !c->existed))
         return explain_nothing(c, bucket);
     if (c->since_s != 0)
-        tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
-                 c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
-    if (c->since_s == 0 || c->done + c->failed != 0 || is_restored)
+        print_total(c);
+    if (c->since_s == 0 || c->done + c->failed + c->markers != 0 || is_restored)
         return 0;
     rc = check_prefix(c, bucket);
     if (rc == 0)
@@ -500,8 +594,6 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     for (int i = 0; i < argc; i++) {
         const char *why = s3_address_parse(argv[i], o->is_prefix, &c->target);
 
-        if (why == NULL && work == undo_target && o->is_prefix && c->since_s == 0)
-            why = "-prefix needs a time: add -since, such as -since 14:00 or -since 2h";
         if (why != NULL)
             return tool_usage(c->tool, why);
     }
@@ -512,8 +604,8 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     wipe_begin(&c->wipe, o, &c->client.admin, JOURNAL_KIND_MAP);
     for (int i = 0; i < argc; i++) {
         (void)s3_address_parse(argv[i], o->is_prefix, &c->target);
-        c->done = c->failed = c->bytes = c->copied = 0;
-        c->existed = c->has_reported_lock = false;
+        c->done = c->failed = c->bytes = c->markers = c->copied = 0;
+        c->existed = c->has_reported_lock = c->is_undone = c->has_run = false;
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(argv[i]).text, c->client.admin.error);
         arena_release(&c->arena);

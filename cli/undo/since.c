@@ -133,6 +133,16 @@ static time_t of_age(const char *text, time_t now)
     return now - (time_t)(ms / 1e3);
 }
 
+static time_t of_midnight(time_t now, int days_ago)
+{
+    struct tm day = {0};
+
+    localtime_r(&now, &day);
+    day.tm_mday -= days_ago;
+    day.tm_hour = day.tm_min = day.tm_sec = 0;
+    return of_fields(day, &(struct zone){0});
+}
+
 /* A shorter number is more likely an age that lacks its unit. */
 static time_t of_unix_time(const char *text)
 {
@@ -169,7 +179,9 @@ int date_parse(const char *text, time_t *out)
 
 int since_parse(const char *text, time_t now, time_t *out)
 {
-    time_t then = of_age(text, now);
+    time_t then = strcmp(text, "today") == 0       ? of_midnight(now, 0)
+                  : strcmp(text, "yesterday") == 0 ? of_midnight(now, 1)
+                                                   : of_age(text, now);
 
     if (then == -1)
         then = of_text(text, now);

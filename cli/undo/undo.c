@@ -106,8 +106,24 @@ static struct choice choose(struct version_list versions, const struct file_vers
     return c;
 }
 
-/* A replica that is silent for a second causes writes to be rejected.  This waits for it, because running the command again would
- * revert the files that were already restored. */
+/* Whether the live version has a content that the file had lost before.  A record does not say that an undo has written it, so
+ * this stands for that.  A write that only repeats the one before it has lost nothing. */
+static bool has_returned(struct version_list versions, const struct file_version *live)
+{
+    const struct file_version *kept = NULL; /* the last version with that content */
+
+    for (const struct file_version *p = versions.v; p <= live; p++) {
+        if (p->kind == VERSION_ROLLED_BACK || (p > versions.v && p[-1].written_ns == p->written_ns))
+            continue;
+        if (kept != NULL && (!same_content(p, live) || kept->died_ns < p->written_ns))
+            return true;
+        if (same_content(p, live))
+            kept = p;
+    }
+    return false;
+}
+
+/* A replica that is silent for a second causes writes to be rejected.  This waits for it. */
 static int rewrite_version(struct trash_client *a, struct holdings volume, struct choice c)
 {
     DfsPb__TrashRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
@@ -188,11 +204,19 @@ static void undo_named(struct trash_client *a, struct holdings volume, const str
     bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, files, &all);
 
     for (size_t i = 0; i < files->count && listed; i++) {
-        struct choice c = choose(version_list_of_key(&all, files->v[i].key), &files->v[i], undoing_of(a)->since_ns);
+        struct version_list versions = version_list_of_key(&all, files->v[i].key);
+        struct choice c = choose(versions, &files->v[i], undoing_of(a)->since_ns);
+        bool is_live = c.live != NULL && c.live->cookie == files->v[i].cookie;
 
+        if (undoing_of(a)->since_ns == 0 && is_live && has_returned(versions, c.live)) {
+            tool_say(a->o, "%s is left as it is, because it has got an earlier content back at %s, as from an undo. To go further "
+                           "back, or to revert that, add -since.\n",
+                     trash_fid(volume, c.live).text, phrase_time(c.live->written_ns / NS_PER_S).text);
+            continue;
+        }
         if (c.dead == NULL)
             TRASH_FAIL(a, "%s: %s", trash_fid(volume, &files->v[i]).text,
-                       c.live != NULL && c.live->cookie == files->v[i].cookie
+                       is_live
                            ? "the file exists, and no such earlier version is kept"
                            : "no such version is kept: the id is wrong, or it expired, was purged, or was removed to free space");
         undo_file(a, volume, c);

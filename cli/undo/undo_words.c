@@ -77,6 +77,14 @@ const char *undo_words_of_reversal(const struct tool_options *o, const struct un
     return o->dry_run ? " This would revert that undo." : " This has reverted that undo.";
 }
 
+struct undo_words undo_words_of_run(uint64_t since_s)
+{
+    struct undo_words out = {""};
+
+    append(&out, "began at %s. For another time, add -since; this one is -since @%" PRIu64, phrase_time(since_s).text, since_s);
+    return out;
+}
+
 struct undo_words undo_words_of_retention(const char *things, uint64_t retention_ms)
 {
     struct undo_words out = {""};

@@ -187,7 +187,17 @@ static struct journal_pin pin_of_checkpoint(const struct journal_root *root)
 
 void pins_prepare_undo(struct journal *j)
 {
-    j->undo = (struct undo){.is_due = j->undo.is_wanted && !j->root.is_removed, .pin = pin_of_checkpoint(&j->root)};
+    j->undo = (struct undo){.is_due = j->undo.is_wanted && !j->root.is_removed,
+                            .tags_pins = j->rollback.request != NULL && journal_pin_is_undo(j->rollback.request->pin),
+                            .pin = pin_of_checkpoint(&j->root)};
+}
+
+static void tag_undo_pins(struct journal *j, struct journal_pins *pins)
+{
+    j->undo.tags_pins = false;
+    for (uint32_t i = 0; i < pins->count; i++)
+        if (journal_pin_is_undo(pins->v[i].name))
+            pins->v[i].tag = JOURNAL_UNDONE_TAG;
 }
 
 static bool add_undo_pin(struct journal *j, struct journal_pins *pins)
@@ -229,7 +239,7 @@ bool pins_apply(struct journal *j, struct journal_pins *out)
     bool has_changed = false;
     uint32_t done = 0;
 
-    if (queue->count == 0 && !j->undo.is_due)
+    if (queue->count == 0 && !j->undo.is_due && !j->undo.tags_pins)
         return false;
     pins.v = calloc(pins.count + queue->count + 1, sizeof *pins.v);
     if (pins.v == NULL)
@@ -238,6 +248,9 @@ bool pins_apply(struct journal *j, struct journal_pins *out)
         pins.v[i] = j->root.pins.v[i];
     if (j->undo.is_due)
         has_changed = add_undo_pin(j, &pins);
+    has_changed |= j->undo.tags_pins;
+    if (j->undo.tags_pins)
+        tag_undo_pins(j, &pins);
     bool was_in_trash = journal_removal_pin(&j->root, &pins) != NULL;
     for (; done < queue->count && !must_wait(j, &pins, &queue->v[done]); done++)
         has_changed |= carry_out(j, &pins, &queue->v[done].request);

@@ -19,6 +19,7 @@
 #define DEAD_LIST_RUNS_MAX 16384u
 #define DEAD_NEVER UINT64_MAX
 #define JOURNAL_UNDO_PREFIX "undo:" /* and the number of the checkpoint */
+#define JOURNAL_UNDONE_TAG 1u       /* of an undo pin that an undo has set, or has followed */
 /* The pin of a mirror ends in the first of these, and a single run of release 0.8.0 has used the second.  No point depends on such
  * a pin, so the holder may drop it. */
 #define PIN_SUFFIX_MIRROR   ":mirror"

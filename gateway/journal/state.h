@@ -217,6 +217,7 @@ struct garbage {
 struct undo {
     bool is_wanted; /* until that checkpoint is in the next root */
     bool is_due;    /* from then until the pin is */
+    bool tags_pins; /* the same commit is a rollback to an undo pin, which gives all of those JOURNAL_UNDONE_TAG */
     struct journal_pin pin;
 };
 

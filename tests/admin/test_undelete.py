@@ -136,8 +136,8 @@ def it_holds_through_vacuum_restart_repair_and_a_move(c):
         c.equal('whose files agree', s.differences(volume_of(small)), {})
         headers = {k.lower(): v for k, v in ask(heirs[0].volume, '/' + text)[1].items()}
         c.equal('with type and pairs', (headers['content-type'], headers['a']), ('text/x-mine', 'b'))
-        dfs(s, 'undo', changed)
-        c.equal('an undo can be undone', everywhere(s, changed), [b'a mistake'] * 2)
+        expect(c, 'a repetition says so', dfs(s, 'undo', *files), 0, changed + ' is left as it is')
+        c.equal('and changes nothing', everywhere(s, changed), [files[changed]] * 2)
 
 
 def since_a_time_with_keys_and_tls(c):

@@ -72,6 +72,13 @@ def rig(*gateway_options):
         yield Rig(s, gateway)
 
 
+def next_second():
+    """Waits for a new second, and returns the option that names it."""
+    second = int(time.time()) + 1
+    eventually(lambda: time.time() >= second)
+    return f'-since=@{second}'
+
+
 def fails(c, result, phrase):
     c.ok(f'one line says "{phrase}"', result[0] == 1 and phrase in result[1] and len(result[1].splitlines()) == 1, result)
 
@@ -92,8 +99,10 @@ def a_rollback_keeps_all_snapshots_and_can_be_undone(c):
         r.disks.must('rollback', 'vm@a')
         c.ok('the disk has the content and the size of the snapshot', r.read('vm') == a)
         branch = r.change('vm')
-        c.ok('an undo brings the earlier state back', r.undo('vm')[0] == 0 and r.read('vm') == last)
-        c.ok('and can be undone', r.undo('vm')[0] == 0 and r.read('vm') == branch)
+        since = next_second()
+        for run in 'first', 'second':
+            c.ok(f'the {run} undo gives the earlier state', r.undo('vm')[0] == 0 and r.read('vm') == last)
+        c.ok('its time reverts it', r.undo('vm', since)[0] == 0 and r.read('vm') == branch)
         r.disks.must('rollback', 'vm@b')
         c.ok('a later snapshot is a target too', r.read('vm') == b)
         for run in 'first', 'second':
@@ -145,12 +154,12 @@ def an_undo_since_a_time_reverts_a_rollback_and_a_removal(c):
     with rig() as r:
         a, _, last = r.disk_with_history('vm')
         r.disks.must('rollback', 'vm@a')
-        branch = r.change('vm')
+        branch, since = r.change('vm'), next_second()
         r.disks.must('rm', '-snapshots', 'vm')
         status, text = r.disks.trash('undo', '-since=1h')
         c.ok('without a name it only says how', (status, text.count('nbd://vm'), r.names()) == (0, 1, []), text)
         c.ok('the disk has its oldest state', r.undo('vm', '-since=1h')[0] == 0 and (r.read('vm'), r.read('vm@a')) == (last, a))
-        c.ok('and that can be undone', r.undo('vm')[0] == 0 and r.read('vm') == branch)
+        c.ok('and that can be undone', r.undo('vm', since)[0] == 0 and r.read('vm') == branch)
         r.disks.purge('vm')
         c.equal('no needle is missing', journal_command(o.dfs, r.s.masters, 'check')[0], 0)
         r.nothing_is_left(c)

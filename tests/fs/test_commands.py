@@ -79,7 +79,7 @@ def mistakes_get_one_line(c):
                                     (['fs://exists', 's3://b'], 2, 'cannot be combined'), (['fs://exists', '-prefix'], 2, '-prefix'),
                                     (['fs://missing'], 1, 'no such file system')):
             fails(c, dfs(server, tool, *words), status, text)
-    fails(c, dfs(server, 'undo', 'fs://exists'), 1, 'add -since')
+    fails(c, dfs(server, 'undo', 'fs://exists'), 1, 'no removal below')
     fails(c, dfs(server, 'undo', 'fs://exists//a/b/'), 1, 'fs://exists/a/b: the trash has nothing')
     c.equal('nothing has changed', server.must('ls'), before)
 

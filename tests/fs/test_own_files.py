@@ -115,12 +115,12 @@ def a_user_restores_through_a_mount(c):
             says(c, 'a mistyped path fails', shell(ALICE, home, 'dfs undo Notes -since 1h'), 1, 'spelling')
             says(c, 'so does one that is closed to the user', shell(BOB, m, f'dfs undo {home}/notes -since 1h'), 1, 'that you may see')
             first, second = (do(ALICE, home, 'dfs undo f; cat f') for _ in range(2))
-            c.equal('a second undo says that it reverts the first', [(x.split()[-1], 'reverted that undo' in x) for x in (first, second)],
-                    [('good', False), ('bad', True)])
+            c.equal('a second undo says that it changes nothing', [(x.split()[-1], 'was an undo' in x) for x in (first, second)],
+                    [('good', False), ('good', True)])
             c.ok('the last loss counts, even if it is still buffered',
                  do(ALICE, home, 'echo early >g; rm g; sync .; echo late >g; rm g; dfs undo g; cat g').endswith('\nlate\n'))
             c.ok('files return to a directory that was created again',
-                 do(ALICE, home, 'rm -r notes; mkdir notes; cd notes; dfs undo . -since 1h; cat deep/a').endswith('\none\n'))
+                 do(ALICE, home, 'rm -r notes; mkdir notes; cd notes; dfs undo .; cat deep/a').endswith('\none\n'))
 
 
 def permissions_limit_an_undo(c):

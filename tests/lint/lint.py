@@ -185,7 +185,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/files/kept_file.h', 'cli/journal', 'cli/notify.h', 'cli/s3/holder_call.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
-    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_json.h',
+    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_words.h',
                 'cli/fs/fs_key_file.h', 'cli/journal/plan_option.h', 'cli/journal/disk_removal.h', 'cli/undo/wipe.h'},
     'cli/nbd/attach': {'cli/admin', 'cli/fs/fs_key_file.h', 'cli/fs/known_gateways.h', 'cli/fs/mount_process.h', 'cli/nbd/disk_undo.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',

@@ -3,6 +3,7 @@ sim: yes"""
 import json
 import os
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
@@ -123,8 +124,38 @@ def a_protected_version_stays(c):
     c.equal('a key that may delete versions replaces it', restore(s3, b, 'replaced', replaced), RESTORED)
 
 
+def removals_need_the_rights_of_their_steps(c):
+    def revert(client, since):
+        listed = page(s3, b, removals_since=since).must()
+        return [client.post(b, key, headers={'x-amz-dfs-value': entry}, **{'dfs-trash': '', 'removals-since': since}).outcome
+                for key, entry in zip(listed.texts('Deleted/Key'), listed.texts('Deleted/Id'))]
+
+    b = s3.create_bucket('removals')
+    s3.set_versioning(b)
+    writer = s3.with_key(server.new_key('reverter', removals='write'))
+    for key in ('hidden', 'withdrawn'):
+        s3.put(b, key, b'x').must()
+    marker = s3.delete(b, 'withdrawn').must().version
+    time.sleep(2)
+    since = str(int(time.time()))
+    s3.delete(b, 'hidden').must()
+    s3.delete(b, 'withdrawn', versionId=marker).must()
+    set_policy(b, ('Deny', 'DeleteObject*', '/*', {}))
+    c.equal('a marker is neither restored nor deleted without them', (revert(writer, since), s3.keys(b)), ([DENIED] * 2, ['withdrawn']))
+    s3.delete(b, '', policy='').must()
+    c.equal('and both with them', (revert(s3, since), s3.keys(b)), ([RESTORED] * 2, ['hidden']))
+    c.equal('bad lists', [page(s3, b, **{'removals_since': '1', **x}).status
+                          for x in ({'removals_since': '0'}, {'removals_since': 'x'}, {'delimiter': '/'}, {'max_keys': '1'})], [400] * 4)
+    keys = [f'many/{x:04}' for x in range(1300)]
+    for first in (0, 1000):
+        s3.delete_many(b, keys[first:first + 1000]).must()
+    c.equal('the pages have every marker once', [key for key, _ in trash(s3, b, prefix='many/', removals_since='1')], keys)
+    c.equal('the counters are right', check(server)['Clean'], True)
+
+
 checks = Checks()
 with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
     run_cases(checks, [any_version_returns, pages_skip_what_cannot_be_restored, tokens_hide_the_keys_below_a_prefix,
-                       bad_input_is_rejected, rights_apply, policies_apply, a_protected_version_stays])
+                       bad_input_is_rejected, rights_apply, policies_apply, a_protected_version_stays,
+                       removals_need_the_rights_of_their_steps])
 checks.done()

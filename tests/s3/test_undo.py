@@ -58,13 +58,14 @@ def undo_restores_deleted_and_replaced_objects(c):
     server.must('undo', f's3://{b}/dir/', later)
     c.equal('an undo can be undone', (s3.get(b, 'dir/a').body, s3.get(b, 'dir/b\n').body), (b'2', b'3'))
     server.must('undo', f's3://{b}/other', f's3://{b}/dir/a')
-    c.equal('without a time the last change is reverted', (s3.get(b, 'other').body, s3.get(b, 'dir/a').body), (b'o', b'a'))
+    c.equal('without a time the last change is reverted, unless it was an undo', (s3.get(b, 'other').body, s3.get(b, 'dir/a').body),
+            (b'o', b'2'))
 
 
 def wrong_commands_are_rejected(c):
     b = s3.create_bucket('plain')
     for want, *words in ((2, 'undo', 's3://'), (2, 'undo', 's3://Bad_Name/a'), (2, 'undo', f's3://{b}/' + 'k' * 1025),
-                         (2, 'undo', f's3://{b}/a', '-prefix'), (2, 'undo', f's3://{b}', '-since=tomorrow'),
+                         (1, 'undo', f's3://{b}/a', '-prefix'), (2, 'undo', f's3://{b}', '-since=tomorrow'),
                          (2, 'undo', f's3://{b}/a', '3,01637037d6'), (2, 'undo', '3,01637037d6', '-prefix'),
                          (2, 'purge', f's3://{b}', '-all'), (2, 'purge', '-all', '-prefix'), (1, 'undo', f's3://{b}'),
                          (1, 'undo', f's3://{b}/never'), (1, 'undo', 's3://unknown', '-since=1h'), (1, 'purge', 's3://unknown')):
@@ -101,6 +102,8 @@ def a_deleted_bucket_returns(c):
     c.equal('and with its settings', s3.get(b, tagging='').texts('TagSet/Tag/Key'), ['a'])
     reader.close()
     s3.delete(b, 'key').must()
+    s3.delete(b).must()
+    c.equal('without a time it stays empty', [(server.command('undo', f's3://{b}')[0], s3.keys(b)) for _ in 'ab'], [(0, [])] * 2)
     s3.delete(b).must()
     server.must('purge', f's3://{b}')
     c.equal('but not after a purge', server.command('undo', f's3://{b}', since)[0], 1)

@@ -522,7 +522,7 @@ def emptying_a_bucket(c):
     s3.delete('used', 'odd\x01').must()
     go('used')
     c.equal('a delete marker has no size', (show('versions')[-2:], 'Size' in b.text('tbody')),
-            (['oddU+0001deleted', 'oddU+0001old version'], False))
+            (['oddU+0001deleted by admin', 'oddU+0001old version'], False))
     click('Delete k, version null')
     enter('#delete')
     expect(c, '#done', 'Deleted the version of k')

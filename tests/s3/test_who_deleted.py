@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The trash and the access log say who has deleted an object, and `dfs undo` says when it finds nothing or reverts an undo.
+"""The trash and the access log say who has deleted an object, and `dfs undo` says when it finds nothing or is repeated.
 sim: yes"""
 import json
 import os
@@ -36,6 +36,10 @@ def the_trash_names_the_key(c):
                 {'single': f'cleaner-{bucket}', 'batch': f'cleaner-{bucket}', 'version': f'other-{bucket}', 'anonymous': '-'})
         text = server.must('undo', f's3://{bucket}', '-since=1h', '-dryRun')
         c.ok('also in words', f"by the key 'cleaner-{bucket}'" in text and 'by an anonymous client' in text, text)
+        if bucket == 'versioned':
+            c.equal('a list of versions names it on request', [s3.get(bucket, headers=x, versions='').texts('DeleteMarker/RemovedBy')
+                                                               for x in ({}, {'x-dfs-removers': 'true'})],
+                    [[], ['-', 'cleaner-versioned', 'cleaner-versioned']])
         c.equal('a key learns only its own name, and an admin all',
                 [f'other-{bucket}' in page(x, bucket).texts('Deleted/RemovedBy') for x in (cleaner, other, s3)], [False, True, True])
 
@@ -83,9 +87,10 @@ def an_undo_explains_itself(c):
         c.equal('a mistyped address of any kind is',
                 [server.command('undo', x, '-since=14d')[0] for x in (f's3://{bucket}/done/', f's3://{bucket}/done', 's3://typo', 'nbd://typo',
                                                                       'fs://typo', '-collection=typo')], [1] * 6)
-        for reverts, content in ((False, b'good'), (True, b'bad')):
+        for is_repeated in False, True:
             text = server.must('undo', f's3://{bucket}/Reports/a')
-            c.equal('only the second undo reverts one', ('reverted that undo' in text, s3.get(bucket, 'Reports/a').body), (reverts, content))
+            c.equal('only the second undo says that it follows one', ('was an undo' in text, s3.get(bucket, 'Reports/a').body),
+                    (is_repeated, b'good'))
 
 
 checks, log = Checks(), pathlib.Path(temp_dir(), 'access.log')

@@ -209,6 +209,8 @@ static inline Fs__Result *rig_repeat(Fs__Call *call, Fs__Position **position)
         for (size_t i = 0; i < r->n_changes; i++)
             CHECK(txn_append(&t, &all->changes, &all->n_changes, r->changes[i]) == 0);
         all->error = r->error;
+        all->is_undone = r->is_undone;
+        all->undone_run = r->undone_run;
         *position = r->position;
         rig.now_ms += r->has_more ? FS_CENSUS_MS : 0;
     } while (*position != NULL);

@@ -8,6 +8,7 @@
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/fs/store/undo.h"
 
 int fs_subvolume_respond(struct fs_txn *t, uint64_t id)
 {
@@ -197,9 +198,12 @@ static int attach(struct fs_txn *t, struct fs_subvolume *s)
         return rc;
     if (present != NULL)
         return EEXIST;
+    uint64_t removed_ms = s->row->removed_ms;
+
     s->row->state = FS__STATE__ACTIVE;
     s->row->removed_ms = 0;
-    return fs_name_attach(t, top, name, root);
+    rc = fs_name_attach(t, top, name, root);
+    return rc != 0 || removed_ms == 0 ? rc : fs_note_undone(t, root->id, removed_ms);
 }
 
 int fs_serve_restore_subvolume(struct fs_txn *t)

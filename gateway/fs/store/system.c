@@ -11,6 +11,7 @@
 #include "gateway/fs/store/subvolume_survey.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
+#include "gateway/fs/store/undo.h"
 #include "gateway/journal/pin_barrier.h"
 #include "net/previous_release.h"
 #include "net/sys/clock.h"
@@ -142,6 +143,8 @@ int fs_serve_create_file_system(struct fs_txn *t)
         return FS_REMOVED;
     t->result.existed = state == FS__STATE__ACTIVE;
     t->result.file_system = s;
+    if (!t->result.existed && (rc = fs_note_undone(t, FS_ROOT_ID, s->removed_ms)) != 0)
+        return rc;
     s->state = FS__STATE__ACTIVE;
     s->removed_ms = 0;
     s->entry->generation = max_u64(s->entry->generation, wanted->entry->generation);

@@ -16,6 +16,7 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/fs/store/viewer.h"
 #include "gateway/service/outcome.h"
+#include "net/cluster/removal_run.h"
 #include "net/text/ascii.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
@@ -351,6 +352,46 @@ static void mark_restored(struct fs_node *n, const struct fs_garbage *g)
     n->row->restored_number = g->number;
 }
 
+/* A restored entry leaves the trash, so without this note a repeated undo would take the run of removals before its own. */
+static int note_undone_in(struct fs_txn *t, struct fs_node *n, uint64_t removed_ms)
+{
+    const Fs__RemovalRun *old = n->row->undone_run != NULL ? n->row->undone_run : FS_MESSAGE(RemovalRun, removal_run);
+    struct removal_run run =
+        removal_run_last((struct removal_run){old->first_ms, old->last_ms}, (struct removal_run){removed_ms, removed_ms});
+
+    if (run.first_ms == old->first_ms && run.last_ms == old->last_ms)
+        return 0;
+    if (!fs_txn_has_room(t))
+        return FS_UNFINISHED;
+    if (n->row->undone_run == NULL && (n->row->undone_run = FS_NEW(t, removal_run)) == NULL)
+        return DFS_ENOMEM;
+    n->row->undone_run->first_ms = run.first_ms;
+    n->row->undone_run->last_ms = run.last_ms;
+    fs_node_save(t, n);
+    return 0;
+}
+
+int fs_note_undone(struct fs_txn *t, uint64_t directory, uint64_t removed_ms)
+{
+    for (uint32_t depth = 0; depth <= FS_DEPTH_MAX; depth++) {
+        struct fs_node *n;
+        int rc = fs_node_follow(t, directory, &n);
+
+        if (rc != 0 || (fs_confinement(t) != 0 && n->inode->subvolume != fs_confinement(t)))
+            return rc;
+        rc = note_undone_in(t, n, removed_ms);
+        if (rc != 0 || directory == FS_ROOT_ID)
+            return rc;
+        directory = n->row->directory;
+    }
+    return 0;
+}
+
+static bool is_removal(const struct fs_garbage *g)
+{
+    return g->row->kind == FS__GARBAGE__KIND__INODE && !g->row->was_replaced;
+}
+
 /* Gives the entry's name to `n`, in place of `present` if that is not NULL. */
 static int exchange_name(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory, struct fs_node *n,
                          struct fs_node *present)
@@ -408,6 +449,25 @@ static int load_entry(struct fs_txn *t, uint64_t time_ms, uint64_t number, struc
     if (rc != 0)
         return rc;
     return fs_garbage_decode(&t->arena, key, value, out);
+}
+
+/* Gives a file that has just yielded its name the place in the trash from which it had come, so that it is the older state again.
+ */
+static int backdate(struct fs_txn *t, struct fs_node *n, const struct fs_name *name)
+{
+    struct fs_garbage g;
+    struct row_key k;
+
+    if (n->inode->links != 0)
+        return 0;
+    int rc = load_entry(t, n->row->trash_ms, n->row->trash_number, &g);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+    map_delete(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, g.time_ms, g.number));
+    n->row->trash_ms = name->restored_ms;
+    n->row->trash_number = name->restored_number;
+    sweep_note_garbage(t->holder->sweep, FS_JOB_GARBAGE, name->restored_ms);
+    return txn_put(&t->rows, row_of_pair(&k, FS_ROW_GARBAGE, name->restored_ms, name->restored_number), &g.row->base);
 }
 
 /* A subvolume at its quota must not fail the transaction, which may restore files of others too.  EDQUOT. */
@@ -593,8 +653,10 @@ static int give_key(struct walk *w, const struct fs_garbage *g, struct bytes pat
 
     if (!fs_txn_has_room_for(w->txn, fs_directory_key_bytes(key)))
         return FS_UNFINISHED;
-    int rc = is_known ? 0 : report(w, g, path, directory->row, false, 0);
+    int rc = w->is_dry ? 0 : fs_note_undone(w->txn, directory->id, g->time_ms);
 
+    if (rc == 0 && !is_known)
+        rc = report(w, g, path, directory->row, false, 0);
     if (rc != 0 || w->is_dry)
         return rc;
     rc = fs_directory_key_restore(w->txn, directory, key);
@@ -663,6 +725,27 @@ static int check_foreign_file(const struct walk *w, const struct fs_garbage *g, 
     return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
 }
 
+/* Restores an entry that has passed all checks.  Unless the undo overwrites, what has the name is provisional.  FS_UNFINISHED. */
+static int take_name(struct walk *w, const struct fs_garbage *g, struct bytes path, struct fs_node *n, const struct destination *to)
+{
+    struct fs_txn *t = w->txn;
+    bool overwrites = may_overwrite(w, path);
+    int rc = is_removal(g) ? fs_note_undone(t, to->directory->id, g->time_ms) : 0;
+
+    if (rc == 0 && S_ISDIR(n->inode->mode))
+        rc = note_undone_in(t, n, g->time_ms);
+    if (rc == 0)
+        rc = report(w, g, path, n->row, to->present != NULL, 0);
+    if (rc != 0)
+        return rc;
+    n->row->provisional_version = overwrites ? 0 : fs_txn_version(t);
+    rc = put_back(t, g, to->directory, n, to->present);
+    if (rc != 0 || overwrites || to->present == NULL)
+        return rc;
+    rc = backdate(t, to->present, &to->name);
+    return rc != 0 ? rc : report(w, g, path, to->present->row, false, EALREADY);
+}
+
 static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
@@ -688,6 +771,7 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
             return 0;
         if (S_ISDIR(n->inode->mode) && S_ISDIR(to.present->inode->mode))
             return merge_directory(w, g, path, n, to.present);
+        t->result.is_undone = w->is_single && to.present == n;
         if (to.present == n && w->is_dry)
             return 0;
         if (to.present == n) /* it was linked there again */
@@ -705,11 +789,9 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
         return report(w, g, path, n->row, false, rc);
     if (rc != 0)
         return rc;
-    rc = report(w, g, path, n->row, to.present != NULL, 0);
-    if (rc != 0 || w->is_dry)
-        return rc;
-    n->row->provisional_version = overwrites ? 0 : fs_txn_version(t);
-    return put_back(t, g, to.directory, n, to.present);
+    if (w->is_dry)
+        return report(w, g, path, n->row, to.present != NULL, 0);
+    return take_name(w, g, path, n, &to);
 }
 
 /* Finds the present path of a file.  EACCES: the user cannot reach it there. */
@@ -804,12 +886,15 @@ static int choose(struct walk *w, const struct fs_garbage *g, struct bytes path)
     return 0;
 }
 
-static int restore_choice(struct walk *w)
+/* `undone` is the number of the last entry from which an undo has restored the path's present file, or 0. */
+static int restore_choice(struct walk *w, uint64_t undone)
 {
     struct fs_garbage g;
     int rc = load_entry(w->txn, w->position->choice_ms, w->position->choice_number, &g);
 
-    if (rc != 0)
+    w->txn->result.is_undone =
+        undone > w->position->choice_number || (rc == 0 && g.row->remover != NULL && g.row->remover->is_undo);
+    if (rc != 0 || w->txn->result.is_undone)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     w->position->time_ms = UINT64_MAX; /* the walk is over */
     w->visit = restore;
@@ -838,22 +923,34 @@ static int await_backlogs(struct fs_txn *t, uint64_t start, struct bytes path)
     return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
 }
 
-/* Lets the command tell a mistyped path from one that has nothing left to restore. */
-static int note_missing_path(const struct walk *w)
+static uint64_t recent_number(const struct fs_txn *t, uint64_t time_ms, uint64_t number)
 {
+    return time_ms + fs_trash_retention_ms(t) > t->rows.date_ms ? number : 0;
+}
+
+/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore.  Sets *undone as
+ * restore_choice() needs it. */
+static int describe_path(const struct walk *w, uint64_t *undone)
+{
+    struct fs_txn *t = w->txn;
     struct bytes rest = w->path, name;
+    struct fs_name entry = {0};
     struct fs_node *n = NULL;
+    int rc = fs_node_follow(t, w->top, &n);
 
-    if (w->path.n == 0)
-        return 0;
-    int rc = fs_node_follow(w->txn, w->top, &n);
-
-    while (rc == 0 && n != NULL && bytes_split(&rest, '/', &name)) {
-        rc = S_ISDIR(n->inode->mode) ? fs_viewer_check_access(w->txn, w->viewer, n, X_OK) : ENOTDIR;
+    while (rc == 0 && n != NULL && w->path.n != 0 && bytes_split(&rest, '/', &name)) {
+        rc = S_ISDIR(n->inode->mode) ? fs_viewer_check_access(t, w->viewer, n, X_OK) : ENOTDIR;
         if (rc == 0)
-            rc = fs_name_find(w->txn, n->id, name, &n);
+            rc = fs_name_read(t, n->id, name, &entry, &n);
     }
-    w->txn->result.lacks_path = rc != 0 || n == NULL;
+    t->result.lacks_path = rc != 0 || n == NULL;
+    if (!t->result.lacks_path && !S_ISDIR(n->inode->mode)) {
+        *undone = max_u64(recent_number(t, entry.restored_ms, entry.restored_number),
+                          recent_number(t, n->row->restored_ms, n->row->restored_number));
+    } else if (!t->result.lacks_path && (rc = fs_viewer_check_access(t, w->viewer, n, R_OK | X_OK)) == 0) {
+        t->result.undone_run = n->row->undone_run != NULL ? n->row->undone_run : FS_NEW(t, removal_run);
+        rc = t->result.undone_run != NULL ? 0 : DFS_ENOMEM;
+    }
     return rc == EACCES || rc == ENOTDIR ? 0 : rc;
 }
 
@@ -867,6 +964,7 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
                      .is_dry = undo->is_dry,
                      .is_single = undo->since_ms == 0,
                      .overwrites = undo->overwrites};
+    uint64_t undone = 0;
     int rc = begin(&w, undo->position);
 
     /* The search for a single file may begin at a time that the command has chosen. */
@@ -877,16 +975,16 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
     w.visit = w.is_single ? choose : restore;
     if (rc == 0)
         rc = walk_trash(&w);
+    if (rc == 0)
+        rc = describe_path(&w, &undone);
     if (rc == 0 && w.is_single)
-        rc = restore_choice(&w);
+        rc = restore_choice(&w, undone);
     if (rc == 0 && w.position->has_journals && !w.position->is_at_journals) {
         w.position->is_at_journals = true;
         w.position->time_ms = max_u64(w.since_ms, 1);
         w.position->number = 0;
         rc = FS_UNFINISHED;
     }
-    if (rc == 0 && !w.is_single && t->result.n_changes == 0)
-        rc = note_missing_path(&w);
     return end(&w, rc);
 }
 

@@ -3,8 +3,10 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
+#include "gateway/s3/api/trash.h"
 #include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/public_access.h"
+#include "needle/check.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -16,6 +18,7 @@ struct list {
     const S3__Bucket *bucket;
     bool encodes; /* encoding-type=url */
     bool is_v2, shows_owner;
+    struct s3_request *asks_for_removers; /* the request, if it has x-dfs-removers; otherwise NULL */
     struct list_item last;
 };
 
@@ -220,6 +223,14 @@ void s3_list_objects(struct s3_request *r)
 
 /* ---- versions ---- */
 
+static void write_remover(struct xml_writer *w, struct s3_request *r, struct bytes encoded)
+{
+    const S3__Remover *remover = arena_unpack(&r->arena, &s3__remover__descriptor, encoded);
+
+    if (remover != NULL)
+        s3_write_remover(r, w, remover);
+}
+
 static void write_version(struct xml_writer *w, const struct list *l, const S3__Item *item)
 {
     const char *element = item->object->is_marker ? "DeleteMarker" : "Version";
@@ -232,6 +243,8 @@ static void write_version(struct xml_writer *w, const struct list *l, const S3__
     xml_time(w, "LastModified", item->object->time_s * 1000);
     if (!item->object->is_marker)
         write_content(w, item->object);
+    else if (l->asks_for_removers != NULL)
+        write_remover(w, l->asks_for_removers, CONTAINER_OF(item, const struct list_item, item)->remover);
     xml_owner(w, "Owner", s3_object_owner(l->bucket, item->object));
     xml_close(w, element);
 }
@@ -261,6 +274,7 @@ void s3_list_versions(struct s3_request *r)
 
     if (l == NULL)
         return;
+    l->asks_for_removers = s3_header(r, "x-dfs-removers").n != 0 ? r : NULL;
     if (version[0] != '\0' && l->call.after_key[0] == '\0')
         s3_failf(r, S3_INVALID_ARGUMENT, "A version-id-marker needs a key-marker.");
     else if (version[0] == '\0' || s3_version_argument(r, version, &l->call.after_version))

@@ -116,8 +116,8 @@ const size_t s3_operation_count = ARRAY_LEN(s3_operations);
 /* Parameters that do not select an operation.  Those of a link that stand for headers are recognised by their prefix. */
 static const char *const arguments[] = {
     "AWSAccessKeyId", "Expires", "Signature", "bucket-region", "cache-control", "continuation-token", "delimiter", "encoding-type",
-    "fetch-owner", "key-marker", "list-type", "marker", "partNumber", "part-number-marker", "prefix", "start-after",
-    "upload-id-marker", "version-id-marker", "versionId", NULL,
+    "fetch-owner", "key-marker", "list-type", "marker", "partNumber", "part-number-marker", "prefix", "removals-since",
+    "start-after", "upload-id-marker", "version-id-marker", "versionId", NULL,
 };
 static const char *const argument_prefixes[] = {"x-", "max-", "response-", "content-"};
 

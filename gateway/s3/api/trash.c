@@ -12,6 +12,7 @@
 #include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/xml.h"
 #include "gateway/s3/store/rows.h"
+#include "net/text/ascii.h"
 
 /* The id of a row is its time, followed by its number. */
 #define TRASH_ID_BYTES   (2 * (size_t)S3_ID_TEXT_BYTES)
@@ -32,6 +33,28 @@ static bool may_read(const struct s3_request *r, const char *action, const S3__O
     return s3_allows(r, &access);
 }
 
+/* Reads the parameter removals-since, which is 0 if the request has none.  Returns false after a response. */
+static bool read_since(struct s3_request *r, uint64_t *since_s)
+{
+    const char *text = s3_param(r, "removals-since");
+
+    *since_s = 0;
+    return text == NULL || (bytes_u64(bytes_str(text), since_s) && *since_s != 0) ||
+           s3_failf(r, S3_INVALID_ARGUMENT, "removals-since must be a Unix time.");
+}
+
+static bool check_holder(struct s3_request *r, uint64_t since_s, const S3__Result *result)
+{
+    return since_s == 0 || result->knows_removals ||
+           s3_failf(r, S3_NOT_IMPLEMENTED, "This needs all gateways to be upgraded. An operator can run `dfs undo -since`.");
+}
+
+/* A delete marker of the bucket is not in the trash, so the limit does not apply to it. */
+static bool is_admitted(const struct trash_limit *limit, const struct s3_request *r, const S3__TrashItem *item)
+{
+    return item->time_ms == 0 || trash_limit_admits(limit, r, item);
+}
+
 /* ---- listing ---- */
 
 struct listing {
@@ -39,11 +62,11 @@ struct listing {
     struct bytes prefix, delimiter, start;
     uint32_t count, max_count, calls;
     uint64_t retention_ms; /* 0: the holder has not said */
+    uint64_t since_s;      /* of a list of removals; otherwise 0 */
     const S3__TrashItem *items[S3_PAGE_MAX];
 };
 
-/* Other keys may belong to other tenants, so only an admin learns their names. */
-static void write_remover(const struct s3_request *r, struct xml_writer *w, const S3__Remover *remover)
+void s3_write_remover(const struct s3_request *r, struct xml_writer *w, const S3__Remover *remover)
 {
     char own[S3_SENDER_BYTES];
 
@@ -70,7 +93,9 @@ static void write_item(const struct s3_request *r, struct xml_writer *w, const S
         xml_time(w, "Time", item->time_ms);
         xml_bool(w, "WasReplaced", item->was_replaced);
         if (item->remover != NULL)
-            write_remover(r, w, item->remover);
+            s3_write_remover(r, w, item->remover);
+        for (size_t i = 0; i < item->n_removals_ms; i++)
+            xml_number(w, "RemovalMs", item->removals_ms[i]);
     }
     xml_close(w, element);
 }
@@ -89,6 +114,8 @@ static void send_page(struct s3_request *r, struct bytes next, bool is_sealed)
         write_item(r, &w, l->items[i]);
     if (l->retention_ms != 0)
         xml_number(&w, "RetentionSeconds", l->retention_ms / 1000);
+    if (l->since_s != 0)
+        xml_number(&w, "RemovalsSince", l->since_s);
     if (token != NULL)
         xml_text(&w, "NextContinuationToken", token);
     xml_send(r, &w);
@@ -143,12 +170,14 @@ static void on_rows(struct s3_request *r, S3__Result *result)
     struct listing *l = r->state;
     struct row_key k;
 
+    if (!check_holder(r, l->since_s, result))
+        return;
     l->retention_ms = result->retention_ms;
     for (size_t i = 0; i < result->n_trash_items; i++) {
         S3__TrashItem *item = result->trash_items[i];
         struct bytes prefix = prefix_of(l, bytes_str(item->key));
 
-        if (!trash_limit_admits(&l->limit, r, item) || is_listed(l, prefix))
+        if (!is_admitted(&l->limit, r, item) || is_listed(l, prefix))
             continue;
         if (l->count == l->max_count) {
             end_before(r, item, prefix);
@@ -162,7 +191,9 @@ static void on_rows(struct s3_request *r, S3__Result *result)
     struct bytes next = result->position != NULL ? bytes_of(result->position->row.data, result->position->row.len) : BYTES_NONE;
 
     skip_listed(&k, r, &next);
-    if (next.n != 0 && ++l->calls < PAGE_CALLS && r->arena.total < PAGE_ARENA_BYTES)
+    bool has_room = l->since_s == 0 || l->count < l->max_count / 2; /* end_before() cannot name a marker */
+
+    if (next.n != 0 && has_room && ++l->calls < PAGE_CALLS && r->arena.total < PAGE_ARENA_BYTES)
         fetch_rows(r, next);
     else
         send_page(r, next, true);
@@ -178,6 +209,7 @@ static void fetch_rows(struct s3_request *r, struct bytes from)
     list.prefix = s3_param_or_empty(r, "prefix");
     list.limit = S3_PAGE_MAX;
     list.position = &position;
+    list.removals_since_s = ((const struct listing *)r->state)->since_s;
     s3_call(r, r->bucket, S3_CALL(LIST_TRASH, list_trash, &list), on_rows);
 }
 
@@ -229,8 +261,13 @@ static void start_listing(struct s3_request *r)
         return;
     l->prefix = bytes_str(s3_param_or_empty(r, "prefix"));
     l->delimiter = bytes_str(s3_param_or_empty(r, "delimiter"));
-    if (!s3_page_argument(r, "max-keys", bytes_str(s3_param(r, "max-keys")), &l->max_count) || !read_start(r, l))
+    if (!s3_page_argument(r, "max-keys", bytes_str(s3_param(r, "max-keys")), &l->max_count) || !read_since(r, &l->since_s) ||
+        !read_start(r, l))
         return;
+    if (l->since_s != 0 && (l->delimiter.n != 0 || l->max_count != S3_PAGE_MAX)) {
+        s3_failf(r, S3_INVALID_ARGUMENT, "removals-since cannot be combined with delimiter or max-keys.");
+        return;
+    }
     trash_limit_init(&l->limit, r);
     limit_listing(r);
 }
@@ -267,10 +304,23 @@ static bool may_replace(const struct s3_request *r, const S3__Result *found)
     return !found->existed || found->versioning != S3__VERSIONING__ENABLED || s3_allows(r, &access);
 }
 
+/* To delete a marker needs the right to delete that version.  To restore one, which NULL stands for, needs that to add one. */
+static bool may_delete(const struct s3_request *r, const S3__Object *marker)
+{
+    struct s3_access access = {.action = "s3:DeleteObject", .right = S3__RIGHT__WRITE, .bucket = r->bucket, .key = r->key};
+    char id[S3_ID_TEXT_BYTES + 1];
+
+    if (marker != NULL)
+        access.version = s3_version_format(marker, id);
+    return s3_allows(r, &access);
+}
+
 static bool may_restore(const struct s3_request *r)
 {
     const struct restore *restore = r->state;
 
+    if (restore->object->is_marker)
+        return may_delete(r, restore->item.time_ms == 0 ? restore->object : NULL);
     return may_read(r, "s3:GetObject", restore->object) && s3_allows_new_object(r, restore->object);
 }
 
@@ -280,7 +330,7 @@ static void limit_restore(struct s3_request *r)
 
     if (trash_limit_step(&restore->limit, r, may_restore)) {
         s3_wait(r, 0, limit_restore);
-    } else if (!trash_limit_admits(&restore->limit, r, &restore->item)) {
+    } else if (!is_admitted(&restore->limit, r, &restore->item)) {
         s3_failf(r, S3_ACCESS_DENIED,
                  "This version was deleted before the key got its present right. An admin key can restore it.");
     } else {
@@ -295,12 +345,16 @@ static void on_found(struct s3_request *r, S3__Result *result)
 
     restore->object = result->object;
     restore->item.rights_stamp = result->rights_stamp;
-    if (result->error == S3_NO_SUCH_VERSION) {
+    if (result->error == S3_NO_SUCH_VERSION && restore->call.removals_since_s != 0 && restore->item.time_ms == 0) {
+        s3_respond(r, 204); /* a null version that has returned has taken the marker's place */
+    } else if (result->error == S3_NO_SUCH_VERSION) {
         s3_failf(r, S3_NO_SUCH_VERSION, "The trash does not have this version.");
     } else if (result->error != S3_OK) {
         s3_fail_with(r, result);
     } else if (result->object == NULL) {
         s3_fail(r, S3_INTERNAL_ERROR);
+    } else if (!check_holder(r, restore->call.removals_since_s, result)) {
+        return;
     } else if (!may_restore(r) || !may_replace(r, result)) {
         s3_fail(r, S3_ACCESS_DENIED);
     } else {
@@ -333,7 +387,7 @@ static void start_restore(struct s3_request *r)
     restore->call.item = &restore->item;
     restore->call.is_dry = true;
     restore->item.key = r->key;
-    if (read_id(r, &restore->item))
+    if (read_id(r, &restore->item) && read_since(r, &restore->call.removals_since_s))
         s3_try_call(r, r->bucket, S3_CALL(RESTORE_TRASH, restore_trash, &restore->call), on_found);
 }
 

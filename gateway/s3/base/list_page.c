@@ -87,6 +87,9 @@ static bool set_object_field(struct list_item *out, const struct wire_field *f)
     case OBJECT_STORAGE_CLASS:
         o->storage_class = (S3__StorageClass)f->value;
         return true;
+    case OBJECT_REMOVER:
+        out->remover = f->content;
+        return true;
     default:
         return true;
     }
@@ -98,6 +101,7 @@ static bool decode_object(struct bytes in, struct list_item *out)
 
     s3__object__init(&out->object);
     out->item.object = &out->object;
+    out->remover = BYTES_NONE;
     while (in.n != 0)
         if (!wire_take(&in, &f) || !set_object_field(out, &f))
             return false;

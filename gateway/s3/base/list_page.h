@@ -17,6 +17,7 @@ struct list_item {
     S3__Item item;
     S3__Object object;
     S3__Checksum checksum;
+    struct bytes remover; /* the object's, still encoded */
     char key[S3_KEY_MAX + 1], owner[S3_KEY_MAX + 1];
 };
 

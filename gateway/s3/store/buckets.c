@@ -92,6 +92,7 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
         map_delete(t->map, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id));
         bucket = deleted;
         bucket->entry = entry;
+        bucket->restored_ms = t->rows.date_ms;
     } else {
         rc = prepare_new(t, bucket);
     }

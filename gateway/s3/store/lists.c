@@ -18,7 +18,7 @@ struct source {
 struct item {
     struct bytes key;
     bool has_object, is_latest;
-    struct bytes leading, checksum, storage_class; /* the encoded fields up to OBJECT_BODY, and two later ones */
+    struct bytes leading, checksum, storage_class, remover; /* the encoded fields up to OBJECT_BODY, and three later ones */
 };
 
 struct listing {
@@ -50,6 +50,8 @@ static int pick_fields(struct bytes value, struct item *item)
             item->checksum = bytes_of(start, (size_t)(rest.p - start));
         else if (f.number == OBJECT_STORAGE_CLASS)
             item->storage_class = bytes_of(start, (size_t)(rest.p - start));
+        else if (f.number == OBJECT_REMOVER)
+            item->remover = bytes_of(start, (size_t)(rest.p - start));
     }
     return item->leading.n != 0 ? 0 : DFS_ECORRUPT;
 }
@@ -80,7 +82,7 @@ static uint8_t *put_bytes(uint8_t *p, struct bytes b)
 
 static size_t object_bytes(const struct item *item)
 {
-    return item->leading.n + item->checksum.n + item->storage_class.n;
+    return item->leading.n + item->checksum.n + item->storage_class.n + item->remover.n;
 }
 
 static size_t item_bytes(const struct item *item)
@@ -106,6 +108,7 @@ static int respond(const struct listing *l)
         if (item->has_object) {
             p = put_field_head(p, ITEM_OBJECT, object_bytes(item));
             p = put_bytes(put_bytes(put_bytes(p, item->leading), item->checksum), item->storage_class);
+            p = put_bytes(p, item->remover);
         }
         if (item->is_latest) {
             *p++ = ITEM_IS_LATEST << 3 | WIRE_VARINT;

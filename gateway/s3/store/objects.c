@@ -38,7 +38,7 @@ int object_prepare(struct s3_txn *t, S3__Object *object)
     if (object == NULL || strlen(object->owner) > S3_KEY_NAME_MAX)
         return S3_INVALID_ARGUMENT;
     object->size = object->time_s = object->version = object->body = object->born = 0;
-    object->parts = 0;
+    object->parts = object->marker_ms = 0;
     object->md5 = (ProtobufCBinaryData){0};
     object->is_null = object->is_marker = false;
     object->remover = NULL;

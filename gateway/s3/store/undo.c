@@ -2,8 +2,11 @@
  * numbered version and the oldest null version.  Then it scans the noncurrent versions, and writes the chosen one again as the
  * newest.  If most of the trash is older than that time, it finds the rest through the garbage queue, which is ordered by time.
  *
- * The choice does not depend on what an undo has done, because a null version that is restored also stays in the trash.  So an
- * interrupted command can be run again.  An undo never hides a key: it restores no delete marker, and leaves new keys alone. */
+ * An undo of removals makes the same two scans, but judges each row alone, so that the web UI can ask for one after the other.  It
+ * takes the newest null version if the key has none, and deletes the markers that were added since the time.
+ *
+ * The choice does not depend on what an undo has done, because a version that is restored also stays in the trash.  So a command
+ * can be run again.  An undo leaves new keys alone, and hides a key only with a delete marker that it had at the given time. */
 #include "gateway/s3/store/undo.h"
 
 #include "gateway/s3/base/call.h"
@@ -18,11 +21,13 @@
 #define CALL_ENTRIES 4096u /* of the garbage queue, most of which may belong to other keys */
 #define CALL_ARENA_BYTES (ARENA_MAX / 4)
 #define CHANGE_BYTES (S3_KEY_MAX + S3_SENDER_MAX + 96u)
+#define NEWEST_STAMP ((struct trash_stamp){UINT64_MAX, UINT64_MAX})
 
 struct undo {
     struct s3_txn *t;
     struct bytes wanted; /* the key or the prefix */
     bool is_prefix, is_dry;
+    bool is_for_removals, lists_removals;
     uint64_t since_s;
     uint32_t visited;
     uint32_t too_old;     /* of the visited rows of the trash */
@@ -43,7 +48,9 @@ static int begin(struct undo *u, const char *key, const S3__Position *position)
         return S3_KEY_TOO_LONG;
     t->result.changes = arena_array(&t->arena, 2 * CALL_ROWS + 2, sizeof(S3__Change *));
     u->next = arena_message(&t->arena, &s3__position__descriptor);
-    if (t->result.changes == NULL || u->next == NULL)
+    t->result.trash_items = arena_array(&t->arena, CALL_ROWS, sizeof(S3__TrashItem *));
+    t->result.knows_removals = true;
+    if (t->result.changes == NULL || t->result.trash_items == NULL || u->next == NULL)
         return DFS_ENOMEM;
     if (t->holder->gateway != NULL)
         t->result.retention_ms = trash_retention_ms(t, s3_day_s());
@@ -108,6 +115,7 @@ static int report(struct undo *u, struct bytes key, const S3__Object *object, S3
     change.size = object->size;
     change.written_s = object->time_s;
     change.has_customer_key = object->cipher != NULL && object->cipher->is_customers;
+    change.is_marker = object->is_marker;
     change.error = (uint32_t)rc;
     *copy = change;
     t->result.changes[t->result.n_changes++] = copy;
@@ -143,12 +151,17 @@ static int keep_in_trash(struct s3_txn *t, struct bytes key, struct trash_stamp 
     int rc = s3_txn_put(t, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, stamp), &kept.base);
     if (rc == 0)
         rc = s3_txn_queue(t, stamp, &garbage);
-    return rc != 0 ? rc : body_share(t, trash->object, &restored);
+    return rc != 0 || trash->object->is_marker ? rc : body_share(t, trash->object, &restored);
 }
 
 static bool is_same_write(const S3__Object *a, const S3__Object *b)
 {
     return a != NULL && a->version == b->version && a->body == b->body;
+}
+
+static bool is_by_undo(const S3__Remover *remover)
+{
+    return remover != NULL && remover->is_undo;
 }
 
 /* As with versioning, a version that the bucket's encryption settings forbid can return after a delete, but not after an
@@ -162,7 +175,7 @@ static int restore_from_trash(struct undo *u, struct bytes key, struct trash_sta
 
     if (rc != 0 || is_same_write(replaced, object))
         return rc;
-    S3__Object *restored; /* from a backup, with the same number */
+    S3__Object *restored; /* by an undo, or from a backup */
     rc = version_find_number(u->t, key, object->version, &restored);
     if (rc != 0 || restored != NULL)
         return rc;
@@ -176,7 +189,7 @@ static int restore_from_trash(struct undo *u, struct bytes key, struct trash_sta
     if (is_overwrite && encryption_check(u->t, object, FROM_OLD_VERSION) != 0)
         return report(u, key, object, change, S3_INVALID_REQUEST);
     rc = version_check(u->t, object, FROM_TRASH, replaced);
-    if (rc == 0 && !u->is_dry && (rc = version_restore(u->t, key, stamp)) == 0 && object->is_null)
+    if (rc == 0 && !u->is_dry && (rc = version_restore(u->t, key, stamp)) == 0)
         rc = keep_in_trash(u->t, key, stamp, trash);
     return report(u, key, object, change, rc);
 }
@@ -244,6 +257,151 @@ static int make_current(struct undo *u, struct bytes key, const S3__Object *obje
 
 /* ---- choosing by time ---- */
 
+/* Whether the row is of the kind that a search looks for.  `version` is the number of the one that is being judged. */
+typedef bool trash_test(const struct undo *u, const S3__Trash *trash, uint64_t version);
+
+static bool is_null_object(const struct undo *u, const S3__Trash *trash, uint64_t version)
+{
+    (void)u, (void)version;
+    return trash->object->is_null && !trash->object->is_marker;
+}
+
+/* Whether it is a delete marker that hid that version at the time, and that no undo has removed. */
+static bool is_earlier_marker(const struct undo *u, const S3__Trash *trash, uint64_t version)
+{
+    const S3__Object *object = trash->object;
+
+    return object->is_marker && object->time_s < u->since_s && object->version > version && !is_by_undo(trash->remover);
+}
+
+/* Finds the newest row that has entered the key's trash since the time and before `below`, and passes the test.  Sets *number to
+ * that of its stamp, or to 0. */
+static int search_trash(struct undo *u, struct bytes key, struct trash_stamp below, trash_test *test, uint64_t version,
+                        uint64_t *number)
+{
+    struct s3_txn *t = u->t;
+    struct row_key from, prefix, end;
+    struct map_cursor *cursor;
+    struct row_fields fields;
+    struct bytes row, value;
+
+    *number = 0;
+    row_of_trash(&from, ROW_TRASH, t->bucket_id, key, below);
+    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&end, row_of_key_prefix(&prefix, ROW_TRASH, t->bucket_id, key)),
+                      &cursor);
+    while (rc == 0 && *number == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        struct arena arena = {0}; /* any number of rows may come first */
+
+        rc = row_parse(row, &fields);
+        if (rc != 0 || fields.stamp.time_ms / 1000 < u->since_s)
+            return rc;
+        const S3__Trash *trash = arena_unpack(&arena, &s3__trash__descriptor, value);
+        if (trash == NULL || trash->object == NULL)
+            rc = DFS_ECORRUPT;
+        else if (test(u, trash, version))
+            *number = fields.stamp.number;
+        arena_release(&arena);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Restores a row that never takes the place of an object.  So a null version returns only if the key has none, or a marker. */
+static int restore_removed(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    const S3__Object *object = trash->object;
+    S3__Object *present = NULL;
+    uint64_t newest = 0;
+
+    if (object->is_marker && !is_earlier_marker(u, trash, 0))
+        return 0;
+    int rc = object->is_null ? find_null_version(u->t, key, &present) : 0;
+
+    if (rc != 0 || (present != NULL && !present->is_marker))
+        return rc;
+    if (object->is_null)
+        rc = search_trash(u, key, NEWEST_STAMP, is_null_object, 0, &newest);
+    return rc != 0 || (newest != 0 && newest != stamp.number) ? rc : restore_from_trash(u, key, stamp, trash);
+}
+
+/* With suspended versioning, an undo's copy of an earlier content is the null version.  What was written since the time must not
+ * take its place when that undo is repeated. */
+static int restore_first_loss(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    S3__Object *present;
+    int rc = find_null_version(u->t, key, &present);
+
+    if (rc != 0)
+        return rc;
+    if (present != NULL && is_by_undo(present->remover) && present->body < trash->object->body &&
+        trash->object->time_s >= u->since_s)
+        return 0;
+    return restore_from_trash(u, key, stamp, trash);
+}
+
+/* Deletes the key's newest version if that is this marker, and if only markers since the time lie between it and an object.  The
+ * last of them reports the object, or in a dry run the first. */
+static int remove_marker(struct undo *u, struct bytes key, S3__Object *marker)
+{
+    struct s3_txn *t = u->t;
+    struct row_key k, prefix, end;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    struct version newest;
+    S3__Object *below = marker;
+    uint32_t markers = 0;
+    int rc = version_find(t, key, NULL, &newest);
+
+    if (rc != 0 || newest.object == NULL || newest.object->version != marker->version)
+        return rc;
+    rc = map_scan(t->map, row_of_version(&k, t->bucket_id, key, marker->version - 1),
+                  row_after(&end, row_of_key_prefix(&prefix, ROW_VERSION, t->bucket_id, key)), &cursor);
+    for (; rc == 0 && below->is_marker; markers++) {
+        if (below->time_s < u->since_s || markers == CALL_ROWS)
+            return 0;
+        rc = map_next(cursor, &row, &value);
+        if (rc == 0)
+            rc = s3_txn_decode(t, value, &s3__object__descriptor, &below);
+    }
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    S3__Change change = S3__CHANGE__INIT;
+
+    change.version = below->is_null ? 0 : below->version;
+    change.deleted_s = marker->time_s;
+    change.remover = marker->remover;
+    change.locked_until_s = default_retention_ms(t, below) / 1000;
+    rc = u->is_dry ? 0 : version_uncover(t, key, marker);
+    return rc == 0 && markers > 1 && !u->is_dry ? 0 : report(u, key, below, change, rc);
+}
+
+/* Adds a row to the result's list.  `trash` may also stand for a delete marker of the bucket. */
+static int list_item(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    struct s3_txn *t = u->t;
+    const S3__Object *object = trash->object;
+    S3__TrashItem *item = arena_message(&t->arena, &s3__trash_item__descriptor);
+
+    if (item == NULL || (item->key = arena_text(&t->arena, key)) == NULL)
+        return DFS_ENOMEM;
+    t->result.trash_items[t->result.n_trash_items++] = item;
+    item->time_ms = stamp.time_ms;
+    item->number = stamp.number;
+    item->size = object->size;
+    item->was_replaced = trash->was_replaced;
+    item->rights_stamp = trash->rights_stamp;
+    item->remover = trash->remover;
+    if (!u->lists_removals)
+        return 0;
+    item->removals_ms = arena_array(&t->arena, 2, sizeof *item->removals_ms);
+    if (item->removals_ms == NULL)
+        return DFS_ENOMEM;
+    if (stamp.time_ms != 0 && !trash->was_replaced && !is_by_undo(trash->remover))
+        item->removals_ms[item->n_removals_ms++] = stamp.time_ms;
+    if (object->is_marker)
+        item->removals_ms[item->n_removals_ms++] = object->time_s * 1000 + object->marker_ms;
+    return 0;
+}
+
 /* Restores the row that was chosen for the key that the scan has left, if it still exists. */
 static int restore_choice(struct undo *u, enum row_type type)
 {
@@ -268,7 +426,7 @@ static int restore_choice(struct undo *u, enum row_type type)
         return rc;
     if ((type == ROW_TRASH ? trash->object : object)->is_marker) /* no scan chooses one, but the position is the caller's */
         return S3_INVALID_ARGUMENT;
-    return type == ROW_TRASH ? restore_from_trash(u, u->key, stamp, trash) : make_current(u, u->key, object);
+    return type == ROW_TRASH ? restore_first_loss(u, u->key, stamp, trash) : make_current(u, u->key, object);
 }
 
 static void choose(struct undo *u, uint64_t time_ms, uint64_t number)
@@ -278,7 +436,7 @@ static void choose(struct undo *u, uint64_t time_ms, uint64_t number)
     u->next->choice_number = number;
 }
 
-/* These two set *is_last if the key's older rows do not matter. */
+/* These three set *is_last if the key's older rows do not matter. */
 static int visit_trash(struct undo *u, const struct row_fields *row, struct bytes value, bool *is_last)
 {
     S3__Trash *trash;
@@ -288,12 +446,27 @@ static int visit_trash(struct undo *u, const struct row_fields *row, struct byte
     if (*is_last)
         return 0;
     int rc = trash_decode(u->t, value, &trash);
-    if (rc != 0 || trash->object->is_marker)
+    if (rc != 0)
         return rc;
-    if (!trash->object->is_null)
-        return restore_from_trash(u, row->key, row->stamp, trash);
+    if (u->lists_removals)
+        return list_item(u, row->key, row->stamp, trash);
+    if (u->is_for_removals || !is_null_object(u, trash, 0))
+        return restore_removed(u, row->key, row->stamp, trash);
     choose(u, row->stamp.time_ms, row->stamp.number);
     return 0;
+}
+
+static int visit_marker(struct undo *u, const struct row_fields *row, struct bytes value, bool *is_last)
+{
+    S3__Trash listed = S3__TRASH__INIT;
+    int rc = s3_txn_decode(u->t, value, &s3__object__descriptor, &listed.object);
+
+    *is_last = rc == 0 && listed.object->time_s < u->since_s;
+    if (rc != 0 || *is_last || !listed.object->is_marker)
+        return rc;
+    listed.remover = listed.object->remover;
+    return u->lists_removals ? list_item(u, row->key, (struct trash_stamp){0, row->number}, &listed)
+                             : remove_marker(u, row->key, listed.object);
 }
 
 /* The scan reaches a key's further versions only while their successors were written since the time. */
@@ -306,10 +479,14 @@ static int visit_version(struct undo *u, const struct row_fields *row, struct by
     *is_last = rc == 0 && is_first && (newest.object == NULL || newest.object->time_s < u->since_s);
     if (rc != 0 || *is_last || (rc = s3_txn_decode(u->t, value, &s3__object__descriptor, &object)) != 0)
         return rc;
-    if (!object->is_marker)
-        choose(u, 0, row->number);
+    uint64_t marker = 0;
+
     *is_last = object->time_s < u->since_s;
-    return 0;
+    if (*is_last && !object->is_marker)
+        rc = search_trash(u, row->key, NEWEST_STAMP, is_earlier_marker, object->version, &marker);
+    if (!object->is_marker && marker == 0)
+        choose(u, 0, row->number);
+    return rc;
 }
 
 static int scan(struct undo *u, enum row_type type)
@@ -337,7 +514,12 @@ static int scan(struct undo *u, enum row_type type)
             return 0;
         }
         u->key = fields.key;
-        rc = type == ROW_TRASH ? visit_trash(u, &fields, value, &is_last) : visit_version(u, &fields, value, is_first, &is_last);
+        if (type == ROW_TRASH)
+            rc = visit_trash(u, &fields, value, &is_last);
+        else if (u->is_for_removals)
+            rc = visit_marker(u, &fields, value, &is_last);
+        else
+            rc = visit_version(u, &fields, value, is_first, &is_last);
         if (rc == 0 && is_last)
             rc = map_seek(cursor, row_after(&end, row_of_key_prefix(&k, type, u->t->bucket_id, fields.key)));
     }
@@ -346,51 +528,23 @@ static int scan(struct undo *u, enum row_type type)
 
 /* ---- the rest of the trash, through the garbage queue ---- */
 
-/* Whether the key has lost another null version since the time, and before that of this row. */
-static int find_earlier_loss(struct undo *u, struct bytes key, struct trash_stamp stamp, bool *is_found)
-{
-    struct s3_txn *t = u->t;
-    struct row_key from, prefix, end;
-    struct map_cursor *cursor;
-    struct row_fields fields;
-    struct bytes row, value;
-
-    *is_found = false;
-    row_of_trash(&from, ROW_TRASH, t->bucket_id, key, stamp);
-    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&end, row_of_key_prefix(&prefix, ROW_TRASH, t->bucket_id, key)),
-                      &cursor);
-    while (rc == 0 && !*is_found && (rc = map_next(cursor, &row, &value)) == 0) {
-        struct arena arena = {0}; /* any number of markers may lie between the two */
-
-        rc = row_parse(row, &fields);
-        if (rc != 0 || fields.stamp.time_ms / 1000 < u->since_s)
-            return rc;
-        const S3__Trash *trash = arena_unpack(&arena, &s3__trash__descriptor, value);
-        if (trash == NULL || trash->object == NULL)
-            rc = DFS_ECORRUPT;
-        else
-            *is_found = trash->object->is_null && !trash->object->is_marker;
-        arena_release(&arena);
-    }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
 static int restore_queued(struct undo *u, struct bytes key, struct trash_stamp stamp)
 {
     struct row_key k;
     struct bytes value;
     S3__Trash *trash;
-    bool has_earlier_loss = false;
+    uint64_t earlier_loss;
     int rc = map_get(u->t->map, row_of_trash(&k, ROW_TRASH, u->t->bucket_id, key, stamp), &value);
 
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     rc = trash_decode(u->t, value, &trash);
-    if (rc != 0 || trash->object->is_marker)
+    if (rc != 0)
         return rc;
-    if (trash->object->is_null)
-        rc = find_earlier_loss(u, key, stamp, &has_earlier_loss);
-    return rc != 0 || has_earlier_loss ? rc : restore_from_trash(u, key, stamp, trash);
+    if (u->is_for_removals || !is_null_object(u, trash, 0))
+        return restore_removed(u, key, stamp, trash);
+    rc = search_trash(u, key, stamp, is_null_object, 0, &earlier_loss);
+    return rc != 0 || earlier_loss != 0 ? rc : restore_first_loss(u, key, stamp, trash);
 }
 
 /* Whether the entry is that of a wanted row which the scan has not reached. */
@@ -489,11 +643,11 @@ static int undo_trash(struct undo *u)
         p->queue_ms = 0;
     if (p->queue_ms == 0) {
         int rc = scan(u, ROW_TRASH);
-        bool is_mostly_old = u->too_old > u->visited / 4 * 3;
+        bool is_mostly_old = u->too_old > u->visited / 4 * 3 && !u->lists_removals;
 
         return rc == 0 && u->is_between_keys && is_mostly_old && p->until_ms == 0 ? turn_to_queue(u) : rc;
     }
-    if (!u->is_prefix || p->row.len == 0)
+    if (!u->is_prefix || p->row.len == 0 || u->lists_removals)
         return S3_INVALID_ARGUMENT;
     int rc = walk_queue(u);
     if (u->t->result.position == NULL)
@@ -510,6 +664,16 @@ static int undo_since(struct undo *u)
 }
 
 /* ---- the last change of one key ---- */
+
+/* A delete marker is never restored alone, and a version stays in the trash after it was. */
+static int is_restorable(struct s3_txn *t, struct bytes key, const S3__Object *object, bool *out)
+{
+    S3__Object *present = NULL;
+    int rc = object->is_marker ? 0 : version_find_number(t, key, object->version, &present);
+
+    *out = !object->is_marker && present == NULL;
+    return rc;
+}
 
 /* Finds the newest row of that type that is no delete marker and differs from the key's newest version, which may be NULL. */
 static int find_previous(struct undo *u, enum row_type type, const S3__Object *newest, struct row_fields *fields, S3__Trash **out)
@@ -529,12 +693,59 @@ static int find_previous(struct undo *u, enum row_type type, const S3__Object *n
         if (rc != 0 || found == NULL)
             return rc != 0 ? rc : DFS_ENOMEM;
         const S3__Object *object = found->object;
-        if (object->is_marker || (type == ROW_TRASH ? is_same_write(newest, object) : has_same_content(newest, object)))
+        bool is_lost = type == ROW_VERSION && !object->is_marker && !has_same_content(newest, object);
+
+        if (type == ROW_TRASH && (rc = is_restorable(u->t, u->wanted, object, &is_lost)) != 0)
+            return rc;
+        if (!is_lost)
             continue;
         *out = found;
         return row_parse(row, fields);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Sets is_undone for a key with an object.  The trash has its last change if it has a row that is later than that object.  Such
+ * a row may be what an undo has replaced, or has restored: that is the first one, or an earlier loss of the null version. */
+static int check_undone(struct undo *u, const S3__Object *newest)
+{
+    struct s3_txn *t = u->t;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = open_cursor(u, ROW_TRASH, &cursor);
+
+    t->result.is_undone = is_by_undo(newest->remover);
+    for (uint32_t i = 0; i < CALL_ROWS && rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; i++) {
+        struct row_fields fields;
+        S3__Trash *trash;
+        S3__Object *present;
+
+        if ((rc = row_parse(row, &fields)) != 0 || fields.stamp.number < newest->version)
+            break;
+        if ((rc = trash_decode(t, value, &trash)) != 0 || (i != 0 && !trash->object->is_null))
+            break;
+        rc = version_find_number(t, u->wanted, trash->object->version, &present);
+        t->result.is_undone = (rc == 0 && present != NULL) || (i == 0 && is_by_undo(trash->remover));
+        if (t->result.is_undone || !trash->object->is_null)
+            break;
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* A null version returns to its place, which may be below a delete marker.  The key then gets the content that it has lost last. */
+static int restore_previous(struct undo *u, struct trash_stamp stamp, const S3__Trash *trashed)
+{
+    struct row_fields row;
+    struct version newest;
+    S3__Trash *hidden = NULL;
+    int rc = restore_from_trash(u, u->wanted, stamp, trashed);
+
+    if (rc != 0 || u->is_dry || !trashed->was_replaced || u->t->result.n_changes == 0 || u->t->result.changes[0]->error != S3_OK)
+        return rc;
+    rc = version_find(u->t, u->wanted, NULL, &newest);
+    if (rc == 0 && newest.object != NULL && newest.object->is_marker)
+        rc = find_previous(u, ROW_VERSION, newest.object, &row, &hidden);
+    return rc != 0 || hidden == NULL ? rc : make_current(u, u->wanted, hidden->object);
 }
 
 static int undo_last_change(struct undo *u)
@@ -544,14 +755,18 @@ static int undo_last_change(struct undo *u)
     struct version newest;
     int rc = version_find(u->t, u->wanted, NULL, &newest);
 
-    if (rc == 0)
-        rc = find_previous(u, ROW_TRASH, newest.object, &trash_row, &trashed);
+    if (rc == 0 && newest.is_visible && newest.object != NULL)
+        rc = check_undone(u, newest.object);
+    if (rc != 0 || u->t->result.is_undone)
+        return rc;
+    rc = find_previous(u, ROW_TRASH, newest.object, &trash_row, &trashed);
     if (rc == 0 && newest.object != NULL)
         rc = find_previous(u, ROW_VERSION, newest.object, &version_row, &noncurrent);
     if (rc != 0)
         return rc;
-    if (trashed != NULL && (noncurrent == NULL || trash_row.stamp.number > newest.object->version))
-        return restore_from_trash(u, u->wanted, trash_row.stamp, trashed);
+    if (trashed != NULL && (noncurrent == NULL || trash_row.stamp.number > newest.object->version ||
+                            (trashed->was_replaced && trashed->object->version > noncurrent->object->version)))
+        return restore_previous(u, trash_row.stamp, trashed);
     return noncurrent != NULL ? make_current(u, u->wanted, noncurrent->object) : 0;
 }
 
@@ -562,6 +777,11 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
     struct row_key k;
     int rc = begin(&u, undo->key, undo->position);
 
+    if (undo->removals_since_s != 0) {
+        u.since_s = undo->removals_since_s;
+        u.is_for_removals = true;
+        u.lists_removals = undo->lists_removals;
+    }
     if (rc == 0 && t->bucket == NULL && u.is_dry)
         rc = s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &s3__bucket__descriptor, &t->bucket);
     if (rc != 0 || t->bucket == NULL)
@@ -573,26 +793,15 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
 
 /* ---- single rows of the trash ---- */
 
-/* A delete marker is never restored, and a null version stays in the trash after it was. */
-static int is_restorable(struct s3_txn *t, struct bytes key, const S3__Object *object, bool *out)
-{
-    S3__Object *present = NULL;
-    int rc = object->is_null && !object->is_marker ? find_null_version(t, key, &present) : 0;
-
-    *out = !object->is_marker && !is_same_write(present, object);
-    return rc;
-}
-
 /* The client sees the position, and a policy may hide from it the keys below a common prefix.  So a position never lies inside one.
  */
 static int stop_list_at(struct undo *u, struct bytes row, struct bytes prefix)
 {
-    const struct trash_stamp first = {UINT64_MAX, UINT64_MAX};
     struct row_key *k = arena_alloc(&u->t->arena, sizeof *k);
 
     if (k == NULL)
         return DFS_ENOMEM;
-    stop_at(u, prefix.n != 0 ? row_of_trash(k, ROW_TRASH, u->t->bucket_id, prefix, first) : row);
+    stop_at(u, prefix.n != 0 ? row_of_trash(k, ROW_TRASH, u->t->bucket_id, prefix, NEWEST_STAMP) : row);
     return 0;
 }
 
@@ -611,20 +820,14 @@ static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_
         rc = is_restorable(t, row->key, trash->object, &is_listed);
     if (rc != 0 || !is_listed)
         return rc;
+    if (prefix.n == 0)
+        return list_item(u, row->key, row->stamp, trash);
     S3__TrashItem *item = arena_message(&t->arena, &s3__trash_item__descriptor);
-    if (item == NULL || (item->key = arena_text(&t->arena, prefix.n != 0 ? prefix : row->key)) == NULL)
+    if (item == NULL || (item->key = arena_text(&t->arena, prefix)) == NULL)
         return DFS_ENOMEM;
     t->result.trash_items[t->result.n_trash_items++] = item;
-    item->is_prefix = prefix.n != 0;
-    if (item->is_prefix)
-        return map_seek(cursor, row_after(&end, row_of_key(&k, ROW_TRASH, t->bucket_id, prefix)));
-    item->time_ms = row->stamp.time_ms;
-    item->number = row->stamp.number;
-    item->size = trash->object->size;
-    item->was_replaced = trash->was_replaced;
-    item->rights_stamp = trash->rights_stamp;
-    item->remover = trash->remover;
-    return 0;
+    item->is_prefix = true;
+    return map_seek(cursor, row_after(&end, row_of_key(&k, ROW_TRASH, t->bucket_id, prefix)));
 }
 
 static int check_requests(struct s3_txn *t)
@@ -635,20 +838,22 @@ static int check_requests(struct s3_txn *t)
 int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
 {
     const S3__ListTrash *list = call->list_trash;
-    struct undo u = {.t = t, .is_prefix = true};
+    struct undo u = {.t = t, .is_prefix = true, .since_s = list->removals_since_s};
     struct map_cursor *cursor;
     struct bytes row, value, delimiter = bytes_str(list->delimiter);
     bool is_last = false;
     int rc = begin(&u, list->prefix, list->position);
 
-    if (rc != 0 || (rc = check_requests(t)) != 0 || (rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
+    if (rc != 0 || (rc = check_requests(t)) != 0)
+        return rc;
+    u.is_for_removals = u.lists_removals = u.since_s != 0;
+    if (u.lists_removals)
+        return undo_since(&u);
+    if ((rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
         return rc;
     size_t prefix_bytes = u.key.n > u.wanted.n ? common_prefix_of(u.key, u.wanted.n, delimiter).n : 0;
     if (prefix_bytes != 0 && prefix_bytes < u.key.n) /* a forged position could search for the keys below that prefix */
         return S3_INVALID_ARGUMENT;
-    t->result.trash_items = arena_array(&t->arena, CALL_ROWS, sizeof(S3__TrashItem *));
-    if (t->result.trash_items == NULL)
-        return DFS_ENOMEM;
     for (; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; u.visited++) {
         struct row_fields fields;
 
@@ -663,10 +868,21 @@ int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+static int remove_listed_marker(struct undo *u, uint64_t version)
+{
+    S3__Object *marker;
+    int rc = version_find_number(u->t, u->wanted, version, &marker);
+
+    if (rc != 0 || marker == NULL || !marker->is_marker)
+        return rc != 0 ? rc : S3_NO_SUCH_VERSION;
+    u->t->result.object = marker;
+    return remove_marker(u, u->wanted, marker);
+}
+
 int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
 {
     const S3__TrashItem *item = call->restore_trash->item;
-    struct undo u = {.t = t, .is_dry = call->restore_trash->is_dry};
+    struct undo u = {.t = t, .is_dry = call->restore_trash->is_dry, .since_s = call->restore_trash->removals_since_s};
     struct row_key k;
     struct bytes value;
     S3__Trash *trash;
@@ -674,20 +890,24 @@ int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
 
     if (rc != 0 || (rc = check_requests(t)) != 0)
         return rc;
+    if (u.since_s != 0 && item->time_ms == 0)
+        return remove_listed_marker(&u, item->number);
     struct trash_stamp stamp = {item->time_ms, item->number};
     rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, u.wanted, stamp), &value);
     if (rc == 0)
         rc = trash_decode(t, value, &trash);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? S3_NO_SUCH_VERSION : rc;
+    t->result.object = trash->object;
+    t->result.rights_stamp = trash->rights_stamp;
+    if (u.since_s != 0)
+        return restore_removed(&u, u.wanted, stamp, trash);
     if (trash->object->is_marker)
         return S3_NO_SUCH_VERSION;
     S3__Object *present = NULL;
     if (trash->object->is_null && (rc = find_null_version(t, u.wanted, &present)) != 0)
         return rc;
     t->result.existed = present != NULL && !is_same_write(present, trash->object);
-    t->result.object = trash->object;
-    t->result.rights_stamp = trash->rights_stamp;
     return restore_from_trash(&u, u.wanted, stamp, trash);
 }
 

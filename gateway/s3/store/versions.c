@@ -422,6 +422,7 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
     marker->is_marker = true;
     marker->owner = (char *)owner;
     marker->remover = &t->remover;
+    marker->marker_ms = (uint32_t)(t->rows.date_ms % 1000);
     count_rows(t, key, marker);
     rc = version_add(t, key, marker, FROM_REQUEST);
     if (rc == 0)

@@ -11,6 +11,14 @@ function restore(key, when, consequence, request) {
       }), false);
 }
 
+// The words that follow "deleted", for an entry of the trash or a delete marker.
+function removerWords(node) {
+  const remover = textOf(node, 'RemovedBy');
+  if (textOf(node, 'WasExpired'))
+    return [' by a lifecycle rule'];
+  return remover === '-' ? [' by an anonymous client'] : remover ? [' by ', nameElement(remover)] : [];
+}
+
 // ---- versions ----
 
 // A copy is not encrypted just because its source is, so it has to ask for that.
@@ -38,7 +46,7 @@ function versionRow(node, {bucket, directory}) {
   const time = timeText(textOf(node, 'LastModified')), isLatest = textOf(node, 'IsLatest') === 'true';
   const isMarker = node.localName === 'DeleteMarker', label = `${key}, version ${versionId}`;
   const state = isMarker ? isLatest ? 'deleted' : 'earlier deletion' : isLatest ? 'current' : 'old version';
-  const name = [keyElement(key, directory), element('small', {}, state)];
+  const name = [keyElement(key, directory), element('small', {}, state, ...removerWords(node))];
   if (isMarker)
     return [name, [], [time], []];
   const copy = () => copyVersion(bucket, key, versionId);
@@ -55,7 +63,7 @@ async function listVersions(place, signal) {
   const {bucket, prefix, page} = place, [, versionMarker, keyMarker] = page?.match(/^(\w*) (.*)$/s) ?? [];
   const markers = {'key-marker': keyMarker, 'version-id-marker': versionMarker || undefined};
   const query = {versions: '', 'encoding-type': 'url', 'max-keys': PAGE_ROWS, delimiter: '/', prefix, ...markers};
-  const {xml} = await client.request('GET', {bucket, query, signal});
+  const {xml} = await client.request('GET', {bucket, query, headers: {'x-dfs-removers': 'true'}, signal});
   const versions = Array.from(xml.querySelectorAll('Version, DeleteMarker'), node => versionRow(node, place));
   const nextKey = textOf(xml, 'NextKeyMarker');
   return {
@@ -68,7 +76,8 @@ async function listVersions(place, signal) {
 
 // ---- the trash ----
 
-const restoreOptions = (bucket, key, id) => ({bucket, key, query: {'dfs-trash': '', 'x-amz-dfs-value': id}});
+const restoreOptions = (bucket, key, id, sinceS) =>
+    ({bucket, key, query: {'dfs-trash': '', 'x-amz-dfs-value': id, 'removals-since': sinceS}});
 
 function retentionText(seconds) {
   if (!seconds)
@@ -80,12 +89,9 @@ function trashRow(node, {bucket, directory}) {
   const key = keyOf(node), time = timeText(textOf(node, 'Time'));
   const event = textOf(node, 'WasReplaced') === 'true' ? 'overwritten' : 'deleted';
   const request = () => client.request('POST', restoreOptions(bucket, key, textOf(node, 'Id')));
-  const remover = textOf(node, 'RemovedBy');
-  const by = textOf(node, 'WasExpired') ? [' by a lifecycle rule'] : remover === '-' ? [' by an anonymous client'] :
-      remover ? [' by ', nameElement(remover)] : [];
   const consequence = 'An object that it replaces goes to the trash. With versioning, it returns to its place among the versions.';
   return [
-    [keyElement(key, directory), element('small', {}, event, ...by)], [sizeText(Number(textOf(node, 'Size')))], [time],
+    [keyElement(key, directory), element('small', {}, event, ...removerWords(node))], [sizeText(Number(textOf(node, 'Size')))], [time],
     [button('Restore', `${key}, ${event} at ${time}`, () => restore(key, `${event} at ${time}`, consequence, request))],
   ];
 }
@@ -103,9 +109,11 @@ async function listTrash(place, signal) {
     retentionS = Number(textOf(xml, 'RetentionSeconds'));
     next = textOf(xml, 'NextContinuationToken');
   } while (rows.length === 0 && next);
+  const {header} = await client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal});
+  const versions = header('x-dfs-versioning') ? 'This bucket has versions, so look for a deleted object under Versions too. ' : '';
   return {
     columns: ['Name', 'Size', 'In the trash since', ''], rows, next, empty: emptyText(place, 'The trash has nothing here.'),
-    hint: `The trash keeps objects for ${retentionText(retentionS)}, and for less when space is short. ` +
+    hint: `${versions}The trash keeps objects for ${retentionText(retentionS)}, and for less when space is short. ` +
         'Only an operator can empty it sooner. ' +
         'Unless your key is an admin key, you see only what was deleted after it got its present right.',
   };
@@ -113,88 +121,87 @@ async function listTrash(place, signal) {
 
 // ---- restoring a directory ----
 
-// The delete markers since that time which hide a key, with all other markers down to its newest version.
-async function findMarkers(bucket, prefix, sinceMs, signal) {
-  const found = [];
-  let key, markers;
-  for await (const items of pagesOfVersions(bucket, prefix, signal)) {
-    for (const item of items) {
-      if (item.key !== key)
-        [key, markers] = [item.key, item.timeMs >= sinceMs ? [] : undefined];
-      if (item.isMarker) {
-        markers?.push(item);
-        continue;
-      }
-      if (markers?.length > 0 && markers.every(x => x.versionId !== 'null')) // that one has sent the object to the trash
-        found.push(markers);
-      markers = undefined;
-    }
-  }
-  return found;
-}
+const REMOVAL_PAUSE_MS = 2000; // as in net/cluster/removal_run.h
 
-// The entries of the trash since that time whose keys have no object: the newest of each key, or with versioning all.
-async function findInTrash(bucket, prefix, sinceMs, hasVersions, signal) {
-  const taken = new Set(), found = [];
+// The entries of the trash and the delete markers since that time, in the order in which the gateway must judge them.
+async function listRemovals(bucket, prefix, sinceS, signal) {
+  const found = [];
   let next;
-  for await (const items of pagesOfObjects(bucket, prefix, signal))
-    items.forEach(({key}) => taken.add(key));
   do {
-    const {xml} = await client.request('GET', {bucket, query: {'dfs-trash': '', 'continuation-token': next, prefix}, signal});
+    const query = {'dfs-trash': '', 'continuation-token': next, prefix, 'removals-since': sinceS};
+    const {xml} = await client.request('GET', {bucket, query, signal});
+    if (!textOf(xml, 'RemovalsSince'))
+      throw new Error('This needs all gateways to be upgraded.');
     for (const node of xml.querySelectorAll('Deleted')) {
-      const key = keyOf(node), isNewest = found.at(-1)?.key !== key;
-      const isWanted = isNewest || hasVersions && textOf(node, 'WasReplaced') !== 'true';
-      if (isWanted && !taken.has(key) && Date.parse(textOf(node, 'Time')) >= sinceMs)
-        found.push({key, id: textOf(node, 'Id'), isNewest});
+      const timesMs = Array.from(node.querySelectorAll('RemovalMs'), time => Number(time.textContent));
+      found.push({key: keyOf(node), id: textOf(node, 'Id'), timesMs});
     }
     next = textOf(xml, 'NextContinuationToken');
   } while (next);
   return found;
 }
 
-// A stop takes effect between two keys, so it leaves none half done.  Older versions are not counted.
-async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report) {
-  const {header} = await client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal});
-  const hasVersions = Boolean(header('x-dfs-versioning')), uncounted = {done: 0, kept: 0};
-  const run = async (items, step) => {
-    for (const [i, item] of items.entries()) {
-      if (item.key === undefined || item.key !== items[i - 1]?.key)
-        signal.throwIfAborted();
-      report(`Restored ${amountText(tally.done, 'object')}`, i / items.length);
-      await step(item);
-    }
-  };
-  const found = hasVersions ? await findMarkers(bucket, prefix, sinceMs, signal) : [];
-  await run(found.filter(([{key}]) => !skippedKeys.has(key)), async markers => {
-    for (const {key, versionId} of markers.reverse())
-      await tallyRequest(versionId === markers.at(-1).versionId ? tally : uncounted, 'DELETE', {bucket, key, query: {versionId}});
-  });
-  await run((await findInTrash(bucket, prefix, sinceMs, hasVersions, signal)).filter(({key}) => !skippedKeys.has(key)),
-            ({key, id, isNewest}) => tallyRequest(isNewest ? tally : uncounted, 'POST', restoreOptions(bucket, key, id)));
-  tally.kept += uncounted.kept;
-  tally.reason ??= uncounted.reason;
+// When the last run of removals began, or undefined.
+async function findLastRun(bucket, prefix, signal) {
+  const timesMs = (await listRemovals(bucket, prefix, 1, signal)).flatMap(item => item.timesMs).sort((a, b) => b - a);
+  return timesMs.find((ms, i) => i + 1 === timesMs.length || ms - timesMs[i + 1] >= REMOVAL_PAUSE_MS);
 }
 
+// How many of those keys have an object.
+async function countObjects(bucket, prefix, keys, signal) {
+  let count = 0;
+  for await (const items of pagesOfObjects(bucket, prefix, signal))
+    count += items.filter(({key}) => keys.has(key)).length;
+  return count;
+}
+
+// The gateway decides about each item as it does for `dfs undo`.  A stop takes effect between two keys.  tally.done becomes the
+// number of objects that have returned, so neither older versions nor delete markers count.
+async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report) {
+  const sinceS = Math.max(Math.floor(sinceMs / 1000), 1);
+  const items = (await listRemovals(bucket, prefix, sinceS, signal)).filter(({key}) => !skippedKeys.has(key));
+  const keys = new Set(items.map(({key}) => key)), before = await countObjects(bucket, prefix, keys, signal);
+  try {
+    for (const [i, {key, id}] of items.entries()) {
+      if (key !== items[i - 1]?.key)
+        signal.throwIfAborted();
+      report(`Looked at ${countText(i)} of ${amountText(items.length, 'version')}`, i / items.length);
+      await tallyRequest(tally, 'POST', restoreOptions(bucket, key, id, sinceS));
+    }
+  } finally {
+    tally.done = 0; // in case the count fails
+    tally.done = Math.max(await countObjects(bucket, prefix, keys) - before, 0);
+  }
+}
+
+// Without sinceMs it takes the last run of removals.
 async function restoreAll(bucket, prefix, sinceMs, skippedKeys = new Set()) {
   const tally = {done: 0, kept: 0}, name = () => nameElement(prefix || bucket);
+  let chosen = '';
   clearMessages();
   await attempt(['Cannot restore all of ', name()], async () => {
-    await withProgress(['Restoring ', name()], tally,
-                       (signal, report) => restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report));
+    await withProgress(['Restoring ', name()], tally, async (signal, report) => {
+      const startMs = sinceMs ?? await findLastRun(bucket, prefix, signal);
+      if (startMs === undefined)
+        return;
+      if (sinceMs === undefined)
+        chosen = ` The last run of deletions began at ${timeText(new Date(startMs).toISOString())}.`;
+      await restoreSteps(bucket, prefix, startMs, skippedKeys, tally, signal, report);
+    });
     if (tally.kept > 0)
       throw new Error(`${amountText(tally.kept, 'version')} could not be restored. ${tally.reason}`);
   });
   await showList();
   if (tally.done > 0 || tally.wasStopped)
-    $('#done').replaceChildren(`${tally.wasStopped ? 'Stopped after restoring' : 'Restored'} ${amountText(tally.done, 'object')} of `, name(), '.');
+    $('#done').replaceChildren(`${tally.wasStopped ? 'Stopped after restoring' : 'Restored'} ${amountText(tally.done, 'object')} of `, name(), '.', chosen);
   else if (!$('#error').hasChildNodes())
-    $('#done').replaceChildren('No object of ', name(), ' that was deleted in that time is left to restore. Try a longer time.');
+    $('#done').replaceChildren('No object of ', name(), ' that was deleted in that time is left to restore. Try a longer time.', chosen);
   $('#path').focus();
 }
 
 function restoreDirectory(bucket, prefix) {
   edit('#restoring', ['Restore ', nameElement(prefix || bucket)],
-       async ({age}) => () => restoreAll(bucket, prefix, client.now() - 1000 * Number(age.value)));
+       async ({age}) => () => restoreAll(bucket, prefix, age.value ? client.now() - 1000 * Number(age.value) : undefined));
 }
 
 const restoreButtons = bucket => path => [button('Restore', `the directory ${path}`, () => restoreDirectory(bucket, path))];

@@ -71,7 +71,7 @@ async function* pagesOfVersions(bucket, prefix, signal) {
     yield previous;
     previous = Array.from(xml.querySelectorAll('Version, DeleteMarker'), node => ({
       key: keyOf(node), versionId: textOf(node, 'VersionId'), isMarker: node.localName === 'DeleteMarker',
-      isLatest: textOf(node, 'IsLatest') === 'true', timeMs: Date.parse(textOf(node, 'LastModified')),
+      isLatest: textOf(node, 'IsLatest') === 'true',
     }));
     const key = textOf(xml, 'NextKeyMarker');
     markers = key && {'key-marker': decodeURIComponent(key), 'version-id-marker': textOf(xml, 'NextVersionIdMarker') || undefined};

@@ -66,8 +66,10 @@ function undoCommand({bucket, files}, key, isDirectory) {
 function remove(bucket, key, files) {
   const subject = () => key === undefined ? ['the bucket ', nameElement(bucket)] : [nameElement(key)];
   const command = key === undefined ? 'dfs undo ' + shellWord(`s3://${bucket}`) : undoCommand({bucket, files}, key, false);
-  const way = key === undefined || files ? 'an operator can restore it: ' : 'you can restore it under Trash or Versions, and an operator with: ';
-  const remedy = [ 'It goes to the trash. While it is there, ' + way, element('code', {}, command) ];
+  const way = key === undefined || files ?
+      'It goes to the trash. While it is there, an operator can restore it: ' :
+      'You can restore it under Versions if the bucket keeps versions, and otherwise under Trash while it is there. An operator can run: ';
+  const remedy = [ way, element('code', {}, command) ];
   ask([ 'Delete ', ...subject(), '?' ], remedy, 'Delete',
       () => attempt([ 'Cannot delete ', ...subject() ], async () => {
           await client.request('DELETE', {bucket, key});

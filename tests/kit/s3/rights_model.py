@@ -55,8 +55,10 @@ class Tree:
             self.names[top][name] = file
 
     def undo(self, key):
+        """A further undo reaches nothing until the key has lost another file."""
         top, name = key.split('/', 1)
         self.put(key, self.trash[top][name].pop())
+        self.trash[top][name].clear()
 
     def rename_top(self, old, new):
         self.names[new], self.trash[new] = self.names.pop(old), self.trash.pop(old)

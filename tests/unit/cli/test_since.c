@@ -47,6 +47,7 @@ static void all_spellings_name_one_time(void **state)
                                        "@1798117200.5"};
 
     (void)state;
+    assert_true(parsed("today") == THEN - 14 * 3600 && parsed("yesterday") == THEN - 38 * 3600);
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (parsed(rows[i]) != THEN)
             fail_msg("'%s'", rows[i]);

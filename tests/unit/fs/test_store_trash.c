@@ -211,7 +211,7 @@ static void undo_without_a_time_reverts_the_last_loss_of_one_path(void **state)
     remove_name(FS_ROOT_ID, "f", false);
     assert_true(rig_undo("d/f", 0, true)->changes[0]->size == 2 && size_of(directory, "f") == 3);
     assert_true(rig_undo("d/f", 0, false)->changes[0]->replaces && size_of(directory, "f") == 2);
-    assert_true(rig_undo("d/f", 0, false)->changes[0]->was_truncated && size_of(directory, "f") == 3);
+    assert_true(rig_undo("d/f", 0, false)->is_undone && size_of(directory, "f") == 2);
 
     remove_name(directory, "f", false);
     remove_name(FS_ROOT_ID, "d", true);
@@ -219,7 +219,8 @@ static void undo_without_a_time_reverts_the_last_loss_of_one_path(void **state)
     const Fs__Result *r = rig_undo("d/f", 0, false);
     expect_change(r, 0, "d", 0);
     expect_change(r, 1, "d/f", 0);
-    assert_true(size_of(directory, "f") == 3 && size_of(FS_ROOT_ID, "f") == 0);
+    assert_true(size_of(directory, "f") == 2 && size_of(FS_ROOT_ID, "f") == 0);
+    assert_true(rig_undo("d/f", 0, false)->is_undone && rig_undo("d", 0, true)->undone_run->last_ms == rig.now_ms);
     assert_int_equal(rig_undo("d/", 0, false)->error, EINVAL);
     assert_int_equal(rig_undo("d/g", 0, false)->n_changes, 0);
 }

@@ -748,13 +748,12 @@ static void undo_without_a_time_reverts_the_last_change(void **state)
         put(key, 1);
         assert_int_equal(undo(key, 0, false).done, 0);
         put(key, 2);
-        for (uint64_t size = 1; size <= 2; size++) {
-            assert_int_equal(undo(key, 0, false).done, 1);
-            assert_int_equal(size_of(key), size);
+        for (int run = 0; run < 4; run++) {
+            if (run == 2)
+                delete_key(key);
+            assert_int_equal(undo(key, 0, false).done, run % 2 == 0);
+            assert_int_equal(size_of(key), 1);
         }
-        delete_key(key);
-        assert_int_equal(undo(key, 0, false).done, 1);
-        assert_int_equal(size_of(key), 2);
     }
 }
 
