@@ -24,7 +24,7 @@ static struct key_report *next_current(const struct key_reports *all, const stru
 }
 
 #define FOREACH_REPORT(r, all, now_ms)                                                                                             \
-    for (struct key_report *r = next_current(all, NULL, now_ms); r != NULL; r = next_current(all, r, now_ms))
+    for (struct key_report * (r) = next_current(all, NULL, now_ms); (r) != NULL; (r) = next_current(all, r, now_ms))
 
 const struct key_report *key_reports_next(const struct key_reports *all, const struct key_report *r, uint64_t now_ms)
 {
@@ -75,9 +75,9 @@ static bool is_cut_off(const struct key_report *r)
 
 void key_reports_note_rejection(struct key_reports *all, uint64_t now_ms)
 {
-    FOREACH_REPORT(r, all, now_ms)
-    if (is_cut_off(r))
-        r->heard_ms = now_ms;
+    FOREACH_REPORT (r, all, now_ms)
+        if (is_cut_off(r))
+            r->heard_ms = now_ms;
 }
 
 /* ---- the keys of SSE-S3 ---- */
@@ -99,8 +99,8 @@ static uint32_t count_votes(const struct key_reports *all, uint64_t id, uint64_t
 {
     uint32_t votes = 0;
 
-    FOREACH_REPORT(r, all, now_ms)
-    votes += r->has_s3 && r->s3_ids[0] == id;
+    FOREACH_REPORT (r, all, now_ms)
+        votes += r->has_s3 && r->s3_ids[0] == id;
     return votes;
 }
 
@@ -109,8 +109,7 @@ static const struct key_report *find_usual(const struct key_reports *all, const 
 {
     uint32_t most = count_votes(all, usual->s3_ids[0], now_ms);
 
-    FOREACH_REPORT(r, all, now_ms)
-    {
+    FOREACH_REPORT (r, all, now_ms) {
         if (!r->has_s3)
             continue;
         uint32_t votes = usual->s3_ids[0] == r->s3_ids[0] ? most : count_votes(all, r->s3_ids[0], now_ms);
@@ -141,9 +140,9 @@ static bool s3_keys_differ(const struct key_report *r, const struct key_report *
 /* One wrong gateway must not stop the encryption of the others. */
 static bool all_have(const struct key_reports *all, const struct key_report *usual, uint64_t id, uint64_t now_ms)
 {
-    FOREACH_REPORT(r, all, now_ms)
-    if (r->has_s3 && !has_s3_key(r, id) && !is_outlier(r, usual))
-        return false;
+    FOREACH_REPORT (r, all, now_ms)
+        if (r->has_s3 && !has_s3_key(r, id) && !is_outlier(r, usual))
+            return false;
     return true;
 }
 
@@ -258,8 +257,7 @@ void key_reports_check(const struct key_reports *all, uint64_t now_ms, struct fi
     const struct key_report *example = NULL;
     uint32_t count = 0;
 
-    FOREACH_REPORT(r, all, now_ms)
-    {
+    FOREACH_REPORT (r, all, now_ms) {
         enum key_fault fault = key_report_fault(r);
         const struct finding *own = fault == KEY_FAULT_RESTART ? findings_find(out, FINDING_SECURITY, r->name) : NULL;
 

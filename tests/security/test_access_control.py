@@ -31,7 +31,8 @@ o = arguments(__doc__)
 c = Checks()
 LISTED, STRANGER, OTHER_KEY, MASTER_KEY = '127.0.0.2', '127.0.0.1', '5a' * 32, 'the-text-of-the-masters'
 # All that a stranger may have.  A route that is opened to everybody has to be named here, too.
-OPEN = {'/healthz', '/readyz', '/servingz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/'}
+OPEN = {'/healthz', '/readyz', '/servingz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/', '/cluster/machine/join',
+        '/cluster/machine/key'}
 PROBED = {'/cluster/status', '/status'}  # 200 without content, for a caller that shows no key
 FOR_CLIENTS = {'KeepConnected', 'Assign', 'StreamAssign', 'LookupVolume', 'GetMasterConfiguration', 'ListClusterNodes', 'Statistics',
                'CollectionList', 'CollectionStatistics', 'VolumeList', 'LookupEcVolume'}
