@@ -22,6 +22,7 @@
 #include "cli/version.h"
 #include "cli/waiting_master.h"
 #include "conf/own_address.h"
+#include "conf/security.h"
 #include "gateway/client_load.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/journal/tail_volumes.h"
@@ -609,6 +610,7 @@ static void on_secured(void *arg)
 {
     struct process *p = arg;
 
+    security_check_start(p->config);
     if (p->protection != protection_in_effect())
         record_security(p, false);
 }

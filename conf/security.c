@@ -12,6 +12,7 @@
 #include "conf/ini.h"
 #include "conf/security/gate_setup.h"
 #include "conf/security/security_files.h"
+#include "conf/security/security_watch.h"
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/auth/gate.h"
@@ -220,6 +221,8 @@ static int apply(struct security_settings *s, const struct config *c, bool again
         return -1;
     if (tokens_configure(o) != 0 || (is_server() && watchers_configure(o->watch_token.text, o->watch_allowlist.text) != 0))
         return security_settings_fail(s, "out of memory");
+    if (is_server())
+        security_watch_settings_file(files.used != NULL ? files.used : "");
     has_guard_list |= o->white_list.text[0] != '\0';
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;
@@ -410,6 +413,25 @@ void security_check_reload(const struct config *c, const struct config *current,
         snprintf(why, cap, "%s", s->error);
     config_errors_to_log();
     free(list);
+    sodium_free(r);
+}
+
+/* A change that only needs a restart is no obstacle, so the checks of a reload do not apply. */
+void security_check_start(const struct config *c)
+{
+    struct reading *r = security_watch_take_change() ? sodium_malloc(sizeof *r) : NULL;
+    char error[SECURITY_NOTE_BYTES] = "", why[SECURITY_NOTE_BYTES] = "";
+
+    if (r == NULL)
+        return;
+    config_errors_to_text(error, sizeof error);
+    if (read_all(r, c) != 0)
+        snprintf(why, sizeof why, "its security file has changed on disk: %.400s",
+                 r->settings.error[0] != '\0' ? r->settings.error : error);
+    else if (files.used == NULL)
+        snprintf(why, sizeof why, "its security file is gone");
+    config_errors_to_log();
+    security_watch_judge_settings(why);
     sodium_free(r);
 }
 

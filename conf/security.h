@@ -33,6 +33,8 @@ void security_show(const struct config *c, setting_show_fn *show);
 void security_reload(const struct config *c, const struct config *current);
 /* Makes the checks of security_reload(), and changes nothing.  `why` becomes the reason for a rejection, or "". */
 void security_check_reload(const struct config *c, const struct config *current, char *why, size_t cap);
+/* Call it every few seconds in a daemon.  If its security file has changed, it finds out whether a start could still read that. */
+void security_check_start(const struct config *c);
 /* Checks a reloaded -whiteList.  Returns 0, or -1 after reporting the error. */
 int security_check_allowlist(const char *text, const char *where);
 

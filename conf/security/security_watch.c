@@ -3,6 +3,7 @@
 
 #include <limits.h>
 #include <sodium.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -21,22 +22,76 @@
 #define PATIENCE_PERIODS 5u
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static char key_path[PATH_MAX]; /* under the lock */
+static char key_path[PATH_MAX], settings_path[PATH_MAX]; /* under the lock, as are the next two */
+static char settings_obstacle[SECURITY_NOTE_BYTES];
+static uint64_t settings_judged; /* a value of file_etag() */
+static atomic_bool have_settings_changed;
 
 struct watch {
     struct tls_renewal tls;
-    uint64_t key_seen, key_taken; /* values of file_etag() */
-    uint32_t failures;            /* consecutive periods */
+    uint64_t key_seen, key_taken, settings_seen; /* values of file_etag() */
+    uint32_t failures, settings_rests;           /* consecutive periods */
     char logged[SECURITY_NOTE_BYTES];
 };
 
-void security_watch_key_file(const char *path)
+/* A pipe cannot be read again. */
+static void set_path(char watched[PATH_MAX], const char *path)
 {
     struct stat st;
     bool can_be_read_again = disk_stat(path, &st) == 0 && S_ISREG(st.st_mode);
 
     pthread_mutex_lock(&lock);
-    snprintf(key_path, sizeof key_path, "%s", can_be_read_again ? path : "");
+    snprintf(watched, PATH_MAX, "%s", can_be_read_again ? path : "");
+    pthread_mutex_unlock(&lock);
+}
+
+void security_watch_key_file(const char *path)
+{
+    set_path(key_path, path);
+}
+
+void security_watch_judge_settings(const char *why)
+{
+    pthread_mutex_lock(&lock);
+    snprintf(settings_obstacle, sizeof settings_obstacle, "%s", why);
+    pthread_mutex_unlock(&lock);
+}
+
+void security_watch_settings_file(const char *path)
+{
+    uint64_t etag = file_etag(0, path);
+
+    set_path(settings_path, path);
+    pthread_mutex_lock(&lock);
+    settings_judged = etag;
+    settings_obstacle[0] = '\0';
+    pthread_mutex_unlock(&lock);
+}
+
+bool security_watch_take_change(void)
+{
+    return atomic_exchange(&have_settings_changed, false);
+}
+
+/* A file that was rejected is judged again and again, because the cause may be in a file that it names. */
+static void look_at_settings(struct watch *w, char obstacle[SECURITY_NOTE_BYTES])
+{
+    char path[PATH_MAX];
+
+    pthread_mutex_lock(&lock);
+    memcpy(path, settings_path, sizeof path);
+    pthread_mutex_unlock(&lock);
+    uint64_t etag = file_etag(0, path);
+
+    w->settings_rests = etag == w->settings_seen ? w->settings_rests + 1 : 0;
+    w->settings_seen = etag;
+    pthread_mutex_lock(&lock);
+    memcpy(obstacle, settings_obstacle, sizeof settings_obstacle);
+    if (path[0] != '\0' && w->settings_rests >= PATIENCE_PERIODS && (etag != settings_judged || obstacle[0] != '\0')) {
+        settings_judged = etag;
+        w->settings_rests = 0;
+        have_settings_changed = true;
+    }
     pthread_mutex_unlock(&lock);
 }
 
@@ -81,6 +136,9 @@ static void look(struct watch *w)
     char why[KEY_FILE_WHY_MAX], text[SECURITY_NOTE_BYTES] = "";
     const char *tls_why = tls_renew(&w->tls);
 
+    look_at_settings(w, text);
+    bool has_bad_settings = text[0] != '\0';
+
     if (tls_why != NULL)
         snprintf(text, sizeof text, "the TLS files have changed on disk, but the old ones stay in use: %.400s", tls_why);
     if (!renew_keys(w, why))
@@ -89,7 +147,7 @@ static void look(struct watch *w)
         log_warning("%s", text);
     memcpy(w->logged, text, sizeof text);
     w->failures = text[0] != '\0' ? w->failures + 1 : 0;
-    security_obstacle_publish(w->failures >= PATIENCE_PERIODS ? text : "");
+    security_obstacle_publish(w->failures >= PATIENCE_PERIODS || has_bad_settings ? text : "");
 }
 
 static void *watch_files(void *unused)
@@ -108,7 +166,7 @@ static void *watch_files(void *unused)
 int security_watch_start(void)
 {
     static bool is_started;
-    bool has_files = key_path[0] != '\0';
+    bool has_files = key_path[0] != '\0' || settings_path[0] != '\0';
     pthread_t thread;
 
     for (enum tls_use use = 0; use < TLS_USES; use++)

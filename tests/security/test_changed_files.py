@@ -85,6 +85,22 @@ def a_rejected_key_file_is_reported(c, text):
         c.ok('the right file ends it', s.wait('a green status', lambda: tool(keys, s, 'status')[0] == 0 and may_stop()[0] == 0))
 
 
+def a_damaged_security_file_is_reported(c):
+    keys = Keys(o.dfs)
+    own = keys.copy()
+    good = pathlib.Path(own.toml).read_text()
+    with Cluster(o.dfs, 1, 'server', [*OPTIONS, own.option]).start() as s:
+        def problems():
+            return [f['What'] for f in s[0].get('/cluster/health')['Findings'] if f['Kind'] == 'security' and f['Severity'] != 'fine']
+
+        wait_for_start(s)
+        for what, damage in ('damaged', lambda: write_private(own.toml, '[cluster')), ('lost', lambda: os.unlink(own.toml)):
+            damage()
+            c.ok(f'a {what} file is named', own.toml in s.wait('the finding', problems)[0])
+            write_private(own.toml, good + '# edited\n')
+            c.ok('a valid one ends it', s.wait('its end', lambda: not problems()))
+
+
 def a_rejected_certificate_is_reported(c):
     site = TlsDirectory(o.dfs)
     server = site.server()
@@ -157,5 +173,5 @@ def the_allowlist_of_the_file_is_recorded(c):
 checks = Checks()
 run_cases(checks, [a_rotation_needs_no_signal, (a_rejected_key_file_is_reported, 'junk'), (a_rejected_key_file_is_reported, 'ab' * 32),
                    a_rejected_certificate_is_reported, a_protected_directory_does_not_open, a_key_is_recorded_once_it_is_enforced,
-                   the_allowlist_of_the_file_is_recorded], at_once=3)
+                   the_allowlist_of_the_file_is_recorded, a_damaged_security_file_is_reported], at_once=3)
 checks.done()
