@@ -34,6 +34,7 @@ S3_STEPS = 300
 CORRECTIONS = {
     'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false', 'defaultReplication default 000'],
     'cluster': [r'dfs s3 bucket (site|bound) .*ImplicitDirs = False', 'dfs undo fs://team/missing .*exits with 0',
+                'dfs undo fs://team/web/restored .*exits with 1',  # a repeated undo is no failure
                 r'\.Acls = True'],  # -acl has no effect, because every mount enforces ACLs
     's3': [r"'partNumber': \d+\}: (status: 400|Error/Code: InvalidPart)$"],  # a missing part gives 416
 }
