@@ -10,8 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/notify.h"
 #include "cli/machine/key_agent.h"
+#include "cli/notify.h"
 #include "conf/security.h"
 #include "conf/security/security_watch.h"
 #include "needle/err.h"

@@ -36,8 +36,9 @@ struct agent {
     uint64_t started_ms;
     struct dfs_key own, other;
     bool has_key_pair;
-    uint64_t confirmed; /* the generation that it reports */
-    uint64_t report_ms; /* of the next report, while it has no key pair */
+    uint64_t confirmed;        /* the generation that it reports */
+    uint64_t spare_generation; /* that it has written to the spare path */
+    uint64_t report_ms;        /* of the next report, while it has no key pair */
     char trouble[JOIN_WHY_MAX], logged[JOIN_WHY_MAX];
     struct grant grant;
     struct sync_client *client;
@@ -71,11 +72,37 @@ bool key_agent_copy_local(const char *masters, struct dfs_key *out)
 
 /* ---- the file ---- */
 
+/* An empty mount point must not get the file. */
+static bool is_dir_in_use(const char *path)
+{
+    static const char *const markers[] = {MARKER_FILE_NAMES};
+    char copy[PATH_MAX], marker[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *dir = dirname(copy);
+
+    for (size_t i = 0; i < ARRAY_LEN(markers); i++) {
+        snprintf(marker, sizeof marker, "%s/%s", dir, markers[i]);
+        if (disk_stat(marker, &(struct stat){0}) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Either copy lets the daemon start, so a failed disk does not stop a rotation. */
+static bool store_spare(struct agent *a)
+{
+    if (options.spare_path[0] != '\0' && a->spare_generation != a->own.shared.generation && is_dir_in_use(options.spare_path) &&
+        dfs_key_write(options.spare_path, &a->own) == 0)
+        a->spare_generation = a->own.shared.generation;
+    return a->spare_generation != 0 && a->spare_generation == a->own.shared.generation;
+}
+
 static void store(struct agent *a)
 {
     int rc = options.writes_file ? dfs_key_write(dfs_key_path(), &a->own) : 0;
 
-    if (rc == 0 || !options.is_daemon)
+    if (store_spare(a) || rc == 0 || !options.is_daemon)
         a->confirmed = a->own.shared.generation;
     else
         snprintf(a->trouble, sizeof a->trouble, "cannot write '%.500s': %s", dfs_key_path(), dfs_err_text(rc));
@@ -104,23 +131,6 @@ static void take_other(struct agent *a, bool is_stored)
     atomic_store(&removed_s, a->own.removed_s);
 }
 
-/* An empty mount point must not get the file. */
-static bool is_dir_in_use(void)
-{
-    static const char *const markers[] = {MARKER_FILE_NAMES};
-    char copy[PATH_MAX], marker[PATH_MAX];
-
-    snprintf(copy, sizeof copy, "%s", dfs_key_path());
-    const char *dir = dirname(copy);
-
-    for (size_t i = 0; i < ARRAY_LEN(markers); i++) {
-        snprintf(marker, sizeof marker, "%s/%s", dir, markers[i]);
-        if (disk_stat(marker, &(struct stat){0}) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Another process may have written a later generation.  A daemon restores a file that is lost, damaged or old. */
 static void compare_file(struct agent *a)
 {
@@ -130,8 +140,9 @@ static void compare_file(struct agent *a)
         take_other(a, true);
     else if (rc == 0 && a->other.shared.generation == a->own.shared.generation)
         a->confirmed = a->own.shared.generation;
-    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_dir_in_use()))
+    else if (options.is_daemon && (a->confirmed != a->own.shared.generation || is_dir_in_use(dfs_key_path())))
         store(a);
+    store_spare(a);
 }
 
 /* ---- reports ---- */

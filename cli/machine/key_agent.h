@@ -3,6 +3,8 @@
 #ifndef DFS_CLI_MACHINE_KEY_AGENT_H
 #define DFS_CLI_MACHINE_KEY_AGENT_H
 
+#include <limits.h>
+
 #include "master/machines/dfs_key.h"
 #include "net/client/master_lists.h"
 
@@ -10,6 +12,7 @@ struct key_agent_options {
     char masters[MASTER_LIST_MAX];
     char name[ADDR_TEXT_MAX];       /* of the process, for the leader */
     char own_master[ADDR_TEXT_MAX]; /* "host:port" of the master that it runs, or "" */
+    char spare_path[PATH_MAX];      /* of a second copy of the file, on another disk; or "" */
     bool is_daemon;                 /* it confirms only what it has flushed, and asks to be listed if it has no file */
     bool writes_file;
     bool copies_local_file; /* while it has no key, it takes that of another local daemon */

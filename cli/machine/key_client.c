@@ -10,6 +10,7 @@
 #include "master/machines/grant.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/client/address_file.h"
 #include "net/client/master_lists.h"
 #include "net/client/sync_client.h"
@@ -60,6 +61,18 @@ struct join {
     char *why;
 };
 
+static void explain_rejection(const struct sync_answer *answer, char out[CALL_REASON_TEXT_MAX])
+{
+    json_t *document = json_loadb(answer->body, answer->body_n, 0, NULL);
+    const char *error = json_string_value(json_object_get(document, "error"));
+
+    if (error != NULL)
+        label_text(bytes_str(error), out, CALL_REASON_TEXT_MAX);
+    else
+        sync_answer_text(answer, out);
+    json_decref(document);
+}
+
 /* Returns 0 if the next master is to be asked, 1 with a grant, or DFS_EDENIED. */
 static int ask_to_join(struct bytes master, void *arg)
 {
@@ -77,7 +90,7 @@ static int ask_to_join(struct bytes master, void *arg)
         rc = join_response_open(bytes_of(answer.body, answer.body_n), j->token.secret, j->key, &j->grant) == 0;
     } else {
         rc = answer.status == 403 ? DFS_EDENIED : 0;
-        sync_answer_text(&answer, reason);
+        explain_rejection(&answer, reason);
     }
     sync_answer_release(&answer);
     return fail(j->why, rc, "%.*s: %s", (int)master.n, master.p, reason);

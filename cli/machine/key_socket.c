@@ -107,9 +107,8 @@ static bool receive_path(int fd, const struct search *s)
 static bool may_belong_to(const struct dfs_key *k, const struct addr *master)
 {
     struct addr known;
-    bool is_local =
-        k->shared.master_count != 0 && addr_parse(bytes_str(k->shared.masters[0].address), &known) == 0 &&
-        addr_text_is_loopback(known.host);
+    bool is_local = k->shared.master_count != 0 && addr_parse(bytes_str(k->shared.masters[0].address), &known) == 0 &&
+                    addr_text_is_loopback(known.host);
 
     return k->shared.keys.count != 0 && (!is_local || addr_text_is_loopback(master->host));
 }

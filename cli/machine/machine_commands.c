@@ -7,6 +7,8 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "cli/machine/key_agent.h"
+#include "cli/machine/key_socket.h"
 #include "conf/option.h"
 #include "master/machines/token.h"
 #include "net/health/advice.h"
@@ -145,8 +147,19 @@ static bool is_removed(const json_t *response, const char *id)
     return false;
 }
 
-/* Prints each new state, and returns whether the rotation has ended. */
-static bool follow(struct admin *a)
+/* During an adoption the command has only the configured key, and gets the new one from a local daemon.  False: there is none. */
+static bool take_local_key(const struct tool_options *o)
+{
+    char path[PATH_MAX];
+    struct dfs_key k;
+    bool has_it = key_socket_find(o->server, true, &k, path) && key_agent_may_use(&k.shared) && dfs_key_use(&k) == 0;
+
+    sodium_memzero(&k, sizeof k);
+    return has_it;
+}
+
+/* Prints each new state.  Returns false after an error, and true at the end, or while the command still has a valid key. */
+static bool follow(struct admin *a, bool has_file)
 {
     const struct admin_target target = status_target(false);
     json_t *response, *printed = NULL;
@@ -157,7 +170,12 @@ static bool follow(struct admin *a)
         if (printed == NULL || survey_number(printed, "Generation") != survey_number(response, "Generation"))
             tool_say(a->options, "%s\n", step != NULL ? step : "");
         json_decref(printed);
-        printed = response;
+        printed = json_incref(response);
+        if (!has_file && !take_local_key(a->options) && strcmp(survey_text(response, "Phase"), "switched") == 0) {
+            tool_say(a->options, "The rotation goes on. This host runs no daemon, so it then needs a token.\n");
+            break;
+        }
+        json_decref(response);
         clock_sleep_ms(POLL_MS);
     }
     json_decref(printed);
@@ -182,7 +200,7 @@ static int change_key(const char *tool, const struct tool_options *o, struct adm
 
     if (response != NULL && !is_removed(response, id)) {
         json_decref(response);
-        response = follow(&a) ? admin_post(&a, &final) : NULL;
+        response = follow(&a, id[0] != '\0') ? admin_post(&a, &final) : NULL;
     }
     status = print_status(&a, response);
     admin_close(&a);

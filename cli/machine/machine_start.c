@@ -23,8 +23,9 @@
 
 #define JOIN_PATIENCE_MS 10000u
 #define RETRY_MS         250u
-#define REMOVED_TEXT \
-    "this machine was removed from the cluster at %s. To return, it needs a new token (`dfs token new`). Its disks still hold data"
+#define REMOVED_TEXT                                                                                                               \
+    "this machine was removed from the cluster at %s. To return, it needs a new token (`dfs token new`). Its disks still hold "    \
+    "data"
 
 static struct key_agent_options agent;
 
@@ -167,6 +168,23 @@ static void choose_path(const struct found_dirs *dirs)
             return;
     if (c->common.service)
         consider_dir(SERVICE_STATE);
+}
+
+/* A server with several disks must be able to start without any one of them. */
+static void choose_spare_path(const struct discovery *d)
+{
+    uint32_t data_dirs = 0;
+    char path[PATH_MAX];
+
+    for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++) {
+        data_dirs += w->role == ROLE_OF_DATA;
+        snprintf(path, sizeof path, "%.*s/" DFS_KEY_NAME, PATH_MAX - (int)sizeof "/" DFS_KEY_NAME, w->path);
+        if (w->role == ROLE_OF_DATA && !wanted_dir_is_missing(w) && agent.spare_path[0] == '\0' &&
+            strcmp(path, dfs_key_path()) != 0)
+            memcpy(agent.spare_path, path, sizeof path);
+    }
+    if (data_dirs < 2 || strcmp(dfs_key_path(), SERVICE_STATE "/" DFS_KEY_NAME) == 0)
+        agent.spare_path[0] = '\0';
 }
 
 static void describe_daemon(const struct found_dirs *dirs)
@@ -328,6 +346,7 @@ bool machine_start_daemon(const struct found_dirs *dirs, bool was_protected)
     struct dfs_key k;
 
     choose_path(dirs);
+    choose_spare_path(dirs->discovery);
     describe_daemon(dirs);
     bool is_fine = start_daemon(dirs, was_protected, &k);
 

@@ -11,7 +11,8 @@ void machine_default_path(char out[PATH_MAX]);
 /* For a command that calls masters; it also makes those of the file the default.  0, or -1 after a line on standard error. */
 int machine_start_command(struct config *c, enum command_id cmd);
 
-/* Before any port is opened.  was_protected: a directory has had a key.  Returns false after logging why the daemon cannot start. */
+/* Before any port is opened.  was_protected: a directory has had a key.  Returns false after logging why the daemon cannot start.
+ */
 bool machine_start_daemon(const struct found_dirs *dirs, bool was_protected);
 
 /* What a daemon does about its file while it runs.  Its fields are private, and begin zeroed. */

@@ -14,7 +14,8 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-#define TOKEN_LIFE_S 3600u
+#define TOKEN_LIFE_S           3600u
+#define UNKNOWN_PROCESSES_TEXT "the leader does not know yet which machines are running: try again"
 
 struct id_text {
     char text[sizeof "5be10a77"];
@@ -155,8 +156,10 @@ static void create_token(struct master_req *q, struct vault *next)
         t.role++;
     if (t.role == MACHINE_ROLES || http_params_u64(&q->params, "count", 1, &count) != 0 || count == 0 || count > FSM_MACHINES_MAX ||
         http_params_u64(&q->params, "seconds", TOKEN_LIFE_S, &seconds) != 0 || seconds == 0 || seconds > TOKEN_LIFE_MAX_S) {
-        http_reply_error(q->http, 400, "a token is for a node, master, storage, admin or backup, for 1 to %u machines, and for a "
-                                       "second to a year", FSM_MACHINES_MAX);
+        http_reply_error(q->http, 400,
+                         "a token is for a node, master, storage, admin or backup, for 1 to %u machines, and for a "
+                         "second to a year",
+                         FSM_MACHINES_MAX);
     } else if (vault_is_rotating(next) || next->shared.master_count == 0) {
         master_reply_rejected(q, 503, "changing", "the key is being rotated: try again when `dfs key status` shows the end");
     } else if (next->token_count == VAULT_TOKENS_MAX) {
@@ -289,7 +292,7 @@ static void rotate(struct master_req *q)
     if (!master_req_has_begun(q, rc, why))
         return;
     if (asks(q, "all") && v != NULL && !machines_knows_processes(m)) {
-        master_reply_rejected(q, 503, "starting", "the leader does not know yet which machines are running: try again");
+        master_reply_rejected(q, 503, "starting", UNKNOWN_PROCESSES_TEXT);
     } else if (!asks(q, "all") && v != NULL && vault_is_rotating(v)) {
         reply_status(q);
     } else {
@@ -327,7 +330,8 @@ static bool has_daemon(const struct machines *m, const struct fsm_machine *recor
                        bool (*matches)(const char *text, const char *daemon))
 {
     for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
-        if (memcmp(p->public_key, record->public_key, MACHINE_KEY_BYTES) == 0 && (matches(text, p->name) || matches(text, p->master)))
+        if (memcmp(p->public_key, record->public_key, MACHINE_KEY_BYTES) == 0 &&
+            (matches(text, p->name) || matches(text, p->master)))
             return true;
     return matches(text, record->name);
 }
@@ -446,6 +450,10 @@ void master_node_remove(struct master_req *q)
 
     if (text_of(q, "node")[0] == '\0') {
         http_reply_error(q->http, 400, "node is required");
+        return;
+    }
+    if (!machines_knows_processes(m) && machines_vault(m) != NULL) {
+        master_reply_rejected(q, 503, "starting", UNKNOWN_PROCESSES_TEXT);
         return;
     }
     if (!master_req_has_begun(q, machines_begin(m, why), why) || !check_targets(q, &count))

@@ -8,11 +8,12 @@
 #include "needle/label.h"
 #include "net/sys/log.h"
 
-#define MASTERS_WANTED 3u
+#define MASTERS_WANTED    3u
 /* A machine that has joined as a master counts as one for so long, even if it does not run yet. */
 #define MASTER_EXPECTED_S 3600u
-#define NO_TOKEN_TEXT \
-    "this cluster does not know the token: it has expired, or `dfs token rm` or a rotation has ended it; `dfs token new` creates one"
+#define NO_TOKEN_TEXT                                                                                                              \
+    "this cluster does not know the token: it has expired, or `dfs token rm` or a rotation has ended it; `dfs token new` creates " \
+    "one"
 
 static bool take_hex(const struct master_req *q, const char *name, uint8_t *out, size_t n)
 {

@@ -6,11 +6,11 @@
 #include "master/raft/fsm_machines.h"
 #include "net/keyring.h"
 
-#define DFS_KEY_NAME      "dfs.key"
-#define OTHER_SECRETS_MAX 4096u
+#define DFS_KEY_NAME             "dfs.key"
+#define OTHER_SECRETS_MAX        4096u
 #define MACHINE_MASTERS_TEXT_MAX ((size_t)MACHINE_MASTERS_MAX * ADDR_TEXT_MAX)
 /* The encoding of a struct dfs_key, or of a struct shared_secrets with all tokens, is shorter. */
-#define DFS_KEY_BYTES_MAX 16384u
+#define DFS_KEY_BYTES_MAX        16384u
 
 /* The steps of a rotation.  Processes that are one step apart accept each other.  These numbers are stored. */
 enum key_phase {
@@ -27,11 +27,11 @@ struct known_master {
 
 /* What the masters give to every machine. */
 struct shared_secrets {
-    uint64_t generation;            /* rises with each change of this struct; 0 without a key */
-    uint8_t phase;                  /* enum key_phase */
-    bool is_optional;               /* keyring_set_optional() */
-    struct keyring keys;            /* callers use the first; there are none until the machine has joined */
-    char adopted[KEYRING_ID_TEXT];  /* the configured key that these keys have replaced, or "" */
+    uint64_t generation;           /* rises with each change of this struct; 0 without a key */
+    uint8_t phase;                 /* enum key_phase */
+    bool is_optional;              /* keyring_set_optional() */
+    struct keyring keys;           /* callers use the first; there are none until the machine has joined */
+    char adopted[KEYRING_ID_TEXT]; /* the configured key that these keys have replaced, or "" */
     uint32_t master_count;
     struct known_master masters[MACHINE_MASTERS_MAX];
     uint32_t other_bytes;
@@ -66,8 +66,8 @@ void dfs_key_encode(const struct dfs_key *k, struct codec *out);
 int dfs_key_decode(struct bytes in, struct dfs_key *out);
 /* These two block.  Errors of dfs_key_decode() and net/sys/disk.h; DFS_ENOTFOUND if there is no file. */
 int dfs_key_read(const char *path, struct dfs_key *out);
-/* Atomic and flushed.  The file keeps its owner, and its group's right to read.  A new one has mode 0600, and if root writes it, the
- * owner of its directory. */
+/* Atomic and flushed.  The file keeps its owner, and its group's right to read.  A new one has mode 0600, and if root writes it,
+ * the owner of its directory. */
 int dfs_key_write(const char *path, const struct dfs_key *k);
 
 /* ---- the file of this process ---- */

@@ -15,14 +15,14 @@
 #include "net/sys/rand.h"
 
 /* A process that is silent for so long counts as stopped. */
-#define ABSENT_MS 10000u
+#define ABSENT_MS         10000u
 /* A step lasts longer than a command waits before its first report, and lets calls under the previous key end. */
-#define STEP_MS     (REPORT_PERIOD_MS + 1000u)
-#define ADOPTION_MS (REPORT_UNLISTED_PERIOD_MS + 5000u)
+#define STEP_MS           (REPORT_PERIOD_MS + 1000u)
+#define ADOPTION_MS       (REPORT_UNLISTED_PERIOD_MS + 5000u)
 /* The time in which a new leader may still get the key of the vault from another master. */
-#define LOCKED_OUT_MS 5000u
+#define LOCKED_OUT_MS     5000u
 /* Founders may join the Raft cluster for so long before their addresses are dropped. */
-#define ABSENT_MASTER_MS 60000u
+#define ABSENT_MASTER_MS  60000u
 /* Other machines may be some generations ahead of the file from which a list is made. */
 #define GENERATION_MARGIN 1000u
 #define PROCESSES_MAX     FSM_MACHINES_MAX
@@ -310,7 +310,24 @@ static bool has_reported(const struct machines *m, const char *name)
     return false;
 }
 
-/* An adoption must not cut off the volume servers of an earlier release, which do not report. */
+static bool must_report(const struct data_node *n)
+{
+    return n != NULL && n->up && n->has_key;
+}
+
+/* A volume server does not report if it runs an earlier release, or if the disk with its file hangs.  They are first only counted,
+ * because the search for them is quadratic. */
+static bool are_servers_silent(const struct machines *m)
+{
+    int64_t silent = 0;
+
+    for (const struct data_node *n = m->topology->nodes; n != NULL; n = n->next)
+        silent += must_report(n);
+    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
+        silent -= must_report(topology_find_node(m->topology, bytes_str(p->name)));
+    return silent > 0;
+}
+
 uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
 {
     const struct shared_secrets *shared = &machines_vault(m)->shared;
@@ -325,9 +342,10 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
         if (count++ < NAMED_MAX && s != NULL)
             reportf(s, "%s has not taken this step%s%s.", p->name, p->trouble[0] != '\0' ? ": " : " yet", p->trouble);
     }
-    for (const struct data_node *n = m->topology->nodes; adopts && n != NULL; n = n->next)
-        if (n->up && n->keeps_sets && !has_reported(m, n->url) && count++ < NAMED_MAX && s != NULL)
-            reportf(s, "%s has not reported yet. If it runs an earlier release, upgrade it.", n->url);
+    for (const struct data_node *n = are_servers_silent(m) ? m->topology->nodes : NULL; n != NULL; n = n->next)
+        if (must_report(n) && !has_reported(m, n->url) && count++ < NAMED_MAX && s != NULL)
+            reportf(s, "%s runs, but has not reported its key: it has just started, its disk hangs, or it needs an upgrade.",
+                    n->url);
     return count;
 }
 
@@ -374,8 +392,10 @@ static void make_list(struct machines *m, const struct vault *outdated)
         machines_put(m, &record);
     }
     if (machines_commit(m, NULL, NULL) == 0 && sealed_vault(m).n != 0)
-        log_warning("the Raft log lacks the cluster key %s: the list of machines begins again, and a machine without that key needs "
-                    "a token", keyring_id(0, id));
+        log_warning(
+            "the Raft log lacks the cluster key %s: the list of machines begins again, and a machine without that key needs "
+            "a token",
+            keyring_id(0, id));
 }
 
 /* Whoever has the key could also create a token.  But the key that a rotation replaces may have been stolen. */

@@ -1,5 +1,5 @@
-/* The cluster's machines and secrets on a master.  Every master opens the vault of its log.  The leader also lists machines, follows
- * their processes, and takes the steps of a rotation.  DESIGN.md has the rules.  Belongs to the master's loop. */
+/* The cluster's machines and secrets on a master.  Every master opens the vault of its log.  The leader also lists machines,
+ * follows their processes, and takes the steps of a rotation.  DESIGN.md has the rules.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_MACHINES_MACHINES_H
 #define DFS_MASTER_MACHINES_MACHINES_H
 
@@ -69,8 +69,8 @@ int machines_grant(struct machines *m, const uint8_t public_key[MACHINE_KEY_BYTE
 
 /* ---- on the leader ---- */
 
-/* Begins a change: m->next becomes a copy of the vault.  Unless machines_commit() follows in this step of the loop, nothing happens.
- * DFS_EBUSY: try again soon.  DFS_ENOTFOUND: the cluster has no generated key. */
+/* Begins a change: m->next becomes a copy of the vault.  Unless machines_commit() follows in this step of the loop, nothing
+ * happens. DFS_EBUSY: try again soon.  DFS_ENOTFOUND: the cluster has no generated key. */
 int machines_begin(struct machines *m, char why[RAFT_TEXT_MAX]);
 /* The same for a cluster with a configured key, which the vault then adopts.  DFS_EDENIED: it cannot. */
 int machines_begin_adoption(struct machines *m, char why[RAFT_TEXT_MAX]);

@@ -1,5 +1,5 @@
-/* The step that takes the state of an earlier release to FEATURE_REQUIRED.  No master leads before it is applied, so nothing outside
- * this directory asks for the feature version.  The previous release supports all of its entries.  Internal to this directory. */
+/* The step that takes the state of an earlier release to FEATURE_REQUIRED.  No master leads before it is applied, so only later
+ * features have to be asked for.  The previous release supports all of its entries.  Internal to this directory. */
 #ifndef DFS_MASTER_RAFT_FEATURE_STEP_H
 #define DFS_MASTER_RAFT_FEATURE_STEP_H
 

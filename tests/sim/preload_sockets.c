@@ -7,10 +7,12 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
+#include <stddef.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "tests/sim/preload.h"
@@ -112,11 +114,32 @@ EXPORT int socket(int family, int type, int protocol)
     return fd;
 }
 
+/* The abstract socket of cli/machine/key_socket.h is named after a port, which each simulation has for itself.  Such an address
+ * gets the supervisor's pid appended, in *copy. */
+static const struct sockaddr *own_address(const struct sockaddr *a, socklen_t *size, struct sockaddr_un *copy)
+{
+    static const char prefix[] = "\0dfs-key/";
+    const size_t path_at = offsetof(struct sockaddr_un, sun_path);
+
+    if (!is_simulated() || *size < path_at + sizeof prefix || *size + sizeof world->supervisor > sizeof *copy ||
+        a->sa_family != AF_UNIX || memcmp((const char *)a + path_at, prefix, sizeof prefix - 1) != 0)
+        return a;
+    memcpy(copy, a, *size);
+    memcpy((char *)copy + *size, &world->supervisor, sizeof world->supervisor);
+    *size += sizeof world->supervisor;
+    return (const struct sockaddr *)copy;
+}
+
 EXPORT int bind(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
 {
     struct tcp_socket *s = socket_of(fd);
 
-    return s != NULL ? (int)result_of(tcp_bind(s, address_of(a.__sockaddr_in__))) : REAL(bind)(fd, a, size);
+    if (s != NULL)
+        return (int)result_of(tcp_bind(s, address_of(a.__sockaddr_in__)));
+    struct sockaddr_un copy;
+
+    a.__sockaddr__ = own_address(a.__sockaddr__, &size, &copy);
+    return REAL(bind)(fd, a, size);
 }
 
 EXPORT int listen(int fd, int backlog)
@@ -138,8 +161,11 @@ EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
     struct tcp_socket *s = socket_of(fd);
 
     if (s == NULL) {
+        struct sockaddr_un copy;
+
         if (is_simulated())
             wake_kernel_waiters();
+        a.__sockaddr__ = own_address(a.__sockaddr__, &size, &copy);
         return REAL(connect)(fd, a, size);
     }
     if (descriptor_of(fd)->is_datagram) {
