@@ -701,8 +701,8 @@ def the_status_page(c):
         own.delete('restored', 'a').must()
         gateway.must('undo', 's3://restored/a')
         visit()
-        wanted = {'single': ['ok', '1', '1.0 MiB', '0 B'], 'history': ['ok', '1', '2.0 KiB', '0 B'],
-                  'restored': ['ok', '1', '1.0 KiB', '0 B'], 'removed': ['deleted', '0', '0 B', '1.0 KiB']}
+        wanted = {'single': ['ok', '1', '1.0 MiB', '0 bytes'], 'history': ['ok', '1', '2.0 KiB', '0 bytes'],
+                  'restored': ['ok', '1', '1.0 KiB', '0 bytes'], 'removed': ['deleted', '0', '0 bytes', '1.0 KiB']}
         c.ok('old versions are no objects, what is restored is no trash, and a deleted bucket has its name',
              eventually(lambda: time.sleep(0.2) or rows() == wanted, 2 * PATIENCE_S), rows())
         expect(c, '#health h2', 'some data has only one replica')
