@@ -36,7 +36,7 @@ struct tool_options {
     uint32_t attach_wait_ms;
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
-    bool with_snapshots, is_damaged; /* nbd rm */
+    bool with_snapshots, is_damaged, is_permanent; /* nbd rm */
     bool reconnects;                 /* nbd resize */
     const char *restore_to;          /* restore: -to, or "" */
     bool lists_backup;               /* restore: -list */
@@ -69,7 +69,7 @@ struct tool_options {
     const char *key_file; /* mount, fs key new, nbd attach, nbd key new, undo, ls, get; "" if it is not given */
     const char *snapshot; /* ls, get; the same */
     bool lists_snapshots; /* ls */
-    bool is_read_only;    /* fs key new */
+    bool is_read_only, reaches_past; /* fs key new */
     uint64_t buffer_bytes;
     uint32_t loops; /* mount */
     const char *node_id, *state_dir, *cgroup_dir; /* csi node */

@@ -272,14 +272,14 @@ static int change_file_system(struct command_run *run)
                                    .sets_files = o->sets_files, .files = o->quota_files);
     int rc = fs_placement_check(&run->admin, o->collection);
 
+    if (rc == 0) /* first, so that its rejection changes nothing */
+        rc = fs_plan_set(&run->admin, o, run->name, "", 0);
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
     if (rc == 0 && o->owner[0] != '\0')
         rc = set_owner(run);
     if (rc == 0 && o->collection[0] != '\0')
         rc = set_collection(run);
-    if (rc == 0)
-        rc = fs_plan_set(&run->admin, o, run->name, "", 0);
     return rc != 0 ? rc : show_file_system(run);
 }
 

@@ -1,4 +1,4 @@
-/* `dfs get` for the files of a snapshot.  Main thread. */
+/* `dfs get` for the files and directories of a snapshot.  Main thread. */
 #ifndef DFS_CLI_FS_FS_GET_H
 #define DFS_CLI_FS_FS_GET_H
 

@@ -68,6 +68,7 @@ static void put_key(struct jsonw *w, const Fs__Key *key)
     jsonw_put_u64(w, "Created", key->created_ms / 1000);
     jsonw_put_str(w, "Subvolume", key->subvolume_name);
     jsonw_put_str(w, "Squash", squash_name(key));
+    jsonw_put_bool(w, "Past", key->first_entry == 0);
     if (key->squash != FS__SQUASH__SQUASH_NONE)
         jsonw_put_printf(w, "Owner", "%" PRIu32 ":%" PRIu32, key->uid, key->gid);
 }
@@ -86,7 +87,8 @@ static int find_gateways(struct key_run *run, struct partition_key *key)
 static int add_key(struct key_run *run, Fs__Key **out)
 {
     Fs__AddKey *add = FS_MESSAGE(AddKey, add_key, .is_read_only = run->options->is_read_only, .subvolume = run->subvolume,
-                                 .squash = (Fs__Squash)run->options->squash, .uid = run->uid, .gid = run->gid);
+                                 .squash = (Fs__Squash)run->options->squash, .uid = run->uid, .gid = run->gid,
+                                 .reaches_past = run->options->reaches_past);
     Fs__Result *result;
     int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(ADD_KEY, add_key, add), &result);
 
@@ -98,6 +100,8 @@ static int add_key(struct key_run *run, Fs__Key **out)
     if (result->n_keys != 1)
         return fs_admin_fail(&run->admin, DFS_EPROTO, "cannot decode the gateway's response");
     *out = result->keys[0];
+    if (add->subvolume != 0 && !add->reaches_past && (*out)->first_entry == 0)
+        tool_complain(TOOL, "warning: the gateway is not upgraded yet, so this key also reaches the earlier trash and snapshots");
     return 0;
 }
 
@@ -376,9 +380,9 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
         return tool_usagef(TOOL, "write the id of the key as `dfs fs key ls %s` shows it", argv[1]);
     if (step == renew_key && o->key_file[0] == '\0')
         return tool_usage(TOOL, "renew needs -keyFile");
-    if (step != create_key &&
-        (o->is_read_only || o->squash != FS__SQUASH__SQUASH_NONE || (step != renew_key && o->key_file[0] != '\0')))
-        return tool_usage(TOOL, "-readOnly, -squash and -keyFile apply only to new");
+    if (step != create_key && (o->is_read_only || o->reaches_past || o->squash != FS__SQUASH__SQUASH_NONE ||
+                               (step != renew_key && o->key_file[0] != '\0')))
+        return tool_usage(TOOL, "-readOnly, -squash, -past and -keyFile apply only to new");
     if (fs_admin_open(&run.admin, TOOL, o) != 0)
         return 1;
     jsonw_init(&run.json, true);

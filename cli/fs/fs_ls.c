@@ -23,14 +23,30 @@ struct listing {
     bool as_json;
     struct table table;
     char last[FS_NAME_MAX + 1]; /* the name that was printed last */
+    uint64_t snapshot_tag;      /* of the one to read, or 0 */
 };
 
 static const struct table_column columns[] = {{"SIZE", TABLE_RIGHT}, {"WRITTEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}};
 static const struct table_column snapshot_columns[] = {{"TAKEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}};
+static const struct table_column version_columns[] = {
+    {"TAKEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}, {"SIZE", TABLE_RIGHT}, {"WRITTEN", TABLE_LEFT}};
 
 static int fail_to_decode(struct listing *l)
 {
     return fs_admin_fail(&l->admin, DFS_EPROTO, "cannot decode the gateway's response");
+}
+
+static void put_attributes(struct jsonw *w, const Fs__Inode *inode)
+{
+    jsonw_put_bool(w, "directory", S_ISDIR(inode->mode));
+    jsonw_put_u64(w, "size", S_ISDIR(inode->mode) ? 0 : inode->size);
+    jsonw_put_i64(w, "written", inode->mtime_s);
+}
+
+static void add_attributes(struct table *t, const Fs__Inode *inode)
+{
+    table_bytes(t, S_ISDIR(inode->mode) ? 0 : inode->size);
+    table_time(t, inode->mtime_s > 0 ? (uint64_t)inode->mtime_s : 0);
 }
 
 static void print_as_json(struct bytes name, const Fs__Inode *inode)
@@ -40,9 +56,7 @@ static void print_as_json(struct bytes name, const Fs__Inode *inode)
     jsonw_init(&w, false);
     jsonw_object(&w);
     jsonw_put_string(&w, "name", name);
-    jsonw_put_bool(&w, "directory", S_ISDIR(inode->mode));
-    jsonw_put_u64(&w, "size", S_ISDIR(inode->mode) ? 0 : inode->size);
-    jsonw_put_i64(&w, "written", inode->mtime_s);
+    put_attributes(&w, inode);
     jsonw_object_end(&w);
     json_print(&w);
 }
@@ -59,8 +73,7 @@ static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *in
         return 0;
     }
     snprintf(shown, sizeof shown, "%s%s", l->last, S_ISDIR(inode->mode) ? "/" : "");
-    table_bytes(&l->table, S_ISDIR(inode->mode) ? 0 : inode->size);
-    table_time(&l->table, inode->mtime_s > 0 ? (uint64_t)inode->mtime_s : 0);
+    add_attributes(&l->table, inode);
     table_name(&l->table, bytes_str(shown));
     return 0;
 }
@@ -118,7 +131,9 @@ static int print_path(struct listing *l)
 static int browse(struct listing *l, struct user_access *a, struct arena *arena, Fs__Result **out)
 {
     Fs__Browse *call = FS_MESSAGE(Browse, browse, .path = fs_binary(bytes_str(a->path)), .after = fs_binary(bytes_str(l->last)));
-    int rc = user_access_call(a, FS_MESSAGE(UserRequest, user_request, .browse = call, .snapshot = a->snapshot), arena, out);
+    int rc = user_access_call(
+        a, FS_MESSAGE(UserRequest, user_request, .browse = call, .snapshot = a->snapshot, .snapshot_tag = l->snapshot_tag), arena,
+        out);
 
     return rc == 0 ? 0 : fs_admin_fail(&l->admin, rc, "%s", a->error);
 }
@@ -134,24 +149,6 @@ static int print_page(struct listing *l, const char *path, const Fs__Result *pag
     return rc;
 }
 
-static void print_snapshot(struct listing *l, const Fs__Snapshot *s)
-{
-    struct jsonw w;
-
-    if (!l->as_json) {
-        table_time(&l->table, s->created_s);
-        table_name(&l->table, bytes_str(s->name));
-        return;
-    }
-    jsonw_init(&w, false);
-    jsonw_object(&w);
-    jsonw_put_str(&w, "name", s->name);
-    jsonw_put_u64(&w, "created", s->created_s);
-    jsonw_object_end(&w);
-    json_print(&w);
-}
-
-/* Without a snapshot, it lists those. */
 static int print_from_snapshot(struct listing *l, struct user_access *a)
 {
     bool has_more = true;
@@ -163,12 +160,77 @@ static int print_from_snapshot(struct listing *l, struct user_access *a)
 
         rc = browse(l, a, &arena, &page);
         has_more = rc == 0 && page->has_more && page->n_entries > 0;
-        if (rc == 0 && a->snapshot[0] != '\0')
+        if (rc == 0)
             rc = print_page(l, a->path, page);
-        for (size_t i = 0; rc == 0 && a->snapshot[0] == '\0' && i < page->n_snapshots; i++)
-            print_snapshot(l, page->snapshots[i]);
         arena_release(&arena);
     }
+    return rc;
+}
+
+/* The first row chooses the columns. */
+static void print_snapshot(struct listing *l, const Fs__Snapshot *s, const Fs__Inode *inode)
+{
+    struct jsonw w;
+
+    if (l->as_json) {
+        jsonw_init(&w, false);
+        jsonw_object(&w);
+        jsonw_put_str(&w, "name", s->name);
+        jsonw_put_u64(&w, "created", s->created_s);
+        put_attributes(&w, inode);
+        jsonw_object_end(&w);
+        json_print(&w);
+        return;
+    }
+    if (l->table.cell_count == 0 && S_ISDIR(inode->mode))
+        table_begin(&l->table, stdout, snapshot_columns, ARRAY_LEN(snapshot_columns));
+    else if (l->table.cell_count == 0)
+        table_begin(&l->table, stdout, version_columns, ARRAY_LEN(version_columns));
+    table_time(&l->table, s->created_s);
+    table_name(&l->table, bytes_str(s->name));
+    if (l->table.columns == version_columns)
+        add_attributes(&l->table, inode);
+}
+
+/* The attributes of a directory do not show what has changed below it. */
+static bool is_same_version(const Fs__Inode *a, const Fs__Inode *b)
+{
+    return !S_ISDIR(a->mode) && a->id == b->id && a->data_version == b->data_version && a->size == b->size &&
+           a->mtime_s == b->mtime_s && a->mtime_ns == b->mtime_ns;
+}
+
+/* Leaves out the snapshots that lack the path, in which it was closed, or that a plan has removed meanwhile. */
+static int print_if_changed(struct listing *l, struct user_access *a, const Fs__Snapshot *s, Fs__Inode *printed)
+{
+    struct arena arena = {0};
+    Fs__Result *found;
+
+    snprintf(a->snapshot, sizeof a->snapshot, "%s", s->name);
+    l->snapshot_tag = s->tag;
+    int rc = browse(l, a, &arena, &found);
+
+    if (rc == 0 && found->n_inodes != 1)
+        rc = fail_to_decode(l);
+    if (rc == 0 && !is_same_version(found->inodes[0], printed)) {
+        *printed = *found->inodes[0];
+        print_snapshot(l, s, printed);
+    }
+    arena_release(&arena);
+    return rc == ENOENT || rc == ENOTDIR || rc == ESTALE || rc == EACCES || rc == ENXIO ? 0 : rc;
+}
+
+static int print_snapshots(struct listing *l, struct user_access *a)
+{
+    struct arena arena = {0};
+    Fs__Inode printed = FS__INODE__INIT;
+    Fs__Result *list;
+    int rc = browse(l, a, &arena, &list);
+
+    for (size_t i = 0; rc == 0 && i < list->n_snapshots; i++)
+        rc = print_if_changed(l, a, list->snapshots[i], &printed);
+    if (rc == 0 && printed.id == 0 && !l->as_json)
+        fputs("No snapshot that you may read has this path.\n", stderr);
+    arena_release(&arena);
     return rc;
 }
 
@@ -190,13 +252,13 @@ static int list_for_user(struct listing *l, const struct tool_options *o, const 
         why = "either list the -snapshots, or name one with -snapshot or as fs://NAME@SNAP/PATH";
     if (why != NULL)
         return tool_usage(TOOL, why);
-    if (o->lists_snapshots)
-        table_begin(&l->table, stdout, snapshot_columns, ARRAY_LEN(snapshot_columns));
-    else
-        table_begin(&l->table, stdout, columns, ARRAY_LEN(columns));
+    table_begin(&l->table, stdout, columns, ARRAY_LEN(columns));
     int rc = user_access_open(&a, TOOL, o, text);
 
-    rc = rc == 0 ? print_from_snapshot(l, &a) : fs_admin_fail(&l->admin, rc, "%s", a.error);
+    if (rc != 0)
+        rc = fs_admin_fail(&l->admin, rc, "%s", a.error);
+    else
+        rc = o->lists_snapshots ? print_snapshots(l, &a) : print_from_snapshot(l, &a);
     user_access_close(&a);
     return end_listing(l, text, rc);
 }

@@ -21,9 +21,14 @@ struct snapshot_run {
     Fs__Entry *entry;
 };
 
+struct pin_subvolume {
+    char name[FS_SUBVOLUME_NAME_MAX + 1]; /* "" if the pin has none, or cannot be read */
+    bool is_removed;
+};
+
 struct listing {
     struct fs_pin_list pins;
-    char (*subvolumes)[FS_SUBVOLUME_NAME_MAX + 1]; /* for each pin; "" if it has none, or a removed one */
+    struct pin_subvolume *subvolumes; /* for each pin */
 };
 
 static const char *const kind_names[] = {[FS_PIN_SNAPSHOT] = "snapshot", [FS_PIN_CLAIM] = "claim", [FS_PIN_CLONE] = "clone"};
@@ -34,34 +39,63 @@ static int note_subvolume(void *listing, const Fs__Subvolume *s)
 {
     struct listing *l = listing;
 
-    for (uint32_t i = 0; i < l->pins.count && s->state == FS__STATE__ACTIVE; i++)
-        if (l->pins.v[i].subvolume == s->id)
-            snprintf(l->subvolumes[i], sizeof l->subvolumes[i], "%s", s->name);
+    for (uint32_t i = 0; i < l->pins.count; i++) {
+        if (l->pins.v[i].subvolume != s->id)
+            continue;
+        snprintf(l->subvolumes[i].name, sizeof l->subvolumes[i].name, "%s", s->name);
+        l->subvolumes[i].is_removed = s->state != FS__STATE__ACTIVE;
+    }
     return 0;
+}
+
+/* Only its snapshots still have the name of a subvolume that has left the trash.  One that cannot be read is listed all the same.
+ */
+static void name_purged_subvolumes(struct fs_admin *a, struct listing *l)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; i < l->pins.count; i++) {
+        Fs__Subvolume *s;
+
+        if (l->pins.v[i].subvolume == 0 || l->subvolumes[i].name[0] != '\0')
+            continue;
+        l->subvolumes[i].is_removed = true;
+        if (rc != DFS_ETIMEOUT && (rc = fs_pin_get_subvolume(a, &l->pins.v[i], "", &s)) == 0) {
+            s->state = FS__STATE__SWEPT;
+            (void)note_subvolume(l, s);
+        }
+    }
 }
 
 static int name_subvolumes(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *only, struct listing *l)
 {
+    bool has_scoped = false;
+
     l->subvolumes = calloc(l->pins.count + 1, sizeof *l->subvolumes);
     if (l->subvolumes == NULL)
         return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
     if (only != NULL)
         return note_subvolume(l, only);
     for (uint32_t i = 0; i < l->pins.count; i++)
-        if (l->pins.v[i].subvolume != 0)
-            return fs_admin_each_subvolume(a, entry, "", note_subvolume, l);
-    return 0;
+        has_scoped |= l->pins.v[i].subvolume != 0;
+    int rc = has_scoped ? fs_admin_each_subvolume(a, entry, "", note_subvolume, l) : 0;
+
+    if (rc == 0)
+        name_purged_subvolumes(a, l);
+    return rc;
 }
 
-static void print_pin(const Fs__Entry *entry, const struct fs_pin *pin, const char *subvolume)
+static void print_pin(const Fs__Entry *entry, const struct fs_pin *pin, const struct pin_subvolume *subvolume)
 {
     printf("  %-10s ", kind_names[pin->kind]);
-    if (pin->kind == FS_PIN_SNAPSHOT && subvolume[0] != '\0')
-        printf("%s/%s@%s", entry->name, subvolume, pin->name);
+    if (pin->kind == FS_PIN_SNAPSHOT && pin->subvolume != 0 && !subvolume->is_removed)
+        printf("%s/%s@%s", entry->name, subvolume->name, pin->name);
     else
         printf("%s@%s", entry->name, fs_pin_format(pin).text);
-    if (pin->subvolume != 0 && subvolume[0] == '\0')
+    if (subvolume->is_removed)
         printf(", of a removed subvolume");
+    if (subvolume->is_removed && subvolume->name[0] != '\0')
+        printf(" named '%s'", subvolume->name);
     printf(", %s %s\n", pin->kind == FS_PIN_CLONE ? "unfinished, begun" : "taken", phrase_time(pin->created_s).text);
 }
 
@@ -85,10 +119,11 @@ int fs_snapshots_describe(struct fs_admin *a, const Fs__Entry *entry, const Fs__
         jsonw_put_str(json, "Name", only != NULL && pin->kind == FS_PIN_SNAPSHOT ? pin->name : full.text);
         jsonw_put_u64(json, "Created", pin->created_s);
         jsonw_put_str(json, "Kind", kind_names[pin->kind]);
-        jsonw_put_str(json, "Subvolume", l.subvolumes[i]);
+        jsonw_put_str(json, "Subvolume", l.subvolumes[i].name);
+        jsonw_put_bool(json, "SubvolumeRemoved", l.subvolumes[i].is_removed);
         jsonw_object_end(json);
         if (prints)
-            print_pin(entry, pin, l.subvolumes[i]);
+            print_pin(entry, pin, &l.subvolumes[i]);
     }
     jsonw_array_end(json);
     free(l.subvolumes);

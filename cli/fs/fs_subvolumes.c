@@ -153,6 +153,8 @@ int subvolume_change(struct command_run *run)
 
     if (rc == 0)
         rc = fs_placement_check(&run->admin, o->collection);
+    if (rc == 0) /* first, so that its rejection changes nothing */
+        rc = fs_plan_set(&run->admin, o, run->name, s->name, s->id);
     if (rc != 0)
         return rc;
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = s->id, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
@@ -165,8 +167,6 @@ int subvolume_change(struct command_run *run)
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc == 0 && o->collection[0] != '\0')
         rc = fs_placement_set(&run->admin, entry, s, o);
-    if (rc == 0)
-        rc = fs_plan_set(&run->admin, o, run->name, s->name, s->id);
     if (rc != 0)
         return rc;
     return subvolume_show(run);

@@ -136,7 +136,8 @@ static int attach(struct mount_source *s, struct mount_options *o)
     int rc = partition_client_send(&s->fs.client, s->partitions, &call, &response);
 
     if (rc == DFS_ENOTFOUND)
-        return fs_admin_fail(&s->fs, rc, "the file system of this key has no snapshot '%s'", s->snapshot);
+        return fs_admin_fail(
+            &s->fs, rc, "the file system of this key has no snapshot '%s', or it is older than a key without -past", s->snapshot);
     if (rc != 0)
         return rc;
     const Fs__Key *key = arena_unpack(&s->fs.arena, &fs__key__descriptor, response);

@@ -276,7 +276,7 @@ static const char *explain(const struct user_access *a, int error)
         return "this mount cannot do that: it is of an earlier release, of a snapshot, or has the option idmap. Use an fs:// "
                "address, with a -keyFile or as the operator";
     case ENXIO:
-        return "there is no such snapshot; `dfs ls -snapshots` lists them for a path";
+        return "there is no such snapshot; `dfs ls -snapshots` lists them for a path, except those older than a key without -past";
     case ENOENT:
         return "the snapshot has nothing under this path";
     case ESTALE:

@@ -814,7 +814,7 @@ static int take_and_remove(struct journal_admin *a, const struct journal_open_op
 
 static int advise_damaged(struct journal_admin *a, int rc)
 {
-    return journal_admin_fail(a, rc, "start all volume servers; it needs -damaged if this is permanent: %s", a->error);
+    return journal_admin_fail(a, rc, "start all volume servers; it needs -damaged -permanently if they are lost: %s", a->error);
 }
 
 bool journal_admin_uses_trash(const struct journal_admin *a, const struct register_call *now)
@@ -823,6 +823,14 @@ bool journal_admin_uses_trash(const struct journal_admin *a, const struct regist
 
     return !a->removes_damaged && !a->skips_trash && !lacks_space &&
            strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) != 0;
+}
+
+int journal_admin_check_trash(struct journal_admin *a, const struct register_call *now)
+{
+    if (!a->needs_trash || journal_admin_uses_trash(a, now))
+        return 0;
+    return journal_admin_fail(a, DFS_EDENIED, "%s, so no undo could restore it; -permanently confirms that",
+                              a->removes_damaged ? "-damaged bypasses the trash" : "the cluster is too low on space for the trash");
 }
 
 /* A gateway that still holds the disk is stalled in its last checkpoint, which the removal does not need.  A map that cannot be
@@ -834,7 +842,9 @@ static int remove_unused_disk(struct journal_admin *a, const struct register_cal
 
     options.attachment = ATTACHMENT_EXCLUDE;
     options.sets_undo_pin = journal_admin_uses_trash(a, now);
-    int rc = take_and_remove(a, &options, may_drop);
+    int rc = journal_admin_check_trash(a, now);
+    if (rc == 0)
+        rc = take_and_remove(a, &options, may_drop);
     if (rc == DFS_EAGAIN && (rc = journal_admin_hold(a, &(struct journal_open_options){.id = options.id}, NULL, 0)) == 0)
         return DFS_ESTALE;
     if (rc != DFS_ECORRUPT && rc != DFS_ETIMEOUT)
@@ -887,7 +897,7 @@ static int remove_disk(struct journal_admin *a, uint64_t id, enum droppable may_
         if (!a->removes_damaged) /* a register that is outdated names a root that has been deleted */
             return journal_admin_fail(a, rc,
                                       "start all volume servers, and run `dfs journal rebuild` if the masters' state was restored; "
-                                      "otherwise it needs -damaged if this is permanent: %s",
+                                      "otherwise it needs -damaged -permanently if they are lost: %s",
                                       a->error);
         if ((rc = journal_admin_require_detached(a, id, a->overrides_attachment)) == 0)
             rc = remove_register(a, id, may_drop == ALL_SNAPSHOTS);

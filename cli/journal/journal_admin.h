@@ -27,6 +27,7 @@ struct journal_admin {
     bool removes_damaged;
     bool overrides_attachment; /* -force of a removal, rollback, rename, RELEASE or CANCEL; see journal_admin_require_detached() */
     bool skips_trash;          /* makes a removal permanent, as removes_damaged and a cluster that is low on space do */
+    bool needs_trash;          /* makes a removal fail that would be permanent */
     char error[JOURNAL_ADMIN_ERROR_MAX];
 
     /* private */

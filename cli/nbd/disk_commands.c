@@ -133,7 +133,7 @@ static int change_collection(struct invocation *v)
     struct register_call found;
     int rc = find_disk(v, &found);
 
-    if (rc != 0 || (rc = check_collection(v)) != 0)
+    if (rc != 0)
         return rc;
     if (collection_is_derived(v->options->collection))
         snprintf(request.name, sizeof request.name, "%s", v->options->collection);
@@ -156,12 +156,16 @@ static int change_plan(struct invocation *v)
     return rc != 0 ? rc : plan_option_apply(&v->admin, v->options, v->subject, &change);
 }
 
+/* The plan is first, so that its rejection changes nothing. */
 static int set_disk(struct invocation *v)
 {
-    int rc = v->options->collection[0] != '\0' ? change_collection(v) : 0;
+    bool has_collection = v->options->collection[0] != '\0';
+    int rc = has_collection ? check_collection(v) : 0;
 
     if (rc == 0 && v->options->snapshot_plan[0] != '\0')
         rc = change_plan(v);
+    if (rc == 0 && has_collection)
+        rc = change_collection(v);
     return rc == 0 && limit_is_given(v->options) ? limit_disk(v) : rc;
 }
 
@@ -434,24 +438,21 @@ static int remove_snapshot(struct invocation *v)
     return rc != 0 ? rc : cannot(v, disk_drop_snapshot(&v->admin, id, &pin), "remove");
 }
 
-static const char *permanently(const struct invocation *v)
-{
-    return v->options->is_damaged ? " permanently" : " permanently, because the cluster is low on space";
-}
-
 static int remove_disk(struct invocation *v)
 {
     struct register_call found;
     bool is_in_trash;
     int rc = find_disk(v, &found);
 
+    if (rc == 0) /* before a guest is fenced */
+        rc = cannot(v, journal_admin_check_trash(&v->admin, &found), "remove");
     if (rc != 0 || (rc = cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove")) != 0)
         return rc;
     rc = journal_admin_find_in_trash(&v->admin, found.reg.id, &is_in_trash);
     if (is_in_trash)
         printf("removed '%s'; `dfs undo " DISK_SCHEME "%s` restores it for -undoDays\n", v->subject, v->subject);
     else
-        printf("removed '%s'%s\n", v->subject, rc == 0 ? permanently(v) : "");
+        printf("removed '%s'%s\n", v->subject, rc == 0 ? " permanently" : "");
     return 0;
 }
 
@@ -497,7 +498,7 @@ static int preview_removal(struct invocation *v)
         printf("would remove '%s', with %s of data and %s%s\n", v->subject, phrase_bytes(r.reg.usage.live_bytes).text,
                phrase_count(snapshots, "snapshot", "snapshots").text, r.reg.holder != 0 ? ", unless it has clients" : "");
     if (rc == 0 && v->name.snapshot[0] == '\0' && find_disk(v, &now) == 0 && !journal_admin_uses_trash(&v->admin, &now))
-        printf("it would be removed%s\n", permanently(v));
+        printf("it would be removed permanently%s\n", v->options->is_permanent ? "" : ", which needs -permanently");
     root_read_release(&r);
     return rc;
 }
@@ -508,6 +509,8 @@ static int remove_subject(struct invocation *v)
     int rc;
 
     v->admin.removes_damaged = v->options->is_damaged;
+    v->admin.skips_trash = v->options->is_permanent;
+    v->admin.needs_trash = !v->options->is_permanent;
     if (v->options->dry_run)
         return preview_removal(v);
     rc = v->name.snapshot[0] != '\0' ? remove_snapshot(v) : remove_disk(v);

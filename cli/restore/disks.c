@@ -88,6 +88,7 @@ static int restore_plan(struct journal_admin *admin, const char *name, const str
     snprintf(change.journal, sizeof change.journal, "%s", name);
     int rc = plan_need(plan) != 0 ? journal_admin_change_plan(admin, &change) : 0;
 
+    text_release(&change.losses);
     return rc == 0 ? 0 : journal_admin_fail(admin, rc, "the disk is restored, but without its snapshot plan: %s", admin->error);
 }
 

@@ -63,8 +63,11 @@ static int read_plan(const struct line *l)
 
     section_of(l)->sets_plan[l->setting->detail] = true;
     plan->scope = l->setting->detail == DECLARED_WHOLE ? 0 : PLAN_EACH_SCOPE;
-    if (!plan_parse(l->value, plan))
-        return mistake(l->where, PLAN_SYNTAX);
+    if (!plan_parse(l->value, plan)) {
+        struct bytes wrong = plan_find_mistake(l->value);
+
+        return mistake(l->where, PLAN_SYNTAX, (int)wrong.n, wrong.p);
+    }
     if (!plan_fits(&(struct journal_root){.kind = JOURNAL_KIND_FS}, plan, 0, why))
         return mistake(l->where, "%s", why);
     return 0;

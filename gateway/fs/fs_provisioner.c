@@ -25,18 +25,24 @@ struct fs_provisioner {
 static void set_plans(struct fs_provisioner *p, const struct fs_declaration *d, const Fs__Entry *entry, uint64_t subvolumes)
 {
     for (enum declared_plan i = 0; i < DECLARED_PLANS; i++) {
-        struct plan_change change = {.plan = d->plans[i], .subvolumes = subvolumes, .may_shorten = d->may_shorten_plans};
-        char why[JOURNAL_ERROR_MAX + 128];
+        struct plan_change change = {
+            .plan = d->plans[i], .subvolumes = subvolumes, .is_confirmed = d->may_shorten_plans, .is_declared = true};
+        char why[ERROR_LINE_MAX];
 
         snprintf(change.journal, sizeof change.journal, FS_SERVICE "/%u", entry->partition);
         int rc = d->sets_plan[i] ? plan_change_await(p->client, &change) : 0;
 
         p->passes.has_changed |= change.has_changed;
-        if (rc == 0)
-            continue;
-        snprintf(why, sizeof why, "cannot set its snapshot plan: %s%s", change.error[0] != '\0' ? change.error : dfs_err_text(rc),
-                 change.needs_confirmation ? "; add `shortenPlan = true` to confirm that" : "");
-        provision_passes_report(&p->passes, d->where, why);
+        if (change.needs_confirmation)
+            snprintf(why, sizeof why, "cannot set its snapshot plan: %s; add `shortenPlan = true` to confirm that%s%s",
+                     change.error, change.losses.len != 0 ? ". The snapshots are " : "",
+                     change.losses.len != 0 ? change.losses.data : "");
+        else if (rc != 0)
+            snprintf(why, sizeof why, "cannot set its snapshot plan: %s",
+                     change.error[0] != '\0' ? change.error : dfs_err_text(rc));
+        if (rc != 0)
+            provision_passes_report(&p->passes, d->where, why);
+        text_release(&change.losses);
     }
 }
 

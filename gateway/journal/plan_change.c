@@ -71,30 +71,25 @@ static void ask_masters(struct plan_change *p, uint32_t delay_ms)
     repeated_call_start(p->client->objects, &p->call, delay_ms);
 }
 
-/* Sets `has_shortened`.  DFS_EDENIED, with a clause in `why`.  DFS_ENOMEM. */
+/* Sets `losses`.  DFS_EDENIED, with a clause in `why`.  DFS_ENOMEM. */
 static int check_losses(struct plan_change *p, const struct journal_root *root, char why[PLAN_WHY_MAX])
 {
     const struct snapshot_plan *stored = plan_table_plan_of(&root->plans, p->plan.scope);
-    bool is_end = plan_need(&p->plan) == 0;
+    int rc = plan_review_find_losses(root, &p->plan, clock_wall_s(), &p->losses);
 
-    if (is_end && p->plan.scope != 0 && plan_shortens(stored, &p->each)) {
-        snprintf(why, PLAN_WHY_MAX,
-                 "the plan for each subvolume would take over and remove snapshots; to confirm that, set %s first",
-                 plan_format(&p->each).text);
-        return DFS_EDENIED;
-    }
-    if (stored == NULL) {
-        if (plan_review_finds_surplus(root, &p->plan, clock_wall_s(), &p->has_shortened) != 0)
-            return DFS_ENOMEM;
-        snprintf(why, PLAN_WHY_MAX, "it may remove snapshots that an earlier plan has left");
-    } else if (is_end) {
+    if (rc != 0 || p->is_confirmed)
+        return rc;
+    if (p->losses.len != 0)
+        snprintf(why, PLAN_WHY_MAX, "it would remove snapshots permanently%s",
+                 p->plan.drops_when_full ? ", at once or when space is low" : "");
+    else if (p->is_declared && stored != NULL && plan_need(&p->plan) == 0)
         snprintf(why, PLAN_WHY_MAX, "it would end the stored plan %s", plan_format(stored).text);
-    } else {
-        p->has_shortened = plan_shortens(stored, &p->plan);
-        snprintf(why, PLAN_WHY_MAX, "it would remove snapshots that the stored plan %s keeps", plan_format(stored).text);
-    }
-    p->needs_confirmation = (p->has_shortened || is_end) && !p->may_shorten;
-    return p->needs_confirmation ? DFS_EDENIED : 0;
+    else if (p->is_declared && plan_shortens(stored, &p->plan))
+        snprintf(why, PLAN_WHY_MAX, "it would keep fewer snapshots than the stored plan %s", plan_format(stored).text);
+    else
+        return 0;
+    p->needs_confirmation = true;
+    return DFS_EDENIED;
 }
 
 static void on_root(struct root_read *r, int rc)

@@ -6,16 +6,19 @@
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/repeated_call.h"
 #include "gateway/journal/root_ops.h"
+#include "net/text/text_buffer.h"
 
-/* The caller owns it, zeroes it, and sets the first four fields. */
+/* The caller owns it, zeroes it, sets the first five fields, and releases `losses`. */
 struct plan_change {
     char journal[JOURNAL_NAME_MAX];
     struct snapshot_plan plan;
     uint64_t subvolumes; /* how many the file system has */
-    bool may_shorten;    /* or end the stored plan */
+    bool is_confirmed;   /* it may remove snapshots */
+    bool is_declared;    /* nobody watches, so it needs that also to lower a number, or to end the stored plan */
 
-    bool has_changed, has_shortened;
-    bool needs_confirmation;   /* it has failed only for lack of `may_shorten` */
+    bool has_changed;
+    struct text_buffer losses; /* as plan_review_find_losses() lists them */
+    bool needs_confirmation;   /* it has failed only for lack of `is_confirmed` */
     struct snapshot_plan each; /* the stored plan for each subvolume */
     char error[JOURNAL_ERROR_MAX];
 

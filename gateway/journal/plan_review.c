@@ -12,6 +12,7 @@ struct snapshot {
     const struct journal_pin *pin;
     uint64_t time_s; /* 0: no plan has taken it */
     bool is_kept;
+    bool was_kept, is_lost; /* under the stored plan, and through its change */
 };
 
 /* The snapshots that a plan has taken of one scope, from the oldest state to the newest, whatever their dates say. */
@@ -288,7 +289,7 @@ int plan_review_run(struct plan_review *in)
     return 0;
 }
 
-/* ---- snapshots that have outlasted their plan ---- */
+/* ---- what a change of a plan removes ---- */
 
 static uint64_t given_time_s(void *arg, uint64_t span_s)
 {
@@ -296,55 +297,77 @@ static uint64_t given_time_s(void *arg, uint64_t span_s)
     return *(const uint64_t *)arg;
 }
 
-/* As the series is judged at that time. */
-static bool has_surplus(const struct series *s, uint64_t now_s)
+/* Sets `is_kept` as it will be once the plan has taken any snapshot that is due.  The series has room for that one. */
+static void judge(struct series s, const struct snapshot_plan *plan, uint64_t now_s)
 {
-    struct plan_review in = {.now_s = now_s, .certain_s = given_time_s, .arg = &now_s};
+    uint64_t certain_s = s.scope != NULL ? UINT32_MAX : now_s;
+    struct plan_review in = {.now_s = now_s, .certain_s = given_time_s, .arg = &certain_s};
     struct reviewer r = {.review = &in};
+    struct snapshot next = s.v[s.count];
+    uint32_t end = s.count;
 
-    for (uint32_t i = 0; i < s->count; i++)
-        s->v[i].is_kept = i == s->count - 1 && s->scope != NULL;
-    for (enum plan_period p = 0; p < PLAN_PERIODS; p++)
-        if (s->plan->keep[p] != 0)
-            keep_for_period(&r, s, p);
-    for (uint32_t i = 0; i < s->count; i++)
-        if (!s->v[i].is_kept)
-            return true;
-    return false;
+    s.plan = plan;
+    if (plan != NULL && s.scope != NULL && is_due(&s, now_s))
+        s.v[s.count++] = (struct snapshot){.time_s = now_s};
+    for (uint32_t i = 0; i < s.count; i++)
+        s.v[i].is_kept = plan == NULL || (i == s.count - 1 && s.scope != NULL);
+    for (enum plan_period p = 0; plan != NULL && p < PLAN_PERIODS; p++)
+        if (plan->keep[p] != 0)
+            keep_for_period(&r, &s, p);
+    s.v[end] = next;
+}
+
+static void mark_losses(struct series s, const struct snapshot_plan *next, uint64_t now_s)
+{
+    bool begins_to_drop = next->drops_when_full && (s.plan == NULL || !s.plan->drops_when_full);
+
+    if (s.count != 0) /* the caller's clock may be behind the holder's */
+        now_s = max_u64(now_s, s.v[s.count - 1].time_s);
+    judge(s, s.plan, now_s);
+    for (uint32_t i = 0; i < s.count; i++)
+        s.v[i].was_kept = s.v[i].is_kept;
+    judge(s, next, now_s);
+    for (uint32_t i = 0; i < s.count; i++)
+        s.v[i].is_lost |= s.v[i].was_kept && (!s.v[i].is_kept || begins_to_drop);
+}
+
+/* The plan that a scope gets through the change, or NULL if it keeps the same, or has none afterwards. */
+static const struct snapshot_plan *next_plan(const struct plan_table *stored, const struct snapshot_plan *plan, uint64_t scope)
+{
+    if (plan->scope == scope && plan_need(plan) == 0)
+        return scope != 0 ? plan_table_find(stored, PLAN_EACH_SCOPE) : NULL;
+    bool follows_each = plan->scope == PLAN_EACH_SCOPE && scope != 0 && plan_table_find(stored, scope) == NULL;
+
+    return (plan->scope == scope || follows_each) && plan_need(plan) != 0 ? plan : NULL;
 }
 
 /* The root does not show whether a subvolume has been purged, in which case only the calendar keeps its snapshots. */
-static bool may_lose_snapshot(struct series s, const struct snapshot_plan *plan, uint64_t now_s)
-{
-    s.plan = plan;
-    while (s.count < s.others && s.v[s.count].time_s != 0)
-        s.count++;
-    if (plan->drops_when_full)
-        return s.count != 0;
-    if (plan->scope == PLAN_EACH_SCOPE && has_surplus(&s, now_s))
-        return true;
-    s.scope = &(struct plan_scope){.id = s.id};
-    return has_surplus(&s, UINT32_MAX);
-}
-
-int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s, bool *out)
+int plan_review_find_losses(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s,
+                            struct text_buffer *names)
 {
     struct plan_review in = {.root = root};
-    struct snapshot_plan copy = *plan;
-    const struct plan_table alone = {.v = &copy, .summary.count = 1};
     struct reviewer r = {.review = &in, .all = calloc(root->pins.count + 1, sizeof *r.all)};
 
-    *out = false;
     if (r.all == NULL)
         return DFS_ENOMEM;
     collect(&r);
-    for (uint32_t at = 0; at < r.count && plan_need(plan) != 0;) {
+    for (uint32_t at = 0; at < r.count;) {
         struct series s = series_of(&r, r.all[at].scope);
+        const struct snapshot_plan *next = next_plan(&root->plans, plan, s.id);
 
-        if (s.plan == NULL && plan_table_plan_of(&alone, s.id) != NULL)
-            *out |= may_lose_snapshot(s, plan, now_s);
         at += s.count + s.others;
+        if (next == NULL)
+            continue;
+        while (s.v + s.count < r.all + at && s.v[s.count].time_s != 0) /* an ended plan has left them */
+            s.count++;
+        if (plan->scope == PLAN_EACH_SCOPE)
+            mark_losses(s, next, now_s);
+        s.scope = &(struct plan_scope){.id = s.id};
+        mark_losses(s, next, now_s);
     }
+    for (uint32_t i = 0; i < r.count; i++)
+        if (r.all[i].is_lost)
+            text_printf(names, "%s%s", names->len != 0 ? ", " : "", r.all[i].pin->name);
     free(r.all);
-    return 0;
+    return names->failed ? DFS_ENOMEM : 0;
 }

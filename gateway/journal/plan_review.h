@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_JOURNAL_PLAN_REVIEW_H
 
 #include "gateway/journal/root.h"
+#include "net/text/text_buffer.h"
 
 /* The journal as a whole, with the id 0, or a subvolume. */
 struct plan_scope {
@@ -32,8 +33,9 @@ struct plan_review {
 
 /* It takes time in proportion to the pins and scopes.  DFS_ENOMEM, before any request. */
 int plan_review_run(struct plan_review *r);
-/* Sets *out to whether a new plan may remove any of the snapshots that an ended plan has left, at once or when space is low.
- * DFS_ENOMEM. */
-int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s, bool *out);
+/* Appends the names of the snapshots that the root's plans keep, and that may be removed once `plan` replaces the one of its scope:
+ * at once, for its first snapshot, or when space is low.  Commas separate them.  DFS_ENOMEM. */
+int plan_review_find_losses(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s,
+                            struct text_buffer *names);
 
 #endif

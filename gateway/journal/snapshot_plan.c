@@ -45,18 +45,32 @@ static bool parse_item(struct bytes item, uint32_t *seen, struct snapshot_plan *
     return true;
 }
 
-bool plan_parse(const char *text, struct snapshot_plan *out)
+/* After a failure, *item is the one that is wrong. */
+static bool parse(const char *text, struct snapshot_plan *out, struct bytes *item)
 {
-    struct bytes rest = bytes_str(text), item;
+    struct bytes rest = bytes_str(text);
     uint32_t seen = 0;
 
     *out = (struct snapshot_plan){.scope = out->scope};
     if (strcmp(text, "none") == 0)
         return true;
-    while (bytes_split(&rest, ',', &item))
-        if (!parse_item(item, &seen, out))
+    while (bytes_split(&rest, ',', item))
+        if (!parse_item(*item, &seen, out))
             return false;
+    *item = bytes_str(text);
     return plan_need(out) != 0;
+}
+
+bool plan_parse(const char *text, struct snapshot_plan *out)
+{
+    return parse(text, out, &(struct bytes){0});
+}
+
+struct bytes plan_find_mistake(const char *text)
+{
+    struct bytes item;
+
+    return parse(text, &(struct snapshot_plan){0}, &item) ? bytes_str("") : bytes_trim(item);
 }
 
 struct plan_text plan_format(const struct snapshot_plan *plan)

@@ -5,8 +5,11 @@
 
 #include "net/cluster/journal_register.h"
 
-#define PLAN_KEEP_MAX   9999u
-#define PLAN_SYNTAX     "a plan is written like hourly=24,daily=7,weekly=4,monthly=12, optionally with whenFull=drop, or is none"
+#define PLAN_KEEP_MAX 9999u
+/* A format for the length and the bytes of plan_find_mistake(). */
+#define PLAN_SYNTAX                                                                                                                \
+    "'%.*s' is wrong: a plan is written like hourly=24,daily=7,weekly=4,monthly=12, with each word at most once, and optionally "  \
+    "with whenFull=drop, or is none"
 /* The scope of the plan for every subvolume that has none of its own.  No subvolume has so high an id. */
 #define PLAN_EACH_SCOPE ((UINT64_C(1) << 62) - 1)
 
@@ -26,7 +29,9 @@ struct plan_text {
 
 /* Accepts any text, and sets all but the scope.  Returns false if it does not follow PLAN_SYNTAX. */
 bool plan_parse(const char *text, struct snapshot_plan *out);
-/* The reverse.  Two plans have the same text if they differ only in their scope.  NULL is "none". */
+/* The part of an invalid text that is wrong: one item, or all of it if it keeps nothing. */
+struct bytes plan_find_mistake(const char *text);
+/* The reverse of plan_parse().  Two plans have the same text if they differ only in their scope.  NULL is "none". */
 struct plan_text plan_format(const struct snapshot_plan *plan);
 /* How many snapshots it has at most, including a new one just before the oldest goes.  0 for "none" and NULL. */
 uint32_t plan_need(const struct snapshot_plan *plan);

@@ -84,7 +84,7 @@ def a_trim_frees_space(c):
 def a_removal_frees_space(c):
     with FullStore() as f:
         f.fill(MB)
-        f.cluster.wait('the removal', lambda: f.disks.run('rm', 'old')[0] == 0)
+        f.cluster.wait('the removal', lambda: f.disks.run('rm', 'old', '-permanently')[0] == 0)
         f.take_reply()
         f.check(c, f.writer)
 
@@ -102,7 +102,7 @@ def the_trash_gives_way(c):
 def a_removal_works_after_a_checkpoint_has_used_up_the_reserve(c):
     with FullStore() as f:
         f.fill(32 << 10)
-        f.cluster.wait('the removal', lambda: f.disks.run('rm', 'old')[0] == 0)
+        f.cluster.wait('the removal', lambda: f.disks.run('rm', 'old', '-permanently')[0] == 0)
         f.take_reply()
         f.check(c, f.writer)
 
@@ -112,7 +112,7 @@ def a_disk_whose_gateway_cannot_close_it_can_be_removed(c):
     with FullStore() as f:
         f.fill(32 << 10)
         f.writer.close()
-        status, text = f.disks.run('rm', 'vm')
+        status, text = f.disks.run('rm', 'vm', '-permanently')
         c.ok('the removal succeeds', status == 0, text)
         with f.gateway.attach('old') as old:
             old.write(0, NOISE[:MB])

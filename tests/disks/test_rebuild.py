@@ -311,10 +311,10 @@ def a_clone_outlives_the_lost_root_of_its_parent(c):
         parent = disks.info('parent')['Id']
         for root in (x for x in journal_needles(s.volume_nodes, 'root') if x.journal == parent):
             root.server.delete(root.fid)
-        for options, advice in ((['-snapshots'], '-damaged'), (['-damaged'], '-snapshots')):
+        for options, advice in ((['-snapshots'], '-damaged'), (['-damaged'], '-permanently'), (['-damaged', '-permanently'], '-snapshots')):
             status, text = disks.run('rm', *options, 'parent')
             c.ok(f'removing the parent needs {advice}', status == 1 and advice in text, text)
-        disks.must('rm', '-snapshots', '-damaged', 'parent')
+        disks.must('rm', '-snapshots', '-damaged', '-permanently', 'parent')
         c.equal('the parent is removed', names(disks), ['child'])
         journal(s, 'check', '-force')
         c.ok('the check keeps what the clone inherits', journal(s, 'check')[0] == 0 and read(gateway, 'child') == base.state())

@@ -168,7 +168,7 @@ def removal_works_in_a_full_cluster(c):
         server.restart('-minFreeSpace=100')
         s.wait('a full cluster', lambda: server.is_loaded() and s.leader().nodes() and 'fid' not in s.leader().assign('collection=dfs-data'))
         for name in ('a@s', 'a', 'b'):
-            c.equal(f'rm {name} succeeds', disks.run('rm', name)[0], 0)
+            c.equal(f'rm {name} succeeds', disks.run('rm', name, '-permanently')[0], 0)
         nothing_is_left(c, s, disks)
 
 
@@ -200,7 +200,7 @@ def a_disk_that_has_lost_its_data_can_be_removed(c):
         c.ok('a plain rm fails', status == 1 and [d['Name'] for d in disks.ls()['Disks']] == ['a'], text)
 
         def is_removed():
-            disks.run('rm', '-snapshots', '-damaged', '-timeout=3s', 'a')
+            disks.run('rm', '-snapshots', '-damaged', '-permanently', '-timeout=3s', 'a')
             return disks.ls() == NOTHING
         s.wait('the removal', is_removed, 3 * PATIENCE_S)  # the command tries to delete the lost needles for half a minute
 
@@ -215,10 +215,10 @@ def a_disk_that_has_lost_its_root_can_be_removed(c):
         disks.must('release', 'a')
         server, = s.volume_servers()
         server.delete(Registers(s).must('get', name='a')['register']['root'])
-        for options, advice in (([], '-damaged'), (['-damaged'], '-snapshots')):
+        for options, advice in (([], '-damaged'), (['-damaged', '-permanently'], '-snapshots')):
             status, text = disks.run('rm', *options, 'a')
             c.ok(f'rm asks for {advice}', status == 1 and advice in text, text)
-        disks.must('rm', '-damaged', '-snapshots', 'a')
+        disks.must('rm', '-damaged', '-permanently', '-snapshots', 'a')
         journal_command(o.dfs, s.masters, 'check', '-force')
         with gateway.attach('b') as clone:
             c.ok('the clone keeps its data', clone.read(0, SIZE) == content)

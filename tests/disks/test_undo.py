@@ -183,7 +183,9 @@ def a_restart_is_no_shortage(c):
         roomy.restart('-minFreeSpace=100')
         s.wait('a preview that warns', lambda: 'permanently' in disks.must('rm', '-dryRun', 'other'))
         c.ok('a shortage that lasts releases it', eventually(lambda: not disks.ls()['Removed'], 2 * PATIENCE_S))
-        c.ok('rm says that it is permanent', 'permanently, because the cluster is low on space' in disks.must('rm', 'other'))
+        for options in [], ['-force']:
+            fails(c, disks.run('rm', 'other', *options), '-permanently')
+        c.ok('rm says that it is permanent', "removed 'other' permanently" in disks.must('rm', 'other', '-permanently'))
 
 
 def the_guest_of_a_dead_gateway_is_protected(c, words, name):

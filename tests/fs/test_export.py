@@ -270,7 +270,7 @@ def commits_of_a_small_file(c, version, limit):
 
 
 def ganesha_serves_a_snapshot_of_a_subvolume(c):
-    with export('team@monday/web', new_key('team/web')) as m, Ganesha(m) as nfs:
+    with export('team@monday/web', new_key('team/web', '-past')) as m, Ganesha(m) as nfs:
         c.equal('its file', (nfs.names('a/b'), nfs.read('a/b/f')), (['f'], b'inside'))
 
 

@@ -161,6 +161,44 @@ def what_was_private_stays_so(c):
             c.ok('the owner restores the rest', all((top / x).exists() for x in ('opened/f', 'opened/d/f', 'linked', 'relinked')))
 
 
+def the_directories_above_count_as_they_were(c):
+    must('fs', 'create', 'above')
+    for i, options in enumerate(([], ['-o=writeback'])):
+        with mount('above') as m:
+            directory(m / str(i), ALICE, 0o777)
+            m.path.chmod(0o700)
+        with mount(f'above/{i}', *options) as top:  # the closed root is above this mount
+            do(ALICE, top, 'umask 0; for x in opened moved public team; do mkdir -p $x/d; echo x >$x/d/removed; echo x >$x/d/cut; done')
+            do(ALICE, top, f'chmod 700 opened moved; chgrp {TEAM} team; chmod 770 team; rm */d/removed; for x in */d/cut; do : >$x; done', [TEAM])
+            do(ALICE, top, 'chmod 777 opened team; mv moved/d out; chmod 755 public')
+            do(ALICE, top, 'echo old >saved; (umask 077; echo new >next); mv next saved')
+            c.equal('another user restores only what was within reach then, and has no private successor',
+                    set(trash(do(BOB, top, 'dfs undo . -since 1h -overwrite -json', [TEAM]))),
+                    {f'{x}/d/{y}' for x in ('public', 'team') for y in ('removed', 'cut')})
+            do(ALICE, top, 'dfs undo . -since 1h -overwrite')
+            c.equal('the owner restores the rest', do(ALICE, top, 'cat opened/d/* out/* saved'), 'x\n' * 4 + 'old\n')
+
+
+def a_new_key_reaches_only_what_is_younger(c):
+    def reach(key):
+        names = [list(trash(with_key(key, *words, '-json')[1])) for words in
+                 (('undo', 'fs://handed/web', '-since=1h', '-dryRun'), ('ls', '-snapshots', 'fs://handed/web'))]
+        return [*names, [x for x in ('all', 'first', 'second') if with_key(key, 'ls', f'fs://handed@{x}/web')[0] == 0]]
+
+    must('fs', 'create', 'handed')
+    must('fs', 'create', 'handed/web')
+    with mount('handed/web') as m:
+        do(0, m, 'echo x >early; rm early')
+        must('fs', 'snapshot', 'handed@all')
+        must('fs', 'snapshot', 'handed/web@first')
+        limited, lifted = new_key('handed/web'), new_key('handed/web', '-past')
+        do(0, m, 'echo x >late; rm late')
+        must('fs', 'snapshot', 'handed/web@second')
+    c.equal('with -past', reach(lifted), [['early', 'late'], ['all', 'first', 'second'], ['all', 'first', 'second']])
+    c.equal('without it', reach(limited), [['late'], ['second'], ['second']])
+    says(c, 'nor does it mount an earlier one', with_key(limited, 'mount', 'handed@first/web', mount_point()), 1, '-past')
+
+
 def an_xattr_alone_restores_nothing(c):
     """It may come through overlayfs, which sends it in the name of another user."""
     must('fs', 'create', 'upper')
@@ -217,7 +255,7 @@ def a_key_reaches_its_own_files(c):
         c.equal('and restores as that', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
         c.equal('the other restores the rest', list(trash(with_key(key, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['d/secret'])
         c.ok('and nothing of the other tenant', not (m / 'two/open').exists())
-        with mount('tenants/two', '-keyFile=' + new_key('tenants/two', '-squash=root')) as two:
+        with mount('tenants/two', '-keyFile=' + new_key('tenants/two', '-squash=root', '-past')) as two:
             do(ALICE, two, 'rm d/secret')
             c.equal('a squashed root sees nothing private', list(trash(do(0, two, 'dfs undo . -since 1h -dryRun -json'))), ['open'])
 
@@ -254,6 +292,85 @@ def a_user_reads_a_snapshot(c):
             says(c, 'a failure leaves no file', shell(ALICE, d, 'dfs get -snapshot open absent || ! ls -A | grep download'), 0, 'has nothing')
 
 
+def a_snapshot_is_no_more_open_than_the_present(c):
+    changes = {'chmod': 'chmod 600 f', 'directory': 'chmod 700 .', 'moved': 'mv f ../private', 'removed': 'chmod 600 f; rm f',
+               'replaced': 'echo y >g; chmod 600 g; mv g f', 'renamed': 'chmod 700 .; mv ../renamed ../other'}
+    harmless = {'kept': 'true', 'linked': 'ln f ../private/link', 'gone': 'rm f', 'public': 'mv f ../kept/g', 'widened': 'chmod 777 . f'}
+    must('fs', 'create', 'closed', f'-owner={ALICE}:{ALICE}')
+    for i, options in enumerate(([], ['-o=writeback'], ['-keyFile=' + new_key('closed')])):
+        with mount('closed', *options) as m:
+            top, copy = directory(m / str(i), ALICE, 0o755), directory(public / f'closed{i}', BOB, 0o755)
+            do(ALICE, top, f'mkdir -m 700 private; for x in {" ".join(changes | harmless)}; do mkdir $x; echo x >$x/f; sync $x/f; done')
+            must('fs', 'snapshot', f'closed@{i}')
+            do(ALICE, top, '; '.join(f'(cd {name}; {script})' for name, script in (changes | harmless).items()))
+            script = f'for x in {" ".join(changes | harmless)}; do if dfs get -snapshot {i} $x/f -o - >/dev/null 2>&1; then echo $x; fi; done'
+            c.equal('another user copies only what is still open', do(BOB, top, script).split(), list(harmless))
+            c.equal('the owner copies all', do(ALICE, top, script).split(), list(changes | harmless))
+            says(c, 'a tree names what it leaves out', shell(BOB, top, f'dfs get -snapshot {i} . -o {copy}'), 1, "'./chmod/f': Permission denied")
+            c.equal('and has the rest', {x.parent.name for x in copy.glob('*/*')}, set(harmless))
+
+
+def tree_of(top):
+    """The inode numbers are replaced with the first of their names."""
+    entries, first = {}, {}
+    for x in sorted(top.rglob('*')):
+        st, name = x.lstat(), str(x.relative_to(top))
+        content = os.readlink(x) if x.is_symlink() else x.read_bytes() if x.is_file() else None
+        entries[name] = st.st_mode, st.st_uid, st.st_gid, st.st_mtime_ns, first.setdefault(st.st_ino, name), hash(content)
+    return entries
+
+
+def a_tree_is_copied(c):
+    must('fs', 'create', 'trees')
+    must('fs', 'create', 'trees/sub', f'-owner={ALICE}:{ALICE}')
+    with mount('trees') as m:
+        do(ALICE, m / 'sub', 'mkdir -p d/deep/er many; echo x >d/deep/f; ln d/deep/f hard; ln -s /etc absolute; ln -s ../.. d/up; mkfifo pipe')
+        do(ALICE, m / 'sub', 'truncate -s 3m sparse; : >empty; chmod 666 hard; chmod 4750 empty; chmod 555 d/deep; touch -hd 2001-02-03 d d/up')
+        for i, size in enumerate([9000, 700000, 700000, 1 << 20, 1500000] + [rng.randrange(3000) for _ in range(300)]):
+            (m / f'sub/many/{i}').write_bytes(rng.randbytes(size))
+        expected = tree_of(m.path)
+        must('fs', 'snapshot', 'trees@s')
+        do(ALICE, m / 'sub', 'rm hard')
+        must('fs', 'snapshot', 'trees/sub@s')
+        for options in ([], ['-keyFile=' + new_key('trees')]):
+            copy = pathlib.Path(temp_dir())
+            must('get', 'fs://trees@s', f'-dir={copy}', *options)
+            c.equal('root gets all of it, from one snapshot', tree_of(copy / 'trees'), expected)
+        do(ALICE, m / 'sub', f'dfs get -snapshot s d -o {public}/d')
+        c.equal('so does its owner', tree_of(public / 'd'), tree_of(m / 'sub/d'))
+        do(BOB, m / 'sub', f'dfs get -snapshot s many -o {public}/many')
+        c.equal('the copies of another user are that user\'s', {x[1] for x in tree_of(public / 'many').values()}, {BOB})
+
+
+def a_tree_is_merged(c):
+    must('fs', 'create', 'merged', f'-owner={ALICE}:{ALICE}')
+    outside = directory(public / 'outside', ALICE, 0o755)
+    with mount('merged') as m:
+        do(ALICE, m, 'mkdir -p p/d; cd p; for x in same changed lost link d/f; do echo old >$x; done')
+        must('fs', 'snapshot', 'merged@s')
+        do(ALICE, m / 'p', f'echo new >added; cp -p changed t; echo new >changed; touch -r t changed; rm -r t lost link d; chmod 700 .; '
+                           f'ln -s {outside} d; ln -s {outside}/f link')
+        for _ in range(2):
+            do(ALICE, m, 'dfs get -snapshot s p')
+            c.equal('only what differs is kept', sorted(os.listdir(m / 'p')),
+                    ['added', 'changed', 'changed.~1~', 'd', 'd.~1~', 'link', 'link.~1~', 'lost', 'same'])
+        c.equal('the files are back', do(ALICE, m / 'p', 'cat changed lost link d/f changed.~1~'), 'old\n' * 4 + 'new\n')
+        do(ALICE, m, f'rm -r p/d p/*~; ln -s {outside} p/d; echo new >p/same; dfs get -snapshot s p -overwrite')
+        c.equal('-overwrite keeps nothing', (list(m.path.glob('p/*~')), (m / 'p/same').read_text()), ([], 'old\n'))
+        c.equal('no link is followed, and no directory is opened again', (os.listdir(outside), (m / 'p').stat().st_mode & 0o777), ([], 0o700))
+
+
+def only_different_versions_are_listed(c):
+    must('fs', 'create', 'versions', f'-owner={ALICE}:{ALICE}')
+    with mount('versions') as m:
+        for i, script in enumerate(('true', 'echo one >f', 'chmod 640 f', 'cp -p f t; echo two >f; touch -r t f', 'echo three >f', 'true', 'rm f')):
+            do(ALICE, m, script)
+            must('fs', 'snapshot', f'versions@{i}')
+        c.equal('with their sizes', {k: x['size'] for k, x in trash(do(ALICE, m, 'dfs ls -snapshots f -json')).items()}, {'1': 4, '3': 4, '4': 6})
+        c.equal('the columns', do(ALICE, m, 'dfs ls -snapshots f').split()[:4], ['TAKEN', 'NAME', 'SIZE', 'WRITTEN'])
+        c.equal('a directory has all', len(trash(do(ALICE, m, 'dfs ls -snapshots . -json'))), 7)
+
+
 def an_undo_outlasts_its_gateway(c):
     """The command has more to print than its pipe holds, so it is in the middle when the server is killed.  It begins while
     the mount may still buffer removals."""
@@ -280,7 +397,8 @@ def a_read_marks_the_snapshot_of_a_plan(c):
         (m / 'f').write_text('old')
         must('fs', 'set', 'planned', '-snapshotPlan=monthly=2')
         name = server.wait('a snapshot', lambda: fs_snapshots(server, 'planned'))[''][0].name
-        c.ok('it has no mark at first', not is_marked())
+        do(ALICE, m, 'dfs ls -snapshots f')
+        c.ok('a list of versions leaves no mark', not is_marked())
         c.equal('its file', do(ALICE, m, f'dfs get -snapshot {name} f -o -'), 'old')
         server.wait('the mark', is_marked)
 
@@ -298,7 +416,9 @@ class Server(FsServer):
 
 with Server(o.dfs, [SECURITY]).up() as server:
     run_cases(checks, [the_trash_names_user_and_host, a_user_restores_through_a_mount, permissions_limit_an_undo,
-                       what_was_private_stays_so, an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
+                       what_was_private_stays_so, the_directories_above_count_as_they_were, a_new_key_reaches_only_what_is_younger,
+                       a_snapshot_is_no_more_open_than_the_present, a_tree_is_copied, a_tree_is_merged, only_different_versions_are_listed,
+                       an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
                        a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, a_read_marks_the_snapshot_of_a_plan,
                        an_undo_outlasts_its_gateway])
     checks.equal('the file systems are intact', server.fs('check')[0], 0)

@@ -143,7 +143,9 @@ def a_snapshot_keeps_only_its_own_data(c):
         purge(s)
         s.wait('the deletion of the subvolume', lambda: not later & needles(s))
         full = 'team@' + names(gateway)[0]
-        c.ok('it outlives its subvolume', has_files(gateway, full, files) and f'{full}, of a removed' in gateway.must('info', 'team'))
+        c.ok('it outlives its subvolume', has_files(gateway, full, files))
+        c.ok('and keeps its name', f"{full}, of a removed subvolume named 'web'" in gateway.must('info', 'team'))
+        c.equal('also in JSON', [(x['Subvolume'], x['SubvolumeRemoved']) for x in listed(gateway)], [('web', True)])
         status, text = gateway.fs('clone', full.split('+')[0] + '/web', 'team/web')
         c.ok('its former name is explained', status == 1 and 'a removed subvolume' in text, text)
         c.ok('and keeps the file system', full in gateway.fs('rm', 'team', '-force')[1])

@@ -119,7 +119,7 @@ def a_running_mirror_notices_the_loss(c):
         c.equal('one complete point is left', m.must('-list').count(' complete'), 1)
         disks = Disks(o.dfs, s.masters)
         disks.must('restore', str(m.path), 'vm', 'again')
-        disks.must('rm', '-damaged', 'vm')
+        disks.must('rm', '-damaged', '-permanently', 'vm')
         s.wait('the end of the finding', lambda: 'It keeps' not in status_of(s))
         with Gateway(o.dfs, s.masters).start() as gateway, gateway.attach('again') as disk:
             c.ok('the advice brings the disk back', disk.read(0, len(DATA)) == DATA)

@@ -41,7 +41,7 @@ def a_full_store_costs_snapshots_only_if_the_plan_says_so(c, is_idle):
         c.ok('the guest stalls, and the snapshot stays', not disk.guest.has_input() and snapshots(s.disks, 'vm') == first)
         if is_idle:
             disk.gateway.kill()
-        s.disks.must('set', 'vm', '-snapshotPlan=daily=7,whenFull=drop')
+        s.disks.must('set', 'vm', '-snapshotPlan=daily=7,whenFull=drop', '-force')
         if is_idle:
             disk.gateway.start()
         s.wait('the snapshot to go', lambda: first[0] not in snapshots(s.disks, 'vm'), 300)

@@ -33,11 +33,11 @@ def the_commands_of_the_guide_work(c):
             c.ok(line, status == 0 and 'is now' in said, said)
         store.wait('the first snapshots', lambda: sorted(fs_snapshots(s, 'team')) == ['', 'db', 'web'] and snapshots(disks, 'vm1'))
         c.equal('the plans of subvolumes', [fs_plans(s, f'team/{x}').popitem()[1] for x in ('web', 'db')], ['daily=30', 'daily=7'])
-        for status, text, words in ((2, 'is written like', ['set', 'team', '-snapshotPlan=dayly=7']),
+        for status, text, words in ((2, "'dayly=7' is wrong", ['set', 'team', '-snapshotPlan=hourly=2,dayly=7']),
                                     (2, 'only -snapshotPlan', ['set', 'team/*', '-snapshotPlan=daily=7', '-quota=1g']),
                                     (1, 'may bring it to 230', ['set', 'team/db', '-snapshotPlan=hourly=230']),
                                     (1, 'may bring it to 3600', ['set', 'team', '-snapshotPlan=hourly=3590']),
-                                    (1, 'set daily=7 first', ['set', 'team/web', '-snapshotPlan=none']),
+                                    (1, 'when space is low', ['set', 'team/*', '-snapshotPlan=daily=7,whenFull=drop']),
                                     (1, 'has a snapshot plan', ['rm', 'team'])):
             result = s.fs(*words)
             c.ok(f'{words} is rejected', result[0] == status and text in result[1], result)
@@ -89,7 +89,39 @@ def a_provisioned_plan_spares_what_an_ended_one_has_left(c):
         s.restart()
         s.wait_serving()
         c.equal('only the harmless line is applied', s.wait('a plan', lambda: fs_plans(s, 'team')), {'*': 'daily=1'})
-        c.ok('the command warns', 'removed permanently' in s.must('set', 'team', '-snapshotPlan=hourly=1'))
+        c.equal('the command needs a confirmation too', s.fs('set', 'team', '-snapshotPlan=hourly=1')[0], 1)
+
+
+def a_plan_that_removes_snapshots_needs_force(c):
+    def listed():
+        return {**fs_snapshots(s.fs, 'team'), 'vm': snapshots(s.disks, 'vm')}
+
+    with PlanStore(o.dfs) as s, Gateway(o.dfs, s.masters) as gateway:
+        clock = WallClock(s[0], gateway)
+        s.up().disks.create('vm')
+        gateway.start()
+        for name in 'team', 'team/web', 'team/db':
+            s.fs.create(name)
+        next_hour(clock)
+        subjects = {'': ('fs', 'team'), 'web': ('fs', 'team/web'), 'db': ('fs', 'team/*'), 'vm': ('nbd', 'vm')}
+
+        def change(key, plan, *options):
+            return run([o.dfs, subjects[key][0], 'set', subjects[key][1], '-snapshotPlan=' + plan, *options, '-master=' + s.masters])
+
+        c.equal('first plans', [change(key, 'hourly=5')[0] for key in subjects], [0] * 4)
+        s.wait('snapshots', lambda: [len(x) for x in listed().values()] == [1] * 4)
+        next_hour(clock)
+        s.wait('further ones', lambda: [len(x) for x in listed().values()] == [2] * 4)
+        before = listed()
+        for key, (old, new) in before.items():
+            c.equal(f'a shorter plan for {subjects[key]} that removes nothing', change(key, 'hourly=2')[0], 0)
+            status, said = change(key, 'hourly=1')
+            c.ok('one that does is rejected, with its losses', status == 1 and old.name in said and new.name not in said and '-force' in said, said)
+        c.equal('so is the rest of the command', (change('', 'hourly=1', '-quota=1g')[0], '1.0 GiB' in s.fs.must('info', 'team')), (1, False))
+        c.equal('nothing is removed', listed(), before)
+        c.equal('-force confirms it', [change(key, 'hourly=1', '-force')[0] for key in ('', 'db', 'vm')], [0] * 3)
+        c.equal('a subvolume does not pass to a shorter plan without it', [change('web', 'none', *x)[0] for x in ([], ['-force'])], [1, 0])
+        s.wait('the removals', lambda: listed() == {key: x[1:] for key, x in before.items()})
 
 
 def snapshots_rotate_through_failovers(c):
@@ -212,6 +244,7 @@ def the_status_names_a_file_system_without_a_gateway(c):
 
 checks = Checks()
 run_cases(checks, [the_commands_of_the_guide_work, a_provisioned_plan_is_shortened_only_when_confirmed,
-                   a_provisioned_plan_spares_what_an_ended_one_has_left, snapshots_rotate_through_failovers,
+                   a_provisioned_plan_spares_what_an_ended_one_has_left, a_plan_that_removes_snapshots_needs_force,
+                   snapshots_rotate_through_failovers,
                    an_outage_is_reported_and_made_up_for, a_plan_goes_on_after_a_rebuild, the_status_names_a_file_system_without_a_gateway])
 checks.done()

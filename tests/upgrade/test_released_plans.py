@@ -54,7 +54,7 @@ def the_backup_is_restored(c):
                 return {name for name, series in fs_snapshots(fs, 'team').items() if series[0].name == FIRST[name]}
 
             for name in 'team/web', 'team':
-                fs.must('set', name, '-snapshotPlan=hourly=1')
+                fs.must('set', name, '-snapshotPlan=hourly=1', '-force')
             g.wait('the shorter plans to take effect', lambda: '' not in stale())
             c.equal('only the snapshot that a mount with a key has used stays', stale(), {'web'})
             for is_removed in False, True:

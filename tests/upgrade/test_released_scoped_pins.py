@@ -37,7 +37,7 @@ def compare_files(c, files, prefix, label):
 
 
 def compare(c, g, fs):
-    c.equal('the pins', listed_pins(fs), identities(FACTS['Pins']))
+    c.equal('the pins', listed_pins(fs), identities({**x, 'Subvolume': x['Subvolume'] or 'db'} for x in FACTS['Pins']))
     for label in 'monday', 'removed', 'claim':
         with g.driven_mount(SOURCES[label]) as files:
             compare_files(c, files, '', label)

@@ -5,7 +5,8 @@
 
 #include "needle/err.h"
 
-int fs_snapshot_list(const struct journal_pins *pins, uint64_t subvolume, struct arena *a, Fs__Result *out)
+int fs_snapshot_list(const struct journal_pins *pins, uint64_t subvolume, uint64_t first_checkpoint, struct arena *a,
+                     Fs__Result *out)
 {
     out->snapshots = arena_array(a, pins->count + 1, sizeof(Fs__Snapshot *));
     if (out->snapshots == NULL)
@@ -14,7 +15,7 @@ int fs_snapshot_list(const struct journal_pins *pins, uint64_t subvolume, struct
         const struct journal_pin *pin = &pins->v[i];
         uint64_t scope = pin_scope(pin->name);
 
-        if (strpbrk(pin->name, ":=") != NULL || (scope != 0 && scope != subvolume))
+        if (strpbrk(pin->name, ":=") != NULL || (scope != 0 && scope != subvolume) || pin->checkpoint < first_checkpoint)
             continue;
         Fs__Snapshot *s = arena_message(a, &fs__snapshot__descriptor);
         size_t length = scope != 0 ? (size_t)(strrchr(pin->name, PIN_SCOPE_MARK) - pin->name) : strlen(pin->name);

@@ -41,8 +41,10 @@ struct user_call {
     struct bytes map_request, map_response;
     int map_rc;
 
-    Fs__Result *result; /* that waits for the bytes of a file */
-    struct file_layout *layout;
+    Fs__Result *result; /* of the snapshot, which waits for the present permissions and for the bytes of files */
+    struct file_layout **layouts;
+    size_t layout_count;
+    uint8_t *buffer;
     struct assembly assembly;
 };
 
@@ -57,8 +59,9 @@ static void release(struct operation *op)
 
     op->mount->user_reads -= u->is_counted;
     assembly_reset(&u->assembly);
-    free(u->assembly.buffer);
-    free(u->layout);
+    free(u->buffer);
+    for (size_t i = 0; i < u->layout_count; i++)
+        free(u->layouts[i]);
     root_read_cancel(&u->root);
     root_read_release(&u->root);
     map_free(u->map);
@@ -73,6 +76,9 @@ static void respond(struct user_call *u, Fs__Result *result)
     result->usage = NULL;
     result->subvolume_usage = NULL;
     result->layout = NULL;
+    result->n_way = 0;
+    for (size_t i = 0; i < result->n_entries; i++)
+        result->entries[i]->layout = NULL;
     u->op.request->data = arena_pack(&u->arena, &result->base);
     operation_end(&u->op, u->arena.failed ? ENOMEM : 0);
 }
@@ -174,34 +180,84 @@ static void on_assembled(struct assembly *a)
     operation_pause(&CONTAINER_OF(a, struct user_call, assembly)->op, 0, end_reading);
 }
 
-static void on_browsed(struct user_call *u, Fs__Result *result)
+/* Appends a file from `offset` on to the value, as far as the layout and the buffer reach.  DFS_EPROTO, DFS_ENOMEM. */
+static int append_content(struct user_call *u, const Fs__Layout *layout, uint64_t offset, uint64_t size)
 {
+    ProtobufCBinaryData *value = &u->result->value;
+    int rc = file_layout_decode(layout, offset, &u->layouts[u->layout_count]);
+
+    if (rc != 0)
+        return rc;
+    const struct file_layout *l = u->layouts[u->layout_count++];
+    uint64_t end = min_u64(min_u64(l->end, size), offset + MOUNT_IO_BYTES_MAX - value->len);
+
+    u->assembly.buffer = (char *)value->data + value->len;
+    u->assembly.offset = offset;
+    assembly_add(u->op.mount, &u->assembly, l, offset, end, NULL);
+    value->len += end - offset;
+    return 0;
+}
+
+static void read_contents(struct user_call *u)
+{
+    Fs__Result *result = u->result;
     uint64_t offset = u->request->browse->offset;
 
+    u->buffer = malloc(MOUNT_IO_BYTES_MAX);
+    u->layouts = arena_array(&u->arena, result->n_entries + 1, sizeof(struct file_layout *));
+    u->assembly.done = on_assembled;
+    result->value = (ProtobufCBinaryData){.data = u->buffer};
+    int rc = u->buffer != NULL && u->layouts != NULL ? 0 : DFS_ENOMEM;
+
+    if (rc == 0 && result->layout != NULL && result->n_inodes != 0 && offset < result->inodes[0]->size)
+        rc = append_content(u, result->layout, offset, result->inodes[0]->size);
+    for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
+        Fs__DirectoryEntry *e = result->entries[i];
+
+        e->has_content = e->layout != NULL && e->inode != NULL &&
+                         e->inode->size <= min_u64(e->layout->end, MOUNT_IO_BYTES_MAX - result->value.len);
+        if (e->has_content)
+            rc = append_content(u, e->layout, 0, e->inode->size);
+    }
+    if (rc != 0)
+        operation_end(&u->op, errno_of(rc));
+    else if (LIST_EMPTY(&u->assembly.pieces))
+        end_reading(&u->op);
+}
+
+static void on_present_checked(struct user_call *u, Fs__Result *present)
+{
+    for (size_t i = 0; i < present->n_closed_files; i++)
+        if (present->closed_files[i] < u->result->n_entries)
+            u->result->entries[present->closed_files[i]]->layout = NULL;
+    read_contents(u);
+}
+
+/* Only the snapshot knows which inodes had the names, so the holder is asked about those afterwards. */
+static void on_browsed(struct user_call *u, Fs__Result *result)
+{
+    Fs__Browse *browse = u->request->browse;
+
+    u->result = result;
     result->snapshots = &u->snapshot;
     result->n_snapshots = 1;
-    if (result->layout == NULL || result->n_inodes == 0 || offset >= result->inodes[0]->size) {
-        respond(u, result);
+    if (result->n_way == 0) {
+        read_contents(u);
         return;
     }
-    int rc = file_layout_decode(result->layout, offset, &u->layout);
+    browse->way = result->way;
+    browse->n_way = result->n_way;
+    browse->files = arena_array(&u->arena, result->n_entries + 1, sizeof(Fs__DirectoryEntry *));
+    for (size_t i = 0; browse->wants_layout && i < result->n_entries; i++) {
+        Fs__DirectoryEntry *file = arena_message(&u->arena, &fs__directory_entry__descriptor);
 
-    if (rc != 0) {
-        operation_end(&u->op, errno_of(rc));
-        return;
+        if (u->arena.failed)
+            break;
+        file->name = result->entries[i]->name;
+        file->id = result->entries[i]->id;
+        browse->files[browse->n_files++] = file;
     }
-    uint64_t end = min_u64(min_u64(u->layout->end, result->inodes[0]->size), offset + MOUNT_IO_BYTES_MAX);
-
-    u->assembly = (struct assembly){.buffer = malloc(end - offset), .offset = offset, .done = on_assembled};
-    if (u->assembly.buffer == NULL) {
-        operation_end(&u->op, ENOMEM);
-        return;
-    }
-    u->result = result;
-    result->value = binary_of(bytes_of(u->assembly.buffer, end - offset));
-    assembly_add(u->op.mount, &u->assembly, u->layout, offset, end, NULL);
-    if (LIST_EMPTY(&u->assembly.pieces))
-        end_reading(&u->op);
+    call_holder(u, FS_CALL(BROWSE, browse, browse), on_present_checked);
 }
 
 static int run_on_map(struct map_call *call, struct map_txn *t)
@@ -253,7 +309,7 @@ static void on_manifest_read(struct root_read *root, int rc)
 
     if (rc == 0 && journal_pins_find(&root->root.pins, root->pin)->tag != u->snapshot->tag)
         rc = DFS_ENOTFOUND;
-    if (rc == 0)
+    if (rc == 0 && u->request->browse->wants_layout)
         mark_use(u->op.mount, root);
     if (rc == 0)
         rc = map_cache_new(SNAPSHOT_CACHE_BYTES, &u->cache);
@@ -304,7 +360,8 @@ static void browse_snapshot(struct user_call *u)
     if (o->has_key) {
         send_task(u,
                   FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__SNAPSHOT_CALL, .snapshot = s->name, .snapshot_tag = s->tag,
-                             .mounted_subvolume = o->mounted_subvolume, .obeys_limit = o->obeys_limit),
+                             .mounted_subvolume = o->mounted_subvolume, .obeys_limit = o->obeys_limit,
+                             .only_looks = !u->request->browse->wants_layout),
                   call, on_browsed);
         return;
     }
@@ -323,9 +380,13 @@ static void on_snapshots(struct user_call *u, Fs__Result *result)
         respond(u, result);
         return;
     }
-    for (size_t i = 0; i < result->n_snapshots; i++)
-        if (strcmp(result->snapshots[i]->name, u->request->snapshot) == 0 && (u->snapshot == NULL || u->snapshot->subvolume == 0))
-            u->snapshot = result->snapshots[i];
+    for (size_t i = 0; i < result->n_snapshots; i++) {
+        Fs__Snapshot *s = result->snapshots[i];
+        bool has_tag = u->request->snapshot_tag == 0 || u->request->snapshot_tag == s->tag;
+
+        if (has_tag && strcmp(s->name, u->request->snapshot) == 0 && (u->snapshot == NULL || u->snapshot->subvolume == 0))
+            u->snapshot = s;
+    }
     if (u->snapshot != NULL)
         browse_snapshot(u);
     else
@@ -338,7 +399,7 @@ static void on_pins_read(struct root_read *root, int rc)
     Fs__Result result = FS__RESULT__INIT;
 
     if (rc == 0)
-        rc = fs_snapshot_list(&root->root.pins, u->subvolume, &u->arena, &result);
+        rc = fs_snapshot_list(&root->root.pins, u->subvolume, 0, &u->arena, &result);
     if (rc == 0)
         on_snapshots(u, &result);
     else
@@ -424,6 +485,7 @@ void mount_serve_user(struct mount *m, struct mount_request *r, uint64_t root, u
         call_holder(u, FS_CALL(USER_UNDO, user_undo, u->request->undo), respond);
     } else {
         u->request->browse->viewpoint = &u->viewpoint;
+        u->request->browse->n_way = u->request->browse->n_files = 0;
         start_browsing(&u->op);
     }
 }

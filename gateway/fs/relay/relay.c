@@ -63,7 +63,8 @@ struct relay_writer {
 struct snapshot {
     uint32_t partition;
     char name[JOURNAL_NAME_MAX]; /* of its pin */
-    uint64_t tag;
+    uint64_t tag, checkpoint;
+    bool is_used;               /* by more than a look, so that its plan must keep it */
     struct token_bucket bucket; /* for the limit of a read-only claim */
     struct map *map;
     uint32_t calls;
@@ -616,13 +617,13 @@ static void start_route(struct task *t)
 /* ---- snapshots ---- */
 
 /* Whether the task names the pin, with or without its scope, and may read it.  The tag tells it from a later one of that name. */
-static bool is_wanted(const struct task *t, const char *pin, uint64_t tag)
+static bool is_wanted(const struct task *t, const char *pin, uint64_t tag, uint64_t checkpoint)
 {
     size_t length = strlen(t->message->snapshot);
 
     if (tag != t->message->snapshot_tag || strncmp(pin, t->message->snapshot, length) != 0)
         return false;
-    if (pin[length] != '\0' && pin[length] != PIN_SCOPE_MARK)
+    if ((pin[length] != '\0' && pin[length] != PIN_SCOPE_MARK) || checkpoint < t->key->first_checkpoint)
         return false;
     return t->key->subvolume == 0 || pin_scope(pin) == 0 || pin_scope(pin) == t->key->subvolume;
 }
@@ -632,7 +633,7 @@ static struct snapshot *find_snapshot(const struct task *t)
     struct snapshot *s;
 
     LIST_FOREACH (s, &t->relay->snapshots, link)
-        if (s->partition == t->peer->index && is_wanted(t, s->name, s->tag))
+        if (s->partition == t->peer->index && is_wanted(t, s->name, s->tag, s->checkpoint))
             break;
     return s;
 }
@@ -650,6 +651,7 @@ static int open_snapshot(struct task *t)
     if (s == NULL)
         return DFS_ENOMEM;
     *s = (struct snapshot){.partition = t->peer->index, .tag = t->message->snapshot_tag, .used_ms = note_use(r)};
+    s->checkpoint = journal_pins_find(&t->root.root.pins, t->pin)->checkpoint;
     snprintf(s->name, sizeof s->name, "%s", t->pin);
     rc = map_open_checkpoint(r->client, t->root.manifest, r->cache, &s->map);
     if (rc != 0) {
@@ -659,7 +661,6 @@ static int open_snapshot(struct task *t)
     token_bucket_set(&s->bucket, claim_limit_of(s->name), clock_mono_ms());
     LIST_INSERT_HEAD(&r->snapshots, s, link);
     t->snapshot = s;
-    fs_store_note_snapshot_use(r->store, s->partition, s->name);
     return 0;
 }
 
@@ -804,6 +805,10 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
 
 static int start_call(struct task *t)
 {
+    if (!t->snapshot->is_used && !t->message->only_looks) {
+        t->snapshot->is_used = true;
+        fs_store_note_snapshot_use(t->relay->store, t->snapshot->partition, t->snapshot->name);
+    }
     t->call = (struct map_call){.run = run_call, .done = on_call_done};
     int rc = map_start(t->snapshot->map, &t->call);
 
@@ -819,7 +824,7 @@ static const struct journal_pin *find_pin(const struct task *t)
     const struct journal_pins *pins = &t->root.root.pins;
 
     for (uint32_t i = 0; i < pins->count; i++)
-        if (is_wanted(t, pins->v[i].name, pins->v[i].tag))
+        if (is_wanted(t, pins->v[i].name, pins->v[i].tag, pins->v[i].checkpoint))
             return &pins->v[i];
     return NULL;
 }
@@ -873,7 +878,7 @@ static void end_with_snapshots(struct task *t)
     Fs__Result result = FS__RESULT__INIT;
     uint64_t subvolume = t->key->subvolume != 0 ? t->key->subvolume : t->message->subvolume;
 
-    if (fs_snapshot_list(&t->root.root.pins, subvolume, &t->arena, &result) == 0)
+    if (fs_snapshot_list(&t->root.root.pins, subvolume, t->key->first_checkpoint, &t->arena, &result) == 0)
         end_with_message(t, &result.base);
     else
         end_task(t, DFS_ENOMEM, BYTES_NONE);
@@ -1126,7 +1131,8 @@ static void on_tick(void *arg)
     }
     for (struct snapshot *s = LIST_FIRST(&r->snapshots), *next; s != NULL; s = next) {
         next = LIST_NEXT(s, link);
-        fs_store_note_snapshot_use(r->store, s->partition, s->name);
+        if (s->is_used)
+            fs_store_note_snapshot_use(r->store, s->partition, s->name);
         if (s->calls == 0 && now_ms - s->used_ms >= SNAPSHOT_IDLE_MS)
             free_snapshot(s);
         else

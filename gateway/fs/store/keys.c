@@ -326,6 +326,10 @@ int fs_serve_add_key(struct fs_txn *t)
     *key = *FS_MESSAGE(Key, key, .id = rand_u64() | 1, .file_system = t->call->file_system, .is_read_only = add->is_read_only,
                        .created_ms = t->rows.now_ms, .proof_secret = {.len = sizeof secret, .data = secret},
                        .subvolume = add->subvolume, .label = add->label, .squash = add->squash, .uid = add->uid, .gid = add->gid);
+    if (add->subvolume != 0 && !add->reaches_past) {
+        key->first_entry = map_unique(t->rows.map);
+        key->first_checkpoint = map_born(t->rows.map);
+    }
     t->counters->keys++;
     rc = t->counters->keys > FS_SYSTEM_KEYS_MAX ? EMFILE : 0;
     if (rc == 0 && key->subvolume != 0)

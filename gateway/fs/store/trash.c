@@ -24,6 +24,10 @@
 #define SMALL_FILE_BYTES      (1u << 20)
 #define ENTRY_OVERHEAD_BYTES  256u /* of the rows that a deletion writes, beside the name */
 #define REMOVER_HOST_BYTES    65u  /* as on Linux */
+/* Beyond these, an entry records no guards, and so only its owner and its remover restore it. */
+#define GUARDS_MAX            16u
+#define GUARD_DEPTH_MAX       64u
+#define SEARCH_BITS           (S_IXUSR | S_IXGRP | S_IXOTH)
 /* A pass that has looked beyond so many entries of other collections delays the next such search by a millisecond. */
 #define PASSED_ENTRIES_PER_MS 50u
 
@@ -164,7 +168,56 @@ static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, u
     return 0;
 }
 
-/* Adds who has caused the entry, and the permissions that have guarded it: those of a content's file, or of a name's directory. */
+static Fs__Inode permissions_of(const Fs__Inode *inode)
+{
+    return *FS_MESSAGE(Inode, inode, .mode = inode->mode, .uid = inode->uid, .gid = inode->gid,
+                       .has_access_acl = inode->has_access_acl, .acl_version = inode->acl_version);
+}
+
+static bool is_further_guard(const Fs__Guards *guards, const Fs__Inode *inode)
+{
+    const Fs__Inode *last = guards->n_directories != 0 ? guards->directories[guards->n_directories - 1] : NULL;
+
+    if (inode->has_access_acl)
+        return true;
+    if ((inode->mode & SEARCH_BITS) == SEARCH_BITS)
+        return false;
+    return last == NULL || last->has_access_acl || last->mode != inode->mode || last->uid != inode->uid || last->gid != inode->gid;
+}
+
+/* Leaves the entry without guards if they cannot be known.  A damaged or purged directory above must not prevent a removal. */
+static int add_guards(struct fs_txn *t, Fs__Garbage *entry)
+{
+    Fs__Guards *guards = FS_NEW(t, guards);
+    uint64_t id = entry->directory;
+    int rc = guards != NULL ? 0 : DFS_ENOMEM;
+
+    for (uint32_t depth = 0; rc == 0 && depth < GUARD_DEPTH_MAX && guards->n_directories < GUARDS_MAX; depth++) {
+        struct fs_node *n;
+
+        rc = fs_node_follow(t, id, &n);
+        if (rc != 0)
+            return rc == DFS_ECORRUPT ? 0 : rc;
+        if (is_further_guard(guards, n->inode)) {
+            Fs__Inode *guard = FS_NEW(t, inode);
+
+            if (guard == NULL)
+                return DFS_ENOMEM;
+            *guard = permissions_of(n->inode);
+            guard->id = id;
+            rc = txn_append(&t->rows, &guards->directories, &guards->n_directories, guard);
+        }
+        if (id == FS_ROOT_ID) {
+            entry->guards = guards;
+            break;
+        }
+        id = n->row->directory;
+    }
+    return rc;
+}
+
+/* Adds who has caused the entry, and the permissions that have guarded it: those of a content's file, or of a name's directory, and
+ * those of the directories above. */
 static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entry, uint64_t *number)
 {
     char host[REMOVER_HOST_BYTES];
@@ -174,13 +227,14 @@ static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entr
     int rc = fs_node_follow(t, is_name ? entry->directory : entry->inode, &guard);
 
     if (rc == 0)
+        rc = add_guards(t, &signed_entry);
+    if (rc == 0)
         rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
     if (rc != 0)
         return rc;
-    const Fs__Inode *inode = guard->inode;
+    Fs__Inode permissions = permissions_of(guard->inode);
 
-    signed_entry.permissions = FS_MESSAGE(Inode, inode, .mode = inode->mode, .uid = inode->uid, .gid = inode->gid,
-                                          .has_access_acl = inode->has_access_acl, .acl_version = inode->acl_version);
+    signed_entry.permissions = &permissions;
     label_text(bytes_str(t->client_row != NULL ? t->client_row->host : ""), host, sizeof host);
     signed_entry.remover =
         FS_MESSAGE(Remover, remover, .user = t->call->user, .host = host, .key = t->key != NULL ? t->key->id : 0,

@@ -211,7 +211,7 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
 /* Under release 0.7.0, which records no remover, an operator could clear a directory for the next key without a purge. */
 static bool predates_key(const Fs__Key *key, const struct fs_garbage *g)
 {
-    return key != NULL && g->row->remover == NULL && g->time_ms < key->created_ms;
+    return key != NULL && (g->number < key->first_entry || (g->row->remover == NULL && g->time_ms < key->created_ms));
 }
 
 static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
@@ -704,25 +704,13 @@ static int restore_key(struct walk *w, const struct fs_garbage *g, struct bytes 
     return fs_trash_take(w->txn, g);
 }
 
-/* For a file that the user neither owns nor has removed.  It must have been within reach then, through the directories that are in
- * the trash too.  If it has kept another name, it may have been written in a place that is closed to the user.  EACCES. */
+/* For a file that the user neither owns nor has removed.  It must have been within reach then.  If it has kept another name, it may
+ * have been written in a place that is closed to the user.  EACCES. */
 static int check_foreign_file(const struct walk *w, const struct fs_garbage *g, const struct fs_node *n)
 {
     if (n->inode->links != 0 || n->row->trash_number != g->number)
         return EACCES;
-    int rc = fs_viewer_check_earlier_access(w->txn, w->viewer, g->row);
-
-    for (size_t i = 0; i < w->ancestry.count && rc == 0; i++) {
-        const struct fs_node *directory = w->ancestry.nodes[i];
-        struct fs_garbage above;
-
-        if (directory->inode->links != 0)
-            continue;
-        rc = load_entry(w->txn, directory->row->trash_ms, directory->row->trash_number, &above);
-        if (rc == 0)
-            rc = fs_viewer_check_earlier_access(w->txn, w->viewer, above.row);
-    }
-    return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+    return fs_viewer_check_earlier_access(w->txn, w->viewer, g->row);
 }
 
 /* Restores an entry that has passed all checks.  Unless the undo overwrites, what has the name is provisional.  FS_UNFINISHED. */
@@ -766,6 +754,8 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
     if (g->row->was_replaced && !overwrites)
         return report(w, g, path, n->row, false, EALREADY);
     rc = find_destination(w, g, path, n, &to);
+    if (rc == 0 && to.present != NULL && !fs_viewer_has_claim(w->viewer, g->row, n)) /* its successor may be private */
+        rc = fs_viewer_check_access(t, w->viewer, to.present, R_OK);
     if (rc == 0 && to.present != NULL) {
         if (overwrites && has_older_state(w, to.name.restored_ms, to.name.restored_number, g))
             return 0;

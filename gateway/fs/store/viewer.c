@@ -37,6 +37,7 @@ int fs_viewer_init(struct fs_txn *t, const Fs__Viewpoint *viewpoint, struct fs_v
     if (viewpoint == NULL || t->call->client != 0)
         return EINVAL;
     *out = viewer_of(t->key, viewpoint->user);
+    out->mount_root = viewpoint->mount_root;
     int rc = fs_node_load(t, viewpoint->directory, &out->directory);
 
     if (rc != 0)
@@ -65,6 +66,18 @@ int fs_viewer_check_access(struct fs_txn *t, const struct fs_viewer *v, const st
     if (rc != 0)
         return rc;
     return fs_acl_permits(&permissions, &v->user, needed) ? 0 : EACCES;
+}
+
+int fs_viewer_check_ancestors(struct fs_txn *t, const struct fs_viewer *v, struct fs_node *n)
+{
+    int rc = 0;
+
+    for (uint32_t depth = 0; rc == 0 && n->id != v->mount_root && n->id != FS_ROOT_ID && n->id != fs_confinement(t); depth++) {
+        rc = depth < FS_DEPTH_MAX ? fs_node_load(t, n->row->directory, &n) : ELOOP;
+        if (rc == 0)
+            rc = fs_viewer_check_access(t, v, n, X_OK);
+    }
+    return rc == ESTALE ? 0 : rc;
 }
 
 int fs_viewer_check_naming(struct fs_txn *t, const struct fs_viewer *v, const struct fs_node *directory, const struct fs_node *n)
@@ -115,24 +128,56 @@ static bool has_same_permissions(const Fs__Inode *a, const Fs__Inode *b)
     return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid && a->acl_version == b->acl_version;
 }
 
-/* An entry does not keep the ACL, so one that has changed since then grants nothing. */
-int fs_viewer_check_earlier_access(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry)
+/* Whether the user could search a directory under its earlier permissions, and had `needed` if they have changed.  An entry does
+ * not keep the ACL, so one that has changed since then grants nothing. */
+static int check_earlier(struct fs_txn *t, const struct fs_viewer *v, uint64_t id, const Fs__Inode *earlier, uint32_t needed)
 {
-    const Fs__Inode *earlier = entry->permissions;
-    struct fs_node *directory;
-
-    if (earlier == NULL)
-        return EACCES;
     struct fs_permissions permissions = {.mode = earlier->mode, .uid = earlier->uid, .gid = earlier->gid};
-    int rc = fs_node_follow(t, entry->directory, &directory);
+    struct fs_node *directory;
+    int rc = fs_node_load(t, id, &directory);
 
-    if (rc != 0)
+    if (rc != 0 && rc != ESTALE)
         return rc;
-    if (has_same_permissions(earlier, directory->inode))
+    if (rc == 0 && has_same_permissions(earlier, directory->inode))
         return fs_viewer_check_access(t, v, directory, X_OK);
     if (earlier->has_access_acl && earlier->uid != v->user.uid)
         return EACCES;
-    return fs_acl_permits(&permissions, &v->user, R_OK | X_OK) ? 0 : EACCES;
+    return fs_acl_permits(&permissions, &v->user, needed) ? 0 : EACCES;
+}
+
+/* Returns 0 if the directory is above the root of the user's mount, and otherwise EACCES. */
+static int check_above_mount(struct fs_txn *t, const struct fs_viewer *v, uint64_t id)
+{
+    struct fs_node *n;
+    int rc = fs_node_load(t, v->mount_root, &n);
+
+    for (uint32_t depth = 0; rc == 0 && n->id != FS_ROOT_ID && depth < FS_DEPTH_MAX; depth++) {
+        if (n->row->directory == id)
+            return 0;
+        rc = fs_node_load(t, n->row->directory, &n);
+    }
+    return rc == 0 || rc == ESTALE ? EACCES : rc;
+}
+
+static int check_guards(struct fs_txn *t, const struct fs_viewer *v, const Fs__Guards *guards)
+{
+    if (guards == NULL)
+        return EACCES;
+    for (size_t i = 0; i < guards->n_directories; i++) {
+        const Fs__Inode *guard = guards->directories[i];
+        int rc = check_earlier(t, v, guard->id, guard, X_OK);
+
+        if (rc != 0)
+            return rc == EACCES ? check_above_mount(t, v, guard->id) : rc;
+    }
+    return 0;
+}
+
+int fs_viewer_check_earlier_access(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry)
+{
+    int rc = entry->permissions != NULL ? check_earlier(t, v, entry->directory, entry->permissions, R_OK | X_OK) : EACCES;
+
+    return rc != 0 ? rc : check_guards(t, v, entry->guards);
 }
 
 /* A chmod or a chown after the truncation says nothing about who may read the content from before it. */
@@ -153,5 +198,6 @@ int fs_viewer_check_content(struct fs_txn *t, const struct fs_viewer *v, const F
         return 0;
     if (earlier == NULL || !has_same_permissions(earlier, n->inode))
         return EACCES;
-    return fs_viewer_check_access(t, v, n, R_OK | W_OK);
+    rc = fs_viewer_check_access(t, v, n, R_OK | W_OK);
+    return rc != 0 ? rc : check_guards(t, v, entry->guards);
 }

@@ -165,7 +165,9 @@ class Disk(Client):
             self.s.must('nbd', 'release', name)
 
     def remove(self, name: str) -> bool:
-        return self.s.tool('nbd', 'rm', name, f'-timeout={WAIT_S}s')[0] == 0
+        words = 'nbd', 'rm', name, f'-timeout={WAIT_S}s'
+        status, said = self.s.tool(*words)
+        return status == 0 or ('-permanently' in said and self.s.tool(*words, '-permanently')[0] == 0)
 
     def read(self, name: str) -> bytes | None:
         with contextlib.suppress(OSError), self.gateway.connect(name) as guest:

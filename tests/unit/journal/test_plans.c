@@ -389,10 +389,43 @@ static void a_removed_subvolume_keeps_its_snapshots_for_their_time(void **state)
 static bool finds_surplus(const char *text, uint64_t scope)
 {
     struct snapshot_plan plan = parsed(text, scope);
-    bool is_found;
+    struct text_buffer names = {0};
 
-    assert_int_equal(plan_review_finds_surplus(&root, &plan, now_s, &is_found), 0);
+    assert_int_equal(plan_review_find_losses(&root, &plan, now_s, &names), 0);
+    bool is_found = names.len != 0;
+
+    text_release(&names);
     return is_found;
+}
+
+/* Also the newest snapshot goes if the new plan takes one at once. */
+static void the_losses_of_a_change_are_those_that_follow(void **state)
+{
+    static const char *const texts[] = {"hourly=1",          "daily=2",           "daily=5,monthly=1",
+                                        "daily=5,monthly=2", "daily=9,monthly=9", "weekly=2"};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        struct snapshot_plan plan = parsed(texts[i], 0);
+        struct text_buffer names = {0};
+        char before[8][JOURNAL_NAME_MAX];
+
+        begin(JOURNAL_KIND_DISK, 0);
+        set_plan("daily=5,monthly=2", 0);
+        pass(40, DAY_S);
+        pass(2, 3600);
+        uint32_t count = root.pins.count;
+
+        assert_in_range(count, 5, ARRAY_LEN(before));
+        for (uint32_t k = 0; k < count; k++)
+            memcpy(before[k], root.pins.v[k].name, sizeof before[k]);
+        assert_int_equal(plan_review_find_losses(&root, &plan, now_s, &names), 0);
+        set_plan(texts[i], 0);
+        settle();
+        for (uint32_t k = 0; k < count; k++)
+            assert_int_equal(names.len != 0 && strstr(names.data, before[k]) != NULL, !has(before[k]));
+        text_release(&names);
+    }
 }
 
 static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void **state)
@@ -528,6 +561,7 @@ int main(void)
         cmocka_unit_test(a_marked_snapshot_outlasts_its_turn_and_an_outage),
         cmocka_unit_test(only_a_plan_that_may_gives_up_snapshots),
         cmocka_unit_test(a_removed_subvolume_keeps_its_snapshots_for_their_time),
+        cmocka_unit_test(the_losses_of_a_change_are_those_that_follow),
         cmocka_unit_test(a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left),
         cmocka_unit_test(plans_leave_a_tenth_of_each_limit),
         cmocka_unit_test(new_subvolumes_do_not_stop_the_older_ones),
