@@ -209,6 +209,19 @@ static int decode_result(struct user_access *a, struct bytes packed)
     return a->result != NULL ? 0 : EPROTO;
 }
 
+/* An ioctl has an eighth of the room of an xattr.  It fetches what this leaves, and reports the errors. */
+static void fetch_large_pieces(const struct user_access *a, struct user_packet *packet, char *bytes, uint32_t total_bytes)
+{
+    char name[XATTR_NAME_MAX + 1];
+
+    for (ssize_t n; packet->offset < total_bytes; packet->offset += (uint32_t)n) {
+        snprintf(name, sizeof name, USER_RESULT_FORMAT, (unsigned long long)packet->ticket, packet->offset);
+        n = fgetxattr(a->fd, name, bytes + packet->offset, min_u64(total_bytes - packet->offset, XATTR_SIZE_MAX));
+        if (n <= 0)
+            return;
+    }
+}
+
 static int fetch_result(struct user_access *a, struct user_packet *packet)
 {
     char *bytes = NULL;
@@ -227,6 +240,8 @@ static int fetch_result(struct user_access *a, struct user_packet *packet)
             return EPROTO;
         memcpy(bytes + packet->offset, packet->data, packet->length);
         packet->offset += packet->length;
+        if (packet->offset == packet->length)
+            fetch_large_pieces(a, packet, bytes, total_bytes);
     } while (packet->offset < total_bytes);
     return decode_result(a, bytes_of(bytes, total_bytes));
 }

@@ -121,7 +121,8 @@ def a_plan_that_removes_snapshots_needs_force(c):
         c.equal('nothing is removed', listed(), before)
         c.equal('-force confirms it', [change(key, 'hourly=1', '-force')[0] for key in ('', 'db', 'vm')], [0] * 3)
         c.equal('a subvolume does not pass to a shorter plan without it', [change('web', 'none', *x)[0] for x in ([], ['-force'])], [1, 0])
-        s.wait('the removals', lambda: listed() == {key: x[1:] for key, x in before.items()})
+        c.equal('the disk has its plan', s.disks.info('vm')['SnapshotPlan'], 'hourly=1')  # its gateway doubts so fast a clock, and waits
+        s.wait('the removals', lambda: fs_snapshots(s.fs, 'team') == {key: before[key][1:] for key in ('', 'web', 'db')})
 
 
 def snapshots_rotate_through_failovers(c):

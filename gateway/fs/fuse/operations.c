@@ -384,6 +384,10 @@ static void on_getxattr(fuse_req_t req, fuse_ino_t node, const char *name, size_
         get_subvolume_xattr(req, node, size);
         return;
     }
+    if (strncmp(name, USER_RESULT_PREFIX, strlen(USER_RESULT_PREFIX)) == 0) {
+        user_requests_serve_getxattr(req, name, size);
+        return;
+    }
     struct fuse_request *r = xattr_request_new(req, respond_value, name);
 
     if (r == NULL)

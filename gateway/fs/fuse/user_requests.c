@@ -7,7 +7,7 @@
 
 #define HEAD_BYTES offsetof(struct user_packet, data)
 
-/* A result has about 1 MiB at most, and stays if its command is killed.  The oldest ones are evicted. */
+/* A result has about 2 MiB at most, and stays if its command is killed.  The oldest ones are evicted. */
 #define RESULTS_MAX          64u
 #define RESULTS_PER_USER_MAX 16u
 
@@ -130,6 +130,23 @@ static void send_piece(fuse_req_t req, struct user_packet *packet)
     if (packet->offset + packet->length == result->size)
         drop(result);
     libfuse.reply_ioctl(req, 0, packet, HEAD_BYTES + packet->length);
+}
+
+void user_requests_serve_getxattr(fuse_req_t req, const char *name, size_t size)
+{
+    char *end;
+    struct user_result *result = find_result(req, strtoull(name + strlen(USER_RESULT_PREFIX), &end, 16));
+    uint64_t offset = *end == '.' ? strtoull(end + 1, NULL, 16) : UINT64_MAX;
+
+    if (result == NULL || offset >= result->size || size == 0) {
+        libfuse.reply_err(req, ENODATA);
+        return;
+    }
+    size_t length = min_u64(result->size - offset, size);
+
+    libfuse.reply_buf(req, result->bytes + offset, length);
+    if (offset + length == result->size)
+        drop(result);
 }
 
 static bool decode(struct bytes in, struct user_packet *out)

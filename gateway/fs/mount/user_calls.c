@@ -15,6 +15,7 @@
 
 #define SNAPSHOT_CACHE_BYTES (1u << 20) /* for the blocks of one call */
 #define READING_CALLS_MAX    32u        /* each may have a snapshot open, and a part of a file in memory */
+#define VALUE_BYTES_MAX      (2u << 20) /* of the files in one response */
 #define PAUSE_MS             50u
 
 struct user_call;
@@ -189,7 +190,7 @@ static int append_content(struct user_call *u, const Fs__Layout *layout, uint64_
     if (rc != 0)
         return rc;
     const struct file_layout *l = u->layouts[u->layout_count++];
-    uint64_t end = min_u64(min_u64(l->end, size), offset + MOUNT_IO_BYTES_MAX - value->len);
+    uint64_t end = min_u64(min_u64(l->end, size), offset + VALUE_BYTES_MAX - value->len);
 
     u->assembly.buffer = (char *)value->data + value->len;
     u->assembly.offset = offset;
@@ -203,7 +204,7 @@ static void read_contents(struct user_call *u)
     Fs__Result *result = u->result;
     uint64_t offset = u->request->browse->offset;
 
-    u->buffer = malloc(MOUNT_IO_BYTES_MAX);
+    u->buffer = malloc(VALUE_BYTES_MAX);
     u->layouts = arena_array(&u->arena, result->n_entries + 1, sizeof(struct file_layout *));
     u->assembly.done = on_assembled;
     result->value = (ProtobufCBinaryData){.data = u->buffer};
@@ -214,8 +215,8 @@ static void read_contents(struct user_call *u)
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         Fs__DirectoryEntry *e = result->entries[i];
 
-        e->has_content = e->layout != NULL && e->inode != NULL &&
-                         e->inode->size <= min_u64(e->layout->end, MOUNT_IO_BYTES_MAX - result->value.len);
+        e->has_content =
+            e->layout != NULL && e->inode != NULL && e->inode->size <= min_u64(e->layout->end, VALUE_BYTES_MAX - result->value.len);
         if (e->has_content)
             rc = append_content(u, e->layout, 0, e->inode->size);
     }
