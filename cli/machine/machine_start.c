@@ -301,6 +301,8 @@ static bool obtain(const struct found_dirs *dirs, bool was_protected, struct dfs
     const struct config *c = &dirs->config;
     int rc = dfs_key_read(dfs_key_path(), k);
 
+    if (rc != 0 && !exists(dfs_key_path())) /* whoever opens an unusable directory reports it */
+        rc = DFS_ENOTFOUND;
     *has_file = true;
     if (c->common.join_token[0] != '\0' && (rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT))
         return join(c, k);

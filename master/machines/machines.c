@@ -427,14 +427,23 @@ static const struct machine_process *process_of_member(const struct machines *m,
     return latest;
 }
 
+/* Whether that master was listed later under another address. */
+static bool has_moved(const struct shared_secrets *s, uint32_t at)
+{
+    for (uint32_t i = at + 1; i < s->master_count; i++)
+        if (memcmp(s->masters[i].public_key, s->masters[at].public_key, MACHINE_KEY_BYTES) == 0)
+            return true;
+    return false;
+}
+
 static bool follow_members(struct machines *m)
 {
     const struct raft_view *v = raft_view(m->raft);
     struct shared_secrets *s = &m->next->shared;
     bool has_changed = false;
 
-    for (uint32_t i = s->master_count; i-- > 0 && has_led_for(m, ABSENT_MASTER_MS);) {
-        if (member_named(v, s->masters[i].address) != NULL)
+    for (uint32_t i = s->master_count; i-- > 0;) {
+        if (member_named(v, s->masters[i].address) != NULL || !(has_led_for(m, ABSENT_MASTER_MS) || has_moved(s, i)))
             continue;
         drop_master(s, &s->masters[i]);
         has_changed = true;

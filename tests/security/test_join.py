@@ -51,6 +51,11 @@ def one_machine_needs_no_token(c):
     server.start().wait_ready()
     c.equal('a restart keeps it', key_of(server).keys, first.keys)
     c.equal('both stop cleanly', (beside.end(), server.end()), (0, 0))
+    server.host = '127.0.0.2'
+    server.use_ports(server.ports)
+    server.start().wait('the new address in its file', lambda: [address for address, _ in key_of(server).masters] == [server.full], 30)
+    c.equal('a token names only that', run([o.dfs, 'token', 'new', '-master', server.master])[1].count(f'@{server.master}\n'), 1)
+    server.abort()
 
 
 def a_token_has_a_count_and_a_lifetime(c):

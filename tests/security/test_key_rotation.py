@@ -15,6 +15,7 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.keys import Keys, proof
 from kit.node import Master
+from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, key_id, key_of, key_path, machine_id, public_key_of, read_dfs_key, write_dfs_key
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S
@@ -38,17 +39,21 @@ def no_request_fails(c):
         old, token, writes = s.same_key(), s.token(), []
         s.put(b'x', '002')
         s.converge()
+        s.extras.append(gateway := S3Gateway(o.dfs, s.masters, ['-join=' + s.token('storage')], NO_LOCAL_KEY).up())
+        s3 = gateway.client()
+        s3.create_bucket('photos')
         rotation = s.start_dfs(s[0], 'key', 'rotate')
 
         def write():
             a = s[len(writes) % 3].assign('replication=002')
             writes.append('fid' in a and s.at(a['url']).write(a['fid'], b'x'))
+            writes.append(s3.put('photos', 'x', b'x').status)
             return rotation.poll() is not None
         s.wait('the end of the rotation', write)
         new = key_of(s[0]).keys[0]
-        c.equal('every write during the rotation', set(writes), {201})
+        c.equal('every write during the rotation', set(writes), {200, 201})
         c.equal('the command', (rotation.returncode, f'Key {key_id(new)} is in use' in rotation.stdout.read()), (0, True))
-        c.equal('all files then have only the new key', {tuple(key_of(n).keys) for n in s.everybody()}, {(new,)})
+        c.equal('all files then have only the new key', {tuple(key_of(n).keys) for n in [*s.everybody(), gateway]}, {(new,)})
         c.equal('only that is admitted', [(admits(n, old), admits(n, new)) for n in s.nodes], [(False, True)] * 3)
         c.equal('the token has ended', s.dfs_on(s[0], 'token', 'rm', token)[0], 1)
 

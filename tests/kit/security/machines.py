@@ -89,7 +89,7 @@ def read_dfs_key(path):
 
 
 def key_path(node):
-    return os.path.join(node.mdir if node.kind != 'volume' and node.mdir else node.data, 'dfs.key')
+    return os.path.join(node.mdir if getattr(node, 'kind', 'gateway') != 'volume' and node.mdir else node.data, 'dfs.key')
 
 
 def key_of(node):
