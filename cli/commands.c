@@ -90,6 +90,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_TOKEN] = tool_token,
     [CMD_KEY_STATUS] = tool_key_status,
     [CMD_KEY_ROTATE] = tool_key_rotate,
+    [CMD_KEY_ENFORCE] = tool_key_enforce,
     [CMD_NODE_RM] = tool_node_rm,
 };
 
@@ -173,15 +174,14 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     benchmark_version_text = version_text();
     switch (cmd) {
     case CMD_SERVER:
-        return daemons_run(c, c->common.run_master, c->common.run_volume);
-    case CMD_MASTER:
-        return daemons_run(c, true, false);
+        return daemons_run(c, c->common.run_volume);
     case CMD_VOLUME:
-        return daemons_run(c, false, true);
+        return daemons_run(c, true);
+    case CMD_MASTER:
     case CMD_NBD:
     case CMD_S3:
     case CMD_FS:
-        return daemons_run(c, false, false);
+        return daemons_run(c, false);
     case CMD_PROBE:
         return probe_main(c->common.probe_socket);
     case CMD_CONFIG: /* reading was all */

@@ -301,3 +301,10 @@ void daemon_free(struct daemon *d)
     close(d->signal_fd);
     free(d);
 }
+
+bool daemon_is_told_to_stop(void)
+{
+    sigset_t pending;
+
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}

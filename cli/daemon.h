@@ -12,6 +12,9 @@ struct daemon;
  * the random generator and opens the log.  Returns 0, or -1 after printing an error. */
 int daemon_prepare(const struct config *c);
 
+/* Between that and the main loop: whether SIGTERM or SIGINT is waiting. */
+bool daemon_is_told_to_stop(void);
+
 struct daemon_calls {
     void (*stop)(void *arg);    /* SIGTERM or SIGINT, once; a second signal ends the process at once */
     void (*secured)(void *arg); /* the security settings may have changed */

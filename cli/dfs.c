@@ -41,6 +41,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
 {
     int rc = option_sources_read(c, cmd, argc, argv, rest);
 
+    if (rc == 0 && command_is_daemon(cmd))
+        rc = machine_find_masters(c);
     if (rc == 0 && command_is_daemon(cmd) && cmd != CMD_NBD && !own_address_wait(c, cmd))
         exit(0);
     if (rc == 0)

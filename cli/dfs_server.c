@@ -494,10 +494,11 @@ static void warn_of_open_ports(const struct config *c, bool with_s3, bool with_f
     if (with_s3)
         log_warning("-ip or -ip.bind opens all ports of this node, and no cluster key is enforced: whoever reaches them can read "
                     "every S3 object and create an admin key. To open only S3, omit those options and set -s3.ip.bind=0.0.0.0; for "
-                    "several nodes, run `dfs key new` and set -whiteList");
+                    "several nodes, run `dfs key enforce` after an upgrade, or else `dfs key new`, and set -whiteList");
     if (with_fs)
         log_warning("-ip or -ip.bind opens all ports of this node, and no cluster key is enforced: whoever reaches them can read, "
-                    "change and delete every file system. Run `dfs key new` and set -whiteList");
+                    "change and delete every file system. Run `dfs key enforce` after an upgrade, or else `dfs key new`, and "
+                    "set -whiteList");
 }
 
 static void examine_own_name(const struct config *c, bool with_volume)
@@ -571,15 +572,14 @@ static void warn_of_root(const struct usable_dirs *dirs)
         warn_of_root_in(dirs->master);
 }
 
-static bool was_protected(const struct process *p)
+static enum protection_lack worst_lack(const struct process *p)
 {
     const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
-    char why[PROTECTION_WHY_MAX];
+    enum protection_lack worst = dirs.master != NULL ? protection_record_lack(p->config, dirs.master, CMD_MASTER) : LACKS_NOTHING;
 
     for (uint32_t i = 0; i < dirs.volume_count; i++)
-        if (protection_record_objects(p->config, dirs.volumes[i], CMD_VOLUME, why))
-            return true;
-    return dirs.master != NULL && protection_record_objects(p->config, dirs.master, CMD_MASTER, why);
+        worst = (enum protection_lack)max_u64(worst, protection_record_lack(p->config, dirs.volumes[i], CMD_VOLUME));
+    return worst;
 }
 
 static bool admit_security(const struct process *p)
@@ -635,7 +635,7 @@ static bool find_dirs(struct process *p, const struct config *listed, bool with_
     return true;
 }
 
-int daemons_run(const struct config *c, bool with_master, bool with_volume)
+int daemons_run(struct config *c, bool with_volume)
 {
     struct process p = {.with_volume = with_volume, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
     struct daemon_calls calls = {on_stop, on_secured, {with_volume ? on_change_dirs : NULL, on_tune, &p, NULL}};
@@ -653,9 +653,12 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         return 1;
     }
     choose_source_address(c);
-    if (!machine_start_daemon(p.dirs, was_protected(&p)) || !admit_security(&p)) {
+    rc = machine_start_daemon(p.dirs, c, worst_lack(&p));
+    if (rc != 0 || !admit_security(&p)) {
         found_dirs_free(p.dirs);
-        return 2; /* as for other faults of the settings, which a restart does not cure */
+        if (rc == 0 || rc == DFS_EDENIED)
+            return 2; /* as for other faults of the settings, which a restart does not cure */
+        return rc == DFS_ECANCELLED ? 0 : 1;
     }
     calls.reload.found = p.config;
     examine_own_name(c, with_volume);
@@ -688,7 +691,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     if (rc == 0)
         rc = daemon_started(p.daemon);
     if (rc == 0)
-        say_hello(c, with_master && p.is_master_started, with_volume);
+        say_hello(c, p.is_master_started, with_volume);
     if (rc == 0 && c->cmd == CMD_SERVER)
         warn_of_open_ports(c, p.s3 != NULL, p.fs != NULL);
     if (rc == 0)

@@ -5,6 +5,6 @@
 #include "conf/config.h"
 
 /* Runs until a signal ends it; blocks.  Returns the exit status. */
-int daemons_run(const struct config *c, bool with_master, bool with_volume);
+int daemons_run(struct config *c, bool with_volume);
 
 #endif

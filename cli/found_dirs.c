@@ -139,6 +139,21 @@ void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum 
     atomic_store(&w->has_returned, true);
 }
 
+void found_dirs_follow_masters(struct found_dirs *f, const struct config *listed)
+{
+    struct config *c = &f->config;
+
+    c->common.run_master = listed->common.run_master;
+    c->master.peers = listed->master.peers;
+    c->volume.masters = listed->volume.masters;
+    c->volume.metrics_port = listed->volume.metrics_port;
+    c->nbd.core.masters = listed->nbd.core.masters;
+    c->s3.core.masters = listed->s3.core.masters;
+    c->fs.core.masters = listed->fs.core.masters;
+    if (!c->common.run_master)
+        f->state_dirs[index_of(CMD_MASTER)] = NULL;
+}
+
 /* Without its only master a cluster serves nothing, and cannot report why.  Indexes that have yet to be moved beside their volumes
  * may hold deletes, so they must not be rebuilt. */
 const struct wanted_dir *found_dirs_obstacle(const struct found_dirs *f)

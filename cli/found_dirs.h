@@ -37,6 +37,9 @@ bool found_dirs_awaits(const struct found_dirs *f, enum command_id part);
 /* Gives an awaited part the directory that a later search has found. */
 void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum command_id part);
 
+/* Takes over what config_follow_masters() has changed in the listed options. */
+void found_dirs_follow_masters(struct found_dirs *f, const struct config *listed);
+
 /* Returns what a directory is for, such as "data directory".  The text is static. */
 const char *found_dirs_role_name(const struct wanted_dir *w);
 /* Logs the directories that have moved or are missing.  Returns false if the daemon cannot start. */

@@ -100,6 +100,20 @@ static size_t list_names(unsigned all, const char *separator, char out[RECORD_BY
     return n;
 }
 
+bool protection_is_configured(void)
+{
+    return present(true) != 0;
+}
+
+enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part)
+{
+    char path[PATH_MAX], why[PROTECTION_WHY_MAX];
+
+    if (!protection_record_objects(c, dir, part, why))
+        return LACKS_NOTHING;
+    return (read_record(dir, path) & concerning(part) & ~BIT(CLUSTER_KEY)) == 0 ? LACKS_ONLY_KEY : LACKS_MORE;
+}
+
 bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
 {
     if (c->common.accepts_weaker_security)
@@ -114,8 +128,9 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
     if (lacking == BIT(CLUSTER_KEY))
         snprintf(list, sizeof list, "cluster.key_file or dfs.key");
     snprintf(why, PROTECTION_WHY_MAX,
-             "directory '%.480s' has been protected by %s, which the security settings now lack. Restore security.toml, or name "
-             "it with -security. If dfs.key is lost, start with -join and a token from `dfs token new`; the data stays. "
+             "directory '%.400s' has been protected by %s, which the security settings now lack. Restore security.toml, or name "
+             "it with -security. If dfs.key is lost, start with -join and a token from `dfs token new`, or, if no "
+             "master has the key, start one with -recover; the data stays. "
              "To turn that protection off, start once with -acceptWeakerSecurity",
              dir, lacking != 0 ? list : "keys or TLS");
     return true;

@@ -12,9 +12,14 @@
 
 /* A value that changes with the protections that are enforced. */
 unsigned protection_in_effect(void);
+/* Whether there is any key or TLS, even an optional one. */
+bool protection_is_configured(void);
 /* `part` is CMD_MASTER or CMD_VOLUME.  Returns true, with cause and remedy, if the present settings lack a recorded protection,
  * and -acceptWeakerSecurity is not set. */
 bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX]);
+/* The same without a text. */
+enum protection_lack { LACKS_NOTHING, LACKS_ONLY_KEY, LACKS_MORE };
+enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part);
 /* The opposite, and it logs the objection. */
 bool protection_record_admits(const struct config *c, const char *dir, enum command_id part);
 /* Adds the protections that are enforced now, and with `forgets` removes those that are absent.  Logs a failure. */

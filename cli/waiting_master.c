@@ -31,28 +31,39 @@ static void do_nothing(struct http_req *r)
     (void)r;
 }
 
-struct http_server *waiting_master_listen(struct loop *const *loop, const struct config *c)
+struct http_handler waiting_master_handler(void (*respond)(struct http_req *r))
 {
-    static const struct http_handler handler = {on_request, on_body, do_nothing, do_nothing};
+    return (struct http_handler){respond, on_body, do_nothing, do_nothing};
+}
+
+int waiting_master_serve(struct loop *const *loop, const struct config *c, const struct http_handler *handler, void *arg,
+                         struct http_server **out)
+{
     struct http_server_options h;
-    struct http_server *server = NULL;
 
     http_server_options_init(&h);
     h.accept_loop = *loop;
     h.loops = loop;
     h.loop_count = 1;
-    h.host = c->master.ip_bind;
+    h.host = c->master.ip_bind[0] != '\0' ? c->master.ip_bind : c->master.ip;
     h.port = (uint16_t)c->master.port;
-    h.handler = &handler;
-    h.arg = (void *)c;
+    h.handler = handler;
+    h.arg = arg;
     h.tls = TLS_HTTP_MASTER;
     h.server_header = DFS_NAME_AND_VERSION;
     h.max_connections = c->master.max_connections;
     h.connections_per_ip = c->master.connections_per_ip;
-    int rc = http_server_new(&h, &server);
+    int rc = http_server_new(&h, out);
 
-    if (rc == 0)
-        return server;
-    log_warning("cannot listen at %s:%u (-master.port): %s", h.host, h.port, listener_error_text(rc));
-    return NULL;
+    if (rc != 0)
+        log_error("cannot listen at %s:%u (-master.port): %s", h.host, h.port, listener_error_text(rc));
+    return rc;
+}
+
+struct http_server *waiting_master_listen(struct loop *const *loop, const struct config *c)
+{
+    static const struct http_handler handler = {on_request, on_body, do_nothing, do_nothing};
+    struct http_server *server = NULL;
+
+    return waiting_master_serve(loop, c, &handler, (void *)c, &server) == 0 ? server : NULL;
 }

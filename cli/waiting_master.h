@@ -11,4 +11,10 @@
  * logging a failure, which need not end the process. */
 struct http_server *waiting_master_listen(struct loop *const *loop, const struct config *c);
 
+/* For a master that waits for something else.  The handler ignores bodies. */
+struct http_handler waiting_master_handler(void (*respond)(struct http_req *r));
+/* As above, but that handler responds, with `arg` as its server_arg. */
+int waiting_master_serve(struct loop *const *loop, const struct config *c, const struct http_handler *handler, void *arg,
+                         struct http_server **out);
+
 #endif

@@ -462,6 +462,37 @@ static int finish_server(struct config *c)
     return config_given(c, "master", IN(VOLUME)) ? 0 : list_masters(c);
 }
 
+bool config_names_masters(const struct config *c)
+{
+    if (c->cmd != CMD_SERVER && c->cmd != CMD_MASTER)
+        return config_given(c, "master", command_scope(c->cmd));
+    return c->master.peers[0] != '\0' || config_given(c, "master", IN(VOLUME));
+}
+
+int config_follow_masters(struct config *c, const char *others, bool runs_master)
+{
+    struct gateway_options *gateways[] = {&c->nbd.core, &c->s3.core, &c->fs.core};
+    char own[ADDR_TEXT_MAX] = "", *list;
+
+    if (runs_master)
+        addr_join(bytes_str(c->common.ip), c->master.port, own);
+    int n = asprintf(&list, "%s%s%s", others, runs_master ? "," : "", own);
+
+    if (n < 0)
+        return config_error(NULL, NULL, "out of memory");
+    c->master.peers = config_keep(c, list, (size_t)n);
+    free(list);
+    c->common.run_master = runs_master;
+    if (!runs_master)
+        c->volume.metrics_port = (uint16_t)c->common.metrics_port;
+    if (c->master.peers == NULL || list_masters(c) != 0)
+        return config_error(NULL, NULL, "out of memory");
+    for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
+        if (!config_given(c, "master", command_scope(gateway)))
+            gateways[gateway - CMD_NBD]->masters = c->volume.masters;
+    return 0;
+}
+
 const struct gateway_options *config_gateway(const struct config *c, enum command_id gateway)
 {
     CHECK(command_is_gateway(gateway));

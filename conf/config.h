@@ -86,6 +86,7 @@ struct config {
     char *secret;
     struct option_origin *given; /* one for each row of the table */
     const char *foreign_s3_option; /* names the last -s3.* option that only SeaweedFS accepts, and says why; or NULL */
+    const char *known_masters;     /* of a daemon that names none: those of its dfs.key or token; else NULL or "" */
     bool names_https;            /* an address begins with https:// */
     /* what it was read from */
     enum command_id cmd;
@@ -101,6 +102,11 @@ int config_init(struct config *c);
 /* Sets c->volume.masters to the masters that `dfs server` would use by default, without config_finish() and its checks.  Returns 0,
  * or -1 after an error message. */
 int config_list_masters(struct config *c);
+/* Whether the options of a daemon name masters, as its peers or as its servers. */
+bool config_names_masters(const struct config *c);
+/* After config_finish() of a daemon that names none: gives it this copied list, which lacks its own master.  0, or -1 after an
+ * error message. */
+int config_follow_masters(struct config *c, const char *others, bool runs_master);
 
 /* Of the option of that name whose row has all the bits of `scope`, which must exist. */
 struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope);

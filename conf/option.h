@@ -144,6 +144,7 @@ enum command_id {
     CMD_TOKEN,
     CMD_KEY_STATUS,
     CMD_KEY_ROTATE,
+    CMD_KEY_ENFORCE,
     CMD_KEY,
     CMD_SECRET,
     CMD_COUNT
@@ -167,7 +168,7 @@ typedef __uint128_t option_scope;
 #define IN_EC (IN(EC_STATUS) | IN(EC_POLICY) | IN(EC_ENCODE) | IN(EC_DISCARD) | IN(EC_ADOPT))
 #define IN_CODE (IN(COLLECTION_SET) | IN(EC_POLICY))
 #define IN_MOVES (IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN) | IN(MOVE))
-#define IN_MACHINES (IN(TOKEN) | IN(KEY_STATUS) | IN(KEY_ROTATE) | IN(NODE_RM))
+#define IN_MACHINES (IN(TOKEN) | IN(KEY_STATUS) | IN(KEY_ROTATE) | IN(KEY_ENFORCE) | IN(NODE_RM))
 /* The administration commands that have -dryRun, and all of them. */
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))

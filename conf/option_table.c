@@ -298,8 +298,10 @@ const struct option option_table[] = {
      "Number of masters that must be reachable to bootstrap a new cluster. With 0, all peers must be, because an unreachable peer "
      "may already hold cluster state.",
      NULL},
-    {"generateKey", NULL, IN(MASTER), OPTION_BOOL, COMMON(generates_key), 0, 0, 0, NULL, "false", NULL,
-     "Generate the key of a new cluster, unless one is configured.", NULL},
+    {"generateKey", NULL, IN(MASTER), OPTION_BOOL, COMMON(generates_key), 0, 0, 0, NULL, "true", NULL,
+     "Generate a cluster key, unless keys or certificates are configured. A new cluster enforces it at once, and an upgraded one "
+     "after `dfs key enforce`.",
+     NULL},
     {"recover", NULL, IN(MASTER), OPTION_BOOL, MASTER(recover), 0, 0, 0, NULL, "false", NULL,
      "After a permanent loss of quorum, make this master a new Raft cluster that the others then join. Use it for one start of "
      "one master.",
@@ -1193,6 +1195,8 @@ const struct option option_table[] = {
      "After a theft: also remove every machine that is offline, which then needs a token.", NULL},
     {"adopt", NULL, IN(KEY_ROTATE), OPTION_BOOL, TOOL(adopts_key), 0, 0, 0, NULL, "false", NULL,
      "Replace the configured key with a generated one. Only the daemons that are running get it without a token.", NULL},
+    {"force", NULL, IN(KEY_ENFORCE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Enforce the key although callers or volume servers would be cut off.", NULL},
     {"force", NULL, IN(NODE_RM), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Remove the machine although its volume server is not drained.", NULL},
     {"file", NULL, IN(KEY), OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "Path of the cluster key file.",

@@ -6,7 +6,8 @@
  *   3. an address of a network interface, IPv4 before IPv6;
  *   4. the loopback address, if no master is remote, and the machine has no other or the options depend on loopback.
  *
- * A master that is given no address at all takes its entry in -peers if exactly one is this machine, and else stays on loopback. */
+ * A master that is given no address at all takes its entry in -peers if exactly one is this machine, and else stays on loopback.
+ * A daemon that has joined a cluster on other machines, and is given neither an address nor masters, follows rules 1 and 2. */
 #include "conf/own_address.h"
 
 #include <ifaddrs.h>
@@ -40,6 +41,11 @@ static bool runs_master(const struct config *c, enum command_id cmd)
 static bool has_ip(const struct config *c)
 {
     return config_origin(c, "ip", IN_DAEMONS)->value != NULL && c->common.ip[0] != '\0';
+}
+
+static bool has_address(const struct config *c)
+{
+    return has_ip(c) || c->common.ip_bind[0] != '\0' || c->common.ip_bind_cluster[0] != '\0';
 }
 
 /* The address to announce; NULL if it has to be detected. */
@@ -185,7 +191,10 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     bool has_interfaces = getifaddrs(&d.interfaces) == 0, found;
     const char *masters = command_is_gateway(cmd) ? config_gateway(c, cmd)->masters : c->volume.masters;
 
-    addr_list_each(bytes_str(by_peers ? c->master.peers : masters), examine_master, &d);
+    if (c->known_masters != NULL && c->known_masters[0] != '\0')
+        addr_list_each(bytes_str(c->known_masters), examine_master, &d);
+    else
+        addr_list_each(bytes_str(by_peers ? c->master.peers : masters), examine_master, &d);
     memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
     found = out[0] != '\0' || (!depends_on_loopback(c, cmd, &d) && pick_interface(d.interfaces, out));
     if (has_interfaces)
@@ -197,13 +206,13 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     return d.listed[0] == '\0' && d.maybe_listed ? DETECTED_FOR_NOW : DETECTED;
 }
 
-static struct detection examine_peers(const struct config *c)
+static struct detection examine_list(const char *masters, uint32_t own_port)
 {
-    struct detection d = {.master_port = c->master.port};
+    struct detection d = {.master_port = own_port};
 
     if (getifaddrs(&d.interfaces) != 0)
         return (struct detection){0};
-    addr_list_each(bytes_str(c->master.peers), examine_master, &d);
+    addr_list_each(bytes_str(masters), examine_master, &d);
     freeifaddrs(d.interfaces);
     d.interfaces = NULL;
     return d;
@@ -213,7 +222,7 @@ static struct detection examine_peers(const struct config *c)
 static void find_among_peers(const struct config *c, char out[ADDR_HOST_MAX + 1])
 {
     const char *where = config_origin(c, "peers", IN(MASTER))->where;
-    struct detection d = examine_peers(c);
+    struct detection d = examine_list(c->master.peers, c->master.port);
 
     if (d.own_entries == 1)
         memcpy(out, d.listed, sizeof d.listed);
@@ -239,14 +248,22 @@ static int is_loopback_peer(struct bytes entry, void *has_peers)
 
 bool own_address_follows_peers(const struct config *c, enum command_id cmd)
 {
-    const struct common_options *o = &c->common;
     bool has_peers = false;
 
-    if (!runs_master(c, cmd) || has_ip(c) || o->ip_bind[0] != '\0' || o->ip_bind_cluster[0] != '\0')
+    if (!runs_master(c, cmd) || has_address(c))
         return false;
     bool has_loopback = addr_list_each(bytes_str(c->master.peers), is_loopback_peer, &has_peers) != 0;
 
     return has_peers && !has_loopback;
+}
+
+/* `out` stays as it is unless one of the known masters is on another machine. */
+static void find_by_known_masters(const struct config *c, enum command_id cmd, char out[ADDR_HOST_MAX + 1])
+{
+    struct detection d = examine_list(c->known_masters, runs_master(c, cmd) ? c->master.port : 0);
+
+    if (d.has_remote && (d.own_entries == 1 || d.routed[0] != '\0'))
+        memcpy(out, d.own_entries == 1 ? d.listed : d.routed, sizeof d.listed);
 }
 
 int own_address_choose(struct config *c, enum command_id cmd)
@@ -262,6 +279,10 @@ int own_address_choose(struct config *c, enum command_id cmd)
                             "this machine has no address that the masters could reach: connect it to the network, or set -ip");
     if (!c->again && own_address_follows_peers(c, cmd)) {
         find_among_peers(c, host);
+        address = NULL;
+    }
+    if (c->known_masters != NULL && !has_address(c)) {
+        find_by_known_masters(c, cmd, host);
         address = NULL;
     }
     if (address == NULL)
@@ -297,7 +318,7 @@ static const char *missing_address(const struct config *c, enum command_id cmd)
         if (is_late_name(hosts[i]))
             return hosts[i];
     if (own_address_follows_peers(c, cmd)) {
-        struct detection d = examine_peers(c);
+        struct detection d = examine_list(c->master.peers, c->master.port);
 
         return d.own_entries == 0 && d.maybe_listed ? "a name among the peers does not resolve" : NULL;
     }

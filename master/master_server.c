@@ -12,6 +12,7 @@
 #include "master/base/emptied_volumes.h"
 #include "master/base/planned_stops.h"
 #include "master/coding/coding.h"
+#include "master/health/cluster_findings.h"
 #include "master/health/health.h"
 #include "master/health/master_metrics.h"
 #include "master/health/page.h"
@@ -106,7 +107,11 @@ static void on_sweep(void *arg)
     node_reach_sweep(&m->heartbeats);
     admin_locks_sweep(&m->locks);
     planned_stops_sweep(&m->stops);
+    if (master_leads(&m->self) && machines_lack_key(&m->machines))
+        m->machines.are_gateways_upgraded = gateways_are_upgraded(&m->monitor);
     machines_sweep(&m->machines);
+    if (machines_expect_masters(&m->machines))
+        raft_cluster_listen(m->raft);
     membership_check_masters(&m->heartbeats);
     registry_sweep(&m->journals);
     root_watch_step(&m->journals);
@@ -212,6 +217,7 @@ static struct raft_options raft_options_of(const struct master_options *o)
             o->election_timeout_ms > ELECTION_MS_MIN ? (uint32_t)min_u64(o->election_timeout_ms, ELECTION_MS_MAX) : ELECTION_MS_MIN,
         .found = o->found,
         .recover = o->recover,
+        .has_new_key = o->has_new_key,
         .min_replicas = (uint8_t)o->min_replicas,
         .leader_preference = (uint8_t)leader_preference_of(o->data_center, o->leader_data_center),
         .probe_disk = true,

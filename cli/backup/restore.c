@@ -9,6 +9,7 @@
 #include "cli/backup/saved_policies.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
+#include "cli/machine/machine_start.h"
 #include "cli/undo/since.h"
 #include "gateway/journal/generation.h"
 #include "master/restore/seed.h"
@@ -327,6 +328,12 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
         rc = seed_add_volume(state, source->missing[i], "", 0);
     if (rc == 0)
         rc = seed_write(master_dir, state);
+    if (rc == 0)
+        rc = machine_keep_authority(master_dir);
+    if (rc == 0)
+        puts("Unless keys are configured, the restored master generates a new cluster key when it starts. Start the other nodes "
+             "with "
+             "the same -master.peers, or join them with a token from `dfs token new`.");
     if (rc == 0 && journal_counts_sum(r->counts) > 0)
         printf("The restored master has %s.\n", journal_phrase(r->counts).text);
     if (rc == 0 && r->counts.s3_partitions > 0)

@@ -285,9 +285,17 @@ static void follow(struct agent *a)
 }
 
 /* An S3 gateway that has just started is not ready before its first report. */
+/* A daemon that is started together with its master looks for that one's file at once, and then ever more rarely. */
+static uint64_t period_ms(const struct agent *a)
+{
+    bool seeks = options.copies_local_file && keyring_count() == 0;
+
+    return seeks ? min_u64((clock_mono_ms() - a->started_ms) / 2 + HURRY_MS, REPORT_PERIOD_MS) : REPORT_PERIOD_MS;
+}
+
 static void wait_for_period(struct agent *a)
 {
-    for (uint64_t until_ms = clock_mono_ms() + REPORT_PERIOD_MS, now_ms; (now_ms = clock_mono_ms()) < until_ms;) {
+    for (uint64_t until_ms = clock_mono_ms() + period_ms(a), now_ms; (now_ms = clock_mono_ms()) < until_ms;) {
         bool hurries = key_agreement_is_pending() && now_ms - a->started_ms < HURRY_FOR_MS;
         uint32_t ms = hurries ? HURRY_MS : (uint32_t)(until_ms - now_ms);
 

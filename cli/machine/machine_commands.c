@@ -9,11 +9,14 @@
 #include "cli/admin/tool_run.h"
 #include "cli/machine/key_agent.h"
 #include "cli/machine/key_socket.h"
+#include "cli/s3/s3_commands.h"
 #include "conf/option.h"
 #include "master/machines/token.h"
+#include "net/address_forms.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
+#include "net/text/text_buffer.h"
 
 #define ID_TEXT sizeof "5be10a77"
 #define POLL_MS 250u
@@ -216,6 +219,121 @@ int tool_key_rotate(const struct tool_options *o, int argc, char **argv)
     admin_target_flag(&target, "all", o->rotates_all);
     admin_target_flag(&target, "adopt", o->adopts_key);
     return change_key("key rotate", o, &target);
+}
+
+/* ---- enforcing ---- */
+
+#define ENFORCE "key enforce"
+
+static bool is_on_master(void)
+{
+    struct dfs_key k;
+    bool is_master = dfs_key_current(&k) && k.role == MACHINE_MASTER;
+
+    sodium_memzero(&k, sizeof k);
+    return is_master;
+}
+
+static bool has_name(const json_t *machine, const char *word)
+{
+    const char *name = survey_text(machine, "Name");
+    char host[ADDR_HOST_MAX + 1];
+    uint16_t port;
+
+    return strcmp(word, name) == 0 || strcmp(word, survey_text(machine, "Id")) == 0 ||
+           (address_split(bytes_str(name), host, &port) && strcmp(word, host) == 0);
+}
+
+static bool is_listed(const json_t *machines, const char *word)
+{
+    for (size_t i = 0; i < json_array_size(machines); i++)
+        if (survey_number(json_array_get(machines, i), "RemovedAt") == 0 && has_name(json_array_get(machines, i), word))
+            return true;
+    return false;
+}
+
+/* Appends the ids of the masters, and of the machines that the operator has confirmed.  Returns the exit status. */
+static int choose_kept(const json_t *machines, int argc, char **argv, struct text_buffer *ids)
+{
+    for (int i = 0; i < argc; i++)
+        if (strcmp(argv[i], "all") != 0 && strcmp(argv[i], "none") != 0 && !is_listed(machines, argv[i]))
+            return tool_complain(ENFORCE, "no listed machine has the name or id '%s'", argv[i]);
+    for (size_t i = 0; i < json_array_size(machines); i++) {
+        const json_t *m = json_array_get(machines, i);
+        bool is_kept = strcmp(survey_text(m, "Role"), machine_role_name(MACHINE_MASTER)) == 0;
+
+        for (int k = 0; k < argc; k++)
+            is_kept |= strcmp(argv[k], "all") == 0 || has_name(m, argv[k]);
+        if (is_kept)
+            text_printf(ids, "%s.", survey_text(m, "Id"));
+        else if (argc == 0 && survey_number(m, "RemovedAt") == 0)
+            return tool_complain(ENFORCE, "anyone may have asked for the key, so name the machines beside the masters that are "
+                                          "yours, or write all or none. The others will be removed");
+    }
+    return ids->failed ? tool_complain(ENFORCE, "out of memory") : 0;
+}
+
+/* The daemons of a listed machine have called without the key until they got it. */
+static int check_callers(const struct survey *s, const json_t *machines)
+{
+    int status = 0;
+
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
+        const json_t *hosts = json_object_get(json_object_get(m->status, "Security"), "ToleratedHosts");
+
+        if (m->status == NULL)
+            status = tool_complain(ENFORCE, "the callers of master %s are not known: %s", m->name, m->error);
+        for (size_t i = 0; json_is_string(json_array_get(hosts, i)); i++)
+            if (!is_listed(machines, json_string_value(json_array_get(hosts, i))))
+                status = tool_complain(ENFORCE, "%s has called master %s without the key, and would be rejected",
+                                       json_string_value(json_array_get(hosts, i)), m->name);
+    }
+    return status != 0 ? tool_complain(ENFORCE, "join those machines with a token, or add -force") : 0;
+}
+
+/* Prints what the operator must check, and returns the exit status. */
+static int review(struct admin *a, int argc, char **argv, struct text_buffer *ids)
+{
+    const struct admin_target target = status_target(true);
+    json_t *response = admin_post(a, &target);
+    const json_t *machines = json_object_get(response, "Machines");
+    int status = response == NULL;
+
+    if (json_is_true(json_object_get(response, "Optional"))) {
+        if (!a->options->json)
+            print_status(a, json_incref(response));
+        if (!a->options->json && json_is_true(json_object_get(response, "HasS3"))) {
+            puts("\nRemove the S3 keys that you do not know, above all those of admins:");
+            tool_s3_key(a->options, 1, (char *[]){(char[]){"list"}});
+        }
+        fflush(stdout); /* an error is to be the last line */
+        if (!is_on_master())
+            status = tool_complain(ENFORCE, "run this on the machine of a master, as its user or as root");
+        if (status == 0)
+            status = choose_kept(machines, argc, argv, ids);
+        if (status == 0 && !a->options->force)
+            status = check_callers(a->survey, machines);
+    }
+    json_decref(response);
+    return status;
+}
+
+int tool_key_enforce(const struct tool_options *o, int argc, char **argv)
+{
+    struct admin_target target = admin_target("/cluster/key");
+    struct text_buffer ids = {0};
+    struct admin a;
+    int status = admin_open(&a, ENFORCE, o);
+
+    if (status != 0)
+        return status;
+    status = review(&a, argc, argv, &ids);
+    admin_close(&a);
+    admin_target_text(&target, "action", "enforce");
+    admin_target_text(&target, "keep", ids.data);
+    admin_target_flag(&target, "force", o->force);
+    text_release(&ids);
+    return status != 0 ? status : change_key(ENFORCE, o, &target);
 }
 
 int tool_node_rm(const struct tool_options *o, int argc, char **argv)

@@ -9,6 +9,7 @@ int tool_token(const struct tool_options *o, int argc, char **argv);
 int tool_key_status(const struct tool_options *o, int argc, char **argv);
 /* These two wait for the end of the rotation.  argv: nothing; a machine. */
 int tool_key_rotate(const struct tool_options *o, int argc, char **argv);
+int tool_key_enforce(const struct tool_options *o, int argc, char **argv);
 int tool_node_rm(const struct tool_options *o, int argc, char **argv);
 
 #endif

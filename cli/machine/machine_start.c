@@ -7,13 +7,17 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cli/daemon.h"
+#include "cli/machine/first_contact.h"
 #include "cli/machine/key_agent.h"
 #include "cli/machine/key_client.h"
 #include "conf/config_error.h"
 #include "conf/environment.h"
 #include "conf/find_masters.h"
 #include "master/machines/machines.h"
+#include "master/raft/members.h"
 #include "master/raft/state_dir.h"
+#include "master/restore/seed.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
 #include "net/client/address_file.h"
@@ -141,7 +145,62 @@ int machine_start_command(struct config *c, enum command_id cmd)
     return rc;
 }
 
+/* The new file also hides an old one of this directory or this machine, which would bring the old cluster key back. */
+int machine_keep_authority(const char *master_dir)
+{
+    char path[PATH_MAX];
+    struct dfs_key old, k;
+
+    machine_default_path(path);
+    if (!exists(path) && path_variable()[0] == '\0')
+        snprintf(path, sizeof path, SERVICE_STATE "/" DFS_KEY_NAME);
+    bool has_old = dfs_key_read(path, &old) == 0;
+
+    dfs_key_init(&k, MACHINE_MASTER);
+    if (has_old && old.shared.other_bytes != 0) {
+        k.shared.other_bytes = old.shared.other_bytes;
+        memcpy(k.shared.other, old.shared.other, sizeof k.shared.other);
+        printf("The restored cluster keeps the certificate authority of '%s'.\n", path);
+    }
+    snprintf(path, sizeof path, "%s/" DFS_KEY_NAME, master_dir);
+    int rc = has_old || exists(path) ? dfs_key_write(path, &k) : 0;
+
+    if (rc != 0)
+        log_error("cannot write '%s': %s", path, dfs_err_text(rc));
+    sodium_memzero(&old, sizeof old);
+    sodium_memzero(&k, sizeof k);
+    return rc;
+}
+
 /* ---- the start of a daemon ---- */
+
+static int read_in_dir(struct bytes dir, void *k)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%.*s/" DFS_KEY_NAME, (int)dir.n, dir.p);
+    return dir.n > 0 && dfs_key_read(path, k) == 0;
+}
+
+int machine_find_masters(struct config *c)
+{
+    char dirs[3 * PATH_MAX], list[MACHINE_MASTERS_TEXT_MAX] = "";
+    struct join_token token;
+    struct dfs_key k;
+
+    if (config_names_masters(c) || sodium_init() < 0)
+        return 0;
+    snprintf(dirs, sizeof dirs, "%s,%s,%s", c->master.dir,
+             command_is_gateway(c->cmd) ? config_gateway(c, c->cmd)->dir : c->common.dir,
+             c->common.service ? SERVICE_STATE "," SERVICE_DATA : "");
+    if (addr_list_each(bytes_str(dirs), read_in_dir, &k) != 0 && k.shared.keys.count != 0)
+        shared_secrets_list_masters(&k.shared, list);
+    else if (join_token_parse(c->common.join_token, &token) == 0)
+        snprintf(list, sizeof list, "%s", token.masters);
+    sodium_memzero(&k, sizeof k);
+    c->known_masters = config_keep(c, list, strlen(list));
+    return c->known_masters != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+}
 
 /* Returns whether the file exists there.  The first directory is the place for a new one. */
 static bool consider_dir(const char *dir)
@@ -196,6 +255,7 @@ static void describe_daemon(const struct found_dirs *dirs)
 
     agent.is_daemon = agent.writes_file = true;
     agent.copies_local_file = !has_master && strcmp(path_variable(), "none") != 0;
+    agent.own_master[0] = '\0';
     if (has_master)
         addr_join(bytes_str(c->master.ip), c->master.port, agent.own_master);
     snprintf(agent.masters, sizeof agent.masters, "%s", c->cmd == CMD_MASTER ? agent.own_master : masters);
@@ -207,20 +267,12 @@ static void describe_daemon(const struct found_dirs *dirs)
         name_by_host();
 }
 
-/* Signals are blocked until the main loop runs. */
-static bool is_told_to_stop(void)
-{
-    sigset_t pending;
-
-    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
-}
-
 static void wait_or_exit(const char *what, const char *why)
 {
     static struct log_gate rate;
     uint64_t skipped;
 
-    if (is_told_to_stop())
+    if (daemon_is_told_to_stop())
         exit(0);
     if (log_every(&rate, JOIN_PATIENCE_MS, &skipped))
         log_warning("waiting to %s: %s", what, why);
@@ -260,43 +312,66 @@ static bool store_first(const char *dir, const struct dfs_key *k)
     return rc == 0;
 }
 
-static bool is_new_single_master(const struct found_dirs *dirs)
-{
-    const struct master_options *m = &dirs->config.master;
-    char state[PATH_MAX];
-
-    snprintf(state, sizeof state, "%s/%s", m->dir, found_dirs_marker(CMD_MASTER));
-    return found_dirs_can_run(dirs, CMD_MASTER) && !master_has_peers(m) && !exists(state);
-}
-
-/* The leader makes the list of machines from this file. */
-static bool found_alone(const struct config *c, struct dfs_key *k)
+/* The leader makes the list of machines from this file.  A restore may have left the old certificate authority in it. */
+static int found_alone(const struct config *c, struct dfs_key *k)
 {
     char id[KEYRING_ID_TEXT];
 
-    dfs_key_init(k, MACHINE_MASTER);
     dfs_key_generate(k);
     k->shared.master_count = 1;
     memcpy(k->shared.masters[0].address, agent.own_master, sizeof agent.own_master);
     memcpy(k->shared.masters[0].public_key, k->public_key, sizeof k->public_key);
     if (!store_first(c->master.dir, k))
-        return false;
+        return DFS_EIO;
     log_info("generated the cluster key %s, which is in '%s'", keyring_id_of(k->shared.keys.keys[0], id), dfs_key_path());
-    return true;
+    return 0;
 }
 
-/* A file that names masters but has no key is that of a founder, which another one is about to list. */
-static void await_key(struct dfs_key *k)
+/* Whoever can read the file of a peer on this machine could also create a token. */
+static bool take_local_key(const struct config *c, const struct peer_list *peers, struct dfs_key *k)
 {
-    char why[JOIN_WHY_MAX];
+    struct dfs_key local;
+    struct addr a;
+    bool is_of_peers = false;
 
-    while (machine_fetch(&(struct fetch_request){.masters = ""}, k, why) != 0)
-        wait_or_exit("get the cluster key", why);
-    dfs_key_write(dfs_key_path(), k); /* the agent repeats it */
+    if (strcmp(path_variable(), "none") == 0 || !key_agent_copy_local(c->master.peers, &local))
+        return false;
+    for (uint32_t i = 0; i < local.shared.master_count; i++)
+        is_of_peers |= addr_parse(bytes_str(local.shared.masters[i].address), &a) == 0 && peer_list_has(peers, &a);
+    if (is_of_peers)
+        k->shared = local.shared;
+    sodium_memzero(&local, sizeof local);
+    return is_of_peers;
 }
 
-/* Returns false after logging an error.  *has_file says whether *k is valid. */
-static bool obtain(const struct found_dirs *dirs, bool was_protected, struct dfs_key *k, bool *has_file)
+/* For a master that has no key, and none configured.  It returns 0 also if it has no right to one.  has_pair: *k is its file. */
+static int key_master(struct found_dirs *dirs, enum protection_lack lack, bool has_pair, struct dfs_key *k)
+{
+    struct config *c = &dirs->config;
+    struct raft_options o = {.peers = c->master.peers};
+    char why[RAFT_TEXT_MAX], cluster_id[UUID_BYTES + 1];
+    struct peer_list peers;
+    int rc = addr_parse(bytes_str(agent.own_master), &o.self) != 0 ? DFS_EINVAL : peer_list_parse(&o, &peers, why);
+
+    if (rc != 0 || lack == LACKS_MORE) /* the start reports both */
+        return 0;
+    if (!has_pair)
+        dfs_key_init(k, MACHINE_MASTER);
+    if (peers.count > 1 && take_local_key(c, &peers, k))
+        return store_first(c->master.dir, k) ? 0 : DFS_EIO;
+    if (lack == LACKS_ONLY_KEY) {
+        c->master.has_new_key = c->master.recover;
+        return c->master.recover ? found_alone(c, k) : 0;
+    }
+    if (!c->common.generates_key || c->master.recover || seed_dir_is_used(c->master.dir, cluster_id))
+        return 0;
+    if (peers.count == 1)
+        return found_alone(c, k);
+    return store_first(c->master.dir, k) ? first_contact(c, &peers, &o.self, k) : DFS_EIO;
+}
+
+/* Logs a failure.  *has_file says whether *k is valid. */
+static int obtain(struct found_dirs *dirs, enum protection_lack lack, struct dfs_key *k, bool *has_file)
 {
     const struct config *c = &dirs->config;
     int rc = dfs_key_read(dfs_key_path(), k);
@@ -305,57 +380,88 @@ static bool obtain(const struct found_dirs *dirs, bool was_protected, struct dfs
         rc = DFS_ENOTFOUND;
     *has_file = true;
     if (c->common.join_token[0] != '\0' && (rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT))
-        return join(c, k);
-    if (rc != 0 && rc != DFS_ENOTFOUND) {
-        log_error("cannot read '%s': %s. Restore it, or start with -join and a token from `dfs token new`; the data stays",
-                  dfs_key_path(), dfs_err_text(rc));
-        return false;
-    }
-    bool lacks_key = keyring_count() == 0 && k->shared.keys.count == 0 && k->shared.master_count == 0 && k->removed_s == 0;
+        return join(c, k) ? 0 : DFS_EDENIED;
+    bool lacks_key = keyring_count() == 0 && (rc != 0 || (k->shared.keys.count == 0 && k->removed_s == 0));
 
-    if (lacks_key && c->common.generates_key && !was_protected && is_new_single_master(dirs))
-        return found_alone(c, k);
+    if (rc == DFS_ECORRUPT)
+        lack = (enum protection_lack)max_u64(lack, LACKS_ONLY_KEY);
+    if (lacks_key && found_dirs_can_run(dirs, CMD_MASTER) && !protection_is_configured() &&
+        (rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT)) {
+        int keyed = key_master(dirs, lack, rc == 0, k);
+
+        if (keyed != 0)
+            return keyed;
+        rc = dfs_key_read(dfs_key_path(), k);
+    }
+    if (rc != 0 && rc != DFS_ENOTFOUND) {
+        log_error("cannot read '%s': %s. Restore it, or start with -join and a token from `dfs token new`, or, if no master has "
+                  "the key, start one with -recover; the data stays",
+                  dfs_key_path(), dfs_err_text(rc));
+        return DFS_EDENIED;
+    }
     if (rc == DFS_ENOTFOUND && lacks_key && agent.copies_local_file && key_agent_copy_local(agent.masters, k))
-        return store_first(NULL, k);
+        return store_first(NULL, k) ? 0 : DFS_EIO;
     *has_file = rc == 0;
-    return true;
+    return 0;
 }
 
-static bool start_daemon(const struct found_dirs *dirs, bool was_protected, struct dfs_key *k)
+/* The Raft log has the masters, and dfs.key a copy of them.  Its own entry may have an earlier address or key pair. */
+static int follow_masters(struct found_dirs *dirs, struct config *listed, const struct dfs_key *k)
+{
+    struct shared_secrets others = {0};
+    char list[MACHINE_MASTERS_TEXT_MAX];
+    bool runs_master = found_dirs_of(dirs, CMD_MASTER) != NULL && (k->role == MACHINE_MASTER || listed->cmd == CMD_MASTER);
+
+    for (const struct known_master *m = k->shared.masters; m < k->shared.masters + k->shared.master_count; m++)
+        if (!runs_master || (memcmp(m->public_key, k->public_key, sizeof k->public_key) != 0 &&
+                             strcmp(master_name(m->address).text, agent.own_master) != 0))
+            others.masters[others.master_count++] = *m;
+    if (others.master_count == 0 || config_names_masters(listed))
+        return 0;
+    shared_secrets_list_masters(&others, list);
+    if (config_follow_masters(listed, list, runs_master) != 0)
+        return DFS_ENOMEM;
+    found_dirs_follow_masters(dirs, listed);
+    describe_daemon(dirs);
+    return 0;
+}
+
+static int start_daemon(struct found_dirs *dirs, struct config *listed, enum protection_lack lack, struct dfs_key *k)
 {
     bool has_file;
 
-    if (!obtain(dirs, was_protected, k, &has_file))
-        return false;
-    if (!has_file)
-        return true;
+    dirs->config.master.introduces_key = listed->common.generates_key && !protection_is_configured();
+    int rc = obtain(dirs, lack, k, &has_file);
+
+    if (rc != 0 || !has_file)
+        return rc;
     if (k->shared.generation != 0 && !key_agent_may_use(&k->shared)) {
         log_warning("'%s' is ignored, because a cluster key is configured", dfs_key_path());
         agent.name[0] = '\0';
-        return true;
+        return 0;
     }
-    if (k->shared.keys.count == 0 && k->shared.master_count != 0 && k->removed_s == 0)
-        await_key(k);
-    else
-        catch_up(k);
-    if (k->removed_s != 0)
+    catch_up(k);
+    if (k->removed_s != 0) {
         log_error(REMOVED_TEXT, phrase_time(k->removed_s).text);
-    return k->removed_s == 0 && dfs_key_use(k) == 0;
+        return DFS_EDENIED;
+    }
+    rc = k->shared.keys.count != 0 ? follow_masters(dirs, listed, k) : 0;
+    return rc != 0 ? rc : dfs_key_use(k);
 }
 
-bool machine_start_daemon(const struct found_dirs *dirs, bool was_protected)
+int machine_start_daemon(struct found_dirs *dirs, struct config *listed, enum protection_lack lack)
 {
     struct dfs_key k;
 
     choose_path(dirs);
     choose_spare_path(dirs->discovery);
     describe_daemon(dirs);
-    bool is_fine = start_daemon(dirs, was_protected, &k);
+    int rc = start_daemon(dirs, listed, lack, &k);
 
     sodium_memzero(&k, sizeof k);
     sodium_stackzero(4 * sizeof k);
     key_agent_configure(&agent);
-    return is_fine;
+    return rc;
 }
 
 /* ---- while a daemon runs ---- */

@@ -5,15 +5,23 @@
 
 #include "cli/found_dirs.h"
 #include "cli/machine/key_socket.h"
+#include "cli/protection_record.h"
 
 /* Where a command of this user stores a new file. */
 void machine_default_path(char out[PATH_MAX]);
 /* For a command that calls masters; it also makes those of the file the default.  0, or -1 after a line on standard error. */
 int machine_start_command(struct config *c, enum command_id cmd);
 
-/* Before any port is opened.  was_protected: a directory has had a key.  Returns false after logging why the daemon cannot start.
- */
-bool machine_start_daemon(const struct found_dirs *dirs, bool was_protected);
+/* For a restore: gives the new master the certificate authority of this machine's dfs.key, if there is one, and no cluster key.
+ * Logs a failure. */
+int machine_keep_authority(const char *master_dir);
+
+/* Before config_finish() of a daemon: sets c->known_masters.  0, or -1 after a line on standard error. */
+int machine_find_masters(struct config *c);
+/* Before any port is opened.  Unless the options name masters, those of the file go into both configurations, and the machine's
+ * role decides whether `dfs server` runs one.  `lack` is the worst of all directories.  It logs why the daemon cannot start.
+ * DFS_EDENIED: another attempt would not help; DFS_ECANCELLED: the daemon was told to stop. */
+int machine_start_daemon(struct found_dirs *dirs, struct config *listed, enum protection_lack lack);
 
 /* What a daemon does about its file while it runs.  Its fields are private, and begin zeroed. */
 struct machine_watch {

@@ -49,7 +49,7 @@ static int explain_status(struct register_call *call, int status, struct bytes b
         return DFS_EUNSUPPORTED;
     }
     snprintf(call->error, sizeof call->error, "the master responded with %s%s", text,
-             status == 401 ? "; see \"The NBD gateway\" or \"The S3 gateway\" in security.md" : "");
+             status == 401 ? "; run this on a node as the server's user or as root, or see security.md" : "");
     return status == 401 || status == 403 ? DFS_EDENIED : DFS_EUNAVAILABLE;
 }
 

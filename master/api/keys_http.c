@@ -1,4 +1,4 @@
-/* The requests of `dfs token`, `dfs key status`, `dfs key rotate` and `dfs node rm`.  Each may be repeated. */
+/* The requests of `dfs token`, `dfs key status`, `dfs key rotate`, `dfs key enforce` and `dfs node rm`.  Each may be repeated. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -8,6 +8,7 @@
 #include "master/inventory/node_state.h"
 #include "master/machines/machines.h"
 #include "master/raft/members.h"
+#include "master/topology/volume_layout.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
@@ -214,6 +215,8 @@ static void say_rotation(struct machines *m, const struct vault *v, const struct
         reportf(s, "Step 2 of 3: the daemons use the new key %s.", id);
     else if (v->needs_rotation || machines_count_lagging(m, NULL) != 0)
         reportf(s, "Step 3 of 3: the daemons reject every key but %s.", id);
+    else if (shared->is_optional)
+        reportf(s, "Key %s is optional, so the cluster is open until `dfs key enforce`.", id);
     else
         reportf(s, "Key %s is in use by all running daemons, and earlier keys are rejected.", id);
     machines_count_lagging(m, s);
@@ -254,6 +257,8 @@ static void reply_status(struct master_req *q)
     jsonw_put_str(&w, "Key", keyring_id_of(v->shared.keys.keys[0], id));
     jsonw_put_str(&w, "Phase", phases[v->shared.phase]);
     jsonw_put_u64(&w, "Generation", v->shared.generation);
+    jsonw_put_bool(&w, "Optional", v->shared.is_optional);
+    jsonw_put_bool(&w, "HasS3", raft_cluster_fsm(q->api->raft)->journals.s3_collection[0] != '\0');
     jsonw_put_bool(&w, "Done", !vault_is_rotating(v) && machines_knows_processes(m) && machines_count_lagging(m, NULL) == 0);
     if (asks(q, "machines"))
         put_machines(m, &w);
@@ -302,16 +307,6 @@ static void rotate(struct master_req *q)
             machines_start_rotation(m);
         master_req_commit_machines(q, reply_status);
     }
-}
-
-void master_key(struct master_req *q)
-{
-    if (has_action(q, "status"))
-        reply_status(q);
-    else if (has_action(q, "rotate"))
-        rotate(q);
-    else
-        http_reply_error(q->http, 400, "action must be status or rotate");
 }
 
 /* ---- removing a node ---- */
@@ -470,4 +465,93 @@ void master_node_remove(struct master_req *q)
     }
     machines_start_rotation(m);
     master_req_commit_machines(q, reply_status);
+}
+
+/* ---- enforcing an optional key ---- */
+
+/* `keep` has ids, and is made by the command from the list that the operator has seen. */
+static bool is_kept(const struct master_req *q, const struct fsm_machine *record)
+{
+    return record->removed_s == 0 && strstr(text_of(q, "keep"), id_text(machine_id(record->public_key)).text) != NULL;
+}
+
+static bool will_have_key(const struct master_req *q, const struct data_node *n)
+{
+    const struct fsm_machines *list = machines_list(q->api->machines);
+
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (is_kept(q, record) && has_daemon(q->api->machines, record, n->url, is_same))
+            return true;
+    return false;
+}
+
+/* The volumes of a server that is down are not known. */
+static bool may_have_gateway_volume(const struct master_req *q, const struct data_node *n)
+{
+    for (uint32_t i = 0; i < n->volume_count; i++)
+        if (volume_layout_role(n->volumes[i]->layout) != COLLECTION_USER)
+            return true;
+    return !n->up && n->keeps_sets && fsm_journals_enabled(&raft_cluster_fsm(q->api->raft)->journals);
+}
+
+/* A daemon that has not got the key yet could not get it afterwards. */
+static bool has_lagging_daemon(const struct master_req *q)
+{
+    const struct machines *m = q->api->machines;
+
+    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++) {
+        const struct fsm_machine *record = fsm_machines_find(machines_list(m), p->public_key);
+
+        if (p->generation == 0 && record != NULL && is_kept(q, record))
+            return true;
+    }
+    return !machines_knows_processes(m);
+}
+
+/* One entry does it all, so that no stranger is listed between the rotation and the enforcement. */
+static void enforce(struct master_req *q)
+{
+    struct machines *m = q->api->machines;
+    const struct fsm_machines *list = machines_list(m);
+    char why[RAFT_TEXT_MAX];
+
+    if (!master_req_has_begun(q, machines_begin(m, why), why))
+        return;
+    if (!m->next->shared.is_optional) {
+        reply_status(q);
+        return;
+    }
+    if (has_lagging_daemon(q)) {
+        master_reply_rejected(q, 503, "changing", "the daemons are still getting the key: try again");
+        return;
+    }
+    TOPOLOGY_FOREACH_NODE (n, q->api->topology) {
+        if (asks(q, "force") || !may_have_gateway_volume(q, n) || will_have_key(q, n))
+            continue;
+        http_reply_error(q->http, 409, "%s would lack the key, and may hold a gateway's data: start and name it, or add -force",
+                         n->url);
+        return;
+    }
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (record->removed_s == 0 && !is_kept(q, record))
+            put_removed(q, record);
+    if (m->next->shared.master_count == 0) {
+        http_reply_error(q->http, 409, "that would remove every master");
+        return;
+    }
+    m->next->shared.is_optional = false;
+    machines_start_rotation(m);
+    master_req_commit_machines(q, reply_status);
+}
+
+void master_key(struct master_req *q)
+{
+    if (has_action(q, "status"))
+        reply_status(q);
+    else if (has_action(q, "rotate"))
+        rotate(q);
+    else if (has_action(q, "enforce"))
+        enforce(q);
+    else
+        http_reply_error(q->http, 400, "action must be status, rotate or enforce");
 }

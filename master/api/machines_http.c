@@ -171,15 +171,15 @@ void master_machine_report(struct master_req *q)
         http_reply_error(q->http, 400, "a report needs a process, a name and a generation");
         return;
     }
-    if (v == NULL) {
+    if (v == NULL && !machines_lack_key(m)) {
         http_reply_empty(q->http, 204);
         return;
     }
     const struct fsm_machine *record = report.has_key_pair ? fsm_machines_find(machines_list(m), report.public_key) : NULL;
 
     response.rc = machines_take_report(m, &report);
-    codec_u64(&response, &(uint64_t){v->shared.generation});
-    if (record != NULL && http_params_bool(&q->params, "grant", false)) {
+    codec_u64(&response, &(uint64_t){v != NULL ? v->shared.generation : 0});
+    if (v != NULL && record != NULL && http_params_bool(&q->params, "grant", false)) {
         grant_init(&g, &v->shared, record->role, record->removed_s);
         grant_seal(&g, record->public_key, &response);
         sodium_memzero(&g, sizeof g);

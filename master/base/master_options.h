@@ -25,7 +25,8 @@ struct master_options {
     const char *key;
     uint32_t election_timeout_ms;
     uint32_t found;
-    bool recover;
+    bool recover, has_new_key;
+    bool introduces_key;            /* as the leader of a cluster that has none */
     const char *data_center;        /* as label_text() writes it; "" = unknown */
     const char *leader_data_center; /* the same; "" = no preference */
 

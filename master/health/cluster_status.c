@@ -15,6 +15,7 @@
 #include "net/clock/cluster_clock.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
+#include "net/keyring.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */
@@ -120,6 +121,7 @@ void cluster_status_json(const struct monitor *monitor, struct jsonw *w)
     if (v->member_count > 1)
         put_peers(monitor->self, v, w);
     put_admin_address(&monitor->self->options, w);
+    jsonw_put_bool(w, "RequiresKey", keyring_enforced()); /* cli/machine/first_contact.h */
     tls_status(w);
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(monitor->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(monitor->sequencer));

@@ -25,6 +25,7 @@ struct programs {
 struct survey {
     struct programs too_old, unreported;
     const char *service; /* whose gateways are being added */
+    bool omits_mounts;
 };
 
 static void add(struct programs *all, const struct program_name *name)
@@ -79,7 +80,7 @@ static void add_mounts(struct survey *s, const struct fs_report *fs)
     struct program_name name;
 
     snprintf(name.text, sizeof name.text, "%s of '%s'", phrase_count(fs->unreported_mounts, "mount", "mounts").text, fs->name);
-    if (fs->unreported_mounts != 0)
+    if (fs->unreported_mounts != 0 && !s->omits_mounts)
         add(&s->unreported, &name);
 }
 
@@ -145,13 +146,26 @@ static void report_unreported(const struct programs *all, struct findings *out)
     findings_add(out, &f);
 }
 
+static void add_all(struct survey *s, const struct journals *journals)
+{
+    add_partitions(s, journals, JOURNAL_KIND_MAP, "S3");
+    add_partitions(s, journals, JOURNAL_KIND_FS, "file system");
+    add_nbd_gateways(s, &journals->registry.gateways);
+}
+
+bool gateways_are_upgraded(const struct monitor *monitor)
+{
+    struct survey s = {.omits_mounts = true};
+
+    add_all(&s, monitor->journals);
+    return s.too_old.count == 0 && s.unreported.count == 0;
+}
+
 void check_gateway_releases(const struct cluster_check *e)
 {
     struct survey s = {0};
 
-    add_partitions(&s, e->monitor->journals, JOURNAL_KIND_MAP, "S3");
-    add_partitions(&s, e->monitor->journals, JOURNAL_KIND_FS, "file system");
-    add_nbd_gateways(&s, &e->monitor->journals->registry.gateways);
+    add_all(&s, e->monitor->journals);
     if (s.too_old.count != 0)
         report_too_old(&s.too_old, e->out);
     if (s.unreported.count != 0)

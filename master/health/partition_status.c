@@ -16,6 +16,8 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
+#define OPEN_GRACE_S 86400u
+
 /* A partition is without a holder for a moment whenever it is created, handed over or taken over. */
 #define UNHELD_SHOWN_MS     3000u
 #define NEARLY_FULL_PERCENT 80u
@@ -228,10 +230,35 @@ static void check_keyless(const struct cluster_check *e)
         findings_add(e->out, &f);
 }
 
+/* A day passes before it counts, because an upgrade waits for a healthy status after each node. */
+static void check_optional_key(const struct cluster_check *e)
+{
+    const struct fsm_machines *list = &raft_cluster_fsm(e->monitor->raft)->machines;
+    const char *harm = is_exposed(e->monitor) ? harm_of_open_ports(e->out) : NULL;
+    uint64_t now_s = loop_wall_s(e->monitor->loop), since_s = now_s;
+
+    for (uint32_t i = 0; i < list->count; i++)
+        since_s = min_u64(since_s, list->all[i].joined_s);
+    struct finding f =
+        finding_of(FINDING_SECURITY, harm != NULL && now_s >= since_s + OPEN_GRACE_S ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
+
+    finding_say(f.what, "The cluster is open, because its generated key is still optional.");
+    if (harm != NULL)
+        finding_say(f.what, "Whoever reaches its ports from another machine can %s.", harm);
+    if (harm != NULL && f.severity == SEVERITY_FINE)
+        finding_say(f.doing, "From %s on, this counts as a problem.", phrase_time(since_s + OPEN_GRACE_S).text);
+    finding_say(f.advice, "Run `dfs key enforce` on the machine of a master (docs/upgrading.md).");
+    findings_add(e->out, &f);
+}
+
 void check_open_ports(const struct cluster_check *e)
 {
     if (gate_admits_keyless()) {
         check_keyless(e);
+        return;
+    }
+    if (keyring_is_generated()) {
+        check_optional_key(e);
         return;
     }
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");

@@ -9,6 +9,9 @@
 #include "net/auth/gate.h"
 #include "net/local_peer.h"
 
+/* A server that was started before a master on its machine finds that one's dfs.key within this time. */
+#define LOCAL_KEY_MS 3000u
+
 static bool has_host(const char *address, const char *host)
 {
     struct addr a;
@@ -126,6 +129,10 @@ bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, cons
 
     if ((has_lost_key || is_new) && !gate_admits_call(heartbeats->gate, call, false, is_from_member))
         return false;
+    if (gate_admits_keyless() && hb->keeps_sets && loop_now_ms(heartbeats->loop) < heartbeats->self->start_ms + LOCAL_KEY_MS) {
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "this master has just started, and its key may still reach this server");
+        return false;
+    }
     addr_format(addr, url);
     if (!gate_admits_keyless() ||
         (!claims_running_server(heartbeats->topology, url, hb) && !claims_gateway_volume(heartbeats, url, hb)))

@@ -90,6 +90,21 @@ const struct vault *machines_vault(struct machines *m)
     return m->is_open ? &m->secrets->opened : NULL;
 }
 
+/* A token may end before the machine that has used it starts its master. */
+bool machines_expect_masters(struct machines *m)
+{
+    const struct fsm_machines *list = machines_list(m);
+    const struct vault *v = raft_view(m->raft)->member_count == 1 ? machines_vault(m) : NULL;
+    uint32_t masters = 0;
+
+    for (uint32_t i = 0; v != NULL && i < v->token_count; i++)
+        if (v->tokens[i].role <= MACHINE_MASTER)
+            return true;
+    for (uint32_t i = 0; v != NULL && i < list->count; i++)
+        masters += list->all[i].role == MACHINE_MASTER && list->all[i].removed_s == 0;
+    return masters > 1;
+}
+
 bool vault_is_rotating(const struct vault *v)
 {
     return v->shared.phase != KEY_SINGLE || v->needs_rotation;
@@ -463,6 +478,41 @@ static bool follow_members(struct machines *m)
     return has_changed;
 }
 
+/* Every master gets an envelope in the same entry, so no change of leader can leave two keys.  A volume server of the previous
+ * release does not report, and its upgrade could no longer be abandoned. */
+static void introduce_key(struct machines *m)
+{
+    const struct raft_view *view = raft_view(m->raft);
+    struct shared_secrets *s = &m->next->shared;
+    char id[KEYRING_ID_TEXT];
+
+    TOPOLOGY_FOREACH_NODE (n, m->topology)
+        if (n->up && n->keeps_sets && !has_reported(m, n->url))
+            return;
+    reset_change(m, true);
+    for (const struct raft_member *member = view->members; member < view->members + view->member_count; member++) {
+        const struct machine_process *p = process_of_member(m, member);
+        struct fsm_machine record = {.role = MACHINE_MASTER, .joined_s = loop_wall_s(m->loop)};
+
+        if (p == NULL || !p->has_key_pair)
+            return;
+        put_master(s, member->address, p->public_key);
+        memcpy(record.public_key, p->public_key, sizeof record.public_key);
+        memcpy(record.name, p->name, sizeof record.name);
+        machines_put(m, &record);
+    }
+    s->is_optional = true;
+    s->keys.count = 1;
+    rand_bytes(s->keys.keys[0], KEYRING_KEY_BYTES);
+    if (machines_commit(m, NULL, NULL) == 0)
+        log_info("generated the cluster key %s, which is optional until `dfs key enforce`", keyring_id_of(s->keys.keys[0], id));
+}
+
+bool machines_lack_key(const struct machines *m)
+{
+    return m->self->options.introduces_key && keyring_count() == 0 && machines_list(m)->revision == 0 && is_supported(m);
+}
+
 static bool drop_expired_tokens(struct machines *m)
 {
     struct vault *v = m->next;
@@ -519,6 +569,8 @@ void machines_sweep(struct machines *m)
     }
     if (needs_new_list(m, v))
         make_list(m, v);
+    else if (machines_lack_key(m) && machines_knows_processes(m) && m->are_gateways_upgraded)
+        introduce_key(m);
     else if (machines_begin(m, why) == 0 && (list_new_machines(m) || follow_members(m) || drop_expired_tokens(m) || take_step(m)))
         machines_commit(m, NULL, NULL); /* the next sweep repeats what has failed */
 }

@@ -32,6 +32,7 @@ struct machines {
     struct topology *topology;
     struct raft_cluster *raft;
 
+    bool are_gateways_upgraded;        /* the owner sets it before a sweep, while machines_lack_key() */
     struct vault *next;                /* between machines_begin() and machines_commit() */
     struct machine_process *processes; /* on the leader; by ascending id */
     uint32_t process_count, process_cap;
@@ -59,6 +60,8 @@ void machines_sweep(struct machines *m);
 const struct fsm_machines *machines_list(const struct machines *m);
 /* The committed vault, or NULL if there is none or this master cannot open it.  Valid in this step of the loop. */
 const struct vault *machines_vault(struct machines *m);
+/* Whether a single master must accept others. */
+bool machines_expect_masters(struct machines *m);
 /* Whether a rotation has been ordered and has not ended.  No machine is listed meanwhile. */
 bool vault_is_rotating(const struct vault *v);
 
@@ -81,6 +84,8 @@ void machines_start_rotation(struct machines *m);
 /* Proposes the change as one entry.  Errors and `done` as with raft_cluster_propose(). */
 int machines_commit(struct machines *m, raft_done_fn *done, void *arg);
 
+/* Whether the cluster has no key, and is to get an optional one once all its daemons have reported. */
+bool machines_lack_key(const struct machines *m);
 /* Notes the report of a process that the gate has admitted.  DFS_ENOMEM. */
 int machines_take_report(struct machines *m, const struct machine_process *report);
 /* Whether the leader has heard the reports of all running processes. */

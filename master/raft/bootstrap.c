@@ -131,6 +131,12 @@ static bool has_moved(const struct node *n)
     return !master_addr_equal(&n->raftlog.self, &n->options.self);
 }
 
+/* Its log is then as good as ever, and a recovery would stop the gateways until their registers are rebuilt. */
+static bool has_lost_only_key(const struct node *n, const struct member_list *r)
+{
+    return n->options.has_new_key && !has_moved(n) && member_list_votes_alone(r, n->raftlog.self_id);
+}
+
 static int open_log(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
     struct raftlog *j = &n->raftlog;
@@ -152,7 +158,7 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
     }
     if (member_list_votes_alone(&member_list, j->self_id))
         rc = prepare_only_voter(n, state, in_file, ids);
-    j->recovered &= n->options.recover && !moved;
+    j->recovered = (j->recovered && n->options.recover && !moved) || has_lost_only_key(n, &member_list);
     if (rc == 0 && moved && (is_seed || !n->options.recover))
         bootstrap_with(n, state);
     else if (rc == 0)
@@ -216,7 +222,7 @@ int bootstrap_open(struct node *n)
     else if (rc == 0 && in_file == STATE_IDS)
         rc = bootstrap_from_files(n, &from_file);
     fsm_release(&state);
-    if (rc == 0 && n->options.recover && !node_has_log(n)) {
+    if (rc == 0 && n->options.recover && !n->options.has_new_key && !node_has_log(n)) {
         log_error(
             "-recover: directory '%s' has no Raft log to recover from; use the option on a master that has kept its directory",
             n->options.dir);
@@ -438,7 +444,7 @@ static const char *why_not_recover(const struct node *n)
     /* At another address its vote does not count. */
     uint32_t up = node_voters_up(n, r, false) - (has_moved(n) && member_list_votes(r, n->raftlog.self_id));
 
-    if (n->raftlog.recovered)
+    if (n->raftlog.recovered && !n->options.has_new_key)
         return "it was carried out at an earlier start (to recover again, start once without it)";
     if (is_recovered_elsewhere(n))
         return "another master has recovered the cluster already";
@@ -513,7 +519,7 @@ static bool may_bootstrap(const struct node *n, bool again)
             return false;
         responses++;
     }
-    return responses >= (n->options.found != 0 ? n->options.found : n->list.count);
+    return n->options.has_new_key || responses >= (n->options.found != 0 ? n->options.found : n->list.count);
 }
 
 /* The second round of responses counts only if it comes from the same processes as the first. */
@@ -542,6 +548,7 @@ static void bootstrap_cluster(struct node *n)
     if (n->list.count > 1)
         log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
     bootstrap_with(n, &state);
+    n->raftlog.recovered = n->options.recover;
     node_set_phase(n, NODE_MEMBER);
 }
 
@@ -610,7 +617,7 @@ void bootstrap_step(struct node *n)
         if (!has_asked_all(n) || (n->options.recover && yields_recovery(n)))
             return;
         node_set_phase(n, node_has_log(n) ? NODE_MEMBER : NODE_SEEKING);
-        if (n->options.recover)
+        if (n->options.recover && node_has_log(n) && !has_lost_only_key(n, &n->consensus.member_list))
             recover(n);
     }
     meet_all(n);

@@ -42,6 +42,7 @@ struct raft_options {
     uint32_t election_timeout_ms;
     uint32_t found; /* masters needed to bootstrap; 0 = all in the list */
     bool recover;
+    bool has_new_key; /* -recover has replaced a lost cluster key */
     uint8_t min_replicas; /* this master's option (MIN_REPLICAS_OPTION()), which the others are told */
     char data_center[LABEL_MAX + 1]; /* "" = unknown */
     uint8_t leader_preference;

@@ -9,6 +9,7 @@
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
 #include "needle/err.h"
+#include "net/keyring.h"
 #include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -81,7 +82,9 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
     unsigned port = peer_raft_port(&n->options, &p->addr);
 
     if (p->rc == DFS_EDENIED) {
-        say(text, "master %s has a different key: give every master the same -master.key or key file", p->name);
+        say(text, "master %s has a different key: %s", p->name,
+            keyring_is_generated() ? "on the one that is to join the other's cluster, remove dfs.key and start with -join TOKEN"
+                                   : "give every master the same -master.key or key file");
         return NOTICE_KEY;
     }
     if (p->rc == DFS_EPROTO) {

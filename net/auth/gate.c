@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/auth/browser.h"
 #include "net/auth/tokens.h"
+#include "net/auth/tolerated_callers.h"
 #include "net/auth/watchers.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
@@ -173,6 +174,8 @@ static bool tolerate(struct access_check *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
+    if (v->gate->o.of_master)
+        tolerated_callers_note(peer);
     atomic_fetch_add_explicit(&v->gate->tolerated, 1, memory_order_relaxed);
     if (log_every(&rate, LOG_EVERY_MS, &before))
         log_info("admitted %s only because a key is optional: %s (%llu more since the last such message)", peer, v->why,
@@ -581,7 +584,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     bool serves_anybody = (g->o.http_exposed || grpc_open) && !settings.master_http_certified;
     uint32_t n = 0;
 
-    if (gate_has_optional_key())
+    if (gate_has_optional_key() && !keyring_is_generated())
         out[n++] = "a key is optional, so it is not enforced: remove `optional` from security.toml once all servers and clients "
                    "have the key";
     if (!has_key_file() && grpc_open)
@@ -622,6 +625,9 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_array(w, "ClusterKeyIds");
     for (uint32_t i = 0; i < keyring_count(); i++)
         jsonw_string(w, bytes_str(keyring_id(i, id)));
+    jsonw_array_end(w);
+    jsonw_put_array(w, "ToleratedHosts");
+    tolerated_callers_json(w);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }

@@ -64,6 +64,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->status = NULL;
     }
     m->group = json_object_get(m->status, "Group");
+    m->is_denied = status == 401 || is_withheld;
     m->is_expired = rc == DFS_EUNAVAILABLE && tls_take_expiry(m->at.host, &m->expired_s);
     if (m->is_expired)
         m->error = "its certificate has expired";
@@ -73,7 +74,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->error = "it waits for its directory, which `dfs status` names";
     else if (status == 400)
         m->error = "it is not a master, or requires TLS: see -security";
-    else if (status == 401 || is_withheld)
+    else if (m->is_denied)
         m->error = "it requires the cluster key or an address on its allowlist";
     else if (m->status == NULL)
         m->error = rc == 0 ? "the server at that address is not a master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);

@@ -18,6 +18,7 @@ struct surveyed {
     json_t *status;           /* its /cluster/status; NULL: `error` says why there is none */
     const json_t *group;      /* the member "Group" of that; NULL for SeaweedFS and for a dfs without Raft */
     const char *error;
+    bool is_denied;  /* the error is that it requires the key or a listed address */
     bool is_expired; /* the error is that its certificate has expired */
     uint64_t expired_s; /* if so, when; see tls_take_expiry() */
     size_t response_bytes;

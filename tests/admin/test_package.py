@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The Debian package passes lintian, names its release, has no dead link, and replaces that of the last release on a running node.
-It serves all four interfaces, and so does an installation under a prefix."""
+It serves all four interfaces, and so does an installation under a prefix.
+key: generated"""
 import gzip
 import os
 import pathlib

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The README's three nodes, command by command, at an address of the loopback network that nobody else uses.
+key: generated
 scale: full
 tier: quick"""
 import contextlib

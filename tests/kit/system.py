@@ -31,6 +31,18 @@ RUFF_VERSION = '0.14.14'
 WEED_VERSION = '4.48'
 
 
+def uses_generated_keys():
+    """Whether the masters of this script have the real default of -generateKey.  Other scripts send their own requests to any route."""
+    main = sys.modules['__main__']
+    subject = os.path.basename(os.path.dirname(os.path.abspath(getattr(main, '__file__', '.'))))
+    is_declared = subject in ('bench', 'upgrade') or 'key: generated' in (main.__doc__ or '').splitlines()
+    return os.environ.get('GENERATE_KEY', '1' if is_declared else '0') == '1'
+
+
+os.environ.pop('DFS_MASTER_GENERATEKEY', None)
+if not uses_generated_keys():
+    os.environ['DFS_MASTER_GENERATEKEY'] = 'false'
+
 _given = collections.deque(maxlen=900)  # a lane has 1,000 ports, so a long script gets its oldest ones again
 _giving = threading.Lock()
 

@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/keyring.h"
 #include "net/name_cache.h"
 
 #define COMPLAIN_EVERY_MS 5000u
@@ -34,6 +35,10 @@ static void on_message(struct grpc_call *call, struct bytes message)
     struct master_link *l = grpc_call_user(call);
     if (l->call != call)
         return;
+    if (!l->has_key && keyring_enforced()) { /* the master takes this stream for that of a server without the key */
+        grpc_call_cancel(call);
+        return;
+    }
     MasterPb__HeartbeatResponse *m =
         (MasterPb__HeartbeatResponse *)grpc_unpack(&master_pb__heartbeat_response__descriptor, message);
     if (m == NULL)
@@ -105,6 +110,7 @@ static void open_stream(struct master_link *l)
         rc = grpc_channel_new(l->work.loop, &l->resolved, &channel_ops, l, &l->channel);
     if (rc == 0) {
         grpc_channel_set_tls(l->channel, TLS_GRPC_VOLUME_CLIENT);
+        l->has_key = keyring_count() != 0;
         rc = grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
     }
     if (rc != 0) {

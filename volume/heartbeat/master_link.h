@@ -42,6 +42,7 @@ struct master_link {
     struct loop_timer timer;
     uint32_t response_ms;
     struct work work;
+    bool has_key; /* when the stream began */
     bool working;
     struct addr looked_up; /* belongs to the worker, as does resolve_rc */
     int resolve_rc;
