@@ -161,7 +161,7 @@ def a_removed_master_cannot_mislead(c):
         node, thief = s.volume_nodes[0].kill(), s[2].kill()
         stolen, before = key_of(thief), key_of(node)
         s.nodes.remove(thief)
-        c.equal('the removal', s.dfs_on(s[0], 'node', 'rm', thief.master)[0], 0)
+        c.equal('the removal', s.dfs_on(s[0], 'node', 'rm', thief.master, '-force')[0], 0)
         key, directory = s.same_key(), temp_dir()
         known = [*stolen.masters, ('127.0.0.1:1', public_key_of(before.secret))]
         write_dfs_key(os.path.join(directory, 'm', 'dfs.key'), [os.urandom(32)], known, secret=stolen.secret, generation=10 ** 6)
