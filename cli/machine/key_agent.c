@@ -200,7 +200,7 @@ static void report(struct agent *a)
     post(a, ROUTE_OF_REPORT, options.name, &form);
 }
 
-/* The keys that the operator has configured, for master/health/key_reports.h.  An NBD gateway is otherwise named by its host. */
+/* The keys that the operator has configured, for master/base/key_reports.h.  An NBD gateway is otherwise named by its host. */
 static void report_configured_keys(struct agent *a)
 {
     char obstacle[SECURITY_NOTE_BYTES], id[KEYRING_ID_TEXT];

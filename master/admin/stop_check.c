@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "master/admin/stop_targets.h"
+#include "master/base/key_reports.h"
 #include "master/base/planned_stops.h"
 #include "master/base/registers.h"
 #include "master/coding/coded_volume.h"
-#include "master/health/key_reports.h"
 #include "master/journals/journals.h"
 #include "master/journals/partitions.h"
 #include "master/policy/loss.h"

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "master/base/key_reports.h"
 #include "master/base/locations.h"
 #include "master/base/registration_queue.h"
 #include "master/health/causes.h"
@@ -15,7 +16,6 @@
 #include "master/health/fs_health.h"
 #include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
-#include "master/health/key_reports.h"
 #include "master/health/leader_traffic.h"
 #include "master/health/load_sources.h"
 #include "master/health/machine_health.h"

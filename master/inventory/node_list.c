@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/base/key_reports.h"
 #include "master/base/sequencer.h"
 #include "master/coding/coding.h"
-#include "master/health/key_reports.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/selection.h"

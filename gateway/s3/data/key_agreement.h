@@ -1,5 +1,5 @@
 /* Which key of -keyFile this process may encrypt with.  The process reports the ids of its keys to the leader, which compares them
- * with those of the other gateways (master/health/key_reports.h).  Any thread. */
+ * with those of the other gateways (master/base/key_reports.h).  Any thread. */
 #ifndef DFS_GATEWAY_S3_DATA_KEY_AGREEMENT_H
 #define DFS_GATEWAY_S3_DATA_KEY_AGREEMENT_H
 

@@ -1,5 +1,5 @@
 /* The table of reports, the choice of the S3 gateways' key, and the findings. */
-#include "master/health/key_reports.h"
+#include "master/base/key_reports.h"
 
 #include <sodium.h>
 #include <stdio.h>

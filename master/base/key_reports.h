@@ -3,8 +3,8 @@
  *
  * Keys differ in every rotation, so a mere difference is a note.  It is a fault only if a daemon has none of the leader's cluster
  * keys, or if an S3 gateway lacks the key that most gateways have on the first line of their -s3.keyFile. */
-#ifndef DFS_MASTER_HEALTH_KEY_REPORTS_H
-#define DFS_MASTER_HEALTH_KEY_REPORTS_H
+#ifndef DFS_MASTER_BASE_KEY_REPORTS_H
+#define DFS_MASTER_BASE_KEY_REPORTS_H
 
 #include "net/addr.h"
 #include "net/auth/security_notes.h"
@@ -48,6 +48,7 @@ const struct key_report *key_reports_next(const struct key_reports *all, const s
 /* The current report of that name, or NULL. */
 const struct key_report *key_reports_find(const struct key_reports *all, const char *name, uint64_t now_ms);
 
+/* The worst one. */
 enum key_fault key_report_fault(const struct key_report *r);
 /* A few words for a table, or NULL for KEY_FAULT_NONE. */
 const char *key_fault_words(enum key_fault fault);
