@@ -165,7 +165,8 @@ def a_removed_master_cannot_mislead(c):
         key, directory = s.same_key(), temp_dir()
         known = [*stolen.masters, ('127.0.0.1:1', public_key_of(before.secret))]
         write_dfs_key(os.path.join(directory, 'm', 'dfs.key'), [os.urandom(32)], known, secret=stolen.secret, generation=10 ** 6)
-        s.extras.append(impostor := Master(o.dfs, directory, env=NO_LOCAL_KEY, ports=thief.ports))
+        s.extras.append(impostor := Master(o.dfs, directory, env=NO_LOCAL_KEY, ports=thief.ports, wait=False))
+        impostor.wait('its port', lambda: ask(impostor.master, '/healthz')[0] == 200)
         node.start()
         c.ok('a returning node takes no key while the masters disagree', s.holds(lambda: key_of(node).keys == before.keys, 10))
         impostor.kill()
