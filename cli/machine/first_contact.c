@@ -92,11 +92,14 @@ static bool is_lower(const struct peer_list *l, const struct addr *a, const stru
 }
 
 /* The choice never goes back, because a founder that no longer responds may have generated the key. */
-static void consider_leader(struct contact *t, const struct addr *a, bool has_authority)
+static void consider_leader(struct contact *t, const struct surveyed *m, bool has_authority)
 {
-    if (has_authority != t->leader_has_authority ? !has_authority : !is_lower(&t->list, a, &t->leader))
+    struct addr listed; /* m->at is resolved, and so differs from a name in the list */
+
+    if (addr_parse(bytes_str(m->name), &listed) != 0 ||
+        (has_authority != t->leader_has_authority ? !has_authority : !is_lower(&t->list, &listed, &t->leader)))
         return;
-    t->leader = *a;
+    t->leader = listed;
     t->leader_has_authority = has_authority;
 }
 
@@ -119,7 +122,7 @@ static void take_response(struct contact *t, const struct surveyed *m, struct ro
         memcpy(founder->address, m->name, sizeof founder->address);
         r->count++;
         r->agreeing += strcmp(survey_text(contact, "ExpectsKeyFrom"), t->own_key) == 0;
-        consider_leader(t, &m->at, json_is_true(json_object_get(contact, "HasAuthority")));
+        consider_leader(t, m, json_is_true(json_object_get(contact, "HasAuthority")));
     }
 }
 
