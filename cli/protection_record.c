@@ -100,9 +100,10 @@ static size_t list_names(unsigned all, const char *separator, char out[RECORD_BY
     return n;
 }
 
+/* An allowlist replaces no key. */
 bool protection_is_configured(void)
 {
-    return present(true) != 0;
+    return (present(true) & ~BIT(GUARD)) != 0;
 }
 
 enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part)
