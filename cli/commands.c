@@ -39,6 +39,7 @@
 #include "cli/s3/s3_targets.h"
 #include "cli/s3/s3_undo.h"
 #include "cli/secret_command.h"
+#include "cli/setup/setup_commands.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
 #include "conf/key_file.h"
@@ -182,6 +183,10 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_S3:
     case CMD_FS:
         return daemons_run(c, false);
+    case CMD_INIT:
+        return setup_init(c);
+    case CMD_JOIN:
+        return setup_join(c, argc, argv);
     case CMD_PROBE:
         return probe_main(c->common.probe_socket);
     case CMD_CONFIG: /* reading was all */

@@ -41,7 +41,7 @@ static const bool is_everyday[CMD_COUNT] = {
     [CMD_S3_KEY] = true,     [CMD_S3_ALLOW] = true,   [CMD_S3_BUCKET] = true,    [CMD_NBD_CREATE] = true, [CMD_NBD_LS] = true,
     [CMD_NBD_ATTACH] = true, [CMD_NBD_DETACH] = true, [CMD_FS_CREATE] = true, [CMD_FS_LS] = true,
     [CMD_MOUNT] = true,      [CMD_UMOUNT] = true,     [CMD_BACKUP] = true,       [CMD_RESTORE] = true,   [CMD_BENCHMARK] = true,
-    [CMD_DU] = true,
+    [CMD_DU] = true,         [CMD_INIT] = true,       [CMD_JOIN] = true,
 };
 
 /* The options that the help of a command shows first, if it has many.  Any other command begins with all but the general ones. */

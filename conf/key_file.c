@@ -212,7 +212,7 @@ static int create_key_file(FILE *remarks, const char *path, char why[KEY_FILE_WH
     if (rc == 0)
         fprintf(remarks,
                 "Copy both files to the same path on every server, then restart the servers.\n"
-                "For a cluster that is in use, follow \"Turn on keys without downtime\" in security.md instead.\n");
+                "For a cluster that is in use, follow \"Turning keys on without downtime\" in `man dfs-security` instead.\n");
     return rc;
 }
 

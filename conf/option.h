@@ -41,6 +41,8 @@ enum command_id {
     CMD_NBD, /* the first of the gateways, which follow each other */
     CMD_S3,
     CMD_FS,
+    CMD_INIT,
+    CMD_JOIN,
     CMD_CONFIG,
     CMD_PROBE,
     CMD_BENCHMARK,

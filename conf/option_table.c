@@ -1202,6 +1202,20 @@ const struct option option_table[] = {
     {"file", NULL, IN(KEY), OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "Path of the cluster key file.",
      NULL},
 
+    /* setting up a node */
+    {"dir", NULL, IN(INIT) | IN(JOIN), OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "dir[,dir]",
+     "Data directories, usually one per disk. If empty, " SERVICE_DATA " is used.", NULL},
+    {"ip", NULL, IN(INIT) | IN(JOIN), OPTION_TEXT, TOOL(node), 0, 0, 0, NULL, "", "address",
+     "Address of this node. If empty, `dfs init` takes the machine's only one, and `dfs join` the one that reaches the cluster.",
+     NULL},
+    {"journalDir", NULL, IN(INIT) | IN(JOIN), OPTION_TEXT, VOLUME(journal_dir), 0, 0, 0, NULL, "", "dir",
+     "Directory on an SSD for small writes and metadata, such as " SERVICE_STATE "/journal.", NULL},
+    {"dataCenter", NULL, IN(INIT) | IN(JOIN), OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
+     "Data center of this node.", NULL},
+    {"rack", NULL, IN(INIT) | IN(JOIN), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name", "Rack of this node.", NULL},
+    {"force", NULL, IN(INIT) | IN(JOIN), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "Use directories that already have data of this cluster, as after a restore or the loss of dfs.key.", NULL},
+
     /* tools for the files of volumes */
     {"master", "server", IN(BACKUP), OPTION_ADDRESSES, FILES(masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
      DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",

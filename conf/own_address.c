@@ -147,18 +147,43 @@ static int examine_master(struct bytes entry, void *arg)
 }
 
 /* Interfaces with a carrier come first: an unused bridge has an address, too. */
-static bool pick_interface(const struct ifaddrs *interfaces, char out[ADDR_HOST_MAX + 1])
+static int rank_of(const struct ifaddrs *i)
+{
+    bool connected = (i->ifa_flags & (IFF_RUNNING | IFF_LOOPBACK)) == IFF_RUNNING;
+
+    return (i->ifa_flags & IFF_UP) == 0 ? 0 : 1 + 2 * connected + (i->ifa_addr != NULL && i->ifa_addr->sa_family == AF_INET);
+}
+
+/* Returns the rank of that address, or 0 if there is none. */
+static int pick_interface(const struct ifaddrs *interfaces, char out[ADDR_HOST_MAX + 1])
 {
     int best = 0;
 
-    for (const struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next) {
-        bool connected = (i->ifa_flags & (IFF_RUNNING | IFF_LOOPBACK)) == IFF_RUNNING;
-        int rank = 1 + 2 * connected + (i->ifa_addr != NULL && i->ifa_addr->sa_family == AF_INET);
+    for (const struct ifaddrs *i = interfaces; i != NULL; i = i->ifa_next)
+        if (rank_of(i) > best && format_reachable(i->ifa_addr, out))
+            best = rank_of(i);
+    return best;
+}
 
-        if ((i->ifa_flags & IFF_UP) != 0 && rank > best && format_reachable(i->ifa_addr, out))
-            best = rank;
+uint32_t own_address_list(char out[OWN_ADDRESS_LIST_MAX])
+{
+    struct ifaddrs *interfaces;
+    char host[ADDR_HOST_MAX + 1];
+    uint32_t count = 0;
+
+    out[0] = '\0';
+    if (getifaddrs(&interfaces) != 0)
+        return 0;
+    int best = pick_interface(interfaces, host);
+
+    for (const struct ifaddrs *i = interfaces; best != 0 && i != NULL; i = i->ifa_next) {
+        size_t n = strlen(out);
+
+        if (rank_of(i) == best && format_reachable(i->ifa_addr, host))
+            snprintf(out + n, OWN_ADDRESS_LIST_MAX - n, "%s%s", count++ > 0 ? ", " : "", host);
     }
-    return best != 0;
+    freeifaddrs(interfaces);
+    return count;
 }
 
 static int is_not_loopback(struct bytes entry, void *arg)
@@ -196,7 +221,7 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     else
         addr_list_each(bytes_str(by_peers ? c->master.peers : masters), examine_master, &d);
     memcpy(out, d.listed[0] != '\0' ? d.listed : d.routed, ADDR_HOST_MAX + 1);
-    found = out[0] != '\0' || (!depends_on_loopback(c, cmd, &d) && pick_interface(d.interfaces, out));
+    found = out[0] != '\0' || (!depends_on_loopback(c, cmd, &d) && pick_interface(d.interfaces, out) != 0);
     if (has_interfaces)
         freeifaddrs(d.interfaces);
     if (!found && d.has_remote)
@@ -216,6 +241,14 @@ static struct detection examine_list(const char *masters, uint32_t own_port)
     freeifaddrs(d.interfaces);
     d.interfaces = NULL;
     return d;
+}
+
+bool own_address_towards(const char *masters, char out[ADDR_HOST_MAX + 1])
+{
+    struct detection d = examine_list(masters, 0);
+
+    memcpy(out, d.routed, sizeof d.routed);
+    return out[0] != '\0';
 }
 
 /* Copies this machine's entry in -peers to `out`, which stays as it is unless there is exactly one. */

@@ -13,6 +13,13 @@
  * error. */
 int own_address_choose(struct config *c, enum command_id cmd);
 
+#define OWN_ADDRESS_LIST_MAX 512u
+/* Writes the addresses that are equally likely to be meant for other machines, with commas between them, and returns their
+ * number. */
+uint32_t own_address_list(char out[OWN_ADDRESS_LIST_MAX]);
+/* Writes the address from which this machine reaches one of these masters on another.  False if it has none.  May block on DNS. */
+bool own_address_towards(const char *masters, char out[ADDR_HOST_MAX + 1]);
+
 /* Whether this machine has the address.  Never blocks; any thread. */
 bool own_address_is_local(const union addr_socket *s);
 

@@ -4,21 +4,19 @@
 
 #include <errno.h>
 #include <mntent.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/admin/program.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_wait.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/eintr.h"
 #include "net/sys/mounts.h"
 
 #define TOOL "umount"
@@ -59,16 +57,11 @@ static enum mount_wait_result commit(struct mount_wait *w, uint64_t end_ms)
 /* ---- one mount ---- */
 
 /* The program explains a failure itself.  Returns the exit status. */
-static int run_fusermount(char *path)
+static int run_fusermount(const char *path)
 {
-    char *words[] = {(char[]){"fusermount3"}, (char[]){"-u"}, path, NULL};
-    pid_t child;
-    int status;
-    int error = posix_spawnp(&child, words[0], NULL, NULL, words, environ);
+    int error = program_run((const char *[]){"fusermount3", "-u", path, NULL});
 
-    if (error != 0)
-        return tool_complain(TOOL, "cannot run fusermount3: %s", strerror(error));
-    return RETRY_EINTR(waitpid(child, &status, 0)) == -1 || status != 0;
+    return error > 0 ? tool_complain(TOOL, "cannot run fusermount3: %s", strerror(error)) : error != 0;
 }
 
 /* A process that has got a signal unmounts by itself.  Returns the exit status. */

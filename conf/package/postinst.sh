@@ -12,6 +12,7 @@ getent passwd dfs >/dev/null || useradd --system --gid dfs --home-dir /var/lib/d
 if [ -e /usr/local/bin/dfs ]; then
     echo "dfs: /usr/local/bin/dfs shadows the binary of this package" >&2
 fi
+[ -n "${2:-}" ] || echo "dfs: to found a cluster, run 'dfs init'; to join one, run 'dfs join TOKEN'"
 
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload

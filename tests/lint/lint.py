@@ -176,7 +176,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/backup', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo',
             'cli/restore/offline/revocations.h', 'cli/machine',
             'cli/restore/offline/offline_tenants.h', 'cli/s3/import/import.h', 'cli/nbd/attach/attach_command.h',
-            'cli/du/du.h', 'cli/nbd/attach/detach_command.h'},
+            'cli/du/du.h', 'cli/nbd/attach/detach_command.h', 'cli/setup/setup_commands.h'},
     'cli/admin': set(),
     'cli/backup': {'cli/admin', 'cli/journal', 'cli/s3', 'cli/undo/since.h'},
     'cli/csi': {'cli/admin', 'cli/csi/block', 'cli/fs', 'cli/restore/clone.h'},
@@ -198,6 +198,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/s3': {'cli/admin', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
                'cli/fs/unfinished_clone.h'},
     'cli/s3/import': {'cli/admin', 'cli/journal', 'cli/s3'},
+    'cli/setup': {'cli/admin', 'cli/machine'},
     'cli/undo': {'cli/admin', 'cli/journal/journal_admin.h'},
 }
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.
@@ -319,6 +320,7 @@ DOORS = {
     'cli/machine/key_socket.c': (['accept4', 'getsockopt', 'connect', 'send', 'recv', 'close', 'realpath'],
                                  'the Unix socket that tells the path of dfs.key'),
     'master/machines/dfs_key.c': (['fchmod'], 'the group that may read dfs.key'),
+    'cli/setup/service.c': (['chmod'], 'the modes of dfs.ini and of new directories'),
     'cli/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'lstat', 'stat'], 'security.toml and master.toml'),

@@ -2,13 +2,11 @@
 #include "cli/nbd/attach/own_unit.h"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <stdio.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/admin/program.h"
 #include "gateway/nbd/disk_names.h"
-#include "net/sys/eintr.h"
 
 #define GROUPS         "/sys/fs/cgroup"
 #define SERVICES       GROUPS "/system.slice"
@@ -68,8 +66,7 @@ bool own_unit_enter(const char *disk, bool has_local_gateway)
                           "-c",
                           script,
                           NULL};
-    int self = (int)getpid(), status;
-    pid_t child;
+    int self = (int)getpid();
 
     if (!has_systemd())
         return true;
@@ -77,8 +74,7 @@ bool own_unit_enter(const char *disk, bool has_local_gateway)
     snprintf(description, sizeof description, "--description=dfs virtual disk %s", disk);
     snprintf(script, sizeof script, "echo %d >" SERVICES "/dfs-attach-%d.scope/cgroup.procs", self, self);
     format_order(order, sizeof order, has_local_gateway);
-    return posix_spawnp(&child, argv[0], NULL, NULL, (char *const *)argv, environ) == 0 &&
-           RETRY_EINTR(waitpid(child, &status, 0)) != -1 && status == 0;
+    return program_run(argv) == 0;
 }
 
 void own_unit_leave_all(void)

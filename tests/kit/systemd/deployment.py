@@ -1,4 +1,7 @@
-"""The cluster of docs/deployment.md in containers: its network, its packages, the files that the reader copies, and a client for file ids."""
+"""The cluster of docs/deployment.md in containers: its network, its packages, its tokens, the files that the reader of the last release
+copies, and a client for file ids."""
+import functools
+import re
 import shutil
 import ssl
 import subprocess
@@ -17,12 +20,30 @@ class Hosts(Namespaces):
     NET, hosts = '10.0.0.', 10
 
 
+@functools.cache
+def released_tree():
+    tree = temp_dir()
+    subprocess.run(['tar', '-x', '-C', tree], input=subprocess.check_output(['git', 'archive', LAST_RELEASE], cwd=ROOT), check=True)
+    return tree
+
+
 def released_package():
     """The path of the last release's package, built by its own script.  No build of that release has a later version."""
-    tree = temp_dir()
-    sources = subprocess.check_output(['git', 'archive', LAST_RELEASE], cwd=ROOT)
-    subprocess.run(['tar', '-x', '-C', tree], input=sources, check=True)
-    return output('conf/package/build-deb.sh', released_program(), temp_dir(), version_of(released_program()) + '+99991231.235959', cwd=tree)
+    version = version_of(released_program()) + '+99991231.235959'
+    return output('conf/package/build-deb.sh', released_program(), temp_dir(), version, cwd=released_tree())
+
+
+def install_by_hand(node, dfs):
+    """What the package does for dfs-server, at a fraction of the cost of building it."""
+    shutil.copy(dfs, node.path('/usr/local/bin/dfs'))
+    shutil.copy(ROOT + '/conf/package/dfs-server.service', node.path('/etc/systemd/system'))
+    node.type(f'''id dfs || useradd --system dfs; install -d -o dfs -g dfs -m 0750 /var/lib/dfs /data/dfs
+                  mkdir /etc/dfs; printf '; a comment\\n[common]\\ndir = /data/dfs\\n' >{INI}; systemctl daemon-reload''')
+
+
+def token_of(text):
+    """The join token in the output of a command."""
+    return re.search(r'dfs1\.\S+', text)[0]
 
 
 def bring(node, package):

@@ -1,0 +1,289 @@
+/* New settings are written to a draft beside dfs.ini, and are read back by the daemon's own parser.  So what is checked is what
+ * the daemon gets, and one rename installs it.  A dfs.ini that has settings belongs to the operator, and is used as it is. */
+#include "cli/setup/service.h"
+
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/admin/program.h"
+#include "cli/admin/tool_run.h"
+#include "conf/ini.h"
+#include "conf/option_sources.h"
+#include "conf/own_address.h"
+#include "master/machines/dfs_key.h"
+#include "needle/check.h"
+#include "net/address_forms.h"
+#include "net/listener.h"
+#include "net/marker_files.h"
+#include "net/sys/disk.h"
+#include "net/text/text_buffer.h"
+#include "volume/engine/location/disk_location.h"
+
+#define UNIT          "dfs-server"
+#define SERVICE_USER  "dfs"
+#define INI_DIR       "/etc/dfs"
+#define DRAFT         INI_OF_SERVICE ".new"
+#define INI_BYTES_MAX (1u << 20)
+
+static bool holds(const char *dir, size_t dir_bytes, const char *name)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%.*s/%s", (int)dir_bytes, dir, name);
+    return disk_stat(path, &(struct stat){0}) == 0;
+}
+
+static int check_host(struct service *s, bool joins)
+{
+    const struct passwd *user = getpwnam(SERVICE_USER);
+    const char *lacking = geteuid() != 0                                             ? "root"
+                          : disk_stat("/run/systemd/system", &(struct stat){0}) != 0 ? "systemd"
+                          : user == NULL || disk_stat(INI_DIR, &(struct stat){0}) != 0 ? "the installed package"
+                                                                                       : NULL;
+
+    if (lacking != NULL)
+        return tool_complain(s->tool, "setting up the service needs %s; to run a node without it, use `dfs server -dir ./data %s`",
+                             lacking, joins ? "-join TOKEN" : "-ip ADDRESS");
+    s->user = user->pw_uid;
+    s->group = user->pw_gid;
+    return 0;
+}
+
+/* ---- the settings ---- */
+
+static int choose_address(const struct service *s, const char *given, const char *masters, char out[OWN_ADDRESS_LIST_MAX])
+{
+    if (given[0] != '\0') {
+        snprintf(out, OWN_ADDRESS_LIST_MAX, "%s", given);
+        return 0;
+    }
+    if (masters != NULL && !own_address_towards(masters, out))
+        return tool_complain(s->tool, "this machine has no route to another one at %s, or is that machine itself", masters);
+    uint32_t count = masters != NULL ? 1 : own_address_list(out);
+
+    if (count == 0)
+        return tool_complain(s->tool, "this machine has no address that other machines could reach: connect it to the network");
+    if (count > 1)
+        return tool_usagef(s->tool, "this machine has several addresses (%s): name the one for the cluster with -ip", out);
+    return 0;
+}
+
+static void put_setting(struct text_buffer *out, const char *name, const char *value)
+{
+    if (value[0] != '\0')
+        text_printf(out, "%s = %s\n", name, value);
+}
+
+/* The role of the node and its masters are in dfs.key, so all nodes get the same text. */
+static void format_settings(const struct config *options, const char *ip, struct text_buffer *out)
+{
+    const char *dirs = options->tool.dir[0] != '\0' ? options->tool.dir : SERVICE_DATA;
+    char nbd[ADDR_TEXT_MAX];
+
+    addr_join(bytes_str(ip), DEFAULT_NBD_PORT, nbd);
+    text_printf(out, "; Options of this node.  `man dfs.ini` describes the file, and `dfs config check` lists all options.\n\n");
+    text_printf(out, "[common]\nip = %s\ndir = %s\n", ip, dirs);
+    put_setting(out, "dataCenter", options->common.data_center);
+    put_setting(out, "rack", options->common.rack);
+    text_printf(out, "; Addresses that may use blobs and SeaweedFS's calls without the cluster key.\nwhiteList = 127.0.0.1\n");
+    text_printf(out, "s3 = true\nfs = true\nnbd = true\n\n[master]\n");
+    /* Elections should not wait for the data disks, but a master that has run before stays where its state is. */
+    put_setting(out, "dir", holds(dirs, strcspn(dirs, ","), "state") ? "" : SERVICE_STATE);
+    text_printf(out, "\n[volume]\n");
+    put_setting(out, "journalDir", options->volume.journal_dir);
+    text_printf(out, "\n[nbd]\nlisten = %s\nkeysOnly = true\n", nbd);
+}
+
+static int ignore_section(void *arg, const char *title, const char *where)
+{
+    (void)arg;
+    (void)title;
+    (void)where;
+    return 0;
+}
+
+/* The file of the package has one line that is no comment. */
+static int note_setting(void *has_settings, const char *name, const char *value, const char *where)
+{
+    (void)where;
+    *(bool *)has_settings |= strcmp(name, "dir") != 0 || strcmp(value, SERVICE_DATA) != 0;
+    return 0;
+}
+
+static int write_draft(struct service *s, struct bytes text)
+{
+    s->has_draft = true;
+    if (disk_replace_file(DRAFT, text.p, text.n) != 0 || chown(DRAFT, 0, s->group) != 0 || chmod(DRAFT, DISK_FILE_MODE) != 0)
+        return tool_complain(s->tool, "cannot write '" DRAFT "': %m");
+    return 0;
+}
+
+/* Options cannot change an existing file, but they may be those of an earlier run that has written it. */
+static int check_unchanged(const struct service *s, struct bytes text)
+{
+    char *present = NULL;
+    size_t n;
+    bool is_same = disk_read_file(INI_OF_SERVICE, INI_BYTES_MAX, &present, &n) == 0 && bytes_eq(bytes_of(present, n), text);
+
+    free(present);
+    return is_same ? 0 : tool_usage(s->tool, INI_OF_SERVICE " already has settings: edit that file instead of giving options");
+}
+
+static int plan_settings(struct service *s, const struct config *options, const char *masters)
+{
+    bool has_options = options->tool.node[0] != '\0' || options->tool.dir[0] != '\0' || options->volume.journal_dir[0] != '\0' ||
+                       options->common.data_center[0] != '\0' || options->common.rack[0] != '\0';
+    bool has_settings = false;
+    char ip[OWN_ADDRESS_LIST_MAX];
+    struct text_buffer text = {0};
+
+    if (disk_stat(INI_OF_SERVICE, &(struct stat){0}) == 0 &&
+        ini_each(INI_OF_SERVICE, NULL, ignore_section, note_setting, &has_settings) != 0)
+        return 2;
+    if (has_settings && !has_options)
+        return 0;
+    int status = choose_address(s, options->tool.node, masters, ip);
+
+    if (status != 0)
+        return status;
+    format_settings(options, ip, &text);
+    if (text.failed)
+        status = tool_complain(s->tool, "out of memory");
+    else
+        status = has_settings ? check_unchanged(s, bytes_of(text.data, text.len)) : write_draft(s, bytes_of(text.data, text.len));
+    text_release(&text);
+    return status;
+}
+
+static int read_settings(struct service *s)
+{
+    static char service[] = "-service", present[] = "-conf=" INI_OF_SERVICE, draft[] = "-conf=" DRAFT;
+    static char *argv[] = {service, NULL, NULL};
+    const char *ip;
+    int rest;
+
+    argv[1] = s->has_draft ? draft : present;
+    if (config_init(&s->config) != 0 || option_sources_read(&s->config, CMD_SERVER, 2, argv, &rest) != 0 ||
+        config_finish(&s->config, CMD_SERVER) != 0)
+        return 2;
+    ip = s->config.common.ip;
+    if (addr_text_is_loopback(ip))
+        return tool_usagef(s->tool, "other machines cannot reach %s: %s", ip,
+                           s->has_draft ? "give another address with -ip" : "set `ip` in " INI_OF_SERVICE);
+    if (s->has_draft && !listener_can_bind(ip))
+        return tool_usagef(s->tool, "%s is no address of this machine", ip);
+    snprintf(s->key_path, sizeof s->key_path, "%s/" DFS_KEY_NAME, s->config.master.dir);
+    return 0;
+}
+
+/* ---- the directories ---- */
+
+/* That of the master comes first, because the journal directory usually lies in it.  NULL after the last. */
+static const char *dir_at(const struct service *s, uint32_t i)
+{
+    return i == 0 ? s->config.master.dir : i <= s->config.volume.dir_count ? s->config.volume.dirs[i - 1] : NULL;
+}
+
+/* The unit hides these from the daemon, or makes them read-only.  In its private /tmp, data would be lost at each stop. */
+static int check_visible(const struct service *s, const char *dir)
+{
+    static const char *const closed[] = {"/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr", "/boot", "/etc"};
+
+    if (dir[0] != '/')
+        return tool_usagef(s->tool, "directory '%s' needs an absolute path", dir);
+    for (size_t i = 0; i < ARRAY_LEN(closed); i++) {
+        size_t n = strlen(closed[i]);
+
+        if (strncmp(dir, closed[i], n) == 0 && (dir[n] == '/' || dir[n] == '\0'))
+            return tool_usagef(s->tool, "the service cannot keep data below %s: choose another directory than '%s'", closed[i], dir);
+    }
+    return 0;
+}
+
+int service_plan(struct service *s, const struct config *options, const char *masters)
+{
+    int status = check_host(s, masters != NULL);
+
+    if (status == 0)
+        status = plan_settings(s, options, masters);
+    if (status == 0)
+        status = read_settings(s);
+    for (uint32_t i = 0; status == 0 && dir_at(s, i) != NULL; i++)
+        status = check_visible(s, dir_at(s, i));
+    return status;
+}
+
+const char *service_used_dir(const struct service *s)
+{
+    static const char *const markers[] = {MARKER_FILE_NAMES, "state", LOCATION_CLUSTER_NAME};
+    const char *dir;
+
+    for (uint32_t i = 0; (dir = dir_at(s, i)) != NULL; i++)
+        for (size_t m = 0; m < ARRAY_LEN(markers); m++)
+            if (holds(dir, strlen(dir), markers[m]))
+                return dir;
+    return NULL;
+}
+
+static int is_content(const char *name, void *arg)
+{
+    (void)arg;
+    return strcmp(name, "lost+found") != 0;
+}
+
+static int prepare_dir(const struct service *s, const char *dir)
+{
+    struct stat st;
+
+    if (disk_mkdir(dir) != 0 || disk_stat(dir, &st) != 0)
+        return tool_complain(s->tool, "cannot create directory '%s': %m", dir);
+    if (st.st_uid == s->user)
+        return 0;
+    if (disk_list(dir, is_content, NULL) != 0)
+        return tool_complain(s->tool, "'%s' has files, and does not belong to the user " SERVICE_USER ": name an empty directory "
+                             "with -dir, or if these are files of dfs, run `chown -R " SERVICE_USER ": %s`", dir, dir);
+    if (chown(dir, s->user, s->group) != 0 || chmod(dir, DISK_FOLDER_MODE) != 0)
+        return tool_complain(s->tool, "cannot give '%s' to the user " SERVICE_USER ": %m", dir);
+    return 0;
+}
+
+int service_prepare_dirs(const struct service *s)
+{
+    int status = 0;
+
+    for (uint32_t i = 0; status == 0 && dir_at(s, i) != NULL; i++)
+        status = prepare_dir(s, dir_at(s, i));
+    return status;
+}
+
+/* ---- the unit ---- */
+
+static bool systemctl(const char *verb)
+{
+    return program_run((const char *[]){"systemctl", "--quiet", verb, UNIT, NULL}) == 0;
+}
+
+int service_start(struct service *s)
+{
+    const char *start = s->has_draft ? "restart" : "start"; /* with -force, a daemon may be running without settings */
+
+    if (s->has_draft && (disk_rename(DRAFT, INI_OF_SERVICE) != 0 || disk_sync_folder(INI_DIR) != 0))
+        return tool_complain(s->tool, "cannot write '" INI_OF_SERVICE "': %m");
+    if (!s->has_draft)
+        printf(INI_OF_SERVICE " already has settings, and was not changed.\n");
+    s->has_draft = false;
+    if (!systemctl("enable") || !systemctl(start))
+        return tool_complain(s->tool, "the service has not started: correct what `journalctl -u " UNIT "` reports, and run this "
+                                      "command again");
+    return 0;
+}
+
+void service_release(struct service *s)
+{
+    if (s->has_draft)
+        (void)disk_unlink(DRAFT);
+    config_release(&s->config);
+}
