@@ -1,10 +1,10 @@
-# Three nodes on one machine, with three replicas, and S3 at 127.0.0.1:8333, 8334 and 8335.  docs/containers.md creates dfs.env.
+# Three nodes on one machine, with three replicas, and S3 at 127.0.0.1:8333, 8334 and 8335.  See docs/containers.md.
+# They found the cluster by first contact, and keep its key in their volumes.
 name: dfs-cluster
 
 x-node: &node
   image: dfs:0.9.0
   pull_policy: never
-  env_file: dfs.env
   mem_limit: 1g
   read_only: true
   cap_drop: [ALL]
@@ -21,7 +21,6 @@ x-environment: &environment
   DFS_FS: "true"
   DFS_NBD: "true"
   DFS_MASTER_PEERS: dfs1:9333,dfs2:9333,dfs3:9333
-  DFS_MASTER_DEFAULTREPLICATION: "002"
   DFS_MASTER_VOLUMESIZELIMITMB: "1024"
 
 services:

@@ -120,8 +120,8 @@ def webhooks_use_the_ca_bundle(c):
 
 def three_nodes_of_compose(c):
     with docker_command():
-        shell(commands('docs/containers.md', 'Three nodes', 1))
-        upload('127.0.0.1:8333', admin, 'a')
+        key = key_in(shell(commands('docs/containers.md', 'Three nodes')))
+        upload('127.0.0.1:8333', key, 'a')
         shell(f'{CLUSTER} exec dfs1 dfs fs create team')
         shell(f'{CLUSTER} exec dfs1 dfs fs key new team')
         write(top / 'mnt/team.key', shell(f'{CLUSTER} exec dfs1 cat team.key')).chmod(0o600)
@@ -129,10 +129,10 @@ def three_nodes_of_compose(c):
         mount = mount.replace('container:dfs-dfs-1', 'dfs-cluster_default').replace('dfs-dfs-1', 'dfs-cluster-dfs1-1')
         check_mount(c, mount.replace('-foreground', '-foreground -keyFile /mnt/team.key'))
         shell(f'{CLUSTER} stop dfs1')
-        upload('127.0.0.1:8334', admin, 'b')
+        upload('127.0.0.1:8334', key, 'b')
         shell(f'{CLUSTER} up --wait')
         for port in 8333, 8334, 8335:
-            c.equal(f'after the return of a node, port {port} has the objects', missing(f'127.0.0.1:{port}', admin, ['a', 'b']), [])
+            c.equal(f'after the return of a node, port {port} has the objects', missing(f'127.0.0.1:{port}', key, ['a', 'b']), [])
 
 
 def check_growth(c, k, host):
@@ -164,7 +164,7 @@ def the_manifests(c):
     k = Kubernetes()
     for name in 'kubernetes.yaml', 'kubernetes-volumes.yaml':
         write(top / 'conf/container' / name, for_one_node(name))
-    status, text = run(['sh', '-ec', commands('docs/containers.md', 'Three nodes', 2)], LONG_S, top)
+    status, text = run(['sh', '-ec', commands('docs/containers.md', 'Kubernetes', 1)], LONG_S, top)
     if not c.ok('the commands of the manual', status == 0, text + k.describe()):
         return
     host = k.get('/api/v1/namespaces/default/services/dfs-s3')['spec']['clusterIP']
@@ -196,7 +196,7 @@ else:
     image_from_program(o.dfs)
 print('# the image has', podman('images', '--format={{.Size}}', IMAGE).strip(), flush=True)
 shutil.copytree(FILES, top / 'conf/container', ignore=shutil.ignore_patterns('dfs.env'))
-shell(commands('docs/containers.md', 'Three nodes'))
+shell(commands('docs/containers.md', 'Kubernetes'))
 admin = key_in((top / 'conf/container/dfs.env').read_text())
 run_cases(checks, [one_node_of_compose, webhooks_use_the_ca_bundle, three_nodes_of_compose, the_manifests])
 checks.done()

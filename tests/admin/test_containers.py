@@ -49,7 +49,7 @@ def new_secrets():
     """{name of the file: its variables}, as the manual creates them."""
     top = pathlib.Path(temp_dir())
     (top / 'conf/container').mkdir(parents=True)
-    run(['sh', '-ec', commands('docs/containers.md', 'Three nodes')], cwd=top)
+    run(['sh', '-ec', commands('docs/containers.md', 'Kubernetes')], cwd=top)
     return {path.name: variables(path.read_text()) for path in (top / 'conf/container').iterdir()}
 
 
@@ -58,8 +58,7 @@ def size_of(text):
 
 
 def service_spec(name, service):
-    secrets = SECRETS[service['env_file']] if 'env_file' in service else {}
-    return Spec(name, {**secrets, **service['environment']}, size_of(service['mem_limit']))
+    return Spec(name, dict(service['environment']), size_of(service['mem_limit']))
 
 
 def pod_spec(name, pod):
@@ -214,18 +213,18 @@ def small_limits_hold_under_load(c):
         c.equal('no process was killed', (x.cgroups.oom_kills(), x.stop()), (0, 0))
 
 
-def check_cluster(c, g):
+def check_cluster(c, g, keys):
+    """keys: the variables with an S3 admin key."""
     first, second, third = g.all
-    g.wait_until_well()
     status = json_of(first.execute('dfs', 'status', '-json')[1])
     c.equal('no finding about security', [f['What'] for f in status['Findings'] if f['Kind'] == 'security'], [])
     c.equal('no warning about a variable', [line for x in g.all for line in x.process.log_text().splitlines() if 'DFS_' in line], [])
-    with s3_at(first, SECRETS['dfs.env']) as s3:
+    with s3_at(first, keys) as s3:
         g.wait('a bucket', lambda: s3.put('photos').status in (200, 409))
         g.wait('an upload', lambda: s3.put('photos', 'a', b'hello').status == 200)
     fid = g.wait('a file', lambda: re.search(r'"fid": ?"([^"]+)', second.execute('dfs', 'upload', '/etc/passwd')[1]))[1]
-    c.equal('other hosts get no id and no file', [ask(f'{x.host}:{port}', path)[0] for x in g.all
-                                                  for port, path in ((9333, '/dir/assign'), (8080, '/' + fid))], [401] * 6)
+    c.equal('other hosts get no id, and delete no file', [ask(f'{x.host}:{port}', *request)[0] for x in g.all for port, *request in
+                                                          ((9333, '/dir/assign'), (8080, '/' + fid, 'DELETE'))], [401] * 6)
     c.equal('a node stops', third.stop(), 0)
     c.ok('the others stay healthy', g.wait('the health check', lambda: first.is_healthy() and second.is_healthy()))
     run([*third.wrap, 'ip', 'link', 'set', 'eth0', 'down'])
@@ -234,11 +233,12 @@ def check_cluster(c, g):
     g.publish()
     g.wait_until_well()
     first.stop(signal.SIGKILL)
-    with s3_at(third, SECRETS['dfs.env']) as s3:
+    with s3_at(third, keys) as s3:
         g.wait('an upload without the first node', lambda: s3.put('photos', 'b', b'again').status == 200)
         c.ok('the node has rejoined at its new address', g.wait('the object', lambda: s3.get('photos', 'a').body == b'hello'))
     for words in ['download', fid], ['s3', 'bucket', 'photos'], ['cluster', 'transfer']:
         c.ok(f'dfs {words[0]} in a container', g.wait(words[0], lambda words=words: third.execute('dfs', *words)[0] == 0))
+    return fid
 
 
 def three_nodes_of_compose(c):
@@ -246,7 +246,9 @@ def three_nodes_of_compose(c):
         g.publish()
         for x in g.all:
             x.start()
-        check_cluster(c, g)
+        g.wait_until_well()
+        new_key = commands('docs/containers.md', 'Three nodes').split(' exec dfs1 ')[1]
+        check_cluster(c, g, variables(g.all[0].execute('sh', '-c', new_key)[1]))
 
 
 def the_stateful_set(c):
@@ -270,7 +272,9 @@ def the_stateful_set(c):
             x.start()
         g.publish()
         c.ok('all pods become ready', g.wait('readiness', lambda: all(map(is_ready, g.all))))
-        check_cluster(c, g)
+        g.wait_until_well()
+        fid = check_cluster(c, g, SECRETS['dfs.env'])
+        c.equal('a read needs a token', [ask(f'{x.host}:8080', '/' + fid)[0] for x in g.all[1:]], [401] * 2)
 
 
 with network:

@@ -20,7 +20,7 @@ from kit.manual import commands
 from kit.s3 import programs
 from kit.system import ROOT, run, temp_dir, weed_binary
 from kit.systemd.container import Container, output
-from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, read, trust, write
+from kit.systemd.deployment import INI, Hosts, bring, call, read, token_of, write
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
@@ -31,10 +31,10 @@ seed = seed_of('deploy')
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 WEED = weed_binary() if WHOLE else None
 EARLY_UNITS = 'af654dc'  # its units override dfs.ini
-INSTALL = commands('docs/deployment.md', '4. Install the package')
+INSTALL = 'apt-get install -y ./dfs_*.deb\n'
 AWS, home = programs.boto3_directory(), temp_dir()
-KEYS = commands('docs/deployment.md', '5. Generate keys and certificates', 1)
-CONFIGURE = commands('docs/deployment.md', '6. Configure and start')
+INIT, JOIN, _ = (line.partition('#')[0] for line in commands('docs/deployment.md', 'Set up three nodes').splitlines())
+MIRROR = commands('docs/deployment.md', 'Back up to a mirror')
 
 
 class Load:
@@ -73,11 +73,20 @@ class Load:
             client.result()
 
 
-def configure(node):
-    """The rest of step 5, which begins with files that the reader copies, and step 6."""
-    copy_keys(first, node)
-    node.type(KEYS + CONFIGURE.replace('IP=10.0.0.11', f'IP={node.host}'))
+def join(node, printed):
+    """printed: the output that has the token."""
+    node.type(JOIN.replace('TOKEN', token_of(printed)))
     c.equal('started means listening', [call(f'{node.host}:{port}', '/healthz')[0] for port in (8080, 9333)], [200, 200])
+
+
+def admit_this_script(node):
+    node.type(f'sed -i "s/^whiteList = .*/&,10.0.0.1/" {INI}; systemctl reload dfs-server')
+
+
+def on_disk(node, command):
+    """Runs a program of libnbd, for which DISK stands for the disk vm1.  A container has no block devices."""
+    return node.type('rm -f own.key; dfs nbd key new vm1 -keyFile own.key; dfs nbd attach vm1 -keyFile own.key -socket vm1.sock -wait 90s; ' +
+                     command.replace('DISK', "'nbd+unix:///vm1?socket=vm1.sock'") + '; dfs nbd detach vm1 -socket vm1.sock')
 
 
 def install(node):
@@ -89,14 +98,18 @@ def install(node):
 
 def three_nodes():
     list(pool.map(install, nodes))
-    first.type(commands('docs/deployment.md', '5. Generate keys and certificates'))
-    list(pool.map(configure, nodes))
-    # Step 7 stops this node.  If it were still competing to store the admin key, it would keep the file of a key that has lost.
-    wait_for('the S3 gateway', lambda: call(f'{first.host}:8333', '/-/ready')[0] == 200)
-    first.type(commands('docs/deployment.md', '7. Store a blob'))
+    printed = first.type(INIT + '-journalDir /var/lib/dfs/journal')
+    for node in nodes[1:]:
+        join(node, printed)
+    use = commands('docs/deployment.md', 'Create a bucket, a file system and a disk')
+    c.ok('the way from the package has at most twelve commands', 3 + len(re.findall('[;\n]', use)) <= 12)
+    first.type(use.rstrip() + ' -socket vm1.sock; dfs umount /mnt; dfs nbd detach vm1 -socket vm1.sock')
+    wait_for('three replicas', lambda: '3 verified replicas' in first.attempt('dfs status')[1], explain=lambda: first.attempt('dfs status')[1])
+    c.equal('nothing was restarted', [node.type('journalctl -u dfs-server | grep -c "master at"') for node in nodes], ['1'] * 3)
+    c.equal('another host gets no file id', [call(f'{node.host}:9333', '/dir/assign')[0] for node in nodes], [401] * 3)
+    list(pool.map(admit_this_script, nodes))
     c.equal('the options are not for everybody', first.type(f'stat -c "%a %U %G" {INI}'), '640 root dfs')
-    c.equal('nor are the keys', {node.type('cd /etc/dfs; stat -c "%a %U" cluster.key security.toml tls/node.key | uniq') for node in nodes},
-            {'600 dfs'})
+    c.equal('nor is the key', {node.type('stat -c "%a %U" /var/lib/dfs/dfs.key') for node in nodes}, {'600 dfs'})
     status = first.path(f'/proc/{first.show("MainPID")}/status').read_text()
     c.ok('the daemon is confined', all(x in status for x in ('Seccomp:\t2', 'CapBnd:\t' + '0' * 16)) and 'Uid:\t0' not in status, status)
     pages = [f'man/man{name[-1]}/{name}.gz' for name in os.listdir(f'{ROOT}/docs/man')]
@@ -105,36 +118,38 @@ def three_nodes():
 
 
 def an_s3_client(c):
-    first.type(commands('docs/deployment.md', '8. Connect an S3 client'))
-    for path in '/srv/app.env', '/etc/dfs/certs/ca.crt':
+    for path in '/srv/app.env', '/srv/ca.crt':
         shutil.copy(first.path(path), home)
-    script = commands('docs/deployment.md', '8. Connect an S3 client', 1)
+    script = commands('docs/deployment.md', 'Connect an S3 client')
     c.equal('another node returns the object', run([*programs.isolated(AWS, home), 'bash', '-ec', script], PATIENCE_S, home), (0, 'hello\n'))
-    c.equal('one node has the admin key', sum(node.path('/data/dfs/dfs.s3/admin.env').exists() for node in nodes), 1)
 
 
 def a_mount(c):
     """The fourth host is a client here, and gets the cluster's keys only later."""
-    first.type(commands('docs/deployment.md', '9. Mount a file system'))
+    first.type('dfs fs key new team')
     bring(fourth, packages[0].result())
     fourth.type(INSTALL)
     shutil.copy(first.path('/srv/team.key'), fourth.path('/etc/dfs'))
-    fourth.type(commands('docs/deployment.md', '9. Mount a file system', 1))
+    fourth.type(commands('docs/deployment.md', 'Mount a file system'))
     c.equal('a second mount has the file', fourth.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
 
 
 def a_virtual_disk(c):
-    text = first.type(commands('docs/deployment.md', '10. Serve a virtual disk'))
-    c.ok('the gateway exports it', f'export-size: {10 << 30}' in text, text)
+    shutil.copy(first.path('/srv/vm1.key'), fourth.path('/srv'))
+    text = fourth.type("dfs nbd attach vm1 -keyFile vm1.key -socket vm1.sock; nbdinfo 'nbd+unix:///vm1?socket=vm1.sock'; "
+                       'dfs nbd detach vm1 -socket vm1.sock')
+    c.ok('a host with the key gets it', f'export-size: {10 << 30}' in text, text)
+    c.ok('a host without it does not', fourth.attempt(f'nbdinfo nbd://{first.host}/vm1')[0] != 0)
 
 
 def the_metrics(c):
-    *targets, nbd = re.findall(r"'([\d.]+:\d+)'", commands('docs/deployment.md', '11. Monitor'))
-    c.equal('every node is a target', [target.partition(':')[0] for target in targets], [node.host for node in nodes])
-    for target in targets:
-        text = call(target, '/metrics')[2].decode()
-        c.ok(f'{target} has those of every daemon', all(f'\ndfs_{x}_' in text for x in ('master', 'volume', 's3', 'fs')), text[:300])
-    c.ok('the NBD gateway serves its own over plain HTTP', b'\ndfs_nbd_connections ' in ask(nbd, '/metrics')[2])
+    for node in nodes:
+        node.type(commands('docs/deployment.md', 'Monitor').replace('IP=10.0.0.11', f'IP={node.host}'))
+    targets = re.findall(r"'([\d.]+:\d+)'", commands('docs/deployment.md', 'Monitor', 1))
+    c.equal('every node has two targets', [target.partition(':')[0] for target in targets], [node.host for node in nodes] * 2)
+    for i, target in enumerate(targets):
+        text = fourth.type(f'curl -sS {target}/metrics')
+        c.ok(f'the daemons of {target}', all(f'\ndfs_{x}_' in text for x in (('master', 'volume', 's3', 'fs'), ('nbd',))[i // 3]), text[:300])
     c.ok('the rules are installed', first.path('/usr/share/doc/dfs/dfs-alerts.yml').exists())
 
 
@@ -142,9 +157,13 @@ def points():
     return fourth.type('dfs backup /backup/dfs -list').splitlines()
 
 
+def set_up_the_mirror():
+    fourth.type(MIRROR.replace('TOKEN', token_of(first.type('dfs token new backup'))))
+
+
 def a_mirror(c):
-    copy_keys(first, fourth)
-    fourth.type(KEYS + commands('docs/deployment.md', '12. Back up to a mirror'))
+    set_up_the_mirror()
+    c.equal('the backup host is no node', fourth.show('ActiveState'), 'inactive')
     c.equal('the service runs', fourth.show('ActiveState', 'dfs-mirror'), 'active')
 
 
@@ -164,31 +183,38 @@ def the_second_site_takes_over(c):
     first.type('for x in s3 fs dfs-log dfs-data; do dfs collection set $x -replication 002; done')
     wait_for_a_new_point()
     for node in nodes:
-        node.type('systemctl kill -s KILL dfs-server; systemctl stop dfs-nbd dfs-server')
+        node.type('systemctl kill -s KILL dfs-server; systemctl stop dfs-server')
     fourth.type(commands('docs/second-site.md', 'When the site is lost'))
     fourth.type(commands('docs/second-site.md', 'When the site is lost', 1))
     fourth.type(commands('docs/second-site.md', 'When the site is lost', 2))
     c.equal('an object is copied from another host', aws(fourth, 'cp --quiet s3://photos/h.txt s3://photos/b.txt'), (0, ''))
     fourth.type('cp /mnt/team/h.txt /mnt/team/b.txt')
-    fourth.type('systemctl start dfs-nbd; echo "site B" >block; nbdcopy block nbd://127.0.0.1/vm1')
+    on_disk(fourth, 'echo "site B" >block; nbdcopy block DISK')
+    admit_this_script(fourth)
     c.equal('the status', fourth.attempt('dfs status')[0], 1)
 
 
 def the_first_site_returns(c):
     for node in nodes:
         node.type(commands('docs/second-site.md', 'Return to the first site'))
+    first.type('dfs join ' + token_of(fourth.type('dfs token new backup')))
     fetch = commands('docs/second-site.md', 'Return to the first site', 1)
     c.ok('the old files are used', 'from the old data directories' in first.type(fetch))
     fid = wait_for('a write', lambda: write(fourth, b'site B'))
     fourth.type('umount /mnt/team')
     first.type(fetch + commands('docs/second-site.md', 'Return to the first site', 2))
     fourth.type(commands('docs/second-site.md', 'Return to the first site', 3))
-    list(pool.map(lambda node: node.type(commands('docs/second-site.md', 'Return to the first site', 4)), nodes))
+    for node in nodes:
+        node.type(f'printf "[master]\\nminReplicas = majority\\n" >>{INI}')
+    printed = first.type('dfs init -force')
+    for node in nodes[1:]:
+        join(node, printed)
+    first.type(commands('docs/second-site.md', 'Return to the first site', 4))
     c.ok('the file', eventually(lambda: read(nodes[1], fid, b'site B')))
     c.equal('the object', aws(nodes[2], 'cp s3://photos/b.txt -'), (0, 'hello\n'))
     c.equal('the file system', fourth.type('mv /etc/dfs/team.key{.site-a,}; mount /mnt/team; cat /mnt/team/b.txt'), 'hello')
-    c.ok('the disk', '|site B.' in first.type('systemctl enable --now dfs-nbd; nbddump -n 16 nbd://127.0.0.1/vm1'))
-    fourth.type(commands('docs/deployment.md', '12. Back up to a mirror'))
+    c.ok('the disk', '|site B.' in on_disk(first, 'nbddump -n 16 DISK'))
+    set_up_the_mirror()
 
 
 def reload(c):
@@ -243,7 +269,8 @@ def a_node_is_replaced(c):
     wait_for('a write', lambda: write(first, data))
     node.type('systemctl kill -s KILL dfs-server; systemctl stop dfs-server; rm -r /data/dfs/* /var/lib/dfs/* /etc/dfs/*')
     c.equal('the mount works meanwhile', fourth.type('echo again >>/mnt/team/h.txt; cat /mnt/team/h.txt'), 'hello\nagain')
-    configure(node)
+    join(node, first.type(commands('docs/deployment.md', 'Replace a lost node')))
+    admit_this_script(node)
     first.type('until dfs status; do sleep 1; done')
     c.ok('it has the data again', any(data in path.read_bytes() for path in node.path('/data/dfs').glob('*.dat')))
 
@@ -252,23 +279,28 @@ def the_backup_is_restored(c):
     """Only the mirror can have what is written here."""
     data = b'written before the restore'
     fid = wait_for('a write', lambda: write(first, data))
-    first.type('echo "a disk" >block; nbdcopy block nbd://127.0.0.1/vm1')
+    on_disk(first, 'echo "a disk" >block; nbdcopy block DISK')
     fourth.type('echo last >/mnt/team/last.txt; umount /mnt/team')
     wait_for_a_new_point()
     fourth.type('systemctl stop dfs-mirror')
     for node in nodes:
-        node.type('systemctl stop dfs-nbd dfs-server; rm -rf /data/dfs/* /var/lib/dfs/* /disk2/*')
+        node.type('systemctl stop dfs-server; rm -rf /data/dfs/* /var/lib/dfs/* /disk2/*')
     first.type('mkdir /backup')
+    shutil.copy(fourth.path('/var/lib/dfs/dfs.key'), first.path('/var/lib/dfs'))
     output('cp', '-a', fourth.path('/backup/dfs'), first.path('/backup'))
-    first.type(commands('docs/deployment.md', 'Restore the backup'))
-    list(pool.map(lambda node: node.type(commands('docs/deployment.md', 'Restore the backup', 1)), nodes))
+    printed = first.type(commands('docs/deployment.md', 'Restore the backup'))
+    for node in nodes[1:]:
+        join(node, printed.rpartition('dfs join')[2])
+    first.type(commands('docs/deployment.md', 'Restore the backup', 1))
     c.ok('the file', eventually(lambda: read(nodes[1], fid, data)))
     c.ok('every node has it', all(any(data in path.read_bytes() for directory in ('/data/dfs', '/disk2')
                                       for path in node.path(directory).glob('*.dat')) for node in nodes))
     c.equal('the object, with the old key', aws(nodes[2], 'cp s3://photos/h.txt -'), (0, 'hello\n'))
     c.equal('the file system, with the old key', fourth.type('mount /mnt/team; cat /mnt/team/last.txt'), 'last')
-    c.ok('the disk', '|a disk.' in first.type('systemctl start dfs-nbd; nbddump -n 16 nbd://127.0.0.1/vm1'))
-    fourth.type('mv /backup/dfs /backup/old\n' + commands('docs/deployment.md', '12. Back up to a mirror') + 'systemctl stop dfs-mirror')
+    c.ok('the disk', '|a disk.' in on_disk(first, 'nbddump -n 16 DISK'))
+    fourth.type('mv /backup/dfs /backup/old; rm /var/lib/dfs/dfs.key')
+    set_up_the_mirror()
+    fourth.type('systemctl stop dfs-mirror')
     nodes[1].type('systemctl stop dfs-server')
     c.equal('writes continue without a node', fourth.type('echo new >/mnt/team/new.txt; cat /mnt/team/new.txt; umount /mnt/team'), 'new')
     nodes[1].type('systemctl start dfs-server')
@@ -279,11 +311,9 @@ def s3(c):
 
     def has_objects():
         return first.attempt(rclone + 'cat dfs:first/by-s3cmd | cmp - sample')[0] == 0
-    for node in nodes:  # the page assumes a cluster without keys, TLS or the gateway of dfs
-        node.type(f'systemctl stop dfs-nbd dfs-server; rm /etc/dfs/security.toml; sed -i "/^\\(s3\\|fs\\) = true/d" {INI}')
     for node in nodes:
-        node.type(f'sed -i "/^.common.$/a acceptWeakerSecurity = true" {INI}; systemctl start dfs-server')
-    trust.clear()
+        node.type(f'sed -i "s/^whiteList = .*/&,{first.host}/" {INI}; systemctl reload dfs-server')
+    first.type(f'sed -i "/^s3 = true/d" {INI}; systemctl restart dfs-server')
     wait_for('a write', lambda: write(first, b'plain'))
     shutil.copy(WEED, first.path('/usr/local/bin/weed'))
     first.type(commands('docs/seaweedfs.md', 'Set up the filer and its gateway'))

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """docs/growing.md, from the three nodes of docs/deployment.md to three others in three racks, while an S3 client writes.
-No shell can be simulated, so GrowingCluster interprets the few forms of command that the page uses.  The nodes have no keys.
+No shell can be simulated, so GrowingCluster interprets the few forms of command that the page uses.  In place of `dfs join`, it
+starts the node with -join.
+key: generated
 sim: yes
 tier: slow"""
 import os
@@ -20,7 +22,9 @@ from kit.manual import commands
 from kit.process import Process
 from kit.s3.client import ADMIN, Client
 from kit.s3.servers import ADMIN_ENVIRONMENT, SERVER_OPTIONS
+from kit.security.machines import NO_LOCAL_KEY
 from kit.system import run, temp_dir
+from kit.systemd.deployment import token_of
 from kit.wait import wait_for
 
 ADD = commands('docs/growing.md', 'Add a node')
@@ -29,36 +33,40 @@ PLANNED_STOP = commands('docs/growing.md', 'Restart all nodes in turn', 1)
 LABEL = commands('docs/growing.md', 'Introduce racks')
 NEW_DEFAULT = commands('docs/growing.md', 'Introduce racks', 1)
 CONVERT = commands('docs/growing.md', 'Introduce racks', 2)
-NEW_LIST = commands('docs/growing.md', 'Replace all hardware')
-NEW_MASTER = commands('docs/growing.md', 'Replace all hardware', 1)
-RETIRE = commands('docs/growing.md', 'Replace all hardware', 2)
-INI = re.search(r'<<END\n(.*)^END', commands('docs/deployment.md', '6. Configure and start'), re.S | re.M)[1]
+RETIRE = commands('docs/growing.md', 'Replace all hardware')
+REMOVE = commands('docs/growing.md', 'Replace all hardware', 1)
+INI = '[common]\nip = {0}\ndir = {1}/data\ns3 = true\nfs = true\n[master]\ndir = {1}/state\n[volume]\njournalDir = {1}/state/journal\n'
 OLD, NEW = [f'127.0.0.1{n}' for n in (1, 2, 3)], [f'127.0.0.2{n}' for n in (1, 2, 3)]
-RACKS = dict(zip(OLD + NEW, 'abcabc'))
+SPARE = '127.0.0.14'  # it runs no master
+RACKS = dict(zip([*OLD, *NEW, SPARE], 'abcabca'))
 
 
 class Host(Process):
-    """A node with the dfs.ini of docs/deployment.md, below a directory of its own."""
+    """A node with a dfs.ini like that of `dfs join`, below a directory of its own."""
 
     def __init__(self, address):
-        super().__init__(None, temp_dir(), 'node' + address.rpartition('.')[2], ADMIN_ENVIRONMENT)
+        super().__init__(None, temp_dir(), 'node' + address.rpartition('.')[2], {**ADMIN_ENVIRONMENT, **NO_LOCAL_KEY})
         self.address, self.ini = address, pathlib.Path(self.directory, 'dfs.ini')
-        text = string.Template(INI).substitute(IP=address, MASTERS=','.join(f'{x}:9333' for x in OLD))
-        text = re.sub(r'^(cert|key)\.file.*\n', '', text, flags=re.M).replace('10.0.0.', '127.0.0.')
-        self.ini.write_text(text.replace('= /', f'= {self.directory}/'))
-        for path in ('data/dfs', 'var/lib/dfs'):
-            pathlib.Path(self.directory, path).mkdir(parents=True)
+        self.ini.write_text(INI.format(address, self.directory))
+        for path in ('data', 'state'):
+            pathlib.Path(self.directory, path).mkdir()
 
-    def start(self):
-        self.spawn([o.dfs, 'server', f'-conf={self.ini}', *SERVER_OPTIONS, '-s3.partitions=2'])
+    def start(self, *options):
+        self.spawn([o.dfs, 'server', f'-conf={self.ini}', *SERVER_OPTIONS, '-s3.partitions=2', *options])
+        self.wait(f'the start of {self}', lambda: ask(f'{self.address}:8080', '/healthz')[0] == 200)  # as systemd does
 
     def dfs(self, *words):
-        return run([o.dfs, *words], cwd=self.directory)
+        """All hosts share a machine, so a command is told what it would otherwise find in the only dfs.key."""
+        key = next(pathlib.Path(self.directory).glob('*/dfs.key'))
+        return run([o.dfs, *words], cwd=self.directory, env={**os.environ, 'DFS_KEY_PATH': str(key), 'DFS_MASTER': ','.join(OLD + NEW)})
+
+    def new_token(self, *words):
+        return token_of(self.dfs('token', 'new', *words)[1])
 
 
 class GrowingCluster:
     def __init__(self, c):
-        self.c, self.hosts, self.objects, self.said = c, {x: Host(x) for x in OLD + NEW}, {}, ''
+        self.c, self.hosts, self.objects, self.said = c, {x: Host(x) for x in RACKS}, {}, ''
 
     def __enter__(self):
         return self
@@ -94,7 +102,6 @@ class GrowingCluster:
             self.write()
         if verb in ('start', 'restart', 'enable'):
             host.start()
-            host.wait(f'the start of {host}', lambda: ask(f'{host.address}:8080', '/healthz')[0] == 200)  # as systemd does
         if verb == 'reload':
             host.p.send_signal(signal.SIGHUP)
 
@@ -107,6 +114,8 @@ class GrowingCluster:
         status = 0
         if program == 'systemctl' and words[-1] == 'dfs-server':
             self.systemctl(host, words[0])
+        elif [program, words[0]] == ['dfs', 'join']:
+            host.start('-join=' + words[1])
         elif program == 'sed':
             with simulation.paused():
                 status, self.said = run(['sed', *(x.replace('/etc/dfs/dfs.ini', str(host.ini)) for x in words)])
@@ -129,6 +138,10 @@ class GrowingCluster:
             else:
                 self.c.ok(f'`{line}` on {host}', self.execute(host, line), self.said)
 
+    def add(self, address, *role):
+        token = self.hosts[self.running()[0]].new_token(*role)
+        self.type(address, ADD.replace('TOKEN', token), IP=address)
+
     def wait_status(self, address, words):
         host = self.hosts[address]
         wait_for(words, lambda: (r := host.dfs('status'))[0] == 0 and words in r[1] or time.sleep(1),
@@ -137,16 +150,18 @@ class GrowingCluster:
 
 def a_cluster_outlives_its_hardware(c):
     with GrowingCluster(c) as site:
-        for address in OLD:
-            site.hosts[address].start()
-        site.wait_status(OLD[0], '')
+        site.hosts[OLD[0]].start()
+        token = site.hosts[OLD[0]].new_token('-count=2')
+        for address in OLD[1:]:
+            site.hosts[address].start('-join=' + token)
+        site.wait_status(OLD[0], 'S3 has 3 gateways')
         site.request(lambda s3: s3.put('photos', ''))
         site.write()
 
-        waits = re.findall(r'^until (.*); do', string.Template(ADD).substitute(IP=NEW[0]), re.M)
+        waits = re.findall(r'^until (.*); do', string.Template(ADD).substitute(IP=SPARE), re.M)
         c.ok('the loops do not end before the new node has joined', not all(site.execute(site.hosts[OLD[0]], x) for x in waits))
-        site.type(NEW[0], ADD, IP=NEW[0])
-        site.wait_status(NEW[0], 'S3 has 4 gateways')
+        site.add(SPARE)
+        site.wait_status(SPARE, 'S3 has 4 gateways')
         for address in site.running():
             site.type(address, RESTART, NODE=address)
         site.type(OLD[0], PLANNED_STOP, NODE=OLD[0])
@@ -155,23 +170,20 @@ def a_cluster_outlives_its_hardware(c):
             site.type(address, LABEL, NODE=address, RACK=RACKS[address])
         for address in site.running():
             site.type(address, NEW_DEFAULT)
-        for address in (OLD[2], NEW[0]):
+        for address in (OLD[2], SPARE):
             site.type(address, LABEL, NODE=address, RACK=RACKS[address])
         site.type(OLD[0], CONVERT)
         site.wait_status(OLD[0], 'Any one of the 3 racks may fail.')
         site.type(OLD[0], 'until dfs ok-to-stop -rack a; do sleep 5; done')
 
-        for address in NEW[1:]:
-            ini = site.hosts[address].ini
-            ini.write_text(ini.read_text().replace('[common]', f'[common]\nrack = {RACKS[address]}').replace('= 002', '= 020'))
-            site.type(address, ADD, IP=address)
-        for i, (old, new) in enumerate(zip(OLD, NEW)):
-            for address in site.running():
-                site.type(address, NEW_LIST, OLD=old, NEW=new)
-            site.type(new, NEW_MASTER, NEW=new)
+        for old, new in zip(OLD, NEW):
+            ini = site.hosts[new].ini
+            ini.write_text(f'{ini.read_text()}[common]\nrack = {RACKS[new]}\n[master]\ndefaultReplication = 020\n')
+            site.add(new, 'master')
             site.type(old, RETIRE, OLD=old)
-            for address in NEW[:i] + OLD[i + 1:]:
-                site.type(address, RESTART, NODE=address)
+            site.type(new, REMOVE, OLD=old)
+        site.type(SPARE, RETIRE, OLD=SPARE)
+        site.type(NEW[0], REMOVE, OLD=SPARE)
 
         c.equal('the nodes that run', site.running(), NEW)
         site.wait_status(NEW[0], 'Any one of the 3 racks may fail.')

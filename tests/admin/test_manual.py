@@ -92,14 +92,14 @@ def keys_and_certificates(c):
         return 'kill -HUP $!\n' + until(f'''{status} | grep '"ClusterKeys":{keys}' ''')
     follow(
         c,
-        ('generate', commands('docs/deployment.md', '5. Generate keys and certificates') +
-         commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
+        ('generate', commands('docs/security.md', 'Your own keys and certificates') +
+         commands('docs/security.md', 'Your own keys and certificates', 1) +
          'stat -c "%U %n" cluster.key certs/ca.key', '^daemon cluster.key$', '^root certs/ca.key$'),
         ('start', 'dfs server -dir $TOP/data -whiteList 127.0.0.1 &\n' + wait_until_ready('https') + status, '"ClusterKeys":1'),
-        ('add a key', 'cp cluster.key $TOP/old.key\n' + commands('docs/security.md', 'Rotate the cluster key') + reload(2)),
-        ('drop the old key', commands('docs/security.md', 'Rotate the cluster key', 1) + reload(1) +
+        ('add a key', 'cp cluster.key $TOP/old.key\n' + commands('docs/security.md', 'Rotate a configured key') + reload(2)),
+        ('drop the old key', commands('docs/security.md', 'Rotate a configured key', 1) + reload(1) +
          'cmp -s cluster.key $TOP/old.key || echo rotated', '^rotated$'),
-        ('renew', f'old=$({served})\n' + commands('docs/security.md', 'Renew certificates and rotate the CA') +
+        ('renew', f'old=$({served})\n' + commands('docs/security.md', 'Renew certificates') +
          until(f'test "$({served})" != "$old"') + 'dfs backup /backup/dfs'))
 
 

@@ -30,9 +30,9 @@ def typed(text):
     return ''.join(re.findall(r'^\$ (.*\n)', text, re.M)) or text
 
 
-def commands(page, heading, position=0):
+def commands(page, heading, position=0, top=ROOT):
     """The commands of one block, as a shell script."""
-    return typed({(b.heading, b.position): b.text for b in blocks(page)}[heading, position])
+    return typed({(b.heading, b.position): b.text for b in blocks(page, top)}[heading, position])
 
 
 def shell(script, directory):

@@ -21,10 +21,11 @@ from kit.release import released_program, version_of
 from kit.s3 import client as s3
 from kit.system import ROOT, temp_dir
 from kit.systemd.container import Container, output
-from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
+from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, released_tree, trust, write
 from kit.wait import wait_for
 
 SOCKET = '/run/dfs-nbd/socket'
+DEPLOYMENT = 'docs/deployment.md'
 BLOCK, BLOCKS = 4096, 4096
 
 o = arguments(__doc__)
@@ -167,35 +168,40 @@ def level():
     return wait_for('the feature version', lambda: json_of(call(f'{first.host}:9333', '/vol/sets')[2]).get('Level'))
 
 
+def released_step(heading, position=0):
+    """The cluster is set up by the manual of its release."""
+    return commands(DEPLOYMENT, heading, position, released_tree())
+
+
 def install(node):
     bring(node, old_package.result())
-    node.type(commands('docs/deployment.md', '4. Install the package'))
+    node.type(released_step('4. Install the package'))
 
 
 def configure(node):
     """As in the guide, but with a socket for this script."""
     copy_keys(first, node)
-    start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
-    node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
+    start = released_step('6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
+    node.type(released_step('5. Generate keys and certificates', 1) +
               start.replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
 
 
 def mount_team():
-    first.type(commands('docs/deployment.md', '9. Mount a file system'))
+    first.type(released_step('9. Mount a file system'))
     key_text = first.type('cat team.key')
     for node in nodes[:2]:
         node.path('/etc/dfs/team.key').touch(0o600)
         node.path('/etc/dfs/team.key').write_text(key_text + '\n')
-        node.type(commands('docs/deployment.md', '9. Mount a file system', 1))
+        node.type(released_step('9. Mount a file system', 1))
 
 
 def set_up():
     """Returns the key of the S3 client."""
     list(pool.map(install, nodes))
-    first.type(commands('docs/deployment.md', '5. Generate keys and certificates'))
+    first.type(released_step('5. Generate keys and certificates'))
     list(pool.map(configure, nodes))
-    first.type('until dfs status; do sleep 1; done\n' + commands('docs/deployment.md', '8. Connect an S3 client') +
-               commands('docs/deployment.md', '10. Serve a virtual disk').partition('nbdinfo')[0])
+    first.type('until dfs status; do sleep 1; done\n' + released_step('8. Connect an S3 client') +
+               released_step('10. Serve a virtual disk').partition('nbdinfo')[0])
     mount_team()
     c.equal('the old release runs', [running(node) for node in nodes], [OLD] * 3)
     return s3.Key(*first.type('. ./app.env; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY').split())
@@ -244,6 +250,7 @@ def administer():
 
 with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(5)
+    released_tree()
     old_package = pool.submit(released_package)
     new_package = pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), cwd=ROOT)
     first, *_ = nodes = [Container(network) for _ in range(3)]

@@ -1,4 +1,4 @@
-"""Gives all processes of a script the keys and the TLS of docs/deployment.md."""
+"""Gives all processes of a script the configured keys and the TLS of docs/security.md."""
 import contextlib
 import os
 import shutil

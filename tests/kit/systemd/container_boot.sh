@@ -14,7 +14,7 @@ for dir in usr etc var/lib/dpkg; do
     mkdir -p "$dir" "layers/$dir/upper" "layers/$dir/work"
     mount -t overlay -o "lowerdir=/$dir,upperdir=layers/$dir/upper,workdir=layers/$dir/work" none "$dir"
 done
-mkdir -p proc sys dev run srv old var/log/apt var/cache/apt/archives/partial var/lib/apt/lists/partial
+mkdir -p proc sys dev run srv mnt old var/log/apt var/cache/apt/archives/partial var/lib/apt/lists/partial
 mkdir -m 1777 tmp var/tmp
 ln -s usr/bin usr/sbin usr/lib usr/lib64 .
 for dir in sys dev run usr/local etc/systemd usr/lib/systemd/system usr/lib/systemd/system-generators; do

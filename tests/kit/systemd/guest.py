@@ -26,11 +26,12 @@ mkdir ramdisk
 cp -a "$3/root/." root
 cp -a ramdisk/lib/modules root/usr/lib
 cd root
-mkdir -p proc sys dev run srv tmp var/tmp var/log/journal usr/local/bin opt/bin etc/dfs data/dfs
+mkdir -p proc sys dev run srv mnt tmp var/tmp var/log/journal usr/local/bin opt/bin etc/dfs data/dfs
 cp "$2/busybox" opt
 for name in $(opt/busybox --list); do ln -s ../busybox "opt/bin/$name"; done
 strip -o usr/local/bin/dfs "$1"
 ldd "$1" | awk '$2 == "=>" {print $3}' | xargs cp -n -t usr/lib/x86_64-linux-gnu
+cp "$(gcc -print-file-name=libfuse3.so.3)" usr/lib/x86_64-linux-gnu
 cp "$4"/*.service etc/systemd/system
 cp "$4"/*.rules etc/udev/rules.d
 chown 100:100 data/dfs
