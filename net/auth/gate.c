@@ -7,6 +7,7 @@
 
 #include "needle/err.h"
 #include "net/auth/browser.h"
+#include "net/auth/gate_bugs.h"
 #include "net/auth/tokens.h"
 #include "net/auth/tolerated_callers.h"
 #include "net/auth/watchers.h"
@@ -129,6 +130,8 @@ static bool has_any_key(void)
 
 static bool demands_key(const struct access_check *v)
 {
+    if (INJECTED(GATE_BUG_ADMITS_STRANGERS) && keyring_is_generated())
+        return false;
     return v->lenient ? keyring_enforced() : has_key_file();
 }
 
