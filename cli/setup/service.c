@@ -39,8 +39,8 @@ static bool holds(const char *dir, size_t dir_bytes, const char *name)
 static int check_host(struct service *s, bool joins)
 {
     const struct passwd *user = getpwnam(SERVICE_USER);
-    const char *lacking = geteuid() != 0                                             ? "root"
-                          : disk_stat("/run/systemd/system", &(struct stat){0}) != 0 ? "systemd"
+    const char *lacking = geteuid() != 0                                               ? "root"
+                          : disk_stat("/run/systemd/system", &(struct stat){0}) != 0   ? "systemd"
                           : user == NULL || disk_stat(INI_DIR, &(struct stat){0}) != 0 ? "the installed package"
                                                                                        : NULL;
 
@@ -198,7 +198,8 @@ static int check_visible(const struct service *s, const char *dir)
         size_t n = strlen(closed[i]);
 
         if (strncmp(dir, closed[i], n) == 0 && (dir[n] == '/' || dir[n] == '\0'))
-            return tool_usagef(s->tool, "the service cannot keep data below %s: choose another directory than '%s'", closed[i], dir);
+            return tool_usagef(s->tool, "the service cannot keep data below %s: choose another directory than '%s'", closed[i],
+                               dir);
     }
     return 0;
 }
@@ -243,8 +244,10 @@ static int prepare_dir(const struct service *s, const char *dir)
     if (st.st_uid == s->user)
         return 0;
     if (disk_list(dir, is_content, NULL) != 0)
-        return tool_complain(s->tool, "'%s' has files, and does not belong to the user " SERVICE_USER ": name an empty directory "
-                             "with -dir, or if these are files of dfs, run `chown -R " SERVICE_USER ": %s`", dir, dir);
+        return tool_complain(s->tool,
+                             "'%s' has files, and does not belong to the user " SERVICE_USER ": name an empty directory "
+                             "with -dir, or if these are files of dfs, run `chown -R " SERVICE_USER ": %s`",
+                             dir, dir);
     if (chown(dir, s->user, s->group) != 0 || chmod(dir, DISK_FOLDER_MODE) != 0)
         return tool_complain(s->tool, "cannot give '%s' to the user " SERVICE_USER ": %m", dir);
     return 0;

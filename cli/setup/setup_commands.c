@@ -51,8 +51,10 @@ static int check_no_data(const struct service *s, const struct config *options)
 
     if (dir == NULL || options->tool.force)
         return 0;
-    return tool_complain(s->tool, "'%s' already has data of dfs: to go on with that cluster, add -force; otherwise empty the "
-                                  "directory, or name another with -dir", dir);
+    return tool_complain(s->tool,
+                         "'%s' already has data of dfs: to go on with that cluster, add -force; otherwise empty the "
+                         "directory, or name another with -dir",
+                         dir);
 }
 
 /* ---- dfs init ---- */
@@ -87,7 +89,8 @@ static int print_invitation(struct config *c, const struct service *s)
 
     if (response != NULL)
         printf("The cluster runs at %s, with one replica. For three, run this on two more machines within an hour:\n\n"
-               "    dfs join %s\n", s->config.common.ip, survey_text(response, "Token"));
+               "    dfs join %s\n",
+               s->config.common.ip, survey_text(response, "Token"));
     status = response == NULL;
     json_decref(response);
     admin_close(&a);
@@ -117,7 +120,8 @@ static int check_not_elsewhere(struct membership m, const struct join_token *tok
 {
     if (!m.is_member || m.token_id == token->id)
         return 0;
-    return tool_complain("join", "this machine already belongs to a cluster; to join anyway, stop its daemons and remove '%s'", path);
+    return tool_complain("join", "this machine already belongs to a cluster; to join anyway, stop its daemons and remove '%s'",
+                         path);
 }
 
 static int request_key(const struct join_request *request, struct membership *out)

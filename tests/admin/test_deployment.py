@@ -103,7 +103,7 @@ def three_nodes():
         join(node, printed)
     use = commands('docs/deployment.md', 'Create a bucket, a file system and a disk')
     c.ok('the way from the package has at most twelve commands', 3 + len(re.findall('[;\n]', use)) <= 12)
-    first.type(use.rstrip() + ' -socket vm1.sock; dfs umount /mnt; dfs nbd detach vm1 -socket vm1.sock')
+    first.type(use.replace('modprobe nbd', '').rstrip() + ' -socket vm1.sock; dfs umount /mnt; dfs nbd detach vm1 -socket vm1.sock')
     wait_for('three replicas', lambda: '3 verified replicas' in first.attempt('dfs status')[1], explain=lambda: first.attempt('dfs status')[1])
     c.equal('nothing was restarted', [node.type('journalctl -u dfs-server | grep -c "master at"') for node in nodes], ['1'] * 3)
     c.equal('another host gets no file id', [call(f'{node.host}:9333', '/dir/assign')[0] for node in nodes], [401] * 3)
