@@ -112,7 +112,9 @@ enum protection_lack protection_record_lack(const struct config *c, const char *
 
     if (!protection_record_objects(c, dir, part, why))
         return LACKS_NOTHING;
-    return (read_record(dir, path) & concerning(part) & ~BIT(CLUSTER_KEY)) == 0 ? LACKS_ONLY_KEY : LACKS_MORE;
+    unsigned lacking = read_record(dir, path) & concerning(part) & ~present(true);
+
+    return (lacking & ~BIT(CLUSTER_KEY)) == 0 ? LACKS_ONLY_KEY : LACKS_MORE;
 }
 
 bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
