@@ -119,12 +119,13 @@ class Measured(production_systems.System):
 
 
 class OneNode(Measured):
-    """Without keys and TLS, as in bench/RESULTS.md."""
+    """Without configured keys and TLS, as in bench/RESULTS.md."""
 
     def join(self, machines):
         node, = machines
         self.serve(node, self.dfs, 'server', f'-ip={node.host}', f'-dir={node.data}', f'-whiteList={self.site.subnet}',
                    '-volume.diskReads=fast', '-volume.diskFlushes=fast')
+        self.share_generated_key(node.data)
 
 
 class Replicated(Measured, scale_systems.Dfs):

@@ -60,6 +60,13 @@ class System(contextlib.ExitStack):
         """With these, several jobs may write to a disk of dfs.  A baseline of 0.8.0 or earlier needs none."""
         return [f'-sharedDisks={disk}'] if '-sharedDisks' in self.command(self.dfs, 'nbd', '-help') else []
 
+    def share_generated_key(self, master_dir: os.PathLike) -> None:
+        """For masters without configured keys: commands use that master's file, and later daemons a token.  0.8.0 has neither."""
+        if self.succeeds(self.dfs, 'help', 'token'):
+            self.env['DFS_KEY_PATH'] = os.path.join(master_dir, 'dfs.key')
+            self.wait('the cluster key', lambda: self.succeeds(self.dfs, 'key', 'status'))
+            self.env['DFS_JOIN'] = re.search(r'dfs1\.\S+', self.command(self.dfs, 'token', 'new', 'storage', '-count=100', '-for=24h'))[0]
+
     def spawn(self, name, argv):
         process = Process([str(x) for x in argv], self.home, name, self.env)
         self.callback(process.abort)
@@ -148,6 +155,8 @@ class Dfs(System):
         for machine in self.site.machines:
             (machine.ssd / 'master').mkdir()
             self.start_node(machine)
+        if not self.has_tls:
+            self.share_generated_key(self.site.machines[0].ssd / 'master')
         self.wait('the cluster', lambda: self.is_healthy() and self.command(self.dfs, 'node', 'ls').count(':8080') >= NODES)
         if self.uses_arrays:
             self.wait('the verdicts on the arrays', self.knows_arrays)

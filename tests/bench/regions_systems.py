@@ -87,8 +87,9 @@ class Cluster(System):
         return pathlib.Path(tempfile.mkdtemp(dir=self.home))
 
     def start(self):
-        for machine in self.site.machines:
-            common = [f'-ip={machine.host}', f'-ip.bind={machine.host}', f'-dir={self.new_directory()}', f'-dataCenter={machine.site}']
+        self.directories = [self.new_directory() for _ in self.site.machines]
+        for machine, directory in zip(self.site.machines, self.directories):
+            common = [f'-ip={machine.host}', f'-ip.bind={machine.host}', f'-dir={directory}', f'-dataCenter={machine.site}']
             if machine in self.nodes:
                 self.serve(machine, *self.server_command(machine), *common, '-volume.max=100', '-master.volumeSizeLimitMB=1024',
                            f'-master.peers={self.masters}', f'-master.defaultReplication={self.layout.replication}')
@@ -153,6 +154,8 @@ class Dfs(Cluster):
             if self.leader_site() != 'a':
                 self.command(self.dfs, 'cluster', 'transfer', self.master_of(self.nodes[0]))
             return self.leader_site() == 'a'
+        if not self.layout.has_gateways:
+            self.share_generated_key(self.directories[0])
         self.wait_for_response('the leader', is_led_from_a)
         super().wait_ready()
 

@@ -21,6 +21,7 @@
 
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_source.h"
+#include "cli/machine/key_socket.h"
 #include "gateway/fs/base/acl.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -818,6 +819,15 @@ static void listen_on(const char *port)
 }
 
 /* It runs until it is killed. */
+/* As a mount on a node does. */
+static void take_local_key(const char *masters)
+{
+    char path[PATH_MAX];
+    struct dfs_key k;
+
+    CHECK(!key_socket_find(masters, true, &k, path) || dfs_key_use(&k) == 0);
+}
+
 int main(int argc, char **argv)
 {
     static struct mount_source source;
@@ -847,6 +857,8 @@ int main(int argc, char **argv)
         options.buffer_bytes = strtoull(buffer_bytes, NULL, 10);
     site_set(site != NULL ? site : "");
     CHECK(key_file == NULL || fs_key_file_read(key_file, &source.key, why) == 0);
+    if (key_file == NULL && getenv("DFS_KEY_PATH") == NULL)
+        take_local_key(argv[1]);
     CHECK(mount_source_follow(&source, argv[1]) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);
     master_client_set_polling(admin->client.objects->masters);

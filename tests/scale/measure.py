@@ -132,7 +132,8 @@ def long_responses(group, fleet):
 
 def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=False, **fleet_options):
     build = os.path.abspath(build)
-    with Cluster(os.path.join(build, 'dfs'), masters).start() as group:
+    # The simulated servers have no key, and would count as SeaweedFS's.
+    with Cluster(os.path.join(build, 'dfs'), masters, env={'DFS_MASTER_GENERATEKEY': 'false'}).start() as group:
         group.leader()
         with Fleet(build, group, servers, volumes, **fleet_options) as fleet:
             until_served(group, fleet)

@@ -42,7 +42,7 @@ def check_restore(c, what, backup, blobs, options=()):
     with backup.restored(options=options) as r, S3Gateway(o.dfs, r.masters).up() as gateway, gateway.client() as s3:
         c.equal(f'{what}: the blobs', files_of(r, FIDS.values()), blobs)
         c.ok('the object', s3.get('bucket', 'data').body == OBJECT)
-        c.ok('the disk and the policy', 'disk' in gateway.must('nbd', 'ls') and 'kept' in str(r[0].get('/col/policy')))
+        c.ok('the disk and the policy', 'disk' in gateway.must('nbd', 'ls') and 'kept' in gateway.must('collection', 'ls'))
 
 
 def without(blobs, name):
