@@ -13,9 +13,9 @@
 #include "master/health/replica_status.h"
 #include "net/auth/gate.h"
 #include "net/clock/cluster_clock.h"
+#include "net/keyring.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
-#include "net/keyring.h"
 #include "net/tls/setup.h"
 
 /* ---- /cluster/status ---- */

@@ -20,30 +20,17 @@ struct caller {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct caller callers[CALLERS_MAX];
 
-static void put(const char *peer, uint64_t until_ms)
+void tolerated_callers_note(const char *peer)
 {
-    struct caller caller = {.until_ms = until_ms}, *oldest = callers, *c = callers;
+    struct caller caller = {.until_ms = clock_mono_ms() + WEEK_MS}, *oldest = callers, *c = callers;
     struct addr a;
 
     snprintf(caller.host, sizeof caller.host, "%.*s", INET6_ADDRSTRLEN - 1, addr_parse(bytes_str(peer), &a) == 0 ? a.host : peer);
     pthread_mutex_lock(&lock);
     for (; c < callers + CALLERS_MAX && strcmp(c->host, caller.host) != 0; c++)
         oldest = c->until_ms < oldest->until_ms ? c : oldest;
-    if (c < callers + CALLERS_MAX)
-        *c = caller;
-    else if (until_ms != 0)
-        *oldest = caller;
+    *(c < callers + CALLERS_MAX ? c : oldest) = caller;
     pthread_mutex_unlock(&lock);
-}
-
-void tolerated_callers_note(const char *peer)
-{
-    put(peer, clock_mono_ms() + WEEK_MS);
-}
-
-void tolerated_callers_forget(const char *peer)
-{
-    put(peer, 0);
 }
 
 void tolerated_callers_json(struct jsonw *w)

@@ -7,8 +7,6 @@ struct jsonw;
 
 /* `peer` is a numeric host, with or without a port. */
 void tolerated_callers_note(const char *peer);
-/* That host has got the key. */
-void tolerated_callers_forget(const char *peer);
 /* Writes the hosts of the last week as elements of an array. */
 void tolerated_callers_json(struct jsonw *w);
 

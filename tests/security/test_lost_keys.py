@@ -92,7 +92,8 @@ def a_restored_cluster_has_a_new_key(c, count):
         old.must(old[0], 'backup', backup)
         c.equal('the backup has no such file', list(pathlib.Path(backup).rglob('dfs.key')), [])
         restored = s.nodes[-1]
-        status, said = run([o.dfs, 'restore', backup, f'-dir={restored.data}', f'-mdir={restored.mdir}'], env={'DFS_KEY_PATH': key_path(old[0])})
+        status, said = run([o.dfs, 'restore', backup, f'-dir={restored.data}', f'-mdir={restored.mdir}'],
+                           env={'DFS_KEY_PATH': key_path(old[0])})
         c.ok('the restore says how others join', status == 0 and 'dfs token new' in said, said)
         s.up()
         c.ok('the data is there, and the cluster is closed', s.holds_blob(fid, b'blob') and s.is_closed())

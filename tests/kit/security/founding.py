@@ -1,5 +1,6 @@
 """Nodes that stand for separate machines: none finds another's dfs.key, and a command has only the key of the node that it runs on."""
 from kit.cluster import Cluster
+from kit.fixed_cluster import NET, PORTS
 from kit.security.machines import NO_LOCAL_KEY, key_path
 from kit.system import json_in, run
 
@@ -41,3 +42,15 @@ class Machines(Cluster):
 
     def holds_blob(self, fid, data):
         return self.wait('the blob', lambda: any(n.read(fid) == data for n in self.servers()))
+
+
+class FixedMachines(Machines):
+    """Three nodes at the addresses of fixtures.  `root` has their directories, as for a FixedCluster."""
+
+    def __init__(self, dfs, root):
+        super().__init__(dfs, 0, ['-volume.zeroAheadMB=0'])
+        for i in 1, 2, 3:
+            node = self.add(f'{NET}{i}')
+            node.use_ports(PORTS)
+            node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')
+        self.write_lists()
