@@ -52,6 +52,7 @@ struct common_options {
     bool generates_key;
     bool strict_security;
     bool accepts_weaker_security;
+    bool has_plain_content;
     uint32_t cert_days;
     bool run_master, run_volume, run_nbd, run_s3, run_fs;
     bool service;

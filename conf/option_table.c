@@ -256,6 +256,8 @@ const struct option option_table[] = {
      "Token from `dfs token new`, by which this machine gets the cluster's key. It is ignored once the machine has joined.", NULL},
     {"acceptWeakerSecurity", NULL, IN_DAEMONS, OPTION_BOOL, COMMON(accepts_weaker_security), 0, 0, 0, NULL, "false", NULL,
      "Start although the security settings lack a key or TLS that has protected the directories. Use it for one start only.", NULL},
+    {"plainContent", NULL, IN(VOLUME) | SHARED | IN_GATEWAYS | IN(MOUNT), OPTION_BOOL, COMMON(has_plain_content), 0, 0, 0, NULL,
+     "false", NULL, "Do not encrypt the content of objects, files and disks on its way to and from volume servers.", NULL},
     {"options", NULL, IN_PROCESS | IN(BENCHMARK) | IN_TOOLS, OPTION_TEXT, COMMON(options_file), 0, 0, 0, NULL, "", "file",
      "File of options as `name=value` lines. The command line takes precedence.", NULL},
     {"master", NULL, IN(SERVER), OPTION_BOOL, COMMON(run_master), 0, 0, 0, NULL, "true", NULL, "Run a master.", NULL},

@@ -20,6 +20,7 @@
 #include "net/auth/watchers.h"
 #include "net/auth/whitelist.h"
 #include "net/sys/log.h"
+#include "net/tls/encryption.h"
 #include "net/tls/reload_check.h"
 #include "net/tls/setup.h"
 #include "net/tls/tls.h"
@@ -370,6 +371,8 @@ int security_start(struct config *c, enum command_id cmd)
     if (!has_settings(cmd))
         return 0;
     started.cmd = cmd;
+    if (c->common.has_plain_content)
+        encryption_exempt_content();
     if (config_runs_gateway(c, cmd, CMD_NBD) && c->nbd.tls_dir[0] != '\0')
         tls_serve_nbd(c->nbd.tls_dir, origin_of(c, "tls", IN(NBD)));
     if (config_runs_gateway(c, cmd, CMD_S3) && c->s3.cert_file[0] != '\0')

@@ -556,6 +556,7 @@ void master_server_free(struct master_server *m)
     http_server_free(m->api.http);
     http_server_free(m->api.http_admin);
     http_server_free(m->http_metrics);
+    announcement_release(&m->heartbeats.announcement);
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */

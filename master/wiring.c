@@ -347,6 +347,7 @@ static void connect_api(struct master_server *m)
         .names = m->names,
         .client = m->client,
         .gate = &m->gate,
+        .announcement = &m->heartbeats.announcement.header_line,
         .self = &m->self,
         .topology = &m->topology,
         .raft = m->raft,

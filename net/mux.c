@@ -339,6 +339,11 @@ uint32_t mux_request_limit(const struct mux *m)
     return m->send_max;
 }
 
+const struct sock *mux_sock(const struct mux *m)
+{
+    return &m->sock;
+}
+
 void mux_retire_if_silent(struct mux *m, uint64_t since_ms)
 {
     if (m->heard_ms <= since_ms)

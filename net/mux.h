@@ -53,6 +53,8 @@ bool mux_start_server(struct sock *s, struct loop *loop, mux_accept_fn *accept, 
 /* For the client: notes the largest request that the server has offered to take. It is clamped to the two limits above. */
 void mux_set_request_limit(struct mux *m, uint64_t bytes);
 uint32_t mux_request_limit(const struct mux *m);
+/* The connection that carries the channels. */
+const struct sock *mux_sock(const struct mux *m);
 /* For the client: opens no more channels, and resets the handle, if nothing has arrived after that loop time. */
 void mux_retire_if_silent(struct mux *m, uint64_t since_ms);
 /* For the client: returns a new channel, which must be attached at once, or NULL if there is no room or no memory. */

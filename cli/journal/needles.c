@@ -112,7 +112,7 @@ static int take_bytes(struct object_op *op, uint64_t at, struct bytes in)
 
 int needle_fetch(struct journal_admin *a, const struct fid *fid, struct bytes *out)
 {
-    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .take = take_bytes, .arg = out}};
+    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .is_of_gateway = true, .take = take_bytes, .arg = out}};
 
     *out = BYTES_NONE;
     int rc = outcome_of(a, &op, sync_object(a->sync, &op));
@@ -123,14 +123,15 @@ int needle_fetch(struct journal_admin *a, const struct fid *fid, struct bytes *o
 
 int needle_probe(struct journal_admin *a, const struct fid *fid)
 {
-    struct object_op op = {.req = {.kind = OBJECT_HEAD, .fid = *fid}};
+    struct object_op op = {.req = {.kind = OBJECT_HEAD, .fid = *fid, .is_of_gateway = true}};
 
     return outcome_of(a, &op, sync_object(a->sync, &op));
 }
 
 int needle_discard(struct journal_admin *a, const struct fid *fid)
 {
-    struct object_op op = {.req = {.kind = OBJECT_DELETE, .fid = *fid, .query = BYTES_LIT("?cm=false&fsync=true")}};
+    struct object_op op = {
+        .req = {.kind = OBJECT_DELETE, .fid = *fid, .is_of_gateway = true, .query = BYTES_LIT("?cm=false&fsync=true")}};
     int rc = outcome_of(a, &op, sync_object(a->sync, &op));
 
     return rc == DFS_ENOTFOUND ? 0 : rc;
@@ -210,7 +211,8 @@ static void start_probe(struct probes *p, struct object_op *op)
     while (p->next < p->list->count && p->rc == 0) {
         const struct fid *fid = &p->list->v[p->next++];
 
-        op->req = (struct object_request){.kind = OBJECT_HEAD, .fid = *fid, .arg = p, .head = on_probe_head, .done = on_probed};
+        op->req = (struct object_request){.kind = OBJECT_HEAD, .fid = *fid, .is_of_gateway = true, .arg = p,
+                                          .head = on_probe_head, .done = on_probed};
         if (fid->volume_id != p->failed_volume && object_start(p->client, op) == 0) {
             p->running++;
             return;

@@ -135,7 +135,8 @@ static void note_unavailable(struct restore_run *run, uint32_t volume_id)
 /* Each read from a lost volume waits many seconds for its return. */
 bool worker_can_read(struct worker *w, const struct fid *fid)
 {
-    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .length = 1}}; /* the server verifies the whole needle */
+    /* The server verifies the whole needle. */
+    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .is_of_gateway = true, .length = 1}};
 
     if (is_unavailable(w->run, fid->volume_id))
         return false;

@@ -62,6 +62,7 @@ static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot
     struct journal_creator *s = CONTAINER_OF(b, struct journal_creator, rollback);
 
     (void)slot;
+    req->is_of_gateway = true;
     req->fid = index == 0 ? s->call.request.reg.root : index == 1 ? s->root.manifest.fid : s->root.dead.v[index - 2].first;
     return req->fid.volume_id != 0;
 }

@@ -78,6 +78,8 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
         .kind = OBJECT_READ,
         .fid = f->req.fid,
         .tenant = f->req.tenant,
+        .is_of_gateway = true,
+        .is_content = f->req.buffer != NULL,
         .query = f->req.is_unverified ? BYTES_LIT("?verify=false") : BYTES_NONE,
         .trusts_absence = f->req.trusts_absence,
         .offset = f->req.offset,

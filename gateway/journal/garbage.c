@@ -200,7 +200,7 @@ static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot
         return false;
     req->fid = next_id(g);
     req->arg = &g->chosen[g->next_run];
-    req->trusts_absence = true;
+    req->is_of_gateway = req->trusts_absence = true;
     req->query = BYTES_LIT(DELETE_QUERY);
     if (!take_id(j))
         return false;
@@ -230,7 +230,7 @@ static void apply_window(struct journal *j)
         give_up_wide_window(j);
     else if (!atomic_compare_exchange_strong(&widened, &owner, j) && owner != j)
         g->window = WINDOW_MIN;
-    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) != TLS_NEVER) /* a call that finds no free channel costs a handshake */
+    if (tls_is_likely_towards(ADDR_OF_VOLUME_SERVER)) /* a call that finds no free channel costs a handshake */
         g->window = min_u64(g->window, MUX_CHANNELS_MAX / 2 * ID_COST);
     limit_requests(g);
 }

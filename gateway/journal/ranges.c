@@ -579,6 +579,7 @@ void range_write_step(struct range_write *w)
     /* A map may have built a large record before it knew that the store is full, and its deletes wait behind that record. */
     w->send.is_required = w->kind == RANGE_BLOBS ? !w->user->is_optional : journal_kind_is_map(j->root.kind);
     w->send.remaining_bytes = j->checkpoint.remaining_bytes;
+    w->send.is_data = w->kind != RANGE_SMALL_RECORDS;
     w->send.avoids_reserve = w->range->supply == SUPPLY_SSD;
     w->send.is_of_stream = w->range->supply == SUPPLY_SSD && ranges_have_small_stream(j);
     if (writer_send_start(writer_of(j, w->range->supply), &w->send, fid, w->range->server) != 0)

@@ -104,7 +104,7 @@ static uint64_t search_window(const struct journal *j)
 {
     uint64_t replayed = j->appends.acked - j->appends.covered;
 
-    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER)
+    if (!tls_is_likely_towards(ADDR_OF_VOLUME_SERVER))
         return SEARCHES;
     return min_u64(TLS_FIRST_SEARCHES + replayed / TLS_RECORDS_PER_SEARCH, SEARCHES);
 }

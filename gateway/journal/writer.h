@@ -76,6 +76,7 @@ struct writer_send {
     const char *tenant;  /* NULL: the writer's */
     uint64_t date_s;     /* the needle's modification time; 0: now */
     bool avoids_reserve;
+    bool is_data; /* as in struct writer_assign */
     bool is_of_stream;
     /* Set if a checkpoint or a commit cannot do without this needle.  It may then take more of the reserve, provided that the
      * bytes which the checkpoint has yet to copy fit too. */

@@ -14,6 +14,7 @@ struct master_api {
     struct work_pool *names;
     struct http_client *client;
     struct gate *gate;
+    const struct text_buffer *announcement; /* its header line: master/heartbeat/announcement.h */
     struct master_node *self;
     struct topology *topology;
     struct raft_cluster *raft;

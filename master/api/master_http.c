@@ -682,6 +682,8 @@ static void on_request(struct http_req *r)
     r->cors = route == NULL || (route->flags & ROUTE_CORS) != 0;
     if (refused_at_once(r, route != NULL ? route : &file_route))
         return;
+    if (api->announcement->len != 0 && !gate_lacks_key(r))
+        r->header_lines = api->announcement;
     q = http_req_alloc(r, sizeof *q);
     if (q == NULL) {
         http_reply_error(r, 503, "out of memory");

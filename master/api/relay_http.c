@@ -11,6 +11,7 @@
 #include "net/http/http_client.h"
 #include "net/http/http_retry.h"
 #include "net/text/ascii.h"
+#include "net/tls/encryption.h"
 
 /* Each relay task that is sent has a connection to itself, and an assign may wait there for a growth. */
 #define CONNECTIONS_MAX 1024u
@@ -42,7 +43,7 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
-                                       "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER};
+                                       "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER, ENCRYPTION_HEADER};
     struct http_task *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
     struct bytes token = http_header_get(head, "Authorization");
@@ -52,6 +53,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     h->sent_back = bytes_eq(reason, BYTES_LIT("follower")) || bytes_eq(reason, BYTES_LIT("stopping"));
     if (h->sent_back)
         return;
+    h->request.http->header_lines = NULL; /* the leader's announcement is the better one */
     http_reply_begin(h->request.http, head->status >= 200 && head->status <= 599 ? head->status : 502);
     for (size_t i = 0; i < ARRAY_LEN(kept); i++) {
         struct bytes value = http_header_get(head, kept[i]);

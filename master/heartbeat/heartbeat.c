@@ -39,6 +39,7 @@
 #include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/grpc.h"
 #include "net/health/findings_format.h"
+#include "net/keyring.h"
 #include "net/pb/master.pb-c.h"
 #include "net/previous_release.h"
 #include "net/sys/log.h"
@@ -196,14 +197,17 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     }
     if (hb->leadership == NULL && heartbeat_response_redirect(heartbeats, call))
         return NULL;
+    struct node_version version = hb->keeps_sets ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
+    bool can_encrypt = announcement_finds_able(call, &version);
+
+    if (can_encrypt && announcement_rejects_plain(heartbeats, call))
+        return NULL;
     if (!admission_admit(heartbeats, call, &addr, hb))
         return NULL;
     if (topology_node(heartbeats->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many volume servers");
         return NULL;
     }
-    struct node_version version = hb->keeps_sets ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
-
     if (!admit_version(heartbeats->loop, call, n, &version) || !duplicates_admit(heartbeats, call, n, hb, &loser) ||
         !membership_admit(heartbeats, call, n, hb))
         return NULL;
@@ -218,6 +222,8 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
         shrunken_volumes_remember(n);
         topology_node_down(heartbeats->topology, n);
     }
+    bool changes_announcement = keyring_count() != 0 && can_encrypt != (n->up_ms == 0 || n->can_encrypt);
+
     node_reach(heartbeats, n, &addr);
     n->stream = call;
     topology_node_up(heartbeats->topology, n);
@@ -239,13 +245,16 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     n->keeps_sets = hb->keeps_sets && !n->claim.is_keyless;
     heartbeats->journals->registry.were_enabled |= hb->knows_journals && !n->claim.is_keyless;
     n->named_all = false;
+    n->can_encrypt = can_encrypt;
     controller_server_changed(heartbeats->controller, n);
     heartbeats->on_change(heartbeats->arg);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
     heartbeat_response_send(heartbeats, n);
     count_servers(heartbeats);
-    return n;
+    if (changes_announcement)
+        heartbeat_tell_news(heartbeats); /* before any volume is placed there */
+    return n->up ? n : NULL;
 }
 
 static void report(struct heartbeats *heartbeats, struct data_node *n, const struct volume_report *r)
@@ -590,6 +599,7 @@ static void discount_own_pause(struct heartbeats *heartbeats, uint64_t now_ms)
 
 void heartbeat_tell_news(struct heartbeats *heartbeats)
 {
+    announcement_update(heartbeats);
     uint32_t digest = heartbeat_response_digest(heartbeats);
 
     for (struct data_node *n = heartbeats->topology->nodes; digest != heartbeats->greeted && n != NULL; n = n->next)
@@ -634,6 +644,8 @@ void heartbeat_sweep(struct heartbeats *heartbeats)
         if (heartbeats->topology->nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
             membership_announce(heartbeats, n);
         send_to_other_masters(heartbeats, n, now_ms);
+        if (n->stream != NULL && n->can_encrypt && announcement_rejects_plain(heartbeats, n->stream))
+            node_down(heartbeats, n, "it was told to connect again with TLS");
         shrunken_volumes_sweep(heartbeats, n);
         if (!n->up || stream == NULL || now_ms <= n->last_heartbeat_ms + limit_ms)
             continue;

@@ -3,6 +3,7 @@
 #define DFS_MASTER_HEARTBEAT_HEARTBEAT_H
 
 #include "master/base/master_node.h"
+#include "master/heartbeat/announcement.h"
 #include "net/grpc/grpc.h"
 
 struct data_node;
@@ -42,6 +43,7 @@ struct heartbeats {
     uint32_t told_volume_id; /* the greatest volume id that servers were told to keep */
     uint32_t greeted;        /* heartbeat_response_digest() of what they were told */
     uint64_t led_ms;         /* when the sweep last found this master leading */
+    struct announcement announcement;
 };
 
 /* Of SendHeartbeat. */

@@ -63,6 +63,8 @@ void heartbeat_response_send(struct heartbeats *heartbeats, struct data_node *n)
     resp.raft_cluster = n->claim.to_all ? &raft : NULL;
     resp.collection_limits = heartbeats->policies->limits.all;
     resp.n_collection_limits = heartbeats->policies->limits.count;
+    if (n->can_encrypt && master_leads(heartbeats->self) && heartbeats->announcement.text.len != 0)
+        resp.encryption = heartbeats->announcement.text.data;
     grpc_call_send(n->stream, &resp.base);
 }
 
@@ -90,6 +92,7 @@ uint32_t heartbeat_response_digest(const struct heartbeats *heartbeats)
     uint32_t crc = crc32c(0, numbers, sizeof numbers);
 
     crc = add_text(crc, view->leader);
+    crc = add_text(crc, heartbeats->announcement.text.len != 0 ? heartbeats->announcement.text.data : "");
     crc = add_text(crc, announced_journals(heartbeats->raft)->log_collection);
     crc = add_text(crc, announced_journals(heartbeats->raft)->data_collection);
     crc = add_text(crc, announced_journals(heartbeats->raft)->s3_collection);

@@ -217,6 +217,7 @@ static bool start_read(struct root_watch *w, const struct watched_root *r)
     w->server = n->reach;
     w->client = (struct object_client){.loop = w->journals->loop, .timeout_ms = READ_TIMEOUT_MS, .http = w->journals->client};
     w->op.req = (struct object_request){.kind = OBJECT_READ,
+                                        .is_of_gateway = true,
                                         .fid = r->fid,
                                         .addr = &w->server,
                                         .trusts_absence = true,

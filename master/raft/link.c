@@ -176,6 +176,9 @@ void link_send(struct link *l, struct bytes frame)
 {
     if (!link_ready(l) || l->rc != 0 || l->out.n - l->sent > LINK_UNSENT_MAX)
         return;
-    seal_send(&l->seal, frame, &l->out);
+    if (seal_has_lost_key(&l->seal))
+        l->rc = DFS_ECLOSED;
+    else
+        seal_send(&l->seal, frame, &l->out);
     flush(l);
 }

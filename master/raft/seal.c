@@ -116,6 +116,22 @@ static int take_hello(struct seal *s, const uint8_t *hello, struct codec *out)
     return 0;
 }
 
+bool seal_has_lost_key(struct seal *s)
+{
+    uint32_t generation = keyring_generation();
+    uint8_t key[SEAL_KEY_BYTES];
+
+    if (!s->by_key_file || (s->state != SEAL_SENDS && s->state != SEAL_RECEIVES) || s->key_generation == generation)
+        return false;
+    for (uint32_t i = 0; i < KEYRING_KEYS_MAX; i++) {
+        derive(s, i, 'f', key);
+        if (sodium_memcmp(key, s->key, sizeof key) == 0)
+            s->key_generation = generation;
+    }
+    sodium_memzero(key, sizeof key);
+    return s->key_generation != generation;
+}
+
 static int take_frame(struct seal *s, uint8_t *in, size_t n, size_t *used, struct bytes *frame)
 {
     uint8_t count[crypto_aead_chacha20poly1305_NPUBBYTES], *body;
@@ -124,6 +140,8 @@ static int take_frame(struct seal *s, uint8_t *in, size_t n, size_t *used, struc
     if (n < LENGTH_BYTES)
         return DFS_ESHORT;
     if (!s->by_key_file && keyring_enforced()) /* the key was optional at the handshake: the dialler has to prove it now */
+        return DFS_ECLOSED;
+    if (seal_has_lost_key(s))
         return DFS_ECLOSED;
     length = be32_get(in);
     if (length == 0 || length > (s->frames == 0 ? SEAL_FIRST_FRAME_MAX : SEAL_FRAME_MAX))

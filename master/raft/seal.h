@@ -41,6 +41,7 @@ struct seal {
     uint8_t key[SEAL_KEY_BYTES]; /* the connection's, after the handshake */
     uint8_t nonces[2][SEAL_NONCE_BYTES];
     uint32_t shared; /* number of the key that both have */
+    uint32_t key_generation; /* keyring_generation() when that key was last found */
     uint64_t frames;
     bool by_key_file;    /* else by the text */
 };
@@ -51,6 +52,8 @@ void seal_init(struct seal *s, const char *key_text, bool dialled, struct codec 
  * *frame points to it; *frame is empty after a handshake message.  DFS_ESHORT: more bytes are needed; DFS_EDENIED: the other end
  * has a different key; DFS_ECLOSED: the key file has become mandatory since the handshake; DFS_EPROTO. */
 int seal_receive(struct seal *s, uint8_t *in, size_t n, size_t *used, struct bytes *frame, struct codec *out);
+/* Whether the handshake was made with a cluster key that this process has dropped since. */
+bool seal_has_lost_key(struct seal *s);
 /* In SEAL_SENDS; 1 to SEAL_FRAME_MAX bytes. */
 void seal_send(struct seal *s, struct bytes frame, struct codec *out);
 

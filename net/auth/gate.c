@@ -20,6 +20,7 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
+#include "net/tls/encryption.h"
 #include "net/tls/tls.h"
 #include "net/wrong_clocks.h"
 
@@ -77,6 +78,8 @@ static bool reject_for_key(struct access_check *v)
 {
     if (v->proof == PROOF_STALE)
         return reject(v, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart", PROOF_GOOD_S);
+    if (v->proof == PROOF_UNENCRYPTED)
+        return reject(v, REJECTED_KEY, "from another machine, a proof of the cluster key counts only with TLS");
     if (v->proof == PROOF_WRONG)
         return reject(v, REJECTED_KEY, "the caller's key is not this cluster's key%s",
                       keyring_is_generated() ? "" : " (cluster.key_file)");
@@ -103,7 +106,7 @@ static void count_rejection(struct access_check *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE)
+    if (v->proof != PROOF_GOOD && v->proof != PROOF_MISSING)
         reject_for_key(v);
     atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
     if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
@@ -184,6 +187,11 @@ static bool tolerate(struct access_check *v, const char *peer)
         log_info("admitted %s only because a key is optional: %s (%llu more since the last such message)", peer, v->why,
                  (unsigned long long)before);
     return true;
+}
+
+static enum proof_verdict on_connection(enum proof_verdict proof, const struct sock *s)
+{
+    return proof == PROOF_GOOD && gate_admits_keyless() && !encryption_protects(s) ? PROOF_UNENCRYPTED : proof;
 }
 
 /* fd: the request's socket. */
@@ -352,18 +360,21 @@ static bool respond_to_probe(const struct access_check *v, struct http_req *r, c
     return true;
 }
 
-static enum proof_verdict proof_of_request(const struct http_head *h, struct proof_destination *to)
+/* Blobs, and content under -plainContent, travel in plain text.  Their proofs name one needle, and are of no other use. */
+static enum proof_verdict proof_of_request(const struct http_req *r, struct proof_destination *to)
 {
+    const struct http_head *h = &r->head;
     struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
+    enum proof_verdict proof = proof_check(http_header_get(h, PROOF_HEADER), &q, to);
 
-    return proof_check(http_header_get(h, PROOF_HEADER), &q, to);
+    return h->path.n > 1 && ascii_is_digit(h->path.p[1]) ? proof : on_connection(proof, http_req_sock(r));
 }
 
 static bool request_proves_key(struct access_check *v, struct http_req *r)
 {
     struct proof_destination to;
 
-    return proves_key(v, proof_of_request(&r->head, &to), &to, http_req_fd(r));
+    return proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
 }
 
 static bool is_for_client(const struct http_head *h)
@@ -381,7 +392,7 @@ bool gate_lacks_key(const struct http_req *r)
 
     if (!has_key_file())
         return false;
-    enum proof_verdict proof = is_for_client(&r->head) ? PROOF_MISSING : proof_of_request(&r->head, &to);
+    enum proof_verdict proof = is_for_client(&r->head) ? PROOF_MISSING : proof_of_request(r, &to);
     return proof != PROOF_GOOD;
 }
 
@@ -399,7 +410,7 @@ bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
 
     if (gate_allowlist(g)->n != 0 ? is_listed(&v, r, &q) : has_token(&v, r, &q, TOKEN_WRITE))
         return true;
-    return has_key_file() && proof_of_request(&r->head, &to) == PROOF_GOOD;
+    return has_key_file() && proof_of_request(r, &to) == PROOF_GOOD;
 }
 
 static bool reject_request(struct access_check *v, struct http_req *r)
@@ -495,7 +506,8 @@ static bool call_proves_key(struct access_check *v, struct grpc_call *call)
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(grpc_call_method(call)->path)};
     struct proof_destination to;
 
-    return grpc_call_certified(call) || proves_key(v, proof_check(grpc_call_proof(call), &q, &to), &to, grpc_call_fd(call));
+    return grpc_call_certified(call) ||
+           proves_key(v, on_connection(proof_check(grpc_call_proof(call), &q, &to), grpc_call_sock(call)), &to, grpc_call_fd(call));
 }
 
 bool gate_call_has_key(struct gate *g, struct grpc_call *call)

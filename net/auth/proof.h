@@ -52,8 +52,9 @@ enum proof_verdict {
     PROOF_MISSING, /* also when this process has no keys */
     PROOF_WRONG,
     PROOF_STALE,
+    PROOF_UNENCRYPTED, /* only the gate finds that */
 };
-/* `shown` is the header's value, which may be empty or any bytes.  *to is set with PROOF_GOOD. */
+/* `shown` is the header's value, which may be empty or any bytes.  *to is set with PROOF_GOOD and PROOF_STALE. */
 enum proof_verdict proof_check(struct bytes shown, const struct proof_request *q, struct proof_destination *to);
 /* False if the proof has the digest of another body.  Says nothing about the rest of the proof. */
 bool proof_fits_body(struct bytes shown, struct bytes body);

@@ -17,6 +17,7 @@
 #include "net/submit.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
+#include "net/tls/encryption.h"
 #include "net/tls/tls.h"
 
 #define RANGE_LINES_MAX (OBJECT_READ_HEADERS_MAX + OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
@@ -363,7 +364,7 @@ static bool should_multiplex(const struct object_op *op)
         return false;
     if (r->kind == OBJECT_READ)
         return r->retry.bytes != 0 && r->retry.bytes <= OBJECT_MUX_READ_BYTES_MAX;
-    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER)
+    if (!tls_is_likely_towards(ADDR_OF_VOLUME_SERVER))
         return false;
     if (r->kind == OBJECT_DELETE)
         return r->trusts_absence; /* only a journal's garbage is deleted in this way */
@@ -392,6 +393,11 @@ static struct bytes format_target(const struct object_op *op, char out[TARGET_MA
         w = mempcpy(w, assign.p, assign.n);
     }
     return bytes_of(out, (size_t)(w - out));
+}
+
+bool object_may_be_plain(const struct object_request *r)
+{
+    return !r->is_of_gateway || (r->is_content && encryption_is_exempt(r->tenant));
 }
 
 void object_attempt_reset(struct object_op *op)
@@ -429,6 +435,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .has_large_response = r->kind == OBJECT_READ && r->retry.bytes >= HTTP_LARGE_CALL_BYTES,
         /* The HTTP client repeats a request without a body if a kept connection closes. */
         .fresh_connection = r->once && !has_body(r),
+        .may_be_plain = object_may_be_plain(r),
         .multiplex = should_multiplex(op),
         .patient = r->kind != OBJECT_WRITE && !r->once && is_last,
         .offload = r->offload,

@@ -47,5 +47,7 @@ static inline bool object_is_read(const struct object_op *op)
 {
     return op->req.kind == OBJECT_READ || op->req.kind == OBJECT_HEAD;
 }
+/* Whether the cluster key need not encrypt the request. */
+bool object_may_be_plain(const struct object_request *r);
 
 #endif

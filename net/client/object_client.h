@@ -121,6 +121,8 @@ struct object_request {
     struct bytes query;       /* with its question mark: "?fsync=true"; at most OBJECT_QUERY_MAX bytes */
     struct bytes headers;     /* "Content-Type: text/plain\r\n"; for a read, at most OBJECT_READ_HEADERS_MAX bytes */
     const char *tenant;       /* whose turn it takes at the disks (net/load/tenant.h); NULL or "": the collection's */
+    bool is_of_gateway;       /* it is no blob, so the cluster key encrypts it (net/tls/encryption.h) */
+    bool is_content;          /* unless this is set too, and -plainContent exempts the tenant */
     bool once;                /* a volume server gets one request at most; after a failure its outcome is unknown */
     bool trusts_absence;      /* end as soon as one replica sets op->is_gone */
     const char *verb;         /* for error messages: "store" gives "cannot store 3,01..."; NULL: derived from the kind */

@@ -125,6 +125,7 @@ static int start_call(struct list_call *l)
         .silence_ms = first->timeout_ms,
         .asks_progress = true,
         .has_large_response = l->list.bytes >= HTTP_LARGE_CALL_BYTES,
+        .may_be_plain = object_may_be_plain(&first->req),
         .multiplex = l->list.bytes <= OBJECT_MUX_READ_BYTES_MAX,
         .ops = &ops,
         .arg = l,

@@ -7,6 +7,8 @@
 #include "net/grpc/grpc_internal.h"
 #include "net/keyring.h"
 #include "net/sys/cpu_shortage.h"
+#include "net/sys/sock.h"
+#include "net/tls/encryption.h"
 #include "net/version.h"
 
 /* A caller that starts anew whenever a call fails must not turn into a storm of connects. */
@@ -24,7 +26,7 @@ struct grpc_channel {
     struct grpc_memory memory;
     size_t message_bytes_max;
     uint64_t dial_ms; /* of the last attempt; 0 = none */
-    enum tls_use tls;
+    enum tls_use tls, dialled_tls; /* the second is that of `current` */
     bool freed;
     char authority[ADDR_TEXT_MAX];
     char fencing_token[FENCING_TOKEN_TEXT_MAX]; /* "" = none */
@@ -114,6 +116,11 @@ void grpc_channel_free(struct grpc_channel *ch)
     free(ch);
 }
 
+static enum tls_use use_for_dial(const struct grpc_channel *ch)
+{
+    return !tls_is_on(ch->tls) && encryption_applies(&ch->resolved) ? TLS_KEY_CLIENT : ch->tls;
+}
+
 static int dial(struct grpc_channel *ch)
 {
     struct grpc_conn *conn;
@@ -130,7 +137,8 @@ static int dial(struct grpc_channel *ch)
     if (ch->dial_ms != 0 && now_ms < ch->dial_ms + DIAL_INTERVAL_MS)
         delay_ms = ch->dial_ms + DIAL_INTERVAL_MS - now_ms;
     ch->dial_ms = now_ms + delay_ms;
-    h2_set_tls(conn->h2, ch->tls, addr_name(&ch->addr));
+    ch->dialled_tls = use_for_dial(ch);
+    h2_set_tls(conn->h2, ch->dialled_tls, addr_name(&ch->addr));
     h2_connect(conn->h2, &ch->to, (uint32_t)delay_ms);
     return 0;
 }
@@ -168,11 +176,25 @@ void client_conn_down(struct grpc_conn *conn, int rc)
 
 /* ---- requests ---- */
 
+static bool is_outdated(const struct grpc_channel *ch)
+{
+    const struct sock *s = h2_sock(ch->current->h2);
+
+    if (ch->dialled_tls == use_for_dial(ch))
+        return tls_is_outdated(s);
+    return s->layer != NULL || !encryption_protects(s);
+}
+
 /* A connection that has had GOAWAY, or has used up its stream ids, ends its calls while new ones go to the next. */
 static int usable_conn(struct grpc_channel *ch, struct grpc_conn **out)
 {
     if (ch->current != NULL && !nghttp2_session_check_request_allowed(h2_session(ch->current->h2)))
         ch->current = NULL;
+    if (ch->current != NULL && is_outdated(ch)) {
+        if (ch->current->open_calls == 0)
+            h2_fail(ch->current->h2, DFS_ECLOSED);
+        ch->current = NULL;
+    }
     if (ch->current != NULL && ch->current->open_calls == 0 && h2_is_suspect(ch->current->h2)) {
         h2_fail(ch->current->h2, DFS_ETIMEOUT);
         ch->current = NULL;
@@ -209,7 +231,7 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
     if (ch->issued_key[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->issued_key, strlen(ch->issued_key));
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};
-    size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof);
+    size_t proof_n = encryption_allows_proof(&ch->resolved) ? proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof) : 0;
     if (proof_n != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_HEADER, proof, proof_n);
     int32_t id = nghttp2_submit_request(h2_session(call->conn->h2), NULL, nv, n, &provider, call);

@@ -310,11 +310,20 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
     h2_leave(h);
 }
 
+static bool start_tls(struct h2 *h)
+{
+    if (h->server)
+        return tls_accept(&h->sock, h->tls);
+    if (h->tls == TLS_KEY_CLIENT)
+        return tls_connect_node(&h->sock, &h->to.v[h2_connected_to(h)]);
+    return tls_connect(&h->sock, h->tls, h->host);
+}
+
 static void socket_take(struct h2 *h, int fd)
 {
     sock_init(&h->sock, loop_base(h->loop), fd, on_readable, on_writable, h);
     sock_set_ack_timeout(&h->sock, h2_times.ping_wait_ms);
-    if (!(h->server ? tls_accept(&h->sock, h->tls) : tls_connect(&h->sock, h->tls, h->host)))
+    if (!start_tls(h))
         h2_fail(h, DFS_ENOMEM);
 }
 

@@ -22,7 +22,6 @@ struct h2 {
     int fail_rc;
     bool server;
     bool is_detected; /* server: tls_detect() has seen the first byte */
-    bool by_key;      /* client: it uses tls_connect_node() */
     bool dial_pending;
     bool connecting;
     bool may_send;      /* server: not before the preface was right, so that others can be answered in HTTP/1.1 */

@@ -8,6 +8,8 @@
 #include "net/http/http_client_tls.h"
 #include "net/http/http_retry.h"
 #include "net/load/tenant.h"
+#include "net/sys/sock_source.h"
+#include "net/tls/encryption.h"
 #include "net/tls/tls.h"
 
 #define OFFER_WAIT_MS  250u  /* the response that accepts an offer may wait for a disk */
@@ -334,8 +336,9 @@ static bool await_offer(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
     uint64_t now_ms = loop_now_ms(call->client->o.loop);
+    bool uses_tls = tls_use_towards(peer->addr.role) != TLS_NEVER || (peer->is_encrypted && tls_is_likely_towards(peer->addr.role));
 
-    if (!call->multiplex || call->fresh || peer->mux != NULL || tls_use_towards(peer->addr.role) == TLS_NEVER)
+    if (!call->multiplex || call->fresh || peer->mux != NULL || !uses_tls)
         return false;
     if (now_ms >= peer->next_offer_ms) {
         peer->offer = call;
@@ -362,14 +365,26 @@ static void close_suspects(struct client_peer *peer)
         mux_retire_if_silent(peer->mux, lost_ms);
 }
 
+/* Returns the idle connection for the call, after retiring those whose cluster key is being replaced. */
+static struct client_conn *find_current(const struct http_call *call)
+{
+    struct client_conn *idle;
+
+    while ((idle = find_idle(call)) != NULL && call->peer->is_encrypted && tls_is_outdated(mux_carrier(&idle->sock)))
+        client_conn_close(idle);
+    return idle;
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
 
     close_suspects(peer);
+    if (peer->is_encrypted && peer->mux != NULL && tls_is_outdated(mux_sock(peer->mux)))
+        mux_retire_if_silent(peer->mux, UINT64_MAX);
     if (call->large_bytes != 0)
         call->multiplex = peer->mux != NULL ? call->large_bytes <= mux_request_limit(peer->mux) : call->offers_mux;
-    struct client_conn *idle = call->fresh ? NULL : find_idle(call);
+    struct client_conn *idle = call->fresh ? NULL : find_current(call);
     struct client_conn *abandoned = skip_reserved(call, LIST_FIRST(&peer->abandoned));
     if (await_offer(call))
         return false;
@@ -493,37 +508,82 @@ static bool addr_same(const struct addr *a, const struct addr *b)
     return a->port == b->port && addr_same_host(a->host, b->host) && a->role == b->role && strcmp(a->name, b->name) == 0;
 }
 
+static int peer_new(struct http_client *c, const struct addr *addr, struct client_peer **out)
+{
+    struct client_peer **bucket = &c->buckets[addr_hash(addr)];
+
+    if (c->peer_count == CLIENT_PEERS_MAX)
+        return DFS_EBUSY;
+    struct client_peer *peer = calloc(1, sizeof *peer);
+    if (peer == NULL)
+        return DFS_ENOMEM;
+    peer->client = c;
+    peer->offer_timeout.fn = on_offer_timeout;
+    fair_queue_init(&peer->line, (struct fair_queue_options){0});
+    fair_queue_init(&peer->slot_line, (struct fair_queue_options){0});
+    TAILQ_INIT(&peer->front);
+    peer->addr = *addr;
+    peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
+                                            : addr_format(addr, peer->host_text);
+    if (addr_sockets(addr, false, &peer->to) != 0)
+        peer->to.count = 0;
+    peer->next = *bucket;
+    *bucket = peer;
+    c->peer_count++;
+    *out = peer;
+    return 0;
+}
+
 static int peer_get(struct http_client *c, const struct addr *addr, struct client_peer **out)
 {
     struct client_peer *peer = c->last_peer;
     if (peer == NULL || !addr_same(&peer->addr, addr)) {
-        struct client_peer **bucket = &c->buckets[addr_hash(addr)];
-        for (peer = *bucket; peer != NULL && !addr_same(&peer->addr, addr); peer = peer->next)
-            ;
-        if (peer == NULL) {
-            if (c->peer_count == CLIENT_PEERS_MAX)
-                return DFS_EBUSY;
-            peer = calloc(1, sizeof *peer);
-            if (peer == NULL)
-                return DFS_ENOMEM;
-            peer->client = c;
-            peer->offer_timeout.fn = on_offer_timeout;
-            fair_queue_init(&peer->line, (struct fair_queue_options){0});
-            fair_queue_init(&peer->slot_line, (struct fair_queue_options){0});
-            TAILQ_INIT(&peer->front);
-            peer->addr = *addr;
-            peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
-                                                    : addr_format(addr, peer->host_text);
-            if (addr_sockets(addr, false, &peer->to) != 0)
-                peer->to.count = 0;
-            peer->next = *bucket;
-            *bucket = peer;
-            c->peer_count++;
-        }
+        peer = c->buckets[addr_hash(addr)];
+        while (peer != NULL && (peer->is_encrypted || !addr_same(&peer->addr, addr)))
+            peer = peer->next;
+        int rc = peer == NULL ? peer_new(c, addr, &peer) : 0;
+        if (rc != 0)
+            return rc;
         c->last_peer = peer;
     }
     *out = peer;
     return 0;
+}
+
+static void adopt_sockets(struct client_peer *peer, const struct addr_sockets *to)
+{
+    bool is_same = peer->to.count == to->count && memcmp(peer->to.v, to->v, to->count * sizeof *to->v) == 0;
+
+    if (!is_same) /* otherwise it knows best which address responds */
+        peer->to = *to;
+}
+
+/* Replaces a resolved peer by its twin, if the cluster key is to encrypt a call to it. */
+static int choose_twin(struct client_peer **peer)
+{
+    struct client_peer *plain = *peer;
+    struct http_client *c = plain->client;
+
+    if (c->foreign_host != NULL || c->is_keyless || !encryption_applies(&plain->addr) ||
+        tls_use_towards(plain->addr.role) != TLS_NEVER || (plain->to.count == 1 && sock_is_loopback(client_peer_host(plain))))
+        return 0;
+    int rc = plain->encrypted == NULL ? peer_new(c, &plain->addr, &plain->encrypted) : 0;
+    if (rc != 0)
+        return rc;
+    *peer = plain->encrypted;
+    (*peer)->is_encrypted = true;
+    adopt_sockets(*peer, &plain->to);
+    return 0;
+}
+
+/* The twin that calls to `name` have used, if there is one. */
+static int peer_in_use(struct http_client *c, const struct addr *name, struct client_peer **out)
+{
+    int rc = peer_get(c, name, out);
+
+    if (rc == 0 && (*out)->encrypted != NULL && encryption_applies(name))
+        *out = (*out)->encrypted;
+    return rc;
 }
 
 int http_client_set_address(struct http_client *c, const struct addr *name, const struct addr *numeric)
@@ -534,6 +594,8 @@ int http_client_set_address(struct http_client *c, const struct addr *name, cons
     if (rc != 0 || (rc = peer_get(c, name, &peer)) != 0)
         return rc;
     peer->to = to;
+    if (peer->encrypted != NULL)
+        peer->encrypted->to = to;
     return 0;
 }
 
@@ -542,26 +604,22 @@ int client_adopt_sockets(struct http_client *c, const struct addr *name, const s
     struct client_peer *peer;
     int rc = peer_get(c, name, &peer);
 
-    if (rc != 0)
-        return rc;
-    bool is_same = peer->to.count == to->count && memcmp(peer->to.v, to->v, to->count * sizeof *to->v) == 0;
-
-    if (!is_same) /* otherwise it knows best which address responds */
-        peer->to = *to;
-    return 0;
+    if (rc == 0)
+        adopt_sockets(peer, to);
+    return rc;
 }
 
 bool http_client_is_unreached(struct http_client *c, const struct addr *name)
 {
     struct client_peer *peer;
 
-    return peer_get(c, name, &peer) == 0 && peer->is_unreached;
+    return peer_in_use(c, name, &peer) == 0 && peer->is_unreached;
 }
 
 int http_client_socket_of(struct http_client *c, const struct addr *name, union addr_socket *out)
 {
     struct client_peer *peer;
-    int rc = peer_get(c, name, &peer);
+    int rc = peer_in_use(c, name, &peer);
 
     if (rc != 0 || peer->to.count == 0)
         return rc != 0 ? rc : DFS_ENOTFOUND;
@@ -578,7 +636,7 @@ bool http_client_is_tls_rejected(struct http_client *c, const struct addr *name)
 {
     struct client_peer *peer;
 
-    return peer_get(c, name, &peer) == 0 && peer->is_unreached && peer->is_tls_rejected;
+    return peer_in_use(c, name, &peer) == 0 && peer->is_unreached && peer->is_tls_rejected;
 }
 
 /* ---- the outside ---- */
@@ -617,6 +675,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
         return rc;
     if (peer->to.count == 0)
         return DFS_ENOTFOUND;
+    if (!req->may_be_plain && (rc = choose_twin(&peer)) != 0)
+        return rc;
     struct http_call *call = call_alloc(c);
     if (call == NULL)
         return DFS_ENOMEM;

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
 #include "net/text/ascii.h"
+#include "net/tls/encryption.h"
 
 #define STASH_FIRST_BYTES 4096u
 
@@ -108,6 +109,8 @@ static int take_head(struct client_conn *conn, struct bytes *in)
         return head.status == 101 || ++conn->interims > CLIENT_INTERIM_MAX ? DFS_EPROTO : 0;
     call->status = head.status;
     frame_body(conn, &head);
+    if (call->proofs_at != 0 && conn->peer->addr.role == ADDR_OF_MASTER)
+        encryption_learn(http_header_get(&head, ENCRYPTION_HEADER));
     call->challenged = client_request_challenged(call, &head);
     call->wait_ms = call->challenged ? 1 : client_call_patience(call, &head);
     if (call->wait_ms == 0 && call->ops->on_head != NULL)

@@ -270,11 +270,13 @@ void client_conn_adopt(struct client_conn *conn, struct http_call *call)
     conn_bind(conn, call);
 }
 
-static bool start_tls(struct client_conn *conn)
+static bool start_tls(struct client_conn *conn, const union addr_socket *server)
 {
     const struct http_client *c = conn->client;
     const struct addr *to = &conn->peer->addr;
 
+    if (conn->peer->is_encrypted)
+        return tls_connect_node(&conn->sock, server);
     if (c->foreign_host == NULL)
         return tls_connect(&conn->sock, tls_use_towards(to->role), addr_name(to));
     return c->foreign_tls == NULL || tls_connect_foreign(&conn->sock, c->foreign_tls, addr_name(to));
@@ -287,7 +289,7 @@ static int connect_to(struct client_conn *conn, const union addr_socket *to)
     if (fd == -1)
         return DFS_EUNAVAILABLE;
     sock_init(&conn->sock, loop_base(conn->client->o.loop), fd, on_recv, on_send, conn);
-    if (!start_tls(conn))
+    if (!start_tls(conn, to))
         return DFS_ENOMEM;
     return sock_wait_send(&conn->sock, true) ? 0 : DFS_ENOMEM;
 }

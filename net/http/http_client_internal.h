@@ -151,6 +151,9 @@ struct client_peer {
     char host_text[ADDR_TEXT_MAX];
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
+    /* Calls that the cluster key encrypts have a peer of their own, which only its plain twin leads to. */
+    struct client_peer *encrypted;
+    bool is_encrypted;
     bool is_unreached;      /* no connection was established since the last attempt began */
     bool is_tls_rejected;   /* that is why */
     struct mux *mux;        /* the connection on which channels can be opened, or NULL */

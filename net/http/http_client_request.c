@@ -12,6 +12,7 @@
 #include "net/load/tenant.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
+#include "net/tls/encryption.h"
 
 #define TOKEN_WAIT_S        60u /* of a call whose head may be delayed by a full link */
 #define TOKEN_RENEW_MS      1000u
@@ -153,7 +154,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     struct bytes host = foreign != NULL ? bytes_str(foreign) : bytes_of(peer->host_text, peer->host_n);
     size_t need = strlen(method) + req->target.n + host.n + req->headers.n + NUMBER_TEXT_MAX + 64;
     bool with_credentials = foreign == NULL && !call->client->is_keyless;
-    bool with_proofs = with_credentials && keyring_count() != 0;
+    bool with_proofs = with_credentials && keyring_count() != 0 && encryption_allows_proof(&peer->addr);
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
     bool with_tenant = req->tenant != NULL && tenant_is_of_gateway(bytes_str(req->tenant));
 

@@ -17,6 +17,7 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     r->user = NULL;
     r->direct = NULL;
     r->client_ended = NULL;
+    r->header_lines = NULL;
     r->server_arg = s->opts.arg;
     r->start_ns = c->first_byte_ns;
     r->body_bytes = r->sent_bytes = r->handler_bytes = 0;

@@ -10,6 +10,7 @@
 #include "net/http/http_conn.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
+#include "net/text/text_buffer.h"
 
 #define MESSAGE_BYTES_MAX 1024u
 #define CANNED_BYTES_MAX (HTTP_ERROR_BODY_MAX + 1024u)
@@ -87,6 +88,8 @@ static void begin(struct http_exchange *x, int status)
     append(x, BYTES_LIT("\r\n"));
     if (x->req.cors || x->req.conn->lane->server->opts.cors)
         append(x, BYTES_LIT(CORS_LINES));
+    if (x->req.header_lines != NULL)
+        append(x, bytes_of(x->req.header_lines->data, x->req.header_lines->len));
     o->begun = true;
     x->req.status = status;
 }

@@ -32,6 +32,7 @@
 
 struct http_server;
 struct http_conn;
+struct text_buffer;
 
 struct http_req;
 
@@ -62,6 +63,7 @@ struct http_req {
     bool dead;           /* client is gone: finish quietly */
     bool replied;        /* http_reply_* finished (perhaps not yet sent) */
     bool cors;           /* set by the handler before it replies: pages of any origin may read the answer */
+    const struct text_buffer *header_lines; /* set by the handler, or NULL: each reply has them, as they are by then */
     bool drops_headers;  /* set by the handler: headers that it adds after the reply has begun to leave are ignored */
     bool is_authorized;  /* set by the handler, for options.unauthorized_bytes_max: the client has the right to this request */
     uint64_t handler_bytes; /* set by the handler, for the same: the memory that it holds for the request */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "net/addr.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -203,7 +204,7 @@ void tls_metrics(struct text_buffer *out)
     struct metric_family f;
     uint64_t soon = 0;
 
-    if (!any_on)
+    if (!any_on && keyring_count() == 0)
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_tls_certificate_expiry_seconds", "Unix time when a certificate or its CA expires.");
     for (size_t i = 0, n = list_expiries(all); i < n; i++) {

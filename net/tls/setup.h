@@ -34,7 +34,8 @@ enum tls_fault tls_last_fault(void);
  * Unix seconds. */
 bool tls_take_expiry(const char *host, uint64_t *at_s);
 
-/* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
+/* The member "Tls" of a status, and the dfs_tls_* metrics.  Without certificates there is no such member, and without a
+ * cluster key either, no such metric. */
 void tls_status(struct jsonw *w);
 void tls_metrics(struct text_buffer *out);
 /* The setting, a static text, whose certificate expires first, if that is soon; else NULL. */

@@ -52,6 +52,8 @@ EXPORT void sim_set_clock(const char *host, int ahead_s);
 EXPORT void sim_set_site(const char *host, int site);
 /* Returns the KiB that have been sent from one site to another. */
 EXPORT int sim_crossed_kib(void);
+/* Appends those bytes to a file that exists, until it is called with "". */
+EXPORT void sim_capture(const char *path);
 
 /* Makes a directory a simulated disk, and returns the number of that disk. */
 EXPORT int sim_add_disk(const char *path);
@@ -217,6 +219,11 @@ int sim_crossed_kib(void)
     for (uint32_t i = 0; i < world->host_count; i++)
         bytes += world->hosts[i].crossed_bytes;
     return (int)(bytes / 1024);
+}
+
+void sim_capture(const char *path)
+{
+    snprintf(world->capture_path, sizeof world->capture_path, "%s", path);
 }
 
 int sim_add_disk(const char *path)

@@ -1,9 +1,12 @@
 #include "tests/sim/tcp.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "tests/sim/world.h"
 
@@ -681,13 +684,19 @@ static struct host *host_in_site(uint32_t ip)
     return NULL;
 }
 
-static void count_crossing(const struct tcp_socket *s, size_t n)
+static void note_crossing(const struct tcp_socket *s, const void *p, size_t n)
 {
     struct host *from = host_in_site(s->local.ip);
     const struct host *to = host_in_site(s->remote.ip);
 
-    if (from != NULL && to != NULL && from->site != to->site)
-        from->crossed_bytes += n;
+    if (from == NULL || to == NULL || from->site == to->site)
+        return;
+    from->crossed_bytes += n;
+    long fd = world->capture_path[0] != '\0' ? syscall(SYS_openat, AT_FDCWD, world->capture_path, O_WRONLY | O_APPEND) : -1;
+    if (fd != -1) {
+        syscall(SYS_write, fd, p, n);
+        syscall(SYS_close, fd);
+    }
 }
 
 void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes)
@@ -704,7 +713,7 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes)
     copy(buffer + at, p, first);
     copy(buffer, (const char *)p + first, n - first);
     s->peer->sent += n;
-    count_crossing(s, n);
+    note_crossing(s, p, n);
     send_behind_loss(s);
     transmit(s);
 }

@@ -22,7 +22,7 @@ from kit.life import clients
 from kit.life.cluster import LifeCluster
 from kit.network import Simulated, make_network
 from kit.release import released_program_with_mount, version_of
-from kit.security.deployment import secured
+from kit.security.deployment import keyed, secured
 from kit.system import json_in
 
 LATEST_FEATURE_VERSION, LATEST_FORMAT = 10, 3
@@ -234,8 +234,8 @@ def read_on_new_mount(c, s, old, rng):
 
 
 @contextlib.contextmanager
-def new_nodes(_):
-    with make_network() as network, secured(OLD, network), Nodes(OLD, network) as s:
+def new_nodes(_, protected=secured):
+    with make_network() as network, protected(OLD, network), Nodes(OLD, network) as s:
         yield s, new_clients(s, random.Random(seed))
 
 
@@ -264,13 +264,18 @@ def a_new_cluster(c, *abandoned_after):
     upgrade_of(c, new_nodes, abandoned_after)
 
 
+def a_cluster_with_a_key_but_no_certificates(c):
+    """Its nodes begin to encrypt with the key when the last master is upgraded."""
+    upgrade_of(c, lambda c: new_nodes(c, keyed), [2])
+
+
 def a_cluster_from_0_7_0(c, *abandoned_after):
     upgrade_of(c, nodes_from_0_7_0, abandoned_after)
 
 
 o = arguments(__doc__)
 checks, seed = Checks(), seed_of('upgrade under load')
-fixture, cases = KilledSite(o.dfs, '0.7.0'), [a_new_cluster, (a_new_cluster, 1, 2)]
+fixture, cases = KilledSite(o.dfs, '0.7.0'), [a_new_cluster, (a_new_cluster, 1, 2), a_cluster_with_a_key_but_no_certificates]
 if simulation.ACTIVE:
     fixture.advance_clock(checks)
     cases += [a_cluster_from_0_7_0, (a_cluster_from_0_7_0, 1, 2), (a_cluster_from_0_7_0, 2)]

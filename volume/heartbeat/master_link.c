@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/keyring.h"
 #include "net/name_cache.h"
+#include "net/tls/encryption.h"
 
 #define COMPLAIN_EVERY_MS 5000u
 #define WORKER_BUSY_MS 100u
@@ -46,6 +47,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     loop_timer_cancel(&l->timer);
     if (m->volume_size_limit != 0)
         l->rejection[0] = '\0';
+    encryption_learn(bytes_str(m->encryption));
     l->ops->on_response(l, m);
     protobuf_c_message_free_unpacked(&m->base, NULL);
 }
@@ -68,7 +70,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     uint64_t more;
     if (l->call != call)
         return;
-    if (rejected)
+    if (bytes_eq(message, BYTES_LIT(ENCRYPTION_WANTED)))
+        encryption_learn(BYTES_LIT(ENCRYPTION_PARTIAL));
+    else if (rejected)
         logged_rejection(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
         log_warning("no heartbeat stream to master %s:%u: %s %.*s", l->addr.host, l->addr.port, grpc_status_name(status),

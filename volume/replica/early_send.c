@@ -157,6 +157,7 @@ void early_send_add(struct early_send *e, const struct http_call_request *req)
         .more = more,
         .on_progress = on_progress,
         .asks_progress = req->asks_progress,
+        .may_be_plain = req->may_be_plain,
         .ops = &ops,
         .arg = c,
     };

@@ -11,9 +11,11 @@
 #include "needle/err.h"
 #include "net/delete_run.h"
 #include "net/http/http_retry.h"
+#include "net/keyring.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "net/tls/encryption.h"
 #include "volume/base/slow_writes.h"
 #include "volume/http/request_tenant.h"
 #include "volume/replica/fan_out.h"
@@ -314,6 +316,16 @@ static const char *tenant_of(const struct replica_call *s)
     return s->owner != NULL ? request_tenant(s->owner->request) : NULL;
 }
 
+static bool may_be_plain(const struct replica_call *s)
+{
+    struct volume_facts v;
+
+    if (keyring_count() == 0 || (s->owner == NULL && s->passes_on == NULL) ||
+        !store_volume_facts(s->l->data->store, s->owner != NULL ? s->owner->fid.volume_id : s->passes_on->fid.volume_id, &v))
+        return false;
+    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(tenant_of(s)));
+}
+
 static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
 {
     char *target_end = mempcpy(texts->target, s->target, s->target_len);
@@ -329,6 +341,7 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .silence_ms = s->deadline_ms,
         .asks_progress = true,
         .tenant = tenant_of(s),
+        .may_be_plain = may_be_plain(s),
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,

@@ -360,7 +360,7 @@ static void send_probe(struct probe *p)
     p->is_excused = false;
     p->is_attempt = p->attempts_left > 0;
     int rc = request.addr->host[0] == '\0' ? DFS_ENOTFOUND : http_call_start(p->all->http, &request, &p->call);
-    bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_use_towards(request.addr->role) != TLS_NEVER;
+    bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_is_likely_towards(request.addr->role);
 
     p->allowed_ms = needs_handshake ? PEER_HANDSHAKE_MS : PEER_TIMELY_MS;
     if (rc != 0)

@@ -195,6 +195,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .room = offer_room,
         .silence_ms = c->silence_ms != 0 ? c->silence_ms : PEER_SILENCE_MS,
         .asks_progress = true,
+        .may_be_plain = p->options.key != NULL, /* only that client and the gateways have its secret */
         .fresh_connection = c->needs_new_connection,
         .offload = c->offloaded != NULL ? &c->offloaded->offload : NULL,
         .ops = &ops,

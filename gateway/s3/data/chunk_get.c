@@ -182,6 +182,8 @@ static void read_rest(struct chunk_get *g)
         .kind = OBJECT_READ,
         .fid = g->fid,
         .tenant = g->request->tenant,
+        .is_of_gateway = true,
+        .is_content = true,
         .query = g->is_unverified ? BYTES_LIT("?verify=false") : BYTES_NONE,
         .offset = g->at,
         .length = is_whole ? 0 : bytes_to_request(g),
