@@ -90,7 +90,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_SECRET] = tool_secret,
     [CMD_TOKEN] = tool_token,
     [CMD_KEY_STATUS] = tool_key_status,
-    [CMD_KEY_ROTATE] = tool_key_rotate,
+    [CMD_KEY_ROTATE] = tool_key_rotate_with_secrets,
     [CMD_KEY_ENFORCE] = tool_key_enforce,
     [CMD_NODE_RM] = tool_node_rm,
 };

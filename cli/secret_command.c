@@ -8,6 +8,7 @@
 #include "cli/fs/fs_admin.h"
 #include "cli/journal/needles.h"
 #include "cli/journal/partition_client.h"
+#include "cli/machine/machine_commands.h"
 #include "gateway/map/peer/secrets.h"
 #include "gateway/s3/auth/session.h"
 #include "needle/err.h"
@@ -212,5 +213,44 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
     else
         show(&run);
     partition_client_close(&run.cluster.client);
+    return status;
+}
+
+/* A thief may know both secrets of a rotation that is under way. */
+static int replace_stolen(const struct tool_options *o, const char *service)
+{
+    struct secret_run run = {.options = o, .service = service};
+    struct journal_admin *a = &run.cluster.client.admin;
+
+    if (partition_client_open(&run.cluster.client, service, TOOL, o->server, o->timeout_ms) != 0)
+        return tool_complain("key rotate", "%s", a->error);
+    int rc = read_secrets(&run);
+    bool has_run = rc != DFS_ENOTFOUND;
+
+    if (rc == 0 && secrets_phase(&run.secrets) != SECRET_SINGLE)
+        rc = journal_admin_fail(a, DFS_EBUSY, "end its last rotation with `dfs secret add %s` and `dfs secret drop %s -force`",
+                                service, service);
+    if (rc == 0)
+        rc = add(&run);
+    if (rc == 0 && !o->json)
+        show(&run);
+    if (rc != 0 && has_run)
+        tool_complain("key rotate", "the secret of %s is not replaced: %s; then run `dfs secret add %s`", service, a->error,
+                      service);
+    partition_client_close(&run.cluster.client);
+    return rc != 0 && has_run;
+}
+
+int tool_key_rotate_with_secrets(const struct tool_options *o, int argc, char **argv)
+{
+    int status = tool_key_rotate(o, argc, argv);
+
+    if (status != 0 || !o->rotates_all)
+        return status;
+    status = replace_stolen(o, "s3");
+    status |= replace_stolen(o, FS_SERVICE);
+    tool_say(
+        o, "S3 clients need the new CA, which `dfs s3 key new` writes. Replace the keys that `dfs s3 key ls`, `dfs fs key ls` and "
+           "`dfs nbd key ls` show.\n");
     return status;
 }

@@ -6,5 +6,7 @@
 
 /* argv: the verb and the service.  Returns the exit status. */
 int tool_secret(const struct tool_options *o, int argc, char **argv);
+/* `dfs key rotate`.  With -all, it then also adds a secret to each service that has ever run. */
+int tool_key_rotate_with_secrets(const struct tool_options *o, int argc, char **argv);
 
 #endif

@@ -1194,7 +1194,7 @@ const struct option option_table[] = {
      "Number of machines that may join with a new token.", NULL},
     {"for", NULL, IN(TOKEN), OPTION_DURATION, TOOL(token_life_ms), 0, 0, 0, NULL, "1h", NULL, "Lifetime of a new token.", NULL},
     {"all", NULL, IN(KEY_ROTATE), OPTION_BOOL, TOOL(rotates_all), 0, 0, 0, NULL, "false", NULL,
-     "After a theft: also remove every machine that is offline, which then needs a token.", NULL},
+     "After a theft: also replace the CA and the peer ports' secrets, and remove every machine that is offline.", NULL},
     {"adopt", NULL, IN(KEY_ROTATE), OPTION_BOOL, TOOL(adopts_key), 0, 0, 0, NULL, "false", NULL,
      "Replace the configured key with a generated one. Only the daemons that are running get it without a token.", NULL},
     {"force", NULL, IN(KEY_ENFORCE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,

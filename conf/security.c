@@ -20,6 +20,7 @@
 #include "net/auth/watchers.h"
 #include "net/auth/whitelist.h"
 #include "net/sys/log.h"
+#include "net/tls/cluster_ca.h"
 #include "net/tls/encryption.h"
 #include "net/tls/reload_check.h"
 #include "net/tls/setup.h"
@@ -377,6 +378,8 @@ int security_start(struct config *c, enum command_id cmd)
         tls_serve_nbd(c->nbd.tls_dir, origin_of(c, "tls", IN(NBD)));
     if (config_runs_gateway(c, cmd, CMD_S3) && c->s3.cert_file[0] != '\0')
         tls_serve_s3(c->s3.cert_file, c->s3.tls_key_file, origin_of(c, "cert.file", IN(S3)));
+    if (config_runs_gateway(c, cmd, CMD_S3))
+        cluster_ca_set_names(c->s3.ip, c->s3.ip_bind, c->s3.service.domain);
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
     fine = r != NULL && read_all(r, c) == 0 && init_allowlist(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))

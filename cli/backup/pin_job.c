@@ -95,9 +95,8 @@ static void start_probe(struct pin_job *j, const struct root_range *r)
         finish(j, DFS_ENOMEM, "");
         return;
     }
-    j->probe->req =
-        (struct object_request){.kind = OBJECT_HEAD, .fid = r->first, .is_of_gateway = true, .trusts_absence = true,
-                                .arg = j, .done = on_probed};
+    j->probe->req = (struct object_request){
+        .kind = OBJECT_HEAD, .fid = r->first, .is_of_gateway = true, .trusts_absence = true, .arg = j, .done = on_probed};
     j->probe->req.fid.key += j->read.root.last_record + 1 - r->first_number;
     int rc = object_start(j->jobs->admin->client.objects, j->probe);
     if (rc != 0)

@@ -7,6 +7,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/journal/needles.h"
 #include "cli/s3/abort_uploads.h"
+#include "cli/s3/client_settings.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/holder_call.h"
 #include "cli/s3/older_acls.h"
@@ -115,6 +116,7 @@ static int create_key(struct command_run *run)
     if (!run->options->json)
         printf("# The key '%s'. Its secret is shown only once.\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
                run->key_name, run->key_id, run->secret);
+    client_settings_show(run);
     return 0;
 }
 

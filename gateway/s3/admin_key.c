@@ -30,7 +30,7 @@ struct admin_key {
     const struct s3_server_options *options;
     void (*done)(void *arg);
     void *arg;
-    char url[sizeof "https://" + ADDR_TEXT_MAX], path[PATH_MAX];
+    char path[PATH_MAX];
 
     struct fiber fiber;
 
@@ -50,18 +50,18 @@ static void log_usage(const struct admin_key *a)
     const struct s3_server_options *o = a->options;
 
     if (o->admin_id != NULL && !a->ignores_variables) {
-        log_info("serving S3 at %s; the admin key is that of %s", a->url,
+        log_info("serving S3 at %s; the admin key is that of %s", a->gateway->url,
                  o->service.acts_as_minio ? "MINIO_ROOT_USER" : "AWS_ACCESS_KEY_ID");
     } else if (a->is_saved || a->has_older) {
-        log_info("serving S3 at %s; %s in '%s', for example:", a->url,
+        log_info("serving S3 at %s; %s in '%s', for example:", a->gateway->url,
                  a->is_saved ? "the new admin key is" : "an earlier start has saved the admin key", a->path);
-        log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->url);
+        log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->gateway->url);
     } else {
-        log_info("serving S3 at %s with the keys of the cluster; `dfs s3 key new NAME` creates another", a->url);
+        log_info("serving S3 at %s with the keys of the cluster; `dfs s3 key new NAME` creates another", a->gateway->url);
         if (a->older_id[0] != '\0')
             log_warning("the cluster does not have the key in '%s'; remove that file", a->path);
     }
-    log_info("the web UI for S3 is at %s" S3_UI_PATH, a->url);
+    log_info("the web UI for S3 is at %s" S3_UI_PATH, a->gateway->url);
 }
 
 /* ---- the file, on a thread of its own ---- */
@@ -74,7 +74,7 @@ static void save_file(struct work *w)
     snprintf(text, sizeof text,
              ID_LINE "%s\nexport AWS_SECRET_ACCESS_KEY=%s\nexport AWS_DEFAULT_REGION=%.255s\nexport AWS_ENDPOINT_URL=%s\n"
                      "export AWS_REGION=%.255s\n", /* the SDKs for Java and JavaScript read only this one */
-             a->generated.id, a->generated.secret, a->options->service.region, a->url, a->options->service.region);
+             a->generated.id, a->generated.secret, a->options->service.region, a->gateway->url, a->options->service.region);
     a->is_saved = disk_replace_private_file(a->path, text, strlen(text)) == 0;
     a->save_errno = errno;
     sodium_memzero(text, sizeof text);
@@ -278,7 +278,6 @@ int admin_key_new(struct s3_gateway *g, const struct s3_server_options *o, void 
                   struct admin_key **out)
 {
     struct admin_key *a = calloc(1, sizeof *a);
-    char address[ADDR_TEXT_MAX];
 
     if (a == NULL)
         return DFS_ENOMEM;
@@ -286,8 +285,6 @@ int admin_key_new(struct s3_gateway *g, const struct s3_server_options *o, void 
     a->options = o;
     a->done = done;
     a->arg = arg;
-    addr_join(bytes_str(addr_text_is_any(o->ip_bind) ? o->ip : o->ip_bind), o->port, address);
-    snprintf(a->url, sizeof a->url, "%s://%s", o->cert_file[0] != '\0' ? "https" : "http", address);
     a->fiber = (struct fiber){.run = run, .done = on_done};
     int rc = prepare_file(a);
     if (rc == 0)

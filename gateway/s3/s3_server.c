@@ -219,11 +219,14 @@ static void on_provisioned(void *arg)
 static void set_endpoint(struct s3_server *s)
 {
     const struct s3_server_options *o = s->options;
+    const char *scheme = o->cert_file[0] != '\0' ? "https" : "http";
     char address[ADDR_TEXT_MAX];
 
     s->gateway.port = o->port;
     addr_join(bytes_str(o->ip), o->port, address);
-    snprintf(s->gateway.endpoint, sizeof s->gateway.endpoint, "%s://%s", o->cert_file[0] != '\0' ? "https" : "http", address);
+    snprintf(s->gateway.endpoint, sizeof s->gateway.endpoint, "%s://%s", scheme, address);
+    addr_join(bytes_str(addr_text_is_any(o->ip_bind) ? o->ip : o->ip_bind), o->port, address);
+    snprintf(s->gateway.url, sizeof s->gateway.url, "%s://%s", scheme, address);
 }
 
 static int create_partitions(struct s3_server *s)

@@ -301,8 +301,10 @@ static void rotate(struct master_req *q)
     } else if (!asks(q, "all") && v != NULL && vault_is_rotating(v)) {
         reply_status(q);
     } else {
-        if (asks(q, "all"))
+        if (asks(q, "all")) {
             remove_absent_machines(q);
+            m->next->shared.other_bytes = 0; /* so the rotation creates another CA */
+        }
         if (v != NULL)
             machines_start_rotation(m);
         master_req_commit_machines(q, reply_status);

@@ -42,7 +42,7 @@ void announcement_update(struct heartbeats *heartbeats)
     if (!masters_can_encrypt(heartbeats))
         return;
     text_printf(&a->text, "%s,", leads && now_ms - since_ms >= MASTER_WARM_UP_MS ? ENCRYPTION_COMPLETE : ENCRYPTION_PARTIAL);
-    TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
+    TOPOLOGY_FOREACH_NODE (n, heartbeats->topology)
         if (n->up_ms != 0 && !n->can_encrypt)
             text_printf(&a->text, "%s,", n->url);
     if (a->text.failed || (a->text.len > HEADER_BYTES_MAX && !keyring_is_generated())) {

@@ -16,6 +16,7 @@
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
+#include "net/tls/cluster_ca.h"
 
 #define MAGIC     "dfskey"
 #define VERSION   1u
@@ -25,7 +26,6 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;     /* around `current`
 static pthread_mutex_t use_lock = PTHREAD_MUTEX_INITIALIZER; /* around all of dfs_key_use(); taken first */
 static struct dfs_key *current;                              /* from sodium_malloc(), so no core dump has it; never freed */
 static char own_path[PATH_MAX];
-static void (*watcher)(const struct dfs_key *k);
 
 /* ---- bytes ---- */
 
@@ -137,6 +137,8 @@ void dfs_key_generate(struct dfs_key *k)
     k->shared.phase = KEY_SINGLE;
     k->shared.keys = (struct keyring){.count = 1};
     rand_bytes(k->shared.keys.keys[0], KEYRING_KEY_BYTES);
+    if (k->shared.other_bytes == 0)
+        k->shared.other_bytes = cluster_ca_create(k->shared.other);
 }
 
 /* ---- files ---- */
@@ -232,8 +234,8 @@ int dfs_key_use(const struct dfs_key *k)
 
     if (rc == 0)
         rc = set_current(k);
-    if (rc == 0 && k->shared.keys.count != 0 && watcher != NULL)
-        watcher(k);
+    if (rc == 0)
+        cluster_ca_use(bytes_of(k->shared.other, k->shared.other_bytes));
     pthread_mutex_unlock(&use_lock);
     return rc;
 }
@@ -266,9 +268,4 @@ int dfs_key_replace(const struct dfs_key *k)
     int rc = dfs_key_write(own_path, k);
 
     return rc != 0 ? rc : dfs_key_use(k);
-}
-
-void dfs_key_watch(void (*fn)(const struct dfs_key *k))
-{
-    watcher = fn;
 }

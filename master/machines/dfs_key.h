@@ -35,7 +35,7 @@ struct shared_secrets {
     uint32_t master_count;
     struct known_master masters[MACHINE_MASTERS_MAX];
     uint32_t other_bytes;
-    uint8_t other[OTHER_SECRETS_MAX]; /* the certificate authority; opaque here */
+    uint8_t other[OTHER_SECRETS_MAX]; /* the CA: net/tls/cluster_ca.h */
 };
 
 struct dfs_key {
@@ -58,7 +58,8 @@ void secret_writer_release(struct codec *c);
 
 /* Sets a new key pair, and nothing else. */
 void dfs_key_init(struct dfs_key *k, enum machine_role role);
-/* Gives it a new cluster key, which replaces any others.  A leader with this file lists its masters as the only machines. */
+/* Gives it a new cluster key, which replaces any others, and a CA if it has none.  A leader with this file lists its masters as
+ * the only machines. */
 void dfs_key_generate(struct dfs_key *k);
 /* `out` is a new secret_writer(). */
 void dfs_key_encode(const struct dfs_key *k, struct codec *out);
@@ -72,7 +73,7 @@ int dfs_key_write(const char *path, const struct dfs_key *k);
 
 /* ---- the file of this process ---- */
 
-/* Takes a copy, and if it has keys, gives them to net/keyring.h and calls the watcher.  DFS_ENOMEM. */
+/* Takes a copy, and if it has keys, gives them to net/keyring.h, and its CA to net/tls/cluster_ca.h.  DFS_ENOMEM. */
 int dfs_key_use(const struct dfs_key *k);
 /* Returns false, and zeroes *out, if the process uses none. */
 bool dfs_key_current(struct dfs_key *out);
@@ -82,7 +83,5 @@ void dfs_key_set_path(const char *path);
 const char *dfs_key_path(void);
 /* dfs_key_write() to that path, and if that succeeds, dfs_key_use().  Blocks. */
 int dfs_key_replace(const struct dfs_key *k);
-/* fn is called by each dfs_key_use() with keys, on its thread, and never twice at a time.  Set it before the first. */
-void dfs_key_watch(void (*fn)(const struct dfs_key *k));
 
 #endif

@@ -13,6 +13,7 @@
 #include "net/sys/log.h"
 #include "net/sys/loop.h"
 #include "net/sys/rand.h"
+#include "net/tls/cluster_ca.h"
 
 /* A process that is silent for so long counts as stopped. */
 #define ABSENT_MS         10000u
@@ -217,6 +218,8 @@ void machines_start_rotation(struct machines *m)
 {
     struct shared_secrets *s = &m->next->shared;
 
+    if (s->other_bytes == 0)
+        s->other_bytes = cluster_ca_create(s->other);
     m->next->token_count = 0;
     m->next->needs_rotation = s->phase != KEY_SINGLE;
     if (m->next->needs_rotation)

@@ -9,6 +9,7 @@
 #include "net/sys/rand.h"
 
 #define CA_NAME         "dfs authority"
+#define CLUSTER_CA_NAME "dfs cluster authority"
 #define ALT_NAMES_BYTES 4096
 #define BACKDATED_DAYS 1 /* for clocks that are behind */
 
@@ -52,16 +53,28 @@ static bool sign(X509 *cert, const struct identity *ca)
            extend(cert, ca->cert, NID_authority_key_identifier, "keyid:always") && X509_sign(cert, ca->key, EVP_sha256()) > 0;
 }
 
-bool ca_create(struct identity *ca, uint32_t days)
+static bool sign_as_root(struct identity *ca)
 {
-    return begin(ca, BYTES_LIT(CA_NAME), days) && extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+    return extend(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
            extend(ca->cert, ca->cert, NID_key_usage, "critical,keyCertSign") && sign(ca->cert, ca);
 }
 
-bool ca_read(struct identity *ca, const char *cert_path, const char *key_path)
+bool ca_create(struct identity *ca, uint32_t days)
 {
-    BIO *cert = BIO_new_file(cert_path, "r"), *key = BIO_new_file(key_path, "r");
+    return begin(ca, BYTES_LIT(CA_NAME), days) && sign_as_root(ca);
+}
 
+/* RFC 5280 reserves that end for a certificate without an expiry. */
+bool ca_create_permanent(struct identity *ca)
+{
+    return begin(ca, BYTES_LIT(CLUSTER_CA_NAME), 0) &&
+           ASN1_TIME_set_string_X509(X509_getm_notBefore(ca->cert), "20000101000000Z") == 1 &&
+           ASN1_TIME_set_string_X509(X509_getm_notAfter(ca->cert), "99991231235959Z") == 1 && sign_as_root(ca);
+}
+
+/* Frees both, which may be NULL. */
+static bool read_pair(struct identity *ca, BIO *cert, BIO *key)
+{
     if (cert != NULL && key != NULL) {
         ca->cert = PEM_read_bio_X509(cert, NULL, NULL, NULL);
         ca->key = PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
@@ -69,6 +82,16 @@ bool ca_read(struct identity *ca, const char *cert_path, const char *key_path)
     BIO_free(cert);
     BIO_free(key);
     return ca->cert != NULL && ca->key != NULL && X509_check_private_key(ca->cert, ca->key) == 1;
+}
+
+bool ca_read(struct identity *ca, const char *cert_path, const char *key_path)
+{
+    return read_pair(ca, BIO_new_file(cert_path, "r"), BIO_new_file(key_path, "r"));
+}
+
+bool ca_parse(struct identity *ca, const char *pem)
+{
+    return read_pair(ca, BIO_new_mem_buf(pem, -1), BIO_new_mem_buf(pem, -1));
 }
 
 static int add_alt_name(struct bytes name, void *list)
@@ -83,7 +106,7 @@ static int add_alt_name(struct bytes name, void *list)
     return (size_t)n < room ? 0 : DFS_ETOOBIG;
 }
 
-bool ca_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
+static bool issue(const struct identity *ca, const char *hosts, uint32_t days, const char *uses, struct identity *node)
 {
     char alt_names[ALT_NAMES_BYTES] = "DNS:localhost,IP:127.0.0.1,IP:::1"; /* for clients on the node itself */
 
@@ -91,8 +114,18 @@ bool ca_issue(const struct identity *ca, const char *hosts, uint32_t days, struc
            begin(node, bytes_of(hosts, strcspn(hosts, ",")), days) &&
            extend(node->cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE") &&
            extend(node->cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
-           extend(node->cert, ca->cert, NID_ext_key_usage, "serverAuth,clientAuth") &&
+           extend(node->cert, ca->cert, NID_ext_key_usage, uses) &&
            extend(node->cert, ca->cert, NID_subject_alt_name, alt_names) && sign(node->cert, ca);
+}
+
+bool ca_issue(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
+{
+    return issue(ca, hosts, days, "serverAuth,clientAuth", node);
+}
+
+bool ca_issue_for_server(const struct identity *ca, const char *hosts, uint32_t days, struct identity *node)
+{
+    return issue(ca, hosts, days, "serverAuth", node);
 }
 
 bool ca_has_issued(X509 *cert)

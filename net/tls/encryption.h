@@ -14,11 +14,11 @@
 #include "net/addr.h"
 
 /* It has the announcement in a master's responses to holders of the key. */
-#define ENCRYPTION_HEADER "X-Dfs-Plain-Servers"
+#define ENCRYPTION_HEADER   "X-Dfs-Plain-Servers"
 #define ENCRYPTION_COMPLETE "complete"
 #define ENCRYPTION_PARTIAL  "partial"
 /* With this message, a master ends a heartbeat stream in plain text. */
-#define ENCRYPTION_WANTED "this cluster encrypts its calls: connect again with TLS"
+#define ENCRYPTION_WANTED   "this cluster encrypts its calls: connect again with TLS"
 
 /* Takes an announcement, which may be any bytes. */
 void encryption_learn(struct bytes announcement);

@@ -20,6 +20,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/tls/cluster_ca.h"
 #include "net/tls/cluster_psk.h"
 #include "net/tls/context.h"
 #include "net/tls/handshake_slots.h"
@@ -316,10 +317,17 @@ static ssize_t result(struct session *s, size_t n)
 
 /* ---- the handshake ---- */
 
+static struct tls_context *context_for(const struct session *s)
+{
+    if (tls_is_on(s->use))
+        return tls_context_get(s->use);
+    return s->use == TLS_S3 ? cluster_ca_context() : tls_context_get_bare(s->server);
+}
+
 static bool make_ssl(struct session *s)
 {
     if (s->context == NULL)
-        s->context = tls_is_on(s->use) ? tls_context_get(s->use) : tls_context_get_bare(s->server);
+        s->context = context_for(s);
     s->ssl = s->context != NULL ? tls_context_session(s->context, s->server ? NULL : s->host) : NULL;
     if (s->ssl == NULL || (s->psk != NULL && !psk_attach(s->ssl, s->psk)))
         return false;
@@ -757,14 +765,15 @@ bool tls_detect(struct sock *s, enum tls_use use)
 {
     uint8_t first = 0;
 
-    if (s->layer != NULL || use == TLS_NEVER || use == TLS_S3 || keyring_count() == 0)
+    if (s->layer != NULL || use == TLS_NEVER || (use == TLS_S3 ? !cluster_ca_is_known() : keyring_count() == 0))
         return true;
     if (sock_peek_bytes(s, &first, 1) == -1)
         return false;
     if (first != SSL3_RT_HANDSHAKE)
         return true;
     bool waits = s->waits_recv;
-    if (sock_wait_recv(s, false) && tls_accept_psk(s, use, cluster_psk_find) && sock_wait_recv(s, waits))
+    if (sock_wait_recv(s, false) && (use == TLS_S3 ? session_new(s, use, true, "") : tls_accept_psk(s, use, cluster_psk_find)) &&
+        sock_wait_recv(s, waits))
         return true;
     errno = ENOMEM;
     return false;

@@ -70,6 +70,13 @@ struct tls_context *tls_context_get_bare(bool server)
     if (bare[server] == NULL)
         bare[server] = tls_context_new_bare(server);
     struct tls_context *c = bare[server];
+    pthread_mutex_unlock(&lock);
+    return tls_context_hold(c);
+}
+
+struct tls_context *tls_context_hold(struct tls_context *c)
+{
+    pthread_mutex_lock(&lock);
     if (c != NULL)
         c->users++;
     pthread_mutex_unlock(&lock);

@@ -47,6 +47,8 @@ bool tls_node_certificate_has_expired(uint64_t now_s);
 struct tls_context *tls_context_get(enum tls_use use);
 /* The same for the context of tls_context_new_bare() that all servers or all clients share.  NULL if it cannot be created. */
 struct tls_context *tls_context_get_bare(bool server);
+/* Adds a reference, and returns c, which may be NULL. */
+struct tls_context *tls_context_hold(struct tls_context *c);
 void tls_context_put(struct tls_context *c);
 /* For the renewal.  Takes `next`, and makes it the current context unless a reload has replaced `old` meanwhile. */
 void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next);

@@ -49,6 +49,10 @@ bench-large-writes: deps-reference ## compare large writes with the last release
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10 $(B)/tests/bench/write_floor
 	@python3 tests/bench/large_writes.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
+bench-encryption: ## measure what encryption between three nodes costs S3, mounts and disks (3 minutes, as root)
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/encryption.py --build $(B) $(OPTIONS)
+
 # For OPTIONS, see fairness.py -h.
 bench-fairness: ## measure a busy tenant's effect on others, overload and repair (9 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio || echo "continuing without MinIO" >&2

@@ -129,7 +129,7 @@ struct world {
     struct thread *starting; /* of the latest program that was started, until it is known to run */
     uint32_t paused;         /* the current thread works in real time */
     uint32_t serials, thread_count, ready_count, host_count, disk_count;
-    char capture_path[256]; /* the file that gets all bytes between sites, or "" */
+    char capture_path[256];    /* the file that gets all bytes between sites, or "" */
     uint64_t next_deadline_ns; /* no deadline is earlier */
     uint64_t deadlines_ns[THREADS_MAX];
     struct thread *ready[THREADS_MAX];

@@ -31,6 +31,7 @@ struct s3_gateway {
     uint32_t loop_count;            /* that serve requests */
     uint32_t test_sleep_ms;         /* DFS_TEST_S3_SLEEP_MS: each request blocks its loop for so long */
     char endpoint[S3_ENDPOINT_MAX]; /* of the S3 port, for the status */
+    char url[S3_ENDPOINT_MAX];      /* the same with the address at which it listens, for clients */
     char unprovisioned[S3_UNPROVISIONED_MAX]; /* for the status too: see struct s3_report */
     uint16_t port;
     struct whitelist proxies; /* -trustedProxies */

@@ -224,6 +224,8 @@ int s3_serve_has_key(struct s3_txn *t, const S3__Call *call)
 
 int s3_serve_get_named_key(struct s3_txn *t, const S3__Call *call)
 {
+    t->result.url = (char *)t->holder->gateway->url;
+    t->result.region = (char *)t->holder->gateway->options->region;
     return find_named(t, call->get_named_key->name, &t->result.access_key);
 }
 

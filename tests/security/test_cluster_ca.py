@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+"""With a generated key, the S3 port serves HTTPS beside HTTP, with certificates from the cluster's own CA.
+tier: slow
+sim: yes"""
+import os
+import pathlib
+import re
+import socket
+import ssl
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.network import make_network
+from kit.s3.client import Client, Key
+from kit.s3.servers import S3Server
+from kit.security.machines import key_path
+from kit.system import json_in, run, temp_dir
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+def dfs(*words):
+    status, output = run([o.dfs, *words, '-master=' + s.masters], cwd=home, env={'DFS_KEY_PATH': key_path(s)})
+    if status != 0:
+        raise RuntimeError(f'dfs {words} exited with {status}: {output}')
+    return output
+
+
+def new_key(name):
+    return dict(re.findall(r'^export (\w+)="?([^"\n]*)', dfs('s3', 'key', 'new', name, '-create'), re.M))
+
+
+def trust(name):
+    context = ssl.create_default_context(cafile=home / name)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    return context
+
+
+def certificate(context, name=None):
+    """The server's, or None if it is rejected."""
+    try:
+        with context.wrap_socket(socket.create_connection((s.host, s.s3_port)), server_hostname=name or s.host) as tls:
+            return tls.getpeercert()
+    except ssl.SSLCertVerificationError:
+        return None
+
+
+def a_new_key_has_all_that_a_client_needs(c):
+    settings = new_key('app')
+    c.equal('the settings', [settings['AWS_' + x] for x in ('ENDPOINT_URL', 'REGION', 'CA_BUNDLE')],
+            [f'https://{s.s3}', 'north', '$PWD/ca.crt'])
+    c.ok('the file has no key', b'PRIVATE' not in (home / 'ca.crt').read_bytes())
+    key = Key(settings['AWS_ACCESS_KEY_ID'], settings['AWS_SECRET_ACCESS_KEY'])
+    Client(s.s3, key, trust('ca.crt')).create_bucket('box')
+    c.equal('HTTP is served too', Client(s.s3, key, None).put('box', 'key', b'x').status, 200)
+    c.equal('the names', [bool(certificate(trust('ca.crt'), x)) for x in (socket.gethostname(), 'box.s3.test', 'other.test')],
+            [True, True, False])
+    c.equal('JSON has the CA', json_in(dfs('s3', 'key', 'new', 'json', '-json'))['CaCertificate'], (home / 'ca.crt').read_text())
+
+
+def each_start_issues_a_certificate(c):
+    before = certificate(trust('ca.crt'))
+    c.equal('it is reused', certificate(trust('ca.crt')), before)
+    s.end()
+    s.up()
+    c.ok('it is new', certificate(trust('ca.crt'))['serialNumber'] != before['serialNumber'])
+
+
+def a_theft_replaces_the_ca_and_the_secrets(c):
+    dfs('key', 'rotate')
+    c.ok('an ordinary rotation keeps the CA', certificate(trust('ca.crt')))
+    old = (home / 'ca.crt').read_bytes()
+    dfs('key', 'rotate', '-all')
+    c.equal('the old CA is of no use', certificate(trust('ca.crt')), None)
+    name = os.path.basename(new_key('after')['AWS_CA_BUNDLE'])
+    c.ok('the new one works', certificate(trust(name)))
+    c.equal('the old file is kept', (home / 'ca.crt').read_bytes(), old)
+    c.equal('the peer port has a new secret', json_in(dfs('secret', 'status', 's3', '-json'))['Phase'], 'switched')
+
+
+home = pathlib.Path(temp_dir())
+with make_network() as network:
+    with S3Server(o.dfs, ['-generateKey', '-s3.region=north', '-s3.domain=s3.test'], None, 'server', network.new_host()) as s:
+        network.connect(s)
+        s.up()
+        run_cases(checks, [a_new_key_has_all_that_a_client_needs, each_start_issues_a_certificate,
+                           a_theft_replaces_the_ca_and_the_secrets])
+checks.done()
