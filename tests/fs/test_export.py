@@ -92,7 +92,7 @@ def resolve(m, handle):
 
 
 def handles_are_permanent(c, source, key_scope):
-    with export(source, *([new_key(key_scope)] if key_scope else [])) as m:
+    with export(source, *([new_key(key_scope, '-past')] if key_scope else [])) as m:
         top = 'web/' if source == 'team' else ''
         handles = [handle_of(m / x) for x in ('.', top + 'a/b', top + 'a/b/f')]
         for event in drop_caches, restart:

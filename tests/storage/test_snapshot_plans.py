@@ -2,6 +2,7 @@
 """Snapshot plans in a running cluster.  unit/journal/test_plans.c has their calendar.
 tier: slow
 sim: yes"""
+import contextlib
 import json
 import os
 import shlex
@@ -96,10 +97,11 @@ def a_plan_that_removes_snapshots_needs_force(c):
     def listed():
         return {**fs_snapshots(s.fs, 'team'), 'vm': snapshots(s.disks, 'vm')}
 
-    with PlanStore(o.dfs) as s, Gateway(o.dfs, s.masters) as gateway:
+    with PlanStore(o.dfs) as s, Gateway(o.dfs, s.masters) as gateway, contextlib.ExitStack() as stack:
         clock = WallClock(s[0], gateway)
         s.up().disks.create('vm')
-        gateway.start()
+        s.disks.create('busy')
+        stack.enter_context(gateway.start().attach('busy'))  # an idle gateway reads its clock so seldom that it would see jumps
         for name in 'team', 'team/web', 'team/db':
             s.fs.create(name)
         next_hour(clock)
@@ -121,8 +123,7 @@ def a_plan_that_removes_snapshots_needs_force(c):
         c.equal('nothing is removed', listed(), before)
         c.equal('-force confirms it', [change(key, 'hourly=1', '-force')[0] for key in ('', 'db', 'vm')], [0] * 3)
         c.equal('a subvolume does not pass to a shorter plan without it', [change('web', 'none', *x)[0] for x in ([], ['-force'])], [1, 0])
-        c.equal('the disk has its plan', s.disks.info('vm')['SnapshotPlan'], 'hourly=1')  # its gateway doubts so fast a clock, and waits
-        s.wait('the removals', lambda: fs_snapshots(s.fs, 'team') == {key: before[key][1:] for key in ('', 'web', 'db')})
+        s.wait('the removals', lambda: listed() == {key: x[1:] for key, x in before.items()}, explain=lambda: str(listed()))
 
 
 def snapshots_rotate_through_failovers(c):
