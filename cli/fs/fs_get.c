@@ -114,16 +114,19 @@ int tool_get_from_snapshot(const struct tool_options *o, int argc, char **argv)
 {
     const char *why = check_arguments(o, argc, argv);
     int status = why != NULL ? tool_usage(TOOL, why) : 0;
+    bool is_stopped = status != 0;
 
-    for (int i = 0; i < argc && status == 0; i++) {
+    for (int i = 0; i < argc && !is_stopped; i++) {
         struct snapshot_copy c = {.text = argv[i], .overwrites = o->overwrite};
+        int rc = user_access_open(&c.access, TOOL, o, argv[i]);
 
-        if (user_access_open(&c.access, TOOL, o, argv[i]) != 0)
+        if (rc != 0)
             status = tool_complain(TOOL, "cannot copy '%.200s': %s", argv[i], c.access.error);
         else if (o->output[0] != '\0')
             status = copy_to_output(&c, o->output);
         else
-            status = copy_under_own_name(&c, o->into[0] != '\0' ? o->into : ".");
+            status |= copy_under_own_name(&c, o->into[0] != '\0' ? o->into : ".");
+        is_stopped = rc != 0 || c.is_stopped || (status != 0 && o->output[0] != '\0'); /* a stream must have no gap */
         user_access_close(&c.access);
     }
     return status;

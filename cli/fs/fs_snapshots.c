@@ -48,8 +48,7 @@ static int note_subvolume(void *listing, const Fs__Subvolume *s)
     return 0;
 }
 
-/* Only its snapshots still have the name of a subvolume that has left the trash.  One that cannot be read is listed all the same.
- */
+/* Only its snapshots still have the name of a subvolume that has left the trash.  An unreadable one is still listed. */
 static void name_purged_subvolumes(struct fs_admin *a, struct listing *l)
 {
     int rc = 0;

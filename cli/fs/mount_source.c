@@ -137,7 +137,10 @@ static int attach(struct mount_source *s, struct mount_options *o)
 
     if (rc == DFS_ENOTFOUND)
         return fs_admin_fail(
-            &s->fs, rc, "the file system of this key has no snapshot '%s', or it is older than a key without -past", s->snapshot);
+            &s->fs, rc,
+            "the file system has no snapshot '%s' that this key may mount. A key without -past reaches none that is "
+            "older than itself, and one that squashes reads snapshots only with `dfs get -snapshot`",
+            s->snapshot);
     if (rc != 0)
         return rc;
     const Fs__Key *key = arena_unpack(&s->fs.arena, &fs__key__descriptor, response);

@@ -34,6 +34,10 @@ struct linked_file {
     char path[]; /* from the top */
 };
 
+struct shown_path {
+    char text[512];
+};
+
 /* The path of the present entry from the top, which is empty for the top itself. */
 static const char *relative_path(const struct snapshot_copy *c)
 {
@@ -42,21 +46,26 @@ static const char *relative_path(const struct snapshot_copy *c)
     return rest + (rest[0] == '/');
 }
 
-static const char *separator(const struct snapshot_copy *c)
+/* The present entry below `top`, for a message. */
+static struct shown_path show(const struct snapshot_copy *c, const char *top)
 {
-    return relative_path(c)[0] != '\0' ? "/" : "";
+    struct shown_path out;
+
+    snprintf(out.text, sizeof out.text, "%.200s%s%.300s", top, relative_path(c)[0] != '\0' ? "/" : "", relative_path(c));
+    return out;
 }
 
 static int fail_to_read(const struct snapshot_copy *c, const char *why)
 {
-    return tool_complain(TOOL, "cannot copy '%.200s%s%.300s': %s", c->text, separator(c), relative_path(c), why);
+    return tool_complain(TOOL, "cannot copy '%s': %s", show(c, c->text).text, why);
 }
 
 static int fail_to_write(struct snapshot_copy *c)
 {
-    c->is_stopped |= errno == ENOSPC || errno == EDQUOT || errno == EROFS;
-    return tool_complain(TOOL, "cannot write '%.200s%s%.300s': %s", c->destination, separator(c), relative_path(c),
-                         strerror(errno));
+    int error = errno;
+
+    c->is_stopped |= error == ENOSPC || error == EDQUOT || error == EROFS;
+    return tool_complain(TOOL, "cannot write '%s': %s", show(c, c->destination).text, strerror(error));
 }
 
 /* Reads a directory after that name, or a file from that offset.  All reads are from the snapshot of the first. */
@@ -68,7 +77,7 @@ static int fetch(struct snapshot_copy *c, const char *after, uint64_t offset, st
         FS_MESSAGE(UserRequest, user_request, .browse = browse, .snapshot = c->access.snapshot, .snapshot_tag = c->tag);
     int rc = user_access_call(&c->access, request, arena, out);
 
-    c->is_stopped |= rc != 0 && rc != EACCES && rc != EIO;
+    c->is_stopped |= rc != 0 && rc != EACCES && rc != EIO && rc != ENOENT && rc != ENOTDIR;
     if (rc != 0)
         return fail_to_read(c, c->access.error);
     if ((*out)->n_inodes != 1 || (*out)->n_snapshots != 1)
@@ -246,10 +255,7 @@ static bool is_unchanged(const struct item *e, const char *part)
 /* Returns 0, or -1 with errno. */
 static int keep_present_file(const struct snapshot_copy *c, const struct item *e)
 {
-    char shown[PATH_MAX];
-
-    snprintf(shown, sizeof shown, "%.200s%s%.300s", c->destination, separator(c), relative_path(c));
-    return kept_file_rename(TOOL, e->dir_fd, e->name, shown);
+    return kept_file_rename(TOOL, e->dir_fd, e->name, show(c, c->destination).text);
 }
 
 /* A file that has not changed stays, with its owner, ACL and other names. */
@@ -257,8 +263,13 @@ static int copy_file(struct snapshot_copy *c, const struct item *e)
 {
     char part[32];
     const char *name = e->is_in_new_directory ? e->name : part;
+    struct stat st;
     int status = 0;
 
+    if (name == part && fstatat(e->dir_fd, e->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode)) {
+        errno = EISDIR;
+        return fail_to_write(c);
+    }
     snprintf(part, sizeof part, ".dfs-download-%016llx", (unsigned long long)rand_u64());
     if (!link_to_first_copy(c, e, name))
         status = S_ISLNK(e->inode->mode) ? create_symbolic_link(c, e, name) : create_file(c, e, name);

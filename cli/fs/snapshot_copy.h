@@ -13,12 +13,13 @@ struct snapshot_copy {
 
     uint64_t written_bytes; /* of the last file, with its holes */
     bool has_written;       /* also if only the beginning of a part has reached the descriptor */
+    bool is_stopped;        /* by a failure that other copies would have too */
 
     /* private */
     const char *destination;
     size_t top_length; /* of the path in `access` */
     uint64_t tag;
-    bool is_tree, is_stopped;
+    bool is_tree;
     int top_fd;   /* of the tree's copy */
     void *linked; /* a tsearch() tree of the files that have several names */
 };

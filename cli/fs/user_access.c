@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -125,6 +126,8 @@ static int open_in_mount(struct user_access *a, const char *text)
 
     if (!find_mount(text, path, a->top))
         return FAIL(a, ENOENT, "it is no longer inside a mount");
+    if ((a->received = malloc(RESULT_BYTES_MAX)) == NULL)
+        return FAIL(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
     for (size_t length = strlen(a->top);; length += 1 + strcspn(path + length + 1, "/")) {
         snprintf(a->top, sizeof a->top, "%.*s", (int)length, path);
         a->fd = open(a->top, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -196,6 +199,7 @@ void user_access_close(struct user_access *a)
 {
     if (a->fd != -1)
         close(a->fd);
+    free(a->received);
     mount_source_close(&a->source, a->mount);
     if (a->is_open)
         fs_admin_close(&a->source.fs);
@@ -210,13 +214,13 @@ static int decode_result(struct user_access *a, struct bytes packed)
 }
 
 /* An ioctl has an eighth of the room of an xattr.  It fetches what this leaves, and reports the errors. */
-static void fetch_large_pieces(const struct user_access *a, struct user_packet *packet, char *bytes, uint32_t total_bytes)
+static void fetch_large_pieces(const struct user_access *a, struct user_packet *packet)
 {
     char name[XATTR_NAME_MAX + 1];
 
-    for (ssize_t n; packet->offset < total_bytes; packet->offset += (uint32_t)n) {
+    for (ssize_t n; packet->offset < packet->total_bytes; packet->offset += (uint32_t)n) {
         snprintf(name, sizeof name, USER_RESULT_FORMAT, (unsigned long long)packet->ticket, packet->offset);
-        n = fgetxattr(a->fd, name, bytes + packet->offset, min_u64(total_bytes - packet->offset, XATTR_SIZE_MAX));
+        n = fgetxattr(a->fd, name, a->received + packet->offset, min_u64(packet->total_bytes - packet->offset, XATTR_SIZE_MAX));
         if (n <= 0)
             return;
     }
@@ -224,26 +228,21 @@ static void fetch_large_pieces(const struct user_access *a, struct user_packet *
 
 static int fetch_result(struct user_access *a, struct user_packet *packet)
 {
-    char *bytes = NULL;
-    uint32_t total_bytes = 0;
-
     do {
         packet->length = 0;
         if (ioctl(a->fd, USER_REQUEST_IOCTL, packet) != 0)
             return errno;
-        if (bytes == NULL && packet->total_bytes <= RESULT_BYTES_MAX) {
-            total_bytes = packet->total_bytes;
-            bytes = arena_alloc(a->arena, total_bytes + 1);
-        }
-        if (bytes == NULL || packet->offset > total_bytes || packet->length > sizeof packet->data ||
+        uint32_t total_bytes = packet->total_bytes;
+
+        if (total_bytes > RESULT_BYTES_MAX || packet->offset > total_bytes || packet->length > sizeof packet->data ||
             packet->length > total_bytes - packet->offset || (packet->length == 0 && total_bytes != 0))
             return EPROTO;
-        memcpy(bytes + packet->offset, packet->data, packet->length);
+        memcpy(a->received + packet->offset, packet->data, packet->length);
         packet->offset += packet->length;
         if (packet->offset == packet->length)
-            fetch_large_pieces(a, packet, bytes, total_bytes);
-    } while (packet->offset < total_bytes);
-    return decode_result(a, bytes_of(bytes, total_bytes));
+            fetch_large_pieces(a, packet);
+    } while (packet->offset < packet->total_bytes);
+    return decode_result(a, bytes_of(a->received, packet->total_bytes));
 }
 
 static int call_mount(struct user_access *a, struct bytes request, bool changes)

@@ -21,7 +21,8 @@ struct user_access {
     uint64_t file_system, root;
 
     /* private */
-    int fd; /* of `top`, or -1 */
+    int fd;         /* of `top`, or -1 */
+    char *received; /* room for a result of the mount */
     bool is_open;
     char source_text[FS_SYSTEM_NAME_MAX + FS_TARGET_MAX + 2];
     struct mount *mount;

@@ -14,6 +14,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.erasure.files import flip_bit
 from kit.fs import acls
 from kit.fs.mounts import Mount, covered, error_of, isolate, mount_point
 from kit.fs.servers import FsServer
@@ -252,7 +253,10 @@ def a_key_reaches_its_own_files(c):
                              '-keyFile=' + key, SECURITY])
             c.equal(f'a write that fails after {room} bytes leaves no mixture', (status, target.read_text()), (1, left))
         says(c, 'a key that squashes reads as its user', with_key(squashing, 'get', 'fs://tenants@all/one/d/secret', '-o', '-'), 1, 'denied')
-        c.equal('and restores as that', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
+        for key_of_user in squashing, new_key('tenants', '-squash=root'):
+            says(c, 'such a key mounts no snapshot', with_key(key_of_user, 'mount', 'tenants@all/one', mount_point()), 1, 'squashes')
+        c.equal('but copies from it', with_key(squashing, 'get', 'fs://tenants@all/one/open', '-o', '-'), (0, 'one\n'))
+        c.equal('and restores as its user', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
         c.equal('the other restores the rest', list(trash(with_key(key, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['d/secret'])
         c.ok('and nothing of the other tenant', not (m / 'two/open').exists())
         with mount('tenants/two', '-keyFile=' + new_key('tenants/two', '-squash=root', '-past')) as two:
@@ -308,6 +312,37 @@ def a_snapshot_is_no_more_open_than_the_present(c):
             c.equal('the owner copies all', do(ALICE, top, script).split(), list(changes | harmless))
             says(c, 'a tree names what it leaves out', shell(BOB, top, f'dfs get -snapshot {i} . -o {copy}'), 1, "'./chmod/f': Permission denied")
             c.equal('and has the rest', {x.parent.name for x in copy.glob('*/*')}, set(harmless))
+            says(c, 'a source that fails stops no other', shell(BOB, top, f'dfs get -snapshot {i} absent chmod/f kept/f -dir {copy}'), 1)
+            c.equal('which is copied', (copy / 'f').read_text(), 'x\n')
+
+
+def present_acls_apply_to_a_snapshot(c):
+    must('fs', 'create', 'listed')
+    with mount('listed') as m:
+        do(0, m, 'mkdir d; for x in d/f denied granted; do echo x >$x; done')
+        must('fs', 'snapshot', 'listed@s')
+        for name, acl in (('d', f'u::7 u:{BOB}:0 g::5 m::5 o::5'), ('denied', f'u::6 u:{BOB}:0 g::4 m::4 o::4'),
+                          ('granted', f'u::6 u:{BOB}:4 g::0 m::4 o::0')):
+            acls.set_acl(m / name, acl)
+        script = 'for x in d/f denied granted; do if dfs get -snapshot s $x -o - >/dev/null 2>&1; then echo $x; fi; done'
+        c.equal('what each user copies', [do(x, m, script).split() for x in (ALICE, BOB)], [['d/f', 'denied'], ['granted']])
+
+
+def a_damaged_file_does_not_hide_its_directory(c):
+    contents = {name: rng.randbytes(300000) for name in 'abc'}
+    must('fs', 'create', 'damaged')
+    with mount('damaged') as m:
+        for name, content in contents.items():
+            (m / name).write_bytes(content)
+        must('fs', 'snapshot', 'damaged@s')
+    places = [(x, at) for x in pathlib.Path(server.directory).rglob('*.dat') if (at := x.read_bytes().find(contents['b'][100:132])) != -1]
+    copy = pathlib.Path(temp_dir())
+    for place in places:
+        flip_bit(*place)
+    says(c, 'the copy names it', operator('get', 'fs://damaged@s', '-o', copy), 1, "/b': Input/output error")
+    c.equal('and has the others', {x.name: x.read_bytes() == contents[x.name] for x in copy.iterdir()}, {'a': True, 'c': True})
+    for place in places:
+        flip_bit(*place)
 
 
 def tree_of(top):
@@ -325,9 +360,12 @@ def a_tree_is_copied(c):
     must('fs', 'create', 'trees/sub', f'-owner={ALICE}:{ALICE}')
     with mount('trees') as m:
         do(ALICE, m / 'sub', 'mkdir -p d/deep/er many; echo x >d/deep/f; ln d/deep/f hard; ln -s /etc absolute; ln -s ../.. d/up; mkfifo pipe')
+        do(ALICE, m / 'sub', 'echo x >set-id; chmod 6755 set-id')
         do(ALICE, m / 'sub', 'truncate -s 3m sparse; : >empty; chmod 666 hard; chmod 4750 empty; chmod 555 d/deep; touch -hd 2001-02-03 d d/up')
         for i, size in enumerate([9000, 700000, 700000, 1 << 20, 1500000] + [rng.randrange(3000) for _ in range(300)]):
             (m / f'sub/many/{i}').write_bytes(rng.randbytes(size))
+        for name in '-rf', ' two\nlines\x1b', '...', os.fsdecode(b'\xff' * 255):
+            (m / 'sub/many' / name).write_text('odd')
         expected = tree_of(m.path)
         must('fs', 'snapshot', 'trees@s')
         do(ALICE, m / 'sub', 'rm hard')
@@ -340,6 +378,8 @@ def a_tree_is_copied(c):
         c.equal('so does its owner', tree_of(public / 'd'), tree_of(m / 'sub/d'))
         do(BOB, m / 'sub', f'dfs get -snapshot s many -o {public}/many')
         c.equal('the copies of another user are that user\'s', {x[1] for x in tree_of(public / 'many').values()}, {BOB})
+        says(c, 'a closed file is left out', shell(BOB, m / 'sub', f'dfs get -snapshot s . -o {public}/sub'), 1, "'./empty'")
+        c.equal('the others lose their set-ID bits', (public / 'sub/set-id').stat().st_mode & 0o7777, 0o755)
 
 
 def a_tree_is_merged(c):
@@ -357,6 +397,7 @@ def a_tree_is_merged(c):
         c.equal('the files are back', do(ALICE, m / 'p', 'cat changed lost link d/f changed.~1~'), 'old\n' * 4 + 'new\n')
         do(ALICE, m, f'rm -r p/d p/*~; ln -s {outside} p/d; echo new >p/same; dfs get -snapshot s p -overwrite')
         c.equal('-overwrite keeps nothing', (list(m.path.glob('p/*~')), (m / 'p/same').read_text()), ([], 'old\n'))
+        says(c, 'a file replaces no directory', shell(ALICE, m, 'dfs get -snapshot s p/same -o p/d -overwrite'), 1, 'Is a directory')
         c.equal('no link is followed, and no directory is opened again', (os.listdir(outside), (m / 'p').stat().st_mode & 0o777), ([], 0o700))
 
 
@@ -418,6 +459,7 @@ with Server(o.dfs, [SECURITY]).up() as server:
     run_cases(checks, [the_trash_names_user_and_host, a_user_restores_through_a_mount, permissions_limit_an_undo,
                        what_was_private_stays_so, the_directories_above_count_as_they_were, a_new_key_reaches_only_what_is_younger,
                        a_snapshot_is_no_more_open_than_the_present, a_tree_is_copied, a_tree_is_merged, only_different_versions_are_listed,
+                       present_acls_apply_to_a_snapshot, a_damaged_file_does_not_hide_its_directory,
                        an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
                        a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, a_read_marks_the_snapshot_of_a_plan,
                        an_undo_outlasts_its_gateway])

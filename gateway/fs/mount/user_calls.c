@@ -45,7 +45,8 @@ struct user_call {
     Fs__Result *result; /* of the snapshot, which waits for the present permissions and for the bytes of files */
     struct file_layout **layouts;
     size_t layout_count;
-    uint8_t *buffer;
+    char *contents, *response; /* from the mount's pool */
+    uint32_t response_bytes;
     struct assembly assembly;
 };
 
@@ -60,7 +61,8 @@ static void release(struct operation *op)
 
     op->mount->user_reads -= u->is_counted;
     assembly_reset(&u->assembly);
-    free(u->buffer);
+    buffer_pool_put(&op->mount->buffers, u->contents, VALUE_BYTES_MAX);
+    buffer_pool_put(&op->mount->buffers, u->response, u->response_bytes + 1);
     for (size_t i = 0; i < u->layout_count; i++)
         free(u->layouts[i]);
     root_read_cancel(&u->root);
@@ -80,8 +82,11 @@ static void respond(struct user_call *u, Fs__Result *result)
     result->n_way = 0;
     for (size_t i = 0; i < result->n_entries; i++)
         result->entries[i]->layout = NULL;
-    u->op.request->data = arena_pack(&u->arena, &result->base);
-    operation_end(&u->op, u->arena.failed ? ENOMEM : 0);
+    u->response_bytes = (uint32_t)fs__result__get_packed_size(result);
+    u->response = buffer_pool_get(&u->op.mount->buffers, u->response_bytes + 1);
+    if (u->response != NULL)
+        u->op.request->data = bytes_of(u->response, fs__result__pack(result, (uint8_t *)u->response));
+    operation_end(&u->op, u->response != NULL ? 0 : ENOMEM);
 }
 
 /* ---- calls ---- */
@@ -166,11 +171,16 @@ static void send_task(struct user_call *u, const Fs__Task *task, struct bytes da
 
 /* ---- reading a snapshot ---- */
 
+/* One damaged file must not hide its directory, so that page goes without contents, and the command reads each file alone. */
 static void end_reading(struct operation *op)
 {
     struct user_call *u = user_call_of(op);
 
-    if (u->assembly.rc != 0)
+    for (size_t i = 0; u->assembly.rc != 0 && i < u->result->n_entries; i++) {
+        u->result->entries[i]->has_content = false;
+        u->result->value.len = 0;
+    }
+    if (u->assembly.rc != 0 && u->result->n_entries == 0)
         operation_end(op, u->assembly.rc == DFS_ENOTFOUND ? ENXIO : errno_of(u->assembly.rc));
     else
         respond(u, u->result);
@@ -204,11 +214,11 @@ static void read_contents(struct user_call *u)
     Fs__Result *result = u->result;
     uint64_t offset = u->request->browse->offset;
 
-    u->buffer = malloc(VALUE_BYTES_MAX);
+    u->contents = buffer_pool_get(&u->op.mount->buffers, VALUE_BYTES_MAX);
     u->layouts = arena_array(&u->arena, result->n_entries + 1, sizeof(struct file_layout *));
     u->assembly.done = on_assembled;
-    result->value = (ProtobufCBinaryData){.data = u->buffer};
-    int rc = u->buffer != NULL && u->layouts != NULL ? 0 : DFS_ENOMEM;
+    result->value = (ProtobufCBinaryData){.data = (uint8_t *)u->contents};
+    int rc = u->contents != NULL && u->layouts != NULL ? 0 : DFS_ENOMEM;
 
     if (rc == 0 && result->layout != NULL && result->n_inodes != 0 && offset < result->inodes[0]->size)
         rc = append_content(u, result->layout, offset, result->inodes[0]->size);

@@ -924,11 +924,14 @@ static void on_looked_up(struct partition_call *call, int rc, struct bytes respo
         end_task(t, rc, BYTES_NONE);
 }
 
+/* A mounted snapshot has only the permissions of its time, and so is for keys with the rights of root. */
 static int attach_to_snapshot(struct task *t)
 {
     char name[FS_SUBVOLUME_NAME_MAX + 1] = "";
     Fs__Call *call = FS_CALL(GET_SUBVOLUME, get_subvolume, FS_MESSAGE(GetSubvolume, get_subvolume, .name = name));
 
+    if (t->key->squash != FS__SQUASH__SQUASH_NONE)
+        return DFS_ENOTFOUND;
     t->subvolume = t->key->subvolume;
     if (t->subvolume != 0 || t->data.n == 0 || t->data.n >= sizeof name)
         return read_pins(t);

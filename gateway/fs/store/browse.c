@@ -1,5 +1,4 @@
-/* Follows a path as the kernel would, once in the snapshot and once in the present state.  The user needs the permissions of both.
- */
+/* Follows a path as the kernel would, in the snapshot and in the present state.  The user needs the permissions of both. */
 #include "gateway/fs/store/browse.h"
 
 #include <unistd.h>
@@ -47,7 +46,7 @@ static int check_use(struct fs_txn *t, const struct fs_viewer *v, const struct f
 /* ---- the present state ---- */
 
 /* Applies the permissions of what has a name now, and of the inode that had it in the snapshot, which may have been moved or
- * removed. `present` may be NULL, and `earlier_id` 0.  */
+ * removed.  `present` may be NULL, and `earlier_id` 0. */
 static int check_name(struct fs_txn *t, const struct fs_viewer *v, const struct fs_node *present, uint64_t earlier_id, bool is_last)
 {
     struct fs_node *earlier;
