@@ -412,6 +412,22 @@ static inline void rig_audit_objects(struct rig_audit *a, enum row_type type, ui
     CHECK(count == objects && bytes == 0);
 }
 
+static inline void rig_audit_restored(uint64_t bucket)
+{
+    struct row_key k;
+    const struct memory_row *row = memory_map_row(row_of_number(&k, ROW_RESTORED, bucket));
+    S3__Usage u = row != NULL ? *(S3__Usage *)rig_decode(&s3__usage__descriptor, row->value) : (S3__Usage)S3__USAGE__INIT;
+    size_t first, count = rig_rows(row_of_number(&k, ROW_TRASH, bucket), &first);
+
+    for (size_t i = first; i < first + count; i++) {
+        const S3__Trash *trash = rig_decode(&s3__trash__descriptor, memory_map.rows[i]->value);
+
+        u.restored_objects -= trash->is_restored;
+        u.restored_bytes -= trash->is_restored ? trash->object->size : 0;
+    }
+    CHECK(u.restored_objects == 0 && u.restored_bytes == 0);
+}
+
 static inline void rig_audit_buckets(struct rig_audit *a)
 {
     struct row_key k;
@@ -421,12 +437,14 @@ static inline void rig_audit_buckets(struct rig_audit *a)
         const S3__Usage *u = rig_decode(&s3__usage__descriptor, memory_map.rows[i]->value);
         uint64_t bucket = be64_get(memory_map.rows[i]->key.p + 1);
 
+        CHECK(u->restored_objects == 0 && u->restored_bytes == 0); /* release 0.8.0 would take the row for corrupt */
         CHECK(u->objects + u->old_objects == 0 || memory_map_row(row_of_number(&k, ROW_BUCKET, bucket)) != NULL);
         rig_audit_objects(a, ROW_OBJECT, bucket, u->objects, u->bytes);
         rig_audit_objects(a, ROW_VERSION, bucket, u->old_objects, u->old_bytes);
         rig_audit_objects(a, ROW_UPLOAD, bucket, u->uploads, u->upload_bytes);
         rig_audit_objects(a, ROW_TRASH, bucket, u->trash_objects, u->trash_bytes);
         rows += u->objects + u->old_objects + u->uploads + u->trash_objects;
+        rig_audit_restored(bucket);
     }
     CHECK(rows == rig_count(ROW_OBJECT) + rig_count(ROW_VERSION) + rig_count(ROW_UPLOAD) + rig_count(ROW_TRASH));
     CHECK(a->null_rows == rig_count(ROW_NULL_VERSION));

@@ -31,14 +31,13 @@ static inline void usage_add_trash(S3__Usage *u, const S3__Trash *row)
     u->restored_bytes += row->is_restored ? row->object->size : 0;
 }
 
-/* The reverse.  Release 0.8.0 does not lower the counts of restored rows, so those are also limited to what is left. */
+/* The reverse.  The counts of restored rows may be too low after a write by release 0.8.0 or an offline restore. */
 static inline void usage_remove_trash(S3__Usage *u, const S3__Trash *row)
 {
     u->trash_objects--;
     u->trash_bytes -= row->object->size;
-    u->restored_objects = min_u64(u->restored_objects - min_u64(u->restored_objects, row->is_restored), u->trash_objects);
+    u->restored_objects -= min_u64(u->restored_objects, row->is_restored);
     u->restored_bytes -= min_u64(u->restored_bytes, row->is_restored ? row->object->size : 0);
-    u->restored_bytes = min_u64(u->restored_bytes, u->trash_bytes);
 }
 
 #endif

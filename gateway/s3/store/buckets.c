@@ -6,6 +6,7 @@
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/base/usage.h"
 #include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
@@ -132,7 +133,7 @@ static int set_collections(struct s3_txn *t, const S3__Bucket *values)
         return rc;
     const S3__Usage *u = t->usage;
 
-    rc = collections_change(t, t->bucket, values, u->bytes + u->old_bytes + u->upload_bytes + u->trash_bytes != 0);
+    rc = collections_change(t, t->bucket, values, usage_bytes(u) + u->trash_bytes != 0);
     return rc == 0 ? write_bucket(t, t->bucket) : rc;
 }
 
@@ -353,11 +354,10 @@ static int add_usage(struct s3_txn *t, struct bytes value, bool is_deleted)
 {
     S3__BucketUsage *listed = arena_message(&t->arena, &s3__bucket_usage__descriptor);
     S3__Bucket *bucket;
-    struct row_key k;
     int rc = listed != NULL ? s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket) : DFS_ENOMEM;
 
     if (rc == 0)
-        rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, t->result.id), &s3__usage__descriptor, &listed->usage);
+        rc = s3_txn_get_usage(t, t->result.id, &listed->usage);
     if (rc != 0 || bucket->entry == NULL || (is_deleted && listed->usage == NULL))
         return rc;
     listed->name = bucket->entry->name;

@@ -29,6 +29,7 @@ enum row_type {
     ROW_BUCKET = 'b',         /* B                     Bucket */
     ROW_DELETED_BUCKET = 'd', /* B                     Bucket, as it was when it was deleted */
     ROW_USAGE = 'q',          /* B                     Usage; absent if all counters are 0 */
+    ROW_RESTORED = 'l',       /* B                     Usage, with the restored rows.  The length tells it from ROW_LIFECYCLE */
     ROW_OBJECT = 'o',         /* B key                 Object: the newest version, unless that is a delete marker */
     ROW_VERSION = 'v',        /* B key 0 ~version      Object: any other version, or a delete marker */
     ROW_NULL_VERSION = 'n',   /* B key                 the null version's number, while that version is a ROW_VERSION */

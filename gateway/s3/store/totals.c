@@ -70,7 +70,7 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
         return rc;
     uint64_t quota = bucket->quota_bytes;
 
-    rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
+    rc = s3_txn_get_usage(t, be64_get(row.p + 1), &usage);
     totals->buckets++;
     sums->has_bindings |= bucket->binding != NULL || bucket->suspended_binding != NULL;
     if (rc == 0 && bucket->entry != NULL && bucket->binding == NULL) { /* a file system reports the size of its files */
@@ -103,13 +103,15 @@ static int add_if_deleted(struct s3_txn *t, uint64_t id, const S3__Usage *usage,
     return collections_watch(t->holder, deleted);
 }
 
-static int add_usage(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_sums *sums)
+static int add_usage(struct s3_txn *t, struct bytes row, struct s3_sums *sums)
 {
     struct s3_totals *totals = &sums->totals;
-    S3__Usage *usage;
-    int rc = s3_txn_decode(t, value, &s3__usage__descriptor, &usage);
+    S3__Usage *usage = NULL;
+    int rc = row.n == ROW_HEAD_BYTES ? s3_txn_get_usage(t, be64_get(row.p + 1), &usage) : DFS_ECORRUPT;
 
-    if (rc == 0 && usage->trash_bytes != 0 && usage->objects == 0 && row.n == ROW_HEAD_BYTES)
+    if (rc != 0 || usage == NULL)
+        return rc;
+    if (usage->trash_bytes != 0 && usage->objects == 0)
         rc = add_if_deleted(t, be64_get(row.p + 1), usage, sums);
     if (rc != 0)
         return rc;
@@ -136,7 +138,7 @@ int totals_step(struct s3_txn *t, struct sweep_step *step)
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (visited == step->limit)
             return sweep_continue_at(step, row);
-        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, row, value, sums);
+        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, row, sums);
         if (rc != 0)
             return sweep_fail_at(step, row, visited, rc);
     }

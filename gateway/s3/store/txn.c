@@ -19,6 +19,35 @@ void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map
     t->doubts_time = times.earliest_ns != times.latest_ns || times.awaits_vote;
 }
 
+int s3_txn_get_usage(struct s3_txn *t, uint64_t bucket, S3__Usage **out)
+{
+    struct row_key k;
+    S3__Usage *restored = NULL;
+    int rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, bucket), &s3__usage__descriptor, out);
+
+    if (rc == 0 && *out != NULL && (*out)->trash_objects != 0)
+        rc = s3_txn_get(t, row_of_number(&k, ROW_RESTORED, bucket), &s3__usage__descriptor, &restored);
+    if (restored != NULL && restored->trash_objects == (*out)->trash_objects && restored->trash_bytes == (*out)->trash_bytes) {
+        (*out)->restored_objects = restored->restored_objects;
+        (*out)->restored_bytes = restored->restored_bytes;
+    }
+    return rc;
+}
+
+static int save_restored(struct s3_txn *t, const S3__Usage *usage)
+{
+    struct row_key k;
+    struct bytes stored, key = row_of_number(&k, ROW_RESTORED, t->bucket_id);
+
+    if (usage->restored_objects != 0 && usage->trash_objects != 0)
+        return s3_txn_put(t, key, &usage->base);
+    int rc = map_get(t->map, key, &stored);
+
+    if (rc == 0)
+        map_delete(t->map, key);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 /* Writes the counters only if they have changed, so that a transaction that only reads appends nothing to the journal. */
 static int save_usage(struct s3_txn *t)
 {
@@ -27,7 +56,10 @@ static int save_usage(struct s3_txn *t)
 
     if (t->usage == NULL)
         return 0;
-    struct bytes key = row_of_number(&k, ROW_USAGE, t->bucket_id), value = arena_pack(&t->arena, &t->usage->base);
+    S3__Usage plain = *t->usage, whole = plain;
+
+    plain.restored_objects = plain.restored_bytes = 0;
+    struct bytes key = row_of_number(&k, ROW_USAGE, t->bucket_id), value = arena_pack(&t->arena, &plain.base);
     t->usage = NULL;
     int rc = value.p != NULL ? map_get(t->map, key, &stored) : DFS_ENOMEM;
     if (rc != 0 && rc != DFS_ENOTFOUND)
@@ -39,7 +71,7 @@ static int save_usage(struct s3_txn *t)
         map_put(t->map, key, value);
     else
         map_delete(t->map, key);
-    return 0;
+    return save_restored(t, &whole);
 }
 
 int s3_txn_end(struct s3_txn *t, int rc)
@@ -117,11 +149,9 @@ int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket)
 
 int s3_txn_load_usage(struct s3_txn *t)
 {
-    struct row_key k;
-
     if (t->usage != NULL)
         return 0;
-    int rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, t->bucket_id), &s3__usage__descriptor, &t->usage);
+    int rc = s3_txn_get_usage(t, t->bucket_id, &t->usage);
     if (rc != 0 || t->usage != NULL)
         return rc;
     t->usage = arena_message(&t->arena, &s3__usage__descriptor);

@@ -83,6 +83,8 @@ int s3_txn_enter(struct s3_txn *t, uint64_t bucket);
 int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket);
 /* Makes `usage` available.  Changes to it are written when the transaction ends or selects another bucket. */
 int s3_txn_load_usage(struct s3_txn *t);
+/* Reads the counters of any bucket, with those of its ROW_RESTORED if that is up to date.  Sets *out to NULL if it has none. */
+int s3_txn_get_usage(struct s3_txn *t, uint64_t bucket, S3__Usage **out);
 /* The error for a call that needs space while map_is_full().  Clients should retry if a server is expected back. */
 int s3_txn_full_error(const struct s3_txn *t);
 /* The entered bucket's share of the partition's rows, for gateway/map/capacity.h.  The counters are loaded. */
