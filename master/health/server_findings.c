@@ -70,10 +70,11 @@ struct counted_server {
 };
 
 /* Whether the same file systems are already counted for another server of its host.  If not, it notes this one. */
-static bool is_space_counted(struct id_table *counted, const struct data_node *n, const struct capacity *c)
+static bool is_space_counted(struct id_table *counted, const struct data_node *n)
 {
-    uint32_t id = crc32c(c->devices_crc, n->addr.host, strlen(n->addr.host)) | 1;
-    struct counted_server *first = c->devices_crc != 0 && !n->draining ? id_table_get(counted, id, sizeof *first) : NULL;
+    uint32_t devices_crc = n->health->capacity.devices_crc; /* even an outdated report says that */
+    uint32_t id = crc32c(devices_crc, n->addr.host, strlen(n->addr.host)) | 1;
+    struct counted_server *first = devices_crc != 0 && !n->draining ? id_table_get(counted, id, sizeof *first) : NULL;
 
     if (first != NULL && first->node == NULL)
         first->node = n;
@@ -94,7 +95,7 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
         c.reserved_bytes += c.available_bytes;
         c.available_bytes = 0;
     }
-    if (is_space_counted(counted, n, &c)) { /* only its trash and its garbage are its own */
+    if (is_space_counted(counted, n)) { /* only its trash and its garbage are its own */
         uint64_t usable_bytes = min_u64(c.trash_bytes, c.available_bytes);
 
         c = (struct capacity){.available_bytes = usable_bytes,

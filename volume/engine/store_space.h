@@ -12,6 +12,8 @@ struct store;
 
 /* The index of the first directory that has the same free space: that of a file system, of a pool, or of a quota.  Any thread. */
 uint32_t store_space_of(const struct store *s, uint32_t dir_index);
+/* The project whose quota limits the directory, or 0. */
+uint32_t store_project_of(const struct store *s, uint32_t dir_index);
 /* What dfs stores in that space, plus what is free there, including the reserve.  0 if it is unknown.  Any thread. */
 uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
 

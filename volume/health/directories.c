@@ -398,7 +398,8 @@ static void check_space(const struct visit *v)
 {
     const struct location_info *l = &v->location;
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
-    uint64_t now_s = v->out->made_s, stored_bytes, device = store_device_of(v->store, v->index);
+    uint64_t now_s = v->out->made_s, stored_bytes;
+    const uint64_t space[] = {store_device_of(v->store, v->index), store_project_of(v->store, v->index)};
     struct capacity c = capacity_of(v, &stored_bytes);
     uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes + c.garbage_bytes);
     uint64_t bytes_per_day = usage_trend_note(&v->health->fill, clock_system_s(), used_bytes);
@@ -411,7 +412,7 @@ static void check_space(const struct visit *v)
     if (!is_drained && usage_trend_is_sure(&v->health->fill))
         c.bytes_per_day = bytes_per_day;
     capacity_add(&v->out->capacity, &c);
-    v->out->capacity.devices_crc += crc32c(0, &device, sizeof device); /* a sum, because the order does not matter */
+    v->out->capacity.devices_crc += crc32c(0, space, sizeof space); /* a sum, because the order does not matter */
     bool lasts = capacity_days_left(&c) >= SPACE_WARNING_DAYS;
     bool is_short = space_is_short(c.total_bytes, stored_bytes - deferred_bytes, usable_bytes, bytes_per_s);
 

@@ -100,6 +100,11 @@ uint32_t store_space_of(const struct store *s, uint32_t dir_index)
 
 /* ---- quotas ---- */
 
+uint32_t store_project_of(const struct store *s, uint32_t dir_index)
+{
+    return s->locations[dir_index]->share.project;
+}
+
 static struct disk_space last_space(struct disk_location *loc)
 {
     pthread_mutex_lock(&loc->lock);
