@@ -121,7 +121,7 @@ bool command_needs_only_mounts(const struct config *c, enum command_id cmd, int 
 {
     bool reads_snapshots = (cmd == CMD_LS || cmd == CMD_GET || cmd == CMD_DOWNLOAD) && is_about_files(&c->tool, argc, argv);
 
-    return (cmd == CMD_UNDO || cmd == CMD_DU || reads_snapshots) && !names_scheme(FS_SCHEME, argc, argv) && !names_scheme(DISK_SCHEME, argc, argv) &&
+    return (cmd == CMD_UNDO || reads_snapshots) && !names_scheme(FS_SCHEME, argc, argv) && !names_scheme(DISK_SCHEME, argc, argv) &&
            names_path_in_mount(argc, argv);
 }
 
@@ -150,9 +150,10 @@ static int show_space(const struct tool_options *o, int argc, char **argv)
     const char *address = argc > 0 ? argv[0] : "";
     bool is_table = argc == 0 || strcmp(address, S3_SCHEME) == 0 || strcmp(address, FS_SCHEME) == 0 || strcmp(address, DISK_SCHEME) == 0;
 
-    if (argc > 1 || (!is_table && names_scheme(DISK_SCHEME, argc, argv)))
-        return tool_usage(DU_TOOL, "name at most one bucket, prefix or directory; `dfs nbd info` describes a disk");
-    if (!is_table && !names_scheme(S3_SCHEME, argc, argv))
+    if (argc > 1 || (!is_table && !names_scheme(S3_SCHEME, argc, argv) && !names_scheme(FS_SCHEME, argc, argv)))
+        return tool_usage(DU_TOOL, "name at most one s3://BUCKET/PREFIX or fs://NAME/PATH. For a path in a mount use `du`, and for "
+                                   "a disk `dfs nbd info`");
+    if (!is_table && names_scheme(FS_SCHEME, argc, argv))
         return du_files(o, address);
     if (o->key_file[0] != '\0')
         return tool_usage(DU_TOOL, "a -keyFile needs the address of its own files, such as fs://NAME/PATH");

@@ -395,7 +395,7 @@ const struct command command_table[CMD_COUNT] = {
                  .example = "dfs top -by key",
                  .group = GROUP_REPORTS},
     [CMD_DU] = {.name = "du",
-                .args = "[s3://[BUCKET[/PREFIX]] | fs://[NAME[/PATH]] | nbd:// | PATH]",
+                .args = "[s3://[BUCKET[/PREFIX]] | fs://[NAME[/PATH]] | nbd://]",
                 .summary = "show what uses the space",
                 .example = "dfs du fs://home/alice",
                 .group = GROUP_REPORTS,

@@ -8,7 +8,7 @@
 
 /* The table of the cluster, from its counters.  `scheme` selects a part of it, such as "s3://", or is empty. */
 int du_cluster(const struct tool_options *o, const char *scheme);
-/* These two scan what is below an s3:// address, and below an fs:// address or a path inside a mount. */
+/* These two scan what is below an s3:// address, and below an fs:// address. */
 int du_objects(const struct tool_options *o, const char *address);
 int du_files(const struct tool_options *o, const char *address);
 

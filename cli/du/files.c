@@ -1,7 +1,7 @@
 /* Adds up the files below each name of a directory.  It lists several directories at a time, because most are small, and the holder
  * gives all these calls together the turns of one tenant.  The walk goes to the deepest directories first, so its memory depends
- * on the depth of the tree, and not on its size. */
-#include <ftw.h>
+ * on the depth of the tree and on the files with several names, and not on its size. */
+#include <search.h>
 #include <sys/stat.h>
 
 #include "cli/admin/tool_run.h"
@@ -9,12 +9,10 @@
 #include "cli/du/report.h"
 #include "cli/fs/user_access.h"
 #include "needle/array.h"
-#include "needle/hash_table.h"
+#include "needle/order.h"
 #include "net/version.h"
 
-#define CALLS_MAX     16u
-#define LINKED_MAX    (1u << 20) /* files that wait for their other names; they take about 56 MiB */
-#define OPEN_DIRS_MAX 64
+#define CALLS_MAX 16u
 
 enum { LIVE, APPARENT, FILES };
 
@@ -36,64 +34,16 @@ struct call {
     Fs__Result *result;
 };
 
-struct linked_file {
-    struct hash_link link; /* its hash stands for the id */
-    uint64_t unseen_names;
-};
-
 struct scan {
     struct du_report report;
     struct user_access access;
     struct task *tasks;
     size_t task_count, task_cap;
-    struct hash_table linked;
-    bool has_too_many_links;
-    uint64_t denied; /* directories */
+    void *linked; /* a tree of the ids of the counted files with several names */
+    bool was_denied;
 };
 
 #define scan_fail(s, rc, why) (snprintf((s)->access.error, sizeof(s)->access.error, "%.600s", why), (rc))
-
-/* ---- counting ---- */
-
-/* Returns the divisor of the bytes that this name adds, or 0 if an earlier name has counted the file. */
-static uint64_t divisor_of_name(struct scan *s, const Fs__Inode *inode)
-{
-    if (inode->links < 2 || S_ISDIR(inode->mode))
-        return 1;
-    uint64_t hash = __builtin_bswap64(inode->id * UINT64_C(0x9e3779b97f4a7c15)); /* no two ids have the same */
-    struct linked_file *f = HASH_ENTRY(hash_table_find(&s->linked, hash), struct linked_file, link);
-
-    if (f != NULL) {
-        if (--f->unseen_names == 0) {
-            hash_table_remove(&s->linked, &f->link);
-            free(f);
-        }
-        return 0;
-    }
-    s->has_too_many_links = s->has_too_many_links || s->linked.count == LINKED_MAX || (f = malloc(sizeof *f)) == NULL;
-    if (s->has_too_many_links)
-        return inode->links;
-    f->unseen_names = inode->links - 1;
-    hash_table_insert(&s->linked, &f->link, hash);
-    return 1;
-}
-
-static void count_name(struct scan *s, struct du_row *row, const Fs__Inode *inode)
-{
-    uint64_t divisor = divisor_of_name(s, inode);
-
-    du_report_progress(&s->report, 1);
-    if (divisor == 0)
-        return;
-    row->values[LIVE] += inode->live_bytes / divisor;
-    row->values[APPARENT] += S_ISDIR(inode->mode) ? 0 : inode->size / divisor;
-    row->values[FILES]++;
-}
-
-static struct du_row row_of(const Fs__Inode *inode)
-{
-    return (struct du_row){.kind = S_ISDIR(inode->mode) ? "directory" : "file"};
-}
 
 /* ---- calls ---- */
 
@@ -149,7 +99,7 @@ static struct bytes continuation_of(const Fs__Result *page)
     return page->has_more && page->n_entries > 0 ? fs_bytes(page->entries[page->n_entries - 1]->name) : BYTES_NONE;
 }
 
-/* ---- the walk at the holder ---- */
+/* ---- the walk ---- */
 
 static int push_task(struct scan *s, uint64_t directory, struct du_row *row, struct bytes after)
 {
@@ -162,10 +112,29 @@ static int push_task(struct scan *s, uint64_t directory, struct du_row *row, str
     return 0;
 }
 
+static int note_linked(struct scan *s, uint64_t id)
+{
+    uint64_t *copy = malloc(sizeof *copy);
+
+    if (copy != NULL)
+        *copy = id;
+    if (copy != NULL && tsearch(copy, &s->linked, order_by_u64) != NULL)
+        return 0;
+    free(copy);
+    return scan_fail(s, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
+}
+
 static int visit(struct scan *s, struct du_row *row, const Fs__Inode *inode)
 {
-    count_name(s, row, inode);
-    return S_ISDIR(inode->mode) ? push_task(s, inode->id, row, BYTES_NONE) : 0;
+    du_report_progress(&s->report);
+    if (inode->links > 1 && tfind(&inode->id, &s->linked, order_by_u64) != NULL)
+        return 0;
+    row->values[LIVE] += inode->live_bytes;
+    row->values[FILES]++;
+    if (S_ISDIR(inode->mode))
+        return push_task(s, inode->id, row, BYTES_NONE);
+    row->values[APPARENT] += inode->size;
+    return inode->links > 1 ? note_linked(s, inode->id) : 0;
 }
 
 /* A directory that has been removed meanwhile counts as empty. */
@@ -173,7 +142,7 @@ static int finish_task(struct scan *s, struct task task, struct call *c)
 {
     int rc = await_call(s, c);
 
-    s->denied += rc == EACCES;
+    s->was_denied |= rc == EACCES;
     if (rc != 0)
         return rc == EACCES || rc == ENOENT || rc == ESTALE ? 0 : rc;
     if (continuation_of(c->result).n != 0)
@@ -214,7 +183,7 @@ static int add_entries(struct scan *s, Fs__DirectoryEntry *const *entries, size_
     int rc = rows != NULL ? 0 : scan_fail(s, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
 
     for (size_t i = 0; rc == 0 && i < count; i++) {
-        rows[i] = row_of(entries[i]->inode);
+        rows[i].kind = S_ISDIR(entries[i]->inode->mode) ? "directory" : "file";
         rc = visit(s, &rows[i], entries[i]->inode);
     }
     if (rc == 0)
@@ -269,57 +238,11 @@ static int add_address(struct scan *s)
     return S_ISDIR(found.mode) ? add_directory(s, found.id) : add_entries(s, &entry, 1);
 }
 
-/* ---- the walk in a mount, where the kernel applies the user's permissions ---- */
-
-static struct {
-    struct scan *scan;
-    struct du_row row;
-    char name[FS_NAME_MAX + 1];
-} mounted; /* nftw() passes no argument */
-
-static void end_mounted_row(void)
-{
-    if (mounted.row.kind != NULL)
-        du_report_add(&mounted.scan->report, mounted.row, bytes_str(mounted.name));
-}
-
-static int visit_mounted(const char *path, const struct stat *st, int type, struct FTW *place)
-{
-    mounted.scan->denied += type == FTW_DNR || type == FTW_NS;
-    if (type == FTW_NS || (place->level == 0 && S_ISDIR(st->st_mode)))
-        return 0;
-    const Fs__Inode *inode = FS_MESSAGE(Inode, inode, .id = st->st_ino, .mode = st->st_mode, .links = (uint32_t)st->st_nlink,
-                                        .size = (uint64_t)st->st_size, .live_bytes = (uint64_t)st->st_blocks * S_BLKSIZE);
-
-    if (place->level <= 1) {
-        end_mounted_row();
-        mounted.row = row_of(inode);
-        snprintf(mounted.name, sizeof mounted.name, "%s", path + place->base);
-    }
-    count_name(mounted.scan, &mounted.row, inode);
-    return 0;
-}
-
-static int add_mounted(struct scan *s, const char *path)
-{
-    mounted.scan = s;
-    int rc = nftw(path, visit_mounted, OPEN_DIRS_MAX, FTW_PHYS | FTW_MOUNT) == 0 ? 0 : errno;
-
-    end_mounted_row();
-    mounted.scan = NULL;
-    return rc == 0 ? 0 : scan_fail(s, rc, strerror(rc));
-}
-
 /* ---- the command ---- */
 
 static void release(struct scan *s)
 {
-    for (struct hash_link *link = hash_table_walk(&s->linked, NULL), *next; link != NULL; link = next) {
-        next = hash_table_walk(&s->linked, link);
-        hash_table_remove(&s->linked, link);
-        free(CONTAINER_OF(link, struct linked_file, link));
-    }
-    hash_table_release(&s->linked);
+    tdestroy(s->linked, free);
     while (s->task_count > 0)
         free(s->tasks[--s->task_count].after);
     free(s->tasks);
@@ -329,20 +252,18 @@ static void release(struct scan *s)
 int du_files(const struct tool_options *o, const char *text)
 {
     struct scan s = {.report = {.columns = columns, .is_scan = true, .total.kind = "total"}};
-    const char *why = user_access_names_snapshot(text) ? "to scan a snapshot, mount it" : user_access_check(o, text);
+    const char *why = user_access_names_snapshot(text) ? "to scan a snapshot, mount it and run `du`" : user_access_check(o, text);
 
     if (why != NULL)
         return tool_usage(DU_TOOL, why);
     int rc = user_access_open(&s.access, DU_TOOL, o, text);
 
     if (rc == 0)
-        rc = s.access.file_system != 0 ? add_address(&s) : add_mounted(&s, text);
+        rc = add_address(&s);
     if (rc != 0)
         du_report_fail(&s.report, text, s.access.error);
-    if (rc == 0 && s.denied != 0)
-        du_report_fail(&s.report, "the sums are too low", "your permissions hide the contents of some directories");
-    if (rc == 0 && s.has_too_many_links)
-        du_report_fail(&s.report, "the sums are estimates", "there are too many hard links to remember");
+    if (rc == 0 && s.was_denied)
+        du_report_fail(&s.report, "the sums are too low", "the key's permissions hide the contents of some directories");
     release(&s);
     return du_report_end(&s.report, &s.report.total, rc == 0, o->json);
 }

@@ -41,7 +41,7 @@ static int add_version(void *arg, const S3__Item *item)
     s->row.kind = *end == '/' ? "prefix" : "object";
     s->row.values[item->is_latest ? CURRENT : OLD] += item->object->size;
     s->row.values[OBJECTS] += item->is_latest && !item->object->is_marker;
-    du_report_progress(&s->report, 1);
+    du_report_progress(&s->report);
     return 0;
 }
 

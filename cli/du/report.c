@@ -10,12 +10,11 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/sys/clock.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
-#define SCAN_ROWS_MAX ((size_t)10000)
-#define PROGRESS_MS   200u
+#define SCAN_ROWS_MAX  ((size_t)10000)
+#define PROGRESS_NAMES 10000u /* between two updates */
 
 /* ---- collecting ---- */
 
@@ -62,20 +61,19 @@ void du_report_add(struct du_report *r, struct du_row row, struct bytes name)
 
 /* ---- the standard error ---- */
 
-void du_report_progress(struct du_report *r, uint64_t names)
+void du_report_progress(struct du_report *r)
 {
-    r->names += names;
-    if ((r->shown_ms != 0 && clock_mono_ms() < r->shown_ms + PROGRESS_MS) || !isatty(STDERR_FILENO))
+    if (r->names++ % PROGRESS_NAMES != 0 || !isatty(STDERR_FILENO))
         return;
-    r->shown_ms = clock_mono_ms();
-    fprintf(stderr, "\rscanned %s", phrase_count(r->names, "name", "names").text);
+    r->shows_progress = true;
+    fprintf(stderr, "\rscanned %s", phrase_count(r->names - 1, "name", "names").text);
 }
 
 static void erase_progress(struct du_report *r)
 {
-    if (r->shown_ms != 0)
+    if (r->shows_progress)
         fputs("\r\033[K", stderr);
-    r->shown_ms = 0;
+    r->shows_progress = false;
 }
 
 void du_report_fail(struct du_report *r, const char *subject, const char *why)

@@ -30,15 +30,16 @@ struct du_report {
     /* private */
     struct du_row *rows, others;
     size_t count, cap;
-    uint64_t names, shown_ms;
+    uint64_t names;
+    bool shows_progress;
 };
 
 /* Adds the known values of a row to a sum. */
 void du_row_add(struct du_row *sum, const struct du_row *row);
 /* Copies the row, and gives it that name.  A lack of memory shows in the status. */
 void du_report_add(struct du_report *r, struct du_row row, struct bytes name);
-/* Counts names that were scanned, and shows their number if the standard error is a terminal. */
-void du_report_progress(struct du_report *r, uint64_t names);
+/* Counts a name that was scanned, and shows their number if the standard error is a terminal. */
+void du_report_progress(struct du_report *r);
 /* Prints one line with the subject and the reason, and sets the status. */
 void du_report_fail(struct du_report *r, const char *subject, const char *why);
 /* Prints the rows and then these totals, frees the rows, and returns the status.  Without totals it prints nothing. */

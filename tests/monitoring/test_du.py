@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""`dfs du` agrees with the status, with `du` on a mount, and with the sum of an S3 listing.  A key sees only its own files."""
+"""`dfs du` agrees with the status, with `du` on a mount, and with the sum of an S3 listing.  A key sees only its own files.
+tier: slow"""
 import collections
 import json
 import os
@@ -64,11 +65,10 @@ def files(c):
         with open(m / 'sparse', 'wb') as f:
             f.seek(1 << 30)
             f.write(b'x' * 8192)
-        for address in ('fs://team/tree', m.path):
-            rows, _ = du(address)
-            c.equal(f'each row of {str(address)[:5]} is what du says', {name: {**row, 'Kind': 0} for name, row in rows.items()},
-                    {x.name: {**figures_of_du(x), 'Kind': 0} for x in m.path.iterdir()})
-            c.equal('the largest come first', list(rows)[:2], ['links', 'sparse'])
+        rows, _ = du('fs://team/tree')
+        c.equal('each row is what du says', {name: {**row, 'Kind': 0} for name, row in rows.items()},
+                {x.name: {**figures_of_du(x), 'Kind': 0} for x in m.path.iterdir()})
+        c.equal('the largest come first', list(rows)[:2], ['links', 'sparse'])
         os.link(m / 'links/a', m / 'empty/d')
         c.equal('a file with names in several rows counts once', total('fs://team/tree')['Bytes'], system_du(m.path, '-B1'))
         c.equal('and counts if it has other names elsewhere', total('fs://team/tree/empty')['Bytes'], MIB)
@@ -81,6 +81,19 @@ def files(c):
     command('fs://team/tree', stderr=terminal)
     shown = os.read(screen, 4096)
     c.ok('a terminal shows the progress, and loses it at the end', shown.startswith(b'\rscanned ') and shown.endswith(b'\r\x1b[K'), shown)
+
+
+def many_rows(c):
+    """The scan shortens its rows once before the end.  The largest have the first and the last name."""
+    server.must('fs', 'create', 'team/flat')
+    with Mount(server, 'team/flat') as m:
+        for n in range(20100):
+            os.close(os.open(m / f'{n:05}', os.O_CREAT | os.O_WRONLY))
+        for name, size in ('00000', 512), ('20099', 1024):
+            (m / name).write_bytes(b'x' * size)
+    rows, totals = du('fs://team/flat')
+    c.equal('the largest stay', (len(rows), list(rows)[:2]), (10001, ['20099', '00000']))
+    c.equal('the others are one row', (rows[None]['Kind'], rows[None]['Files'], totals[None]['Files']), ('others', 10100, 20100))
 
 
 def keys(c):
@@ -102,6 +115,9 @@ def keys(c):
     report = json.loads(result.stdout)
     c.equal('a key that squashes counts what its user can reach, and says so',
             (report['Totals'][0]['Bytes'], report['IsComplete'], result.returncode, 'permissions' in result.stderr), (512, False, 1, True))
+    server.must('fs', 'rm', 'team/alice')
+    result = command('-keyFile', own, 'fs://team/alice')
+    c.equal('a key that is removed with its subvolume sees nothing', (result.returncode, result.stdout), (1, ''))
 
 
 def objects(c):
@@ -194,5 +210,5 @@ isolate(checks)
 with FileBucketServer(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
     server.bind_new('files')
-    run_cases(checks, [files, keys, objects, the_table, mistakes])
+    run_cases(checks, [files, many_rows, keys, objects, the_table, mistakes])
 checks.done()

@@ -94,6 +94,13 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     }
 }
 
+/* Commands such as `dfs undo` and `dfs du` do not register.  Confinement and squashing depend only on the key. */
+static bool needs_no_client(Fs__Call__OpCase op)
+{
+    return op == FS__CALL__OP_REGISTER_CLIENT || op == FS__CALL__OP_USER_UNDO || op == FS__CALL__OP_BROWSE ||
+           op == FS__CALL__OP_LOOKUP || op == FS__CALL__OP_LIST;
+}
+
 int fs_key_check_call(const struct fs_txn *t)
 {
     const Fs__Call *call = t->call;
@@ -105,11 +112,7 @@ int fs_key_check_call(const struct fs_txn *t)
         return FS_REMOVED;
     if (t->holder->is_snapshot) /* it has no sweep to hold off */
         return call->op_case == FS__CALL__OP_POLL && call->poll->n_open_inodes != 0 ? EPERM : 0;
-    if (call->op_case == FS__CALL__OP_USER_UNDO || call->op_case == FS__CALL__OP_BROWSE)
-        return 0;
-    if (call->op_case == FS__CALL__OP_LOOKUP || call->op_case == FS__CALL__OP_LIST) /* for `dfs du`, which is no mount */
-        return 0;
-    return call->client != 0 || call->op_case == FS__CALL__OP_REGISTER_CLIENT ? 0 : EPERM;
+    return call->client != 0 || needs_no_client(call->op_case) ? 0 : EPERM;
 }
 
 void fs_key_prove_layout(const Fs__Key *key, Fs__Layout *layout)

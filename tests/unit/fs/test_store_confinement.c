@@ -187,6 +187,19 @@ static void each_call_is_closed_or_confined(void **state)
     }
 }
 
+static void without_a_client_it_lists_only_its_own_files(void **state)
+{
+    const Fs__Call__OpCase ops[] = {FS__CALL__OP_LOOKUP, FS__CALL__OP_LIST};
+    uint64_t client = rig.client;
+
+    (void)state;
+    rig.client = 0;
+    for (size_t i = 0; i < ARRAY_LEN(ops); i++)
+        try_call(protobuf_c_message_descriptor_get_field(&fs__call__descriptor, ops[i]));
+    expect_only(probe(FS__CALL__OP_GET_INODE, own, false), EPERM);
+    rig.client = client;
+}
+
 static void it_registers_at_its_own_root_and_unregisters_only_itself(void **state)
 {
     const Fs__Result *r = rig_call(FS_CALL(REGISTER_CLIENT, register_client, FS_MESSAGE(Register, register)));
@@ -357,6 +370,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(each_call_is_closed_or_confined, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(without_a_client_it_lists_only_its_own_files, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_registers_at_its_own_root_and_unregisters_only_itself, set_up, tear_down),
         cmocka_unit_test_setup_teardown(its_feed_has_only_its_own_inodes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_delays_no_other_with_a_lease, set_up, tear_down),

@@ -413,6 +413,10 @@ static void each_subvolume_and_bucket_has_its_own_turns(void **state)
     assert_int_equal(tenant_of_new_mount("other"), of_other);
     assert_int_equal(tenant_of(stranger, rig.client, any_call()), tenants[7]);
     assert_int_equal(tenant_of_bucket(stranger, other), tenants[7]);
+    for (uint64_t directory = 1; directory <= 3; directory++) { /* the calls of `dfs du` share the turns of one tenant */
+        assert_int_equal(tenant_of(0, 0, FS_CALL(LIST, list, FS_MESSAGE(List, list, .directory = directory))), tenants[6]);
+        assert_int_equal(tenant_of(stranger, 0, FS_CALL(LIST, list, FS_MESSAGE(List, list, .directory = directory))), tenants[7]);
+    }
     assert_int_equal(fs_store_service.tenant_of(&rig.holder, stranger, BYTES_LIT("\x10\xff")), tenants[7]);
     rig_use_no_key();
 }
