@@ -190,6 +190,17 @@ def group_0_is_squashed(c, is_visible):
         c.ok('truncate()', not succeeds(['perl', '-e', f'truncate("{squashed / "theirs"}", 0) or die'], 0))
 
 
+def a_squashed_root_drops_set_id_bits(c):
+    """The kernel exempts root, so it announces nothing, and keeps the mode that it has cached."""
+    name = server.create('setid')
+    with Mount(server, name, [key_option(server, name)]) as admin, Mount(server, name, [key_option(server, name, '-squash=root')]) as m:
+        for number, command in enumerate(('echo x 1<>$0', 'echo x >>$0', 'fallocate -l 8k $0', 'truncate -s 1 $0')):
+            (admin / str(number)).write_text('content')
+            (admin / str(number)).chmod(0o6777)
+            status = run(['sh', '-c', command, m / str(number)])[0]
+            c.ok(command, status == 0 and eventually(lambda: run(['stat', '-c', '%a', m / str(number)])[1].strip() == '777'), status)
+
+
 def a_member_keeps_the_set_group_id_bit(c):
     name = server.create('project')
     mount = Mount(server, name, [key_option(server, name)])
@@ -241,5 +252,5 @@ with SecureServer(o.dfs).up() as server:
         run_cases(checks, [access_modes_are_enforced, an_evicted_owner_cannot_write_late, the_fs_group_stays_in_its_volume,
                            an_outage_holds_up_no_other_call, a_context_reaches_the_kernel, a_volume_gets_an_id_mapping,
                            (group_0_is_squashed, True), (group_0_is_squashed, False), a_member_keeps_the_set_group_id_bit,
-                           no_mount_loses_its_secret])
+                           a_squashed_root_drops_set_id_bits, no_mount_loses_its_secret])
 checks.done()

@@ -222,7 +222,8 @@ def only_owners_and_writers_drop_privileges(c):
     def after(caller, command, owner, mode):
         os.chown(path, owner, 77)
         path.chmod(mode)
-        return run([*caller, *command], cwd=path.parent)[0], path.stat().st_mode & 0o7777
+        status = run([*caller, *command], cwd=path.parent)[0]
+        return status, int(run(['stat', '-c', '%a', path])[1], 8)  # the mode alone comes from the kernel's cache
     path.write_text('content')
     modes = 0o6777, 0o4666, 0o2666
     c.equal('chown(-1, -1) of a stranger', [after(user, keep_owner, 0, x) for x in modes], [(1, x) for x in modes])

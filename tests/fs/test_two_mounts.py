@@ -282,7 +282,7 @@ def a_thread_without_an_id_sees_no_estale(c):
 
 
 def capabilities_are_dropped_by_a_write(c):
-    """The kernel asks for that xattr before every write."""
+    """Before Linux 5.11, the kernel asks for that xattr before every write."""
     a, b = directories(c)
 
     def reading_calls():
@@ -301,6 +301,18 @@ def capabilities_are_dropped_by_a_write(c):
         os.write(fd, b'y')
     with opened(a / 'f') as fd:
         c.equal('and removed', os.listxattr(fd), [])
+
+
+def strangers_on_both_mounts_drop_set_id_bits(c):
+    """Each write fills a part of a page, which stays locked while the bits are cleared and the other mount invalidates."""
+    paths = [x / 'f' for x in directories(c)]
+    paths[0].write_bytes(bytes(8192))
+
+    def write(_, path):
+        return run(['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', 'sh', '-c', 'echo x 1<>f'], cwd=path.parent)[0]
+    for number in range(10):
+        paths[number % 2].chmod(0o6777)
+        c.equal(f'round {number}', (at_once(write, *paths), [run(['stat', '-c', '%a', x])[1].strip() for x in paths]), ([0] * 2, ['777'] * 2))
 
 
 # ---- writes ----
@@ -518,7 +530,8 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             a_lock_raises_the_size_after_a_commit_or_the_feed,
             sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
             an_open_file_follows, a_thread_without_an_id_sees_no_estale, a_mount_without_a_name_cache_sees_every_replacement,
-            capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
+            capabilities_are_dropped_by_a_write, strangers_on_both_mounts_drop_set_id_bits,
+            appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,
             writers_rewrite_regions_in_turn, *[writers_see_each_other_after_a_barrier] * (kernel_version() >= (6, 6)),

@@ -304,7 +304,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
 static void change_if_permitted(struct operation *op, struct vnode *v)
 {
     struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
-    int error = permissions_need_check(op) ? permissions_check_change(op, v, &c->wanted) : 0;
+    int error = c->wanted.handle == NULL && permissions_need_check(op) ? permissions_check_change(op, v, &c->wanted) : 0;
 
     if (error != 0)
         operation_end(op, error);
@@ -316,12 +316,14 @@ static void set_attributes(struct mount *m, struct mount_request *r, uint64_t id
 {
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
-    bool needs_mode = privileges_may_change(wanted) && !vnode_is_fresh(m, v);
+    /* To clear a bit sets the whole mode, which another host may have changed. */
+    bool needs_mode = privileges_may_change(wanted) && !vnode_is_fresh(m, v) &&
+                      (wanted->handle == NULL || (wanted->handle->vnode->mode & (S_ISUID | S_ISGID)) != 0);
 
     if (c == NULL)
         return;
     c->wanted = *wanted;
-    if (wanted->handle != NULL || (!permissions_need_check(&c->op) && !needs_mode))
+    if (!needs_mode && (wanted->handle != NULL || !permissions_need_check(&c->op)))
         start_change(c, id);
     else if (!wanted->sets_size && vnode_is_dirty(v) && may_stay_buffered(m, v, wanted))
         change_if_permitted(&c->op, v);
@@ -378,6 +380,7 @@ static void continue_allocation(struct operation *op)
 
 static void on_privileges_removed(struct operation *op, const struct outcome *outcome)
 {
+    vnode_outdate(op->mount, op->vnode); /* the kernel may have the mode from before the open */
     if (outcome->error != 0)
         operation_end(op, outcome->error);
     else

@@ -108,6 +108,17 @@ static void resume_write(struct operation *op)
     operation_free(op);
 }
 
+/* The kernel may have the mode from before the open.  A write through the pages may hold one for which the invalidation waits.  The
+ * response to its announcement has ended the caching already, unless the caller is a squashed root, whom the kernel exempts. */
+static void resume_with_new_mode(struct operation *op)
+{
+    vnode_outdate(op->mount, op->vnode);
+    if (op->handle->bypasses_pages)
+        operation_await_invalidation(op, resume_write);
+    else
+        resume_write(op);
+}
+
 /* Each result has brought the vnode up to date, so a mode that another host has set meanwhile is not overwritten. */
 static void remove_next(struct operation *op, const struct outcome *outcome)
 {
@@ -129,11 +140,8 @@ static void remove_next(struct operation *op, const struct outcome *outcome)
             FS_MESSAGE(SetXattr, set_xattr, .inode = v->id, .name = binary_of(bytes_str(FS_CAPABILITY_XATTR)), .removes = true);
 
         operation_call(op, FS_CALL(SET_XATTR, set_xattr, removal), remove_next);
-    } else if (op->handle->bypasses_pages) {
-        vnode_outdate(op->mount, v); /* the kernel may have the mode from before the open */
-        operation_await_invalidation(op, resume_write);
-    } else { /* the announcement of the write has ended the kernel's caching of the mode */
-        resume_write(op);
+    } else {
+        resume_with_new_mode(op);
     }
 }
 
