@@ -434,6 +434,10 @@ static int undo_since(struct command *c, const Fs__Entry *entry)
         return rc;
     if (c->versions + c->journals + c->withheld != 0 || c->has_restored_whole)
         return 0;
+    if (c->given_since_s == 0) {
+        tool_say(c->o, "Nothing of that run is left to restore.\n");
+        return 0;
+    }
     rc = check_path(c, entry);
     if (rc == 0)
         advise_on_nothing(c);

@@ -452,20 +452,24 @@ static int load_entry(struct fs_txn *t, uint64_t time_ms, uint64_t number, struc
 }
 
 /* Gives a file that has just yielded its name the place in the trash from which it had come, so that it is the older state again.
- */
-static int backdate(struct fs_txn *t, struct fs_node *n, const struct fs_name *name)
+ * Its new entry is the only one with a number above `earlier`.  A file with further names does not record that number. */
+static int backdate(struct fs_txn *t, struct fs_node *n, const struct fs_name *name, uint64_t earlier)
 {
+    uint64_t now_ms = max_u64(t->rows.date_ms, 1);
     struct fs_garbage g;
-    struct row_key k;
+    struct row_key k, end;
+    struct map_cursor *cursor;
+    struct bytes key, value;
+    int rc = map_scan(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, now_ms, earlier),
+                      row_of_pair(&end, FS_ROW_GARBAGE, now_ms, UINT64_MAX), &cursor);
 
-    if (n->inode->links != 0)
-        return 0;
-    int rc = load_entry(t, n->row->trash_ms, n->row->trash_number, &g);
-    if (rc != 0)
+    if (rc != 0 || (rc = map_next(cursor, &key, &value)) != 0 || (rc = fs_garbage_decode(&t->arena, key, value, &g)) != 0)
         return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
     map_delete(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, g.time_ms, g.number));
-    n->row->trash_ms = name->restored_ms;
-    n->row->trash_number = name->restored_number;
+    if (n->inode->links == 0) {
+        n->row->trash_ms = name->restored_ms;
+        n->row->trash_number = name->restored_number;
+    }
     sweep_note_garbage(t->holder->sweep, FS_JOB_GARBAGE, name->restored_ms);
     return txn_put(&t->rows, row_of_pair(&k, FS_ROW_GARBAGE, name->restored_ms, name->restored_number), &g.row->base);
 }
@@ -726,11 +730,13 @@ static int take_name(struct walk *w, const struct fs_garbage *g, struct bytes pa
         rc = report(w, g, path, n->row, to->present != NULL, 0);
     if (rc != 0)
         return rc;
+    uint64_t earlier = map_unique(t->rows.map);
+
     n->row->provisional_version = overwrites ? 0 : fs_txn_version(t);
     rc = put_back(t, g, to->directory, n, to->present);
     if (rc != 0 || overwrites || to->present == NULL)
         return rc;
-    rc = backdate(t, to->present, &to->name);
+    rc = backdate(t, to->present, &to->name, earlier);
     return rc != 0 ? rc : report(w, g, path, to->present->row, false, EALREADY);
 }
 

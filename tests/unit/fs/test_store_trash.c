@@ -370,6 +370,24 @@ static void undo_restores_every_name_of_a_file(void **state)
     assert_true(rig_undo("", since_ms, false)->n_changes == 0 && rig_inode(id)->links == 3);
 }
 
+static void an_earlier_file_with_another_name_stays_within_reach(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "f", 1), since_ms = rig.now_ms;
+
+    (void)state;
+    add_link(id, FS_ROOT_ID, "other");
+    remove_name(FS_ROOT_ID, "f", false);
+    make_file(FS_ROOT_ID, "f", 2);
+    remove_name(FS_ROOT_ID, "f", false);
+    rig.now_ms++;
+    rig_undo_removals("", since_ms);
+    assert_int_equal(size_of(FS_ROOT_ID, "f"), 2);
+    for (int run = 0; run < 2; run++) {
+        rig_undo("", since_ms, false);
+        assert_true(size_of(FS_ROOT_ID, "f") == 1 && rig_inode(id)->links == 2);
+    }
+}
+
 static void the_end_of_a_lost_name_leaves_its_file_alone(void **state)
 {
     uint64_t id = make_file(FS_ROOT_ID, "a", 1);
@@ -675,6 +693,7 @@ int main(void)
         TEST(so_does_a_purge),
         TEST(undo_restores_only_a_journal_that_is_newer_than_its_database),
         TEST(undo_restores_every_name_of_a_file),
+        TEST(an_earlier_file_with_another_name_stays_within_reach),
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),
         TEST(a_restored_content_does_not_hide_the_file_that_it_has_replaced),
         TEST(a_restored_name_does_not_hide_a_later_truncation),
