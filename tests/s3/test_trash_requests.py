@@ -122,6 +122,12 @@ def a_protected_version_stays(c):
     c.equal('a restore that replaces nothing, and its repetition', [restore(app, b, 'deleted', deleted) for _ in range(2)],
             [RESTORED] * 2)
     c.equal('a key that may delete versions replaces it', restore(s3, b, 'replaced', replaced), RESTORED)
+    s3.set_versioning(b, 'Suspended')
+    hidden = discard(s3, b, 'hidden')
+    s3.set_versioning(b)
+    c.equal('the undo of removals needs the same right to replace a null marker',
+            [x.post(b, 'hidden', headers={'x-amz-dfs-value': hidden}, **{'dfs-trash': '', 'removals-since': '1'}).outcome for x in (app, s3)],
+            [DENIED, RESTORED])
 
 
 def removals_need_the_rights_of_their_steps(c):

@@ -62,6 +62,52 @@ def undo_restores_deleted_and_replaced_objects(c):
             (b'o', b'2'))
 
 
+def an_emptied_key_gets_its_newest_version(c):
+    def versions(key):
+        return s3.get(b, versions='', prefix=key).must().texts('Version/VersionId')
+
+    b = s3.create_bucket('emptied')
+    s3.put(b, 'few', b'null').must()
+    s3.set_versioning(b)
+    for key, count in ('few', 3), ('many', 300):
+        marker = s3.delete(b, key).must().version
+        for number in range(count):
+            s3.put(b, key, str(number).encode()).must()
+        before = versions(key)
+        s3.delete_many(b, [{'Key': key, 'VersionId': x} for x in (*before, marker)]).must()
+        for attempt in 'the undo', 'its repetition':
+            server.must('undo', f's3://{b}/{key}')
+            c.ok(f'{key} versions after {attempt}', (s3.get(b, key).body, versions(key)) == (str(count - 1).encode(), before))
+    server.must('purge', f's3://{b}')
+    c.equal('a purge leaves them, with the right counters', (contents(b), check(server)['Clean']), ({'few': b'2', 'many': b'299'}, True))
+
+
+def a_version_returns_above_a_later_one(c):
+    b = s3.create_bucket('later')
+    s3.put(b, 'null', b'lost').must()
+    s3.set_versioning(b, 'Suspended')
+    s3.delete(b, 'null').must()
+    s3.set_versioning(b)
+    s3.delete(b, 'numbered', versionId=s3.put(b, 'numbered', b'lost').must().version).must()
+    for key in 'null', 'numbered':
+        s3.put(b, key, b'later').must()
+        c.equal(f'{key}, also after a repetition', [(server.command('undo', f's3://{b}/{key}')[0], s3.get(b, key).body) for _ in 'ab'],
+                [(0, b'lost')] * 2)
+
+
+def a_hidden_null_version_replaces_no_new_object(c):
+    b = s3.create_bucket('hidden')
+    s3.put(b, 'key', b'hidden').must()
+    s3.set_versioning(b)
+    s3.delete(b, 'key').must()
+    s3.set_versioning(b, 'Suspended')
+    since = next_second()
+    for content in b'first', b'second':
+        s3.put(b, 'key', content).must()
+        server.must('undo', f's3://{b}', since)
+        c.equal(f'after the {content.decode()} upload', contents(b), {'key': b'first'})
+
+
 def wrong_commands_are_rejected(c):
     b = s3.create_bucket('plain')
     for want, *words in ((2, 'undo', 's3://'), (2, 'undo', 's3://Bad_Name/a'), (2, 'undo', f's3://{b}/' + 'k' * 1025),
@@ -187,6 +233,7 @@ with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3
     checks.equal('partitions that were never used count as empty', check(server)['Clean'], True)
     run_cases(checks, [undo_restores_deleted_and_replaced_objects, wrong_commands_are_rejected, undo_respects_the_quota,
                        a_deleted_bucket_returns, purge_frees_the_needles, the_check_is_right_while_clients_write,
-                       the_check_finds_lost_and_stray_needles])
+                       an_emptied_key_gets_its_newest_version, a_version_returns_above_a_later_one,
+                       a_hidden_null_version_replaces_no_new_object, the_check_finds_lost_and_stray_needles])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -16,6 +16,7 @@
 #include "gateway/s3/store/garbage_queue.h"
 #include "gateway/s3/store/lists.h"
 #include "gateway/s3/store/versions.h"
+#include "net/cluster/removal_run.h"
 
 #define CALL_ROWS 256u /* that one call visits */
 #define CALL_ENTRIES 4096u /* of the garbage queue, most of which may belong to other keys */
@@ -257,13 +258,13 @@ static int make_current(struct undo *u, struct bytes key, const S3__Object *obje
 
 /* ---- choosing by time ---- */
 
-/* Whether the row is of the kind that a search looks for.  `version` is the number of the one that is being judged. */
+/* Whether the row is of the kind that a search looks for.  Only one that is newer than `version` is. */
 typedef bool trash_test(const struct undo *u, const S3__Trash *trash, uint64_t version);
 
 static bool is_null_object(const struct undo *u, const S3__Trash *trash, uint64_t version)
 {
-    (void)u, (void)version;
-    return trash->object->is_null && !trash->object->is_marker;
+    (void)u;
+    return trash->object->is_null && !trash->object->is_marker && trash->object->version > version;
 }
 
 /* Whether it is a delete marker that hid that version at the time, and that no undo has removed. */
@@ -303,6 +304,40 @@ static int search_trash(struct undo *u, struct bytes key, struct trash_stamp bel
         arena_release(&arena);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Sets *marker to the number of the bucket's delete marker that hid the key at the time, or to 0. */
+static int find_earlier_marker(struct undo *u, struct bytes key, uint64_t *marker)
+{
+    struct s3_txn *t = u->t;
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    S3__Object *object;
+    int rc = s3_txn_scan(t, row_of_key_prefix(&k, ROW_VERSION, t->bucket_id, key), &cursor);
+
+    for (uint32_t i = 0; i < CALL_ROWS && rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; i++) {
+        rc = s3_txn_decode(t, value, &s3__object__descriptor, &object);
+        if (rc == 0 && object->time_s < u->since_s) {
+            *marker = object->is_marker ? object->version : 0;
+            break;
+        }
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Sets *may_be_first to whether the row may be the key's first loss, which takes the place of its null version.  One that a marker
+ * hid at the time is not, or it would hide the key again.  *marker is the number of that one, or 0. */
+static int classify(struct undo *u, struct bytes key, const S3__Trash *trash, bool *may_be_first, uint64_t *marker)
+{
+    *marker = 0;
+    *may_be_first = !u->is_for_removals && is_null_object(u, trash, 0);
+    if (!*may_be_first || u->t->bucket->versioning == S3__VERSIONING__OFF)
+        return 0;
+    int rc = find_earlier_marker(u, key, marker);
+
+    *may_be_first = is_null_object(u, trash, *marker);
+    return rc;
 }
 
 /* Restores a row that never takes the place of an object.  So a null version returns only if the key has none, or a marker. */
@@ -440,6 +475,8 @@ static void choose(struct undo *u, uint64_t time_ms, uint64_t number)
 static int visit_trash(struct undo *u, const struct row_fields *row, struct bytes value, bool *is_last)
 {
     S3__Trash *trash;
+    bool may_be_first;
+    uint64_t marker;
 
     *is_last = row->stamp.time_ms / 1000 < u->since_s;
     u->too_old += *is_last;
@@ -450,8 +487,9 @@ static int visit_trash(struct undo *u, const struct row_fields *row, struct byte
         return rc;
     if (u->lists_removals)
         return list_item(u, row->key, row->stamp, trash);
-    if (u->is_for_removals || !is_null_object(u, trash, 0))
-        return restore_removed(u, row->key, row->stamp, trash);
+    rc = classify(u, row->key, trash, &may_be_first, &marker);
+    if (rc != 0 || !may_be_first)
+        return rc != 0 ? rc : restore_removed(u, row->key, row->stamp, trash);
     choose(u, row->stamp.time_ms, row->stamp.number);
     return 0;
 }
@@ -533,17 +571,18 @@ static int restore_queued(struct undo *u, struct bytes key, struct trash_stamp s
     struct row_key k;
     struct bytes value;
     S3__Trash *trash;
-    uint64_t earlier_loss;
+    bool may_be_first;
+    uint64_t marker, earlier_loss;
     int rc = map_get(u->t->map, row_of_trash(&k, ROW_TRASH, u->t->bucket_id, key, stamp), &value);
 
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     rc = trash_decode(u->t, value, &trash);
-    if (rc != 0)
+    if (rc != 0 || (rc = classify(u, key, trash, &may_be_first, &marker)) != 0)
         return rc;
-    if (u->is_for_removals || !is_null_object(u, trash, 0))
+    if (!may_be_first)
         return restore_removed(u, key, stamp, trash);
-    rc = search_trash(u, key, stamp, is_null_object, 0, &earlier_loss);
+    rc = search_trash(u, key, stamp, is_null_object, marker, &earlier_loss);
     return rc != 0 || earlier_loss != 0 ? rc : restore_first_loss(u, key, stamp, trash);
 }
 
@@ -706,12 +745,14 @@ static int find_previous(struct undo *u, enum row_type type, const S3__Object *n
 }
 
 /* Sets is_undone for a key with an object.  The trash has its last change if it has a row that is later than that object.  Such
- * a row may be what an undo has replaced, or has restored: that is the first one, or an earlier loss of the null version. */
+ * a row may be what an undo has replaced, or has restored: that is the first one, or an earlier loss of the null version.  A delete
+ * marker that a client has removed is no loss. */
 static int check_undone(struct undo *u, const S3__Object *newest)
 {
     struct s3_txn *t = u->t;
     struct map_cursor *cursor;
     struct bytes row, value;
+    bool is_first = true;
     int rc = open_cursor(u, ROW_TRASH, &cursor);
 
     t->result.is_undone = is_by_undo(newest->remover);
@@ -720,19 +761,24 @@ static int check_undone(struct undo *u, const S3__Object *newest)
         S3__Trash *trash;
         S3__Object *present;
 
-        if ((rc = row_parse(row, &fields)) != 0 || fields.stamp.number < newest->version)
+        if ((rc = row_parse(row, &fields)) != 0 || fields.stamp.number < newest->version ||
+            (rc = trash_decode(t, value, &trash)) != 0)
             break;
-        if ((rc = trash_decode(t, value, &trash)) != 0 || (i != 0 && !trash->object->is_null))
+        if (trash->object->is_marker && !is_by_undo(trash->remover))
+            continue;
+        if (!is_first && !trash->object->is_null)
             break;
         rc = version_find_number(t, u->wanted, trash->object->version, &present);
-        t->result.is_undone = (rc == 0 && present != NULL) || (i == 0 && is_by_undo(trash->remover));
+        t->result.is_undone = (rc == 0 && present != NULL) || (is_first && is_by_undo(trash->remover));
         if (t->result.is_undone || !trash->object->is_null)
             break;
+        is_first = false;
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-/* A null version returns to its place, which may be below a delete marker.  The key then gets the content that it has lost last. */
+/* A version returns to its place, which may be below the delete marker that has replaced it, or below what was written after its
+ * loss.  The key then gets the content that it has lost last. */
 static int restore_previous(struct undo *u, struct trash_stamp stamp, const S3__Trash *trashed)
 {
     struct row_fields row;
@@ -740,12 +786,34 @@ static int restore_previous(struct undo *u, struct trash_stamp stamp, const S3__
     S3__Trash *hidden = NULL;
     int rc = restore_from_trash(u, u->wanted, stamp, trashed);
 
-    if (rc != 0 || u->is_dry || !trashed->was_replaced || u->t->result.n_changes == 0 || u->t->result.changes[0]->error != S3_OK)
+    if (rc != 0 || u->is_dry || u->t->result.n_changes == 0 || u->t->result.changes[0]->error != S3_OK)
         return rc;
     rc = version_find(u->t, u->wanted, NULL, &newest);
-    if (rc == 0 && newest.object != NULL && newest.object->is_marker)
+    if (rc == 0 && newest.object != NULL &&
+        (newest.object->version > stamp.number || (trashed->was_replaced && newest.object->is_marker)))
         rc = find_previous(u, ROW_VERSION, newest.object, &row, &hidden);
     return rc != 0 || hidden == NULL ? rc : make_current(u, u->wanted, hidden->object);
+}
+
+/* A key that has lost all its versions may have lost the newest one first.  So every object returns that no pause separates from
+ * the row of next->choice_ms. */
+static int restore_last_run(struct undo *u)
+{
+    struct map_cursor *cursor;
+    struct row_fields fields;
+    struct bytes row, value;
+    S3__Trash *trash;
+    int rc = open_cursor(u, ROW_TRASH, &cursor);
+
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0 && !stops_at(u, row)) {
+        if ((rc = row_parse(row, &fields)) != 0 || fields.stamp.time_ms + REMOVAL_PAUSE_MS <= u->next->choice_ms)
+            break;
+        u->next->choice_ms = min_u64(u->next->choice_ms, fields.stamp.time_ms);
+        rc = trash_decode(u->t, value, &trash);
+        if (rc == 0 && !trash->object->is_marker)
+            rc = restore_removed(u, u->wanted, fields.stamp, trash);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static int undo_last_change(struct undo *u)
@@ -764,6 +832,10 @@ static int undo_last_change(struct undo *u)
         rc = find_previous(u, ROW_VERSION, newest.object, &version_row, &noncurrent);
     if (rc != 0)
         return rc;
+    if (trashed != NULL && newest.object == NULL && u->t->bucket->versioning != S3__VERSIONING__OFF) {
+        u->next->choice_ms = trash_row.stamp.time_ms;
+        return restore_last_run(u);
+    }
     if (trashed != NULL && (noncurrent == NULL || trash_row.stamp.number > newest.object->version ||
                             (trashed->was_replaced && trashed->object->version > noncurrent->object->version)))
         return restore_previous(u, trash_row.stamp, trashed);
@@ -788,7 +860,9 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
         return rc != 0 ? rc : S3_NO_SUCH_BUCKET;
     if (u.since_s != 0)
         return undo_since(&u);
-    return u.is_prefix ? S3_INVALID_ARGUMENT : undo_last_change(&u);
+    if (u.is_prefix)
+        return S3_INVALID_ARGUMENT;
+    return u.next->row.len != 0 ? restore_last_run(&u) : undo_last_change(&u);
 }
 
 /* ---- single rows of the trash ---- */
@@ -900,15 +974,13 @@ int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
         return rc == DFS_ENOTFOUND ? S3_NO_SUCH_VERSION : rc;
     t->result.object = trash->object;
     t->result.rights_stamp = trash->rights_stamp;
-    if (u.since_s != 0)
-        return restore_removed(&u, u.wanted, stamp, trash);
-    if (trash->object->is_marker)
+    if (trash->object->is_marker && u.since_s == 0)
         return S3_NO_SUCH_VERSION;
     S3__Object *present = NULL;
     if (trash->object->is_null && (rc = find_null_version(t, u.wanted, &present)) != 0)
         return rc;
-    t->result.existed = present != NULL && !is_same_write(present, trash->object);
-    return restore_from_trash(&u, u.wanted, stamp, trash);
+    t->result.existed = present != NULL && !is_same_write(present, trash->object) && (u.since_s == 0 || present->is_marker);
+    return u.since_s != 0 ? restore_removed(&u, u.wanted, stamp, trash) : restore_from_trash(&u, u.wanted, stamp, trash);
 }
 
 /* ---- purging ---- */
