@@ -2,7 +2,6 @@
 """Snapshot plans in a running cluster.  unit/journal/test_plans.c has their calendar.
 tier: slow
 sim: yes"""
-import contextlib
 import json
 import os
 import shlex
@@ -97,11 +96,10 @@ def a_plan_that_removes_snapshots_needs_force(c):
     def listed():
         return {**fs_snapshots(s.fs, 'team'), 'vm': snapshots(s.disks, 'vm')}
 
-    with PlanStore(o.dfs) as s, Gateway(o.dfs, s.masters) as gateway, contextlib.ExitStack() as stack:
+    with PlanStore(o.dfs) as s, Gateway(o.dfs, s.masters) as gateway:
         clock = WallClock(s[0], gateway)
         s.up().disks.create('vm')
-        s.disks.create('busy')
-        stack.enter_context(gateway.start().attach('busy'))  # an idle gateway reads its clock so seldom that it would see jumps
+        gateway.start()
         for name in 'team', 'team/web', 'team/db':
             s.fs.create(name)
         next_hour(clock)
@@ -114,6 +112,7 @@ def a_plan_that_removes_snapshots_needs_force(c):
         s.wait('snapshots', lambda: [len(x) for x in listed().values()] == [1] * 4)
         next_hour(clock)
         s.wait('further ones', lambda: [len(x) for x in listed().values()] == [2] * 4)
+        gateway.restart()  # it has taken so fast a clock for jumps, which would delay its removals
         before = listed()
         for key, (old, new) in before.items():
             c.equal(f'a shorter plan for {subjects[key]} that removes nothing', change(key, 'hourly=2')[0], 0)
