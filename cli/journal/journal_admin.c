@@ -19,6 +19,7 @@
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -208,6 +209,8 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
         *call = request;
         int rc = register_call_await(a->client.objects, call);
 
+        if (rc == DFS_EDENIED && masters_find_late_key())
+            continue;
         if (call->status == 401 && !a->has_contact && use_admin_port(a)) {
             a->has_contact = true;
             continue;

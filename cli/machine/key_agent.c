@@ -51,6 +51,7 @@ struct agent {
 
 static struct key_agent_options options;
 static _Atomic uint64_t removed_s;
+static bool is_deferred; /* key_agent_start() has had nothing to do */
 
 bool key_agent_may_use(const struct shared_secrets *s)
 {
@@ -343,11 +344,18 @@ void key_agent_configure(const struct key_agent_options *o)
     options = *o;
 }
 
+void key_agent_resume(void)
+{
+    if (is_deferred && key_agent_start() != 0)
+        log_warning("cannot start the thread that follows rotations of the cluster key");
+}
+
 int key_agent_start(void)
 {
     pthread_t thread;
 
-    if (options.name[0] == '\0')
+    is_deferred = options.name[0] == '\0';
+    if (is_deferred)
         return 0;
     struct agent *a = sodium_malloc(sizeof *a);
 

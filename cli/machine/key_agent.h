@@ -22,6 +22,8 @@ struct key_agent_options {
 void key_agent_configure(const struct key_agent_options *o);
 /* Does nothing unless it is configured.  Main thread, after any fork().  0 or DFS_ENOTHREAD. */
 int key_agent_start(void);
+/* For a command that has got its key late: starts the thread if key_agent_start() has been called. */
+void key_agent_resume(void);
 /* When the cluster has removed this machine, or 0.  Any thread. */
 uint64_t key_agent_removed_s(void);
 

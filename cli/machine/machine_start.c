@@ -21,6 +21,7 @@
 #include "needle/err.h"
 #include "net/address_forms.h"
 #include "net/client/address_file.h"
+#include "net/client/master_start.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -133,6 +134,24 @@ static int start_command(struct config *c, enum command_id cmd, struct dfs_key *
     return dfs_key_use(k) == 0 ? 0 : config_error(name, NULL, "out of memory");
 }
 
+/* The command was typed together with the one that starts its cluster. */
+static bool take_late_key(void)
+{
+    char path[PATH_MAX];
+    struct dfs_key k;
+    bool is_found = key_socket_find(agent.masters, true, &k, path) && dfs_key_use(&k) == 0;
+
+    if (is_found) {
+        dfs_key_set_path(path);
+        agent.writes_file = false;
+        name_by_host();
+        key_agent_configure(&agent);
+        key_agent_resume();
+    }
+    sodium_memzero(&k, sizeof k);
+    return is_found;
+}
+
 int machine_start_command(struct config *c, enum command_id cmd)
 {
     struct dfs_key k;
@@ -141,6 +160,10 @@ int machine_start_command(struct config *c, enum command_id cmd)
         return 0;
     int rc = start_command(c, cmd, &k);
 
+    if (rc == 0 && keyring_count() == 0) {
+        snprintf(agent.masters, sizeof agent.masters, "%s", masters_of_command(c, cmd));
+        masters_set_key_finder(take_late_key);
+    }
     sodium_memzero(&k, sizeof k);
     return rc;
 }

@@ -2,6 +2,7 @@
 #include "net/client/master_start.h"
 
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -72,13 +73,32 @@ void server_await_port(const char *what, const char *addresses, uint32_t timeout
     while (clock_mono_ms() < until_ms && all_refuse(addresses));
 }
 
+static bool (*_Atomic key_finder)(void);
+
+void masters_set_key_finder(bool (*fn)(void))
+{
+    key_finder = fn;
+}
+
+bool masters_find_late_key(void)
+{
+    bool (*find)(void) = atomic_exchange(&key_finder, NULL);
+    bool is_found = find != NULL && find();
+
+    if (find != NULL && !is_found)
+        key_finder = find;
+    return is_found;
+}
+
 void masters_await_port(const char *masters, uint32_t timeout_ms)
 {
     static bool was_called;
 
-    if (!was_called)
-        server_await_port("a master", masters, timeout_ms);
+    if (was_called)
+        return;
     was_called = true;
+    server_await_port("a master", masters, timeout_ms);
+    (void)masters_find_late_key();
 }
 
 /* ---- the service ---- */

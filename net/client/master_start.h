@@ -15,6 +15,11 @@ void server_await_port(const char *what, const char *addresses, uint32_t timeout
 /* The same for the masters.  Only the first call of a process waits. */
 void masters_await_port(const char *masters, uint32_t timeout_ms);
 
+/* For a command without a key, because a master that starts after it may generate one.  fn returns whether it has found that. */
+void masters_set_key_finder(bool (*fn)(void));
+/* Calls that function until it has succeeded once, as masters_await_port() does too.  Returns whether it has now.  Any thread. */
+bool masters_find_late_key(void);
+
 /* While the masters report that they have no leader or no volume server, waits for up to ten seconds, and prints that finding.
  * Returns at once if they cannot be asked. */
 void masters_await_service(const char *tool, const char *masters, struct sync_client *c);

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands for disks in the README, docs/getting-started.md and docs/disks.md, as a reader types them.
-Needs root, FUSE and a loop device."""
+Needs root, FUSE and a loop device.
+key: generated"""
 import os
 import sys
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands for file systems in the README, docs/getting-started.md, docs/file-system.md, docs/file-buckets.md and docs/from-nfs.md,
-as a reader types them.  Needs root, FUSE and rsync."""
+as a reader types them.  Needs root, FUSE and rsync.
+key: generated"""
 import os
 import random
 import shlex

@@ -71,7 +71,8 @@ def a_stopped_upgrade_migrates_each(c):
 
 
 def both_releases_work_together(c):
-    with ReplicaCluster(o.dfs, servers=1).up() as s, FsGateway(OLD, s.masters, name='old').up() as old:
+    is_open = ['-generateKey=false']  # the old programs cannot have a generated key
+    with ReplicaCluster(o.dfs, 1, 1, is_open).up() as s, FsGateway(OLD, s.masters, name='old').up() as old:
         old.create('home', '-format=1')
         c.equal('a new command gives a new file system the new format', tool(o.dfs, s, 'fs', 'create', 'new')[0], 0)
         c.equal('at the old gateway too', json.loads(old.must('info', 'new', '-json'))['Format'], 3)
