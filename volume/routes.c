@@ -183,7 +183,7 @@ static void reply_no_route(struct http_req *r)
 
 /* A token may be enough for SeaweedFS's replicated writes. dfs servers send more parameters, and a key with them. Without a key
  * file they get a key only from a dfs master, so it is then required only for a delete without a cookie, which happens under no
- * other master.  A dfs server that lacks a generated key is in no managed set, but still sends its timestamps. */
+ * other master.  A dfs server that lacks a generated key is in no managed set, but still sends timestamps, which are ignored. */
 static void ask_as_replica(const struct http_params *params, struct gate_request *q)
 {
     struct replica_params t;

@@ -7,9 +7,9 @@
 #include "net/auth/gate.h"
 #include "volume/engine/store.h"
 
-static int check_role(struct rpc *c, enum collection_role role)
+int keyless_check_role(struct rpc *c, enum collection_role role)
 {
-    if (role == COLLECTION_USER)
+    if (!c->is_keyless || role == COLLECTION_USER)
         return 0;
     c->status = GRPC_UNAUTHENTICATED;
     return rpc_fail(c, DFS_EDENIED, GATE_GATEWAYS_NEED_KEY);
@@ -19,12 +19,12 @@ int keyless_check_volume(struct rpc *c, struct store *store, uint32_t volume_id)
 {
     struct volume_info info;
 
-    return c->is_keyless && store_volume_info(store, volume_id, &info) ? check_role(c, info.role) : 0;
+    return c->is_keyless && store_volume_info(store, volume_id, &info) ? keyless_check_role(c, info.role) : 0;
 }
 
 int keyless_check_collection(struct rpc *c, struct store *store, const char *collection)
 {
-    return c->is_keyless ? check_role(c, store_collection_role(store, collection)) : 0;
+    return c->is_keyless ? keyless_check_role(c, store_collection_role(store, collection)) : 0;
 }
 
 int keyless_check_server(struct rpc *c, struct store *store)
@@ -34,7 +34,7 @@ int keyless_check_server(struct rpc *c, struct store *store)
     int rc = c->is_keyless ? store_snapshot(store, &all, &count) : 0;
 
     for (uint32_t i = 0; rc == 0 && i < count; i++)
-        rc = check_role(c, all[i].role);
+        rc = keyless_check_role(c, all[i].role);
     free(all);
     return rc;
 }

@@ -5,6 +5,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/loop_call.h"
+#include "volume/base/keyless.h"
 #include "volume/http/handlers.h"
 #include "volume/sets/sets.h"
 
@@ -57,6 +58,8 @@ static int await_whole(struct rpc *c, uint32_t volume_id, bool may_lack_writes, 
         struct set_view set;
         if (!store_volume_info(deps_of(c)->store, volume_id, &info))
             return access_failed(c, volume_id, DFS_ENOVOLUME);
+        if (keyless_check_role(c, info.role) != 0) /* the volume may have arrived since the call began */
+            return DFS_EDENIED;
         sets_view(deps_of(c)->sets, volume_id, &set);
         set.lacks_writes &= !may_lack_writes;
         *generation = set.role == SET_UNMANAGED ? 0 : set.generation;

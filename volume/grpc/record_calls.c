@@ -6,7 +6,6 @@
 #include "needle/err.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
-#include "volume/base/keyless.h"
 #include "volume/base/stamps.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -334,9 +333,7 @@ static int query(struct rpc *c)
         struct fid fid;
         if (fid_parse(bytes_str(q->from_file_ids[i]), &fid) != 0)
             return rpc_fail(c, DFS_EINVAL, "wrong fid format: '%.64s'", q->from_file_ids[i]);
-        rc = keyless_check_volume(c, deps_of(c)->store, fid.volume_id);
-        if (rc == 0)
-            rc = access_read(c, fid.volume_id, query_file, &fid);
+        rc = access_read(c, fid.volume_id, query_file, &fid);
     }
     return rc;
 }

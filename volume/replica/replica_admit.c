@@ -3,6 +3,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/sets/sets.h"
 
@@ -73,6 +74,9 @@ static bool is_in_sync_member(struct http_req *r, uint32_t volume_id)
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
     http_req_allow_mux(r);
+    /* A keyless sender could set the clock of all volumes ahead, or date a delete back so that it misses the trash. */
+    if (t->generation == 0 && !t->relayed && t->undo.count == 0 && gate_admits_keyless() && gate_lacks_key(r))
+        t->stamp_ns = 0;
     if (!stamp_is_credible(t->stamp_ns)) {
         vs_reply_refused(r, 400, "clock", "the timestamp of this write is over a year ahead of the clock of %s",
                          vs_of(r)->node->self_url);
