@@ -157,6 +157,5 @@ static bool may_collide(void *arg, uint32_t volume_id, uint64_t next_key)
 
 void follower_ids_saw_key(struct master_api *api, const struct data_node *n, uint64_t key)
 {
-    if (key < SEQUENCER_KEY_END)
-        id_blocks_discard(api->id_blocks, may_collide, &(struct key_report){api, n, key});
+    id_blocks_discard(api->id_blocks, may_collide, &(struct key_report){api, n, key});
 }

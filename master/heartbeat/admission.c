@@ -2,6 +2,7 @@
 #include "master/heartbeat/admission.h"
 
 #include "master/base/grpc_receivers.h"
+#include "master/base/sequencer.h"
 #include "master/raft/raft_cluster.h"
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
@@ -149,6 +150,8 @@ bool admission_takes_volume(const struct heartbeats *heartbeats, uint32_t volume
     char text[COLLECTION_NAME_MAX + 1];
     struct set_record set;
 
+    if (volume_id > max_u64(KEYLESS_VOLUME_ID_MAX, sequencer_max_volume_id(heartbeats->sequencer)))
+        return false;
     if (collection_name_text(bytes_str(collection), text) != 0 ||
         topology_collection_role(heartbeats->topology, text) != COLLECTION_USER)
         return false;

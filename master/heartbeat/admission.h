@@ -9,6 +9,9 @@
 #include "master/heartbeat/heartbeat.h"
 #include "net/pb/master.pb-c.h"
 
+/* A keyless server cannot raise the volume ids beyond this, or it could use them all up. */
+#define KEYLESS_VOLUME_ID_MAX (1u << 31)
+
 /* For gate_admits_call(): whether the call comes from the address of a member.  A heartbeat passes until admission_admit(). */
 bool admission_may_be_member(struct grpc_call *call);
 /* Checks a heartbeat with the directories of the server at that address.  False: the call was finished with the reason. */

@@ -47,6 +47,8 @@
 #define MISSED_BEATS_MAX 3u
 /* A server that talks only to the leader waits here so long for an election.  Then it tries the others: we may be cut off. */
 #define LEADERLESS_MS 5000u
+/* Any writer of blobs can choose a key, and must not use all keys up that way.  SeaweedFS's snowflake ids are below this. */
+#define HEEDED_KEY_MAX (SEQUENCER_KEY_END / 4 * 3)
 
 static void copy_name(char *out, size_t cap, const char *name, const char *dflt)
 {
@@ -485,9 +487,11 @@ static void take_heartbeat(struct heartbeats *heartbeats, struct data_node *n, c
     if (!n->claim.is_keyless || admission_takes_shards(heartbeats, hb))
         take_legacy_shards(heartbeats, n, hb);
     duplicates_note(n, hb);
-    if (hb->max_file_key != 0) {
-        sequencer_saw_key(heartbeats->sequencer, hb->max_file_key);
-        heartbeats->on_key(heartbeats->arg, n, hb->max_file_key);
+    if (hb->max_file_key != 0 && hb->max_file_key < SEQUENCER_KEY_END) {
+        uint64_t key = min_u64(hb->max_file_key, HEEDED_KEY_MAX);
+
+        sequencer_saw_key(heartbeats->sequencer, key);
+        heartbeats->on_key(heartbeats->arg, n, key);
     }
     if (full || hb->stands_for_list)
         membership_note(heartbeats, n, hb);

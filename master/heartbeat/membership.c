@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/heartbeat/admission.h"
 #include "master/heartbeat/heartbeat.h"
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/journals/journals.h"
@@ -48,7 +49,7 @@ static void read_claim(const struct master_node *self, struct node_claim *c, con
         if (!c->is_keyless)
             claim_directories(c, hb);
     }
-    if (hb->max_volume_id != 0)
+    if (hb->max_volume_id != 0 && (!c->is_keyless || hb->max_volume_id <= KEYLESS_VOLUME_ID_MAX))
         c->max_volume_id = hb->max_volume_id;
     c->was_used_before |= hb->max_volume_id != 0;
     if (a == NULL)
@@ -229,6 +230,11 @@ static void take_cluster_ids(struct data_node *n, const MasterPb__Heartbeat *hb)
             n->membership = MEMBERSHIP_PENDING;
 }
 
+static bool is_trusted_member(const struct data_node *n)
+{
+    return n->membership == MEMBERSHIP_MEMBER && !n->claim.is_keyless;
+}
+
 /* A member has volume ids that we never assigned, so it was with a master that had a newer state. */
 static void check_numbers(struct heartbeats *heartbeats, const struct data_node *n, const MasterPb__Heartbeat *hb)
 {
@@ -237,11 +243,10 @@ static void check_numbers(struct heartbeats *heartbeats, const struct data_node 
     for (size_t i = 0; i < hb->n_volumes; i++)
         if (hb->volumes[i]->id > missed && sequencer_missed_volume(heartbeats->sequencer, hb->volumes[i]->id))
             missed = hb->volumes[i]->id;
-    if (n->membership == MEMBERSHIP_MEMBER && missed != 0)
+    if (is_trusted_member(n) && missed != 0)
         doubt_state(heartbeats, missed);
     heartbeats->min_replicas->adopted_volumes |= missed != 0;
-    if (hb->max_volume_id != 0)
-        sequencer_saw_volume(heartbeats->sequencer, hb->max_volume_id);
+    sequencer_saw_volume(heartbeats->sequencer, n->claim.max_volume_id);
 }
 
 void membership_note(struct heartbeats *heartbeats, struct data_node *n, const MasterPb__Heartbeat *hb)
@@ -265,7 +270,7 @@ void membership_saw_volume(struct heartbeats *heartbeats, struct data_node *n, u
 
 static void heed_number(struct heartbeats *heartbeats, struct data_node *n, uint32_t volume_id)
 {
-    if (n->membership == MEMBERSHIP_MEMBER && sequencer_missed_volume(heartbeats->sequencer, volume_id))
+    if (is_trusted_member(n) && sequencer_missed_volume(heartbeats->sequencer, volume_id))
         doubt_state(heartbeats, volume_id);
     membership_saw_volume(heartbeats, n, volume_id);
 }
