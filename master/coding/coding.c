@@ -121,12 +121,13 @@ static void end_round(struct coding *c)
 static void act_on(struct coding *c, uint32_t volume_id)
 {
     const struct repair_stats *repair = &c->deps.repair->repair_stats;
-    struct reporter waits = coding_reporter(c, &c->now.stats.waits, repair->locked ? 0 : volume_id);
+    bool is_locked = repair->locked && planner_lock_covers(c->deps.repair, volume_id);
+    struct reporter waits = coding_reporter(c, &c->now.stats.waits, is_locked ? 0 : volume_id);
     struct coded_volume v;
 
     if (!coded_volume_get(c, volume_id, &v) || v.replicas.set_view.changing || c->deps.self->draining)
         return;
-    if (repair->locked) {
+    if (is_locked) {
         if (c->now.stats.waits.count == 0)
             reportf(&waits, "No shard is created or moved while %s holds the lock of `weed shell`.", repair->locked_by);
     } else if (!shard_repair_step(c, &v) && !shard_balance_step(c, &v)) {

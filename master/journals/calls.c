@@ -245,13 +245,14 @@ static int run_change(struct journal_call *call, enum journal_action action)
 
 /* ---- enabling and rebuilding ---- */
 
-/* Returns 0 unless the cluster has no file systems yet, and still runs a volume server of SeaweedFS. */
+/* Returns 0 unless the cluster has no file systems yet, and still runs a volume server of SeaweedFS.  A keyless server
+ * does not count, or anyone could keep the cluster from having file systems. */
 static int reject_nodes_without_file_systems(struct journal_call *call)
 {
     if (registers_of(call->journals->raft)->fs_collection[0] != '\0')
         return 0;
     TOPOLOGY_FOREACH_NODE (n, call->journals->topology)
-        if (n->up && !n->keeps_sets)
+        if (n->up && !n->keeps_sets && !n->claim.is_keyless)
             return fail(call, DFS_EUNSUPPORTED,
                         "the volume server %.100s runs SeaweedFS, which has no file systems: upgrade all volume servers first",
                         n->url);

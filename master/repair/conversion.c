@@ -268,7 +268,7 @@ unsigned conversion_step(struct repair *r, struct work_item *c, const struct con
         c->reconfiguration.failures = 0;
     c->conversion_waits = false;
     outcome = choose_step(r, c, v, &aim);
-    if (r->round.repair_stats.locked)
+    if (r->round.repair_stats.locked && planner_lock_covers(r, c->volume_id))
         note_obstacle(r, c, v, CONVERSION_LOCKED, "is left alone while ", r->round.repair_stats.locked_by,
                       " holds the lock of `weed shell`");
     else if (!c->conversion_waits && (outcome & (TRAIT(BLOCKED) | TRAIT(WAITING))) != 0)

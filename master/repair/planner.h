@@ -186,6 +186,10 @@ static inline uint64_t planner_now_ms(const struct repair *r)
     return loop_now_ms(r->deps.loop);
 }
 
+/* Whether the shell's lock, if it is held, stops the work on that volume.  A keyless shell can take the lock, but cannot touch a
+ * gateway's volume. */
+bool planner_lock_covers(const struct repair *r, uint32_t volume_id);
+
 /* Whether this master leads and has counted all volumes. */
 static inline bool planner_ready(const struct repair *r)
 {

@@ -699,7 +699,7 @@ unsigned step_take(struct repair *r, struct work_item *c, const struct condition
     if ((v->traits & TRAIT(CHANGING)) != 0 || abandon_stuck_backfill(&s) || unmanaged_repair_watch(r, v) ||
         reconfigure_is_pending(r, &c->reconfiguration, v))
         return TRAIT(CHANGING);
-    if (r->round.repair_stats.locked || r->deps.self->draining || is_in_other_hands(&s))
+    if ((r->round.repair_stats.locked && planner_lock_covers(r, s.id)) || r->deps.self->draining || is_in_other_hands(&s))
         return 0;
     if (v->converting == CONVERTING_SETTING)
         return reconfigure_step(r, &c->reconfiguration, v, &s.blocked);

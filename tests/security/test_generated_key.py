@@ -2,27 +2,33 @@
 """What a generated key guards, and what it leaves to SeaweedFS's programs.  A new route or method fails here until it is listed.
 sim: yes
 tier: slow"""
+import contextlib
+import json
 import os
 import pathlib
 import queue
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form
+from kit.fs import peer as peer_port
+from kit.fs.servers import FsGateway
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, fields_of, message
 from kit.keys import proof
 from kit.node import VolumeServer
 from kit.s3.servers import S3Cluster
 from kit.security import routes
-from kit.security.machines import NO_LOCAL_KEY, give_key, key_path
+from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, give_key, key_path
 from kit.system import run, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
 CONTENT = b'salaries' * 40000
+DAY_NS = 86400 * 10 ** 9
 
 GUARDED_AT_MASTER = set('''/vol/vacuum/run /vol/seal /vol/repair /vol/balance /vol/drain /node/ok-to-stop /vol/move /disk/drain /vol/accept
     /journal /journal/flush /backup/report /gateway/report /cluster/key/report /col/policy /ec/encode /ec/discard /ec/adopt /col/rm
@@ -78,6 +84,23 @@ def put_blob(query, data=b'a blob'):
     return a['fid']
 
 
+@contextlib.contextmanager
+def keyless_heartbeat(*beats):
+    """Registers 127.0.0.1:1 for the time of the block.  The last message must name a volume of blobs."""
+    messages = queue.Queue()
+    for fields in beats:
+        messages.put(message({1: '127.0.0.1', 2: 1} | fields))
+    with Peer(f'127.0.0.1:{s.leader().grpc}') as peer:
+        peer.stream(MASTER + 'SendHeartbeat', iter(messages.get, None))
+        s.wait('the report', lambda: is_listed(fields_of(beats[-1][9][-1])[1][0]))
+        yield
+        messages.put(None)
+
+
+def is_listed(v):
+    return '127.0.0.1:1' in [x['url'] for x in s.leader().get(f'/dir/lookup?volumeId={v}').get('locations', [])]
+
+
 def every_route_is_decided(c):
     for addr, paths, guarded, opened in ((s[0].master, routes.master_routes(), GUARDED_AT_MASTER, OPEN_AT_MASTER),
                                          (s[0].volume, routes.volume_routes(), GUARDED_AT_VOLUME, OPEN_AT_VOLUME)):
@@ -109,8 +132,25 @@ def no_call_reaches_a_volume_of_a_gateway(c):
     v = dat.volume_of(chunk)
     c.equal('the key unmounts a volume', call(addr, VOLUME + 'VolumeUnmount', {1: v}, True).code(), Code.OK)
     c.equal('nobody else mounts it', call(addr, VOLUME + 'VolumeMount', {1: v}).code(), Code.UNAUTHENTICATED)
-    c.equal('the key does', call(addr, VOLUME + 'VolumeMount', {1: v}, True).code(), Code.OK)
+    blobs = dat.volume_of(put_blob('', bytes(1000)))
+    with Peer(addr) as peer:
+        x = peer.begin(VOLUME + 'ReadAllNeedles', message({1: [blobs] * 2000 + [v]}))
+        next(x)
+        c.equal('the key does', call(addr, VOLUME + 'VolumeMount', {1: v}, True).code(), Code.OK)
+        c.ok('a call that began before does not read it', x.code() != Code.OK)
     c.ok('the object is intact', eventually(lambda: s[1].client().get('payroll', 'may').body == CONTENT))
+
+
+def a_peer_port_needs_more_than_its_secret(c):
+    secrets = {x for path in s[0].dats().values() for x in peer_port.LABEL.findall(path.read_bytes())}
+
+    def is_admitted(secret, key):
+        client = peer_port.SecretClient(secret, s[0])
+        body = client.request(peer_port.PING)
+        headers = proof(key, client.address, 'POST', client.route, body=body) if key else {}
+        return ask(client.address, client.route, 'POST', body, headers=headers)[0] != 403
+    c.equal('no key, a wrong one, the right one', [any(is_admitted(x, key) for x in sorted(secrets)) for key in ('', '5a' * 32, KEY.hex())],
+            [False, False, True])
 
 
 def no_master_passes_its_key_on(c):
@@ -135,6 +175,19 @@ def last_vacuum_looked_at():
     return s.leader().get('/dir/status')['Vacuum']['LookedAt']
 
 
+def the_lock_of_the_shell_stops_no_repair(c):
+    v, lease = dat.volume_of(chunk), {3: 'shell', 4: 'stranger'}
+
+    def renew():
+        got = fields_of(call(f'{s[0].host}:{s[0].grpc}', MASTER + 'LeaseAdminToken', lease).result())
+        lease.update({1: got[1][0], 2: got[2][0]})
+        return True
+    renew()
+    c.equal('the key deletes a replica', call(grpc_of(s[2]), VOLUME + 'VolumeDelete', {1: v}, True).code(), Code.OK)
+    s.wait('its return', lambda: renew() and tool('cluster', 'repair', '-now') and v in s[2].dats() and len(s.full(v)) == 3)
+    c.equal('the lock is released', call(f'{s[0].host}:{s[0].grpc}', MASTER + 'ReleaseAdminToken', lease).code(), Code.OK)
+
+
 def commands_need_the_key(c):
     for words in ('purge', '-all'), ('collection', 'rm', 'photos'), ('s3', 'key', 'new', 'guest', '-admin'), ('backup', 'copy'):
         status, said = tool(*words, env=NO_LOCAL_KEY)
@@ -152,6 +205,18 @@ def deleted_volumes_go_to_the_trash(c):
         c.ok(f'the undo of {collection}', eventually(lambda x=x: holder.read(x) == b'a blob'), said)
 
 
+def timestamps_without_the_key_are_ignored(c):
+    for days in -300, 300:
+        fid = put_blob('collection=dated&replication=000')
+        holder = next(n for n in s.nodes if dat.volume_of(fid) in n.dats())
+        status = ask(holder.volume, f'/{fid}?type=replicate&ts_ns={time.time_ns() + days * DAY_NS}', 'DELETE')[0]
+        last = dat.last_records(holder.dats()[dat.volume_of(fid)])[dat.key_of(fid)]
+        c.equal(f'a delete that is {days} days off', (status, last.deletes, abs(last.time_ns - time.time_ns()) < DAY_NS), (202, True, True))
+    holder.client().put('payroll', 'june', CONTENT).must()
+    c.ok("the gateways' records have the right time",
+         max(r.time_ns for v in gateway_volumes(holder) for r in dat.records(holder.dats()[v])) < time.time_ns() + DAY_NS)
+
+
 def a_server_without_the_key_stores_only_blobs(c):
     keyless = VolumeServer(o.dfs, s.masters, options=['-max=20', '-minFreeSpace=0', '-pulseSeconds=1'], env=NO_LOCAL_KEY)
     fid = put_blob(f'collection=mixed&replication=001&dataNode={keyless.volume}')
@@ -166,6 +231,8 @@ def a_server_without_the_key_stores_only_blobs(c):
     call(grpc_of(keyless), VOLUME + 'VolumeCopy', {1: dat.volume_of(chunk), 5: s[0].volume})
     c.equal('and cannot copy one', gateway_volumes(keyless), {})
     c.ok('the status says how to join', eventually(lambda: 'dfs token new' in tool('status')[1]))
+    with FsGateway(o.dfs, s.masters, env={'DFS_KEY_PATH': key_path(s[0])}).start():
+        s.wait('the first file system', lambda: tool('fs', 'create', 'home')[0] == 0)
     c.equal('it ends', keyless.end(), 0)
 
 
@@ -182,17 +249,31 @@ def a_heartbeat_without_the_key_takes_nothing_over(c):
         victim.kill()
         s.wait('the loss', lambda: victim.volume not in s.leader().nodes())
     s.up()
-    beats = queue.Queue()
-    with Peer(f'127.0.0.1:{s.leader().grpc}') as peer:
-        volumes = [message({1: dat.volume_of(chunk), 3: 's3', 8: 2, 9: 3}), message({1: 900, 3: 's3', 9: 3}), message({1: 901, 9: 3})]
-        beats.put(message({1: '127.0.0.1', 2: 1, 9: volumes, 16: message({1: 902, 2: 's3', 3: 0x3fff})}))
-        peer.stream(MASTER + 'SendHeartbeat', iter(beats.get, None))
-
-        def is_listed(v):
-            return '127.0.0.1:1' in [x['url'] for x in s.leader().get(f'/dir/lookup?volumeId={v}').get('locations', [])]
-        s.wait('the report', lambda: is_listed(901))
+    volumes = [message({1: dat.volume_of(chunk), 3: 's3', 8: 2, 9: 3}), message({1: 900, 3: 's3', 9: 3}), message({1: 901, 9: 3})]
+    with keyless_heartbeat({9: volumes, 16: message({1: 902, 2: 's3', 3: 0x3fff})}):
         c.equal("it cannot report a gateway's volume", [is_listed(v) for v in (dat.volume_of(chunk), 900, 902)], [False] * 3)
-        beats.put(None)
+
+
+def nobody_uses_the_ids_up(c):
+    steps = [*range(1 << 24, 1 << 32, 1 << 24), (1 << 32) - 1]
+    member = {1030: pathlib.Path(s[0].data, 'dfs.cluster').read_text().split()[0], 5: (1 << 63) - 1}
+    with keyless_heartbeat(*(member | {12: 1, 1020: v} for v in steps), {9: [message({1: v, 9: 3}) for v in [*steps, 903]]}):
+        c.ok('the leader does not doubt its log', 'know more of the cluster' not in s.leader().log_text())
+    grow = '/vol/grow?count=1&collection=s3'
+    c.equal('a gateway gets a volume', ask(s[0].master, grow, headers=proof(KEY.hex(), s[0].master, 'GET', grow))[0], 200)
+    c.equal('and ids', s[0].client().put('payroll', 'july', CONTENT).status, 200)
+    c.ok('so does a client of blobs', dat.key_of(put_blob('collection=late')) < 1 << 63)
+
+
+def the_status_says_what_is_open(c):
+    def has_note(node):
+        return 'open to every address' in json.dumps(node.get('/cluster/health'))
+    c.ok('nothing on loopback', not has_note(s.leader()))
+    with KeyedCluster(o.dfs, master_options=['-ip.bind=0.0.0.0']).start() as exposed:
+        c.ok('a note if others can reach a port', eventually(lambda: has_note(exposed[0])))
+    with KeyedCluster(o.dfs, master_options=['-ip.bind=0.0.0.0', '-whiteList=127.0.0.1']).start() as listed:
+        listed.settled()
+        c.ok('none with an allowlist', listed.holds(lambda: not has_note(listed[0]), 3))
 
 
 with S3Cluster(o.dfs, env=NO_LOCAL_KEY) as s:
@@ -202,7 +283,8 @@ with S3Cluster(o.dfs, env=NO_LOCAL_KEY) as s:
     s[0].client().put('payroll', 'may', CONTENT).must()
     chunk = next(f'{v},{r.key:x}{r.cookie:08x}' for v, name in gateway_volumes(s[0]).items() if name == 's3'
                  for r in dat.records(s[0].dats()[v]))
-    run_cases(c, [every_route_is_decided, no_call_reaches_a_volume_of_a_gateway, no_master_passes_its_key_on, commands_need_the_key,
-                  deleted_volumes_go_to_the_trash, a_server_without_the_key_stores_only_blobs,
-                  a_heartbeat_without_the_key_takes_nothing_over])
+    run_cases(c, [every_route_is_decided, no_call_reaches_a_volume_of_a_gateway, a_peer_port_needs_more_than_its_secret,
+                  no_master_passes_its_key_on, the_lock_of_the_shell_stops_no_repair, commands_need_the_key, deleted_volumes_go_to_the_trash,
+                  timestamps_without_the_key_are_ignored, a_server_without_the_key_stores_only_blobs,
+                  a_heartbeat_without_the_key_takes_nothing_over, nobody_uses_the_ids_up, the_status_says_what_is_open])
 c.done()
