@@ -285,7 +285,6 @@ static void follow(struct agent *a)
     compare_file(a);
 }
 
-/* An S3 gateway that has just started is not ready before its first report. */
 /* A daemon that is started together with its master looks for that one's file at once, and then ever more rarely. */
 static uint64_t period_ms(const struct agent *a)
 {
@@ -294,6 +293,7 @@ static uint64_t period_ms(const struct agent *a)
     return seeks ? min_u64((clock_mono_ms() - a->started_ms) / 2 + HURRY_MS, REPORT_PERIOD_MS) : REPORT_PERIOD_MS;
 }
 
+/* An S3 gateway that has just started is not ready before its first report. */
 static void wait_for_period(struct agent *a)
 {
     for (uint64_t until_ms = clock_mono_ms() + period_ms(a), now_ms; (now_ms = clock_mono_ms()) < until_ms;) {
