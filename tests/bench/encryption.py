@@ -17,13 +17,9 @@ ROWS = [rows.S3_PUT, *(x for x in rows.SETUPS['gateways'] if x.name in ('mount',
 
 
 class Encrypted(DfsFast):
-    """It has a cluster key, but no certificates.  The mount and the NBD gateway have that key too."""
+    """It has a generated cluster key, and no certificates.  The mount and the NBD gateway have that key too."""
     has_tls = False
     added: tuple[str, ...] = ()
-
-    def start(self) -> None:
-        self.command(self.dfs, 'key', 'new')
-        super().start()
 
     def node_options(self, _machine) -> list[str]:
         return [*self.added]

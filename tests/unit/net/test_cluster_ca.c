@@ -15,8 +15,9 @@
 
 static uint64_t now_s = 1700000000u;
 
-static uint64_t wall_ns(void)
+static uint64_t wall_ns(void *arg)
 {
+    (void)arg;
     return now_s * 1000000000u;
 }
 
