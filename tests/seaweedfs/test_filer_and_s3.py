@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """SeaweedFS's filer and S3 gateway, 4.48, on dfs: volumes are sealed under them while they write, and their users see no error.
-key: generated
 scale: full
 tier: full"""
 import hashlib

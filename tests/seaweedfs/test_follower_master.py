@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, given a follower of three dfs masters, and through changes of the leader.
-key: generated
 scale: full
 tier: full"""
 import os
