@@ -99,7 +99,7 @@ bench-results: deps-reference ## compare dfs with other systems (30 minutes; run
 
 # The first scripts append their sections to the scorecard, and the others only print their figures.
 SCORECARD := build/bench/SCORECARD.md
-BENCH_SECTIONS := writes masters aging disks s3 disk_reference file_systems s3_large_bucket
+BENCH_SECTIONS := writes masters aging disks s3 disk_reference file_systems s3_large_bucket tools
 BENCH_PRINTERS := "s3_loops.py --build $(B)" "subvolumes.py --dfs dfs" "ranges.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER)
@@ -117,7 +117,7 @@ bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT
 # A subject may have sections in results.py, a script of its own, or both.
 BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops
 BENCH_PARTS := $(addprefix bench-,$(BENCH_SCRIPTS) erasure reference)
-bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
+bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems bench-tools: deps-reference
 bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*
 bench-file_systems: COMPARED = mounts
 $(BENCH_PARTS): bench-%: deps-bench
