@@ -189,9 +189,12 @@ static bool tolerate(struct access_check *v, const char *peer)
     return true;
 }
 
+/* Under a generated key, a proof counts where nobody could have recorded it, and there its time does not matter. */
 static enum proof_verdict on_connection(enum proof_verdict proof, const struct sock *s)
 {
-    return proof == PROOF_GOOD && gate_admits_keyless() && !encryption_protects(s) ? PROOF_UNENCRYPTED : proof;
+    if ((proof != PROOF_GOOD && proof != PROOF_STALE) || !gate_admits_keyless())
+        return proof;
+    return encryption_protects(s) ? PROOF_GOOD : proof == PROOF_GOOD ? PROOF_UNENCRYPTED : PROOF_STALE;
 }
 
 /* fd: the request's socket. */
@@ -366,8 +369,9 @@ static enum proof_verdict proof_of_request(const struct http_req *r, struct proo
     const struct http_head *h = &r->head;
     struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
     enum proof_verdict proof = proof_check(http_header_get(h, PROOF_HEADER), &q, to);
+    bool names_needle = h->path.n > 1 && ascii_is_digit(h->path.p[1]);
 
-    return h->path.n > 1 && ascii_is_digit(h->path.p[1]) ? proof : on_connection(proof, http_req_sock(r));
+    return names_needle && proof == PROOF_GOOD ? proof : on_connection(proof, http_req_sock(r));
 }
 
 static bool request_proves_key(struct access_check *v, struct http_req *r)

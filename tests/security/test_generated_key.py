@@ -276,6 +276,13 @@ def the_status_says_what_is_open(c):
         c.ok('none with an allowlist', listed.holds(lambda: not has_note(listed[0]), 3))
 
 
+def a_local_caller_needs_no_right_clock(c):
+    def status(addr, target, key, age_s):
+        return ask(addr, target, headers=proof(key.hex(), addr, 'GET', target, age_s))[0]
+    for addr, target in (s.leader().master, '/cluster/key?action=status'), (s[0].volume, '/' + chunk):
+        c.equal(target, [status(addr, target, key, age_s) for key in (KEY, bytes(32)) for age_s in (-86400, 86400)], [200, 200, 401, 401])
+
+
 with S3Cluster(o.dfs, env=NO_LOCAL_KEY) as s:
     KEY = give_key(s.nodes)
     s.up()
@@ -286,5 +293,6 @@ with S3Cluster(o.dfs, env=NO_LOCAL_KEY) as s:
     run_cases(c, [every_route_is_decided, no_call_reaches_a_volume_of_a_gateway, a_peer_port_needs_more_than_its_secret,
                   no_master_passes_its_key_on, the_lock_of_the_shell_stops_no_repair, commands_need_the_key, deleted_volumes_go_to_the_trash,
                   timestamps_without_the_key_are_ignored, a_server_without_the_key_stores_only_blobs,
-                  a_heartbeat_without_the_key_takes_nothing_over, nobody_uses_the_ids_up, the_status_says_what_is_open])
+                  a_heartbeat_without_the_key_takes_nothing_over, nobody_uses_the_ids_up, the_status_says_what_is_open,
+                  a_local_caller_needs_no_right_clock])
 c.done()
