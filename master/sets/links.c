@@ -94,6 +94,11 @@ static bool is_lateness(const DfsPb__PeerFault *f)
                          f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS);
 }
 
+static bool is_excused(const struct session *reporter, const struct session *peer, bool is_only_late)
+{
+    return is_only_late && reporter->links.cause == VERDICT_NONE && links_excuses(peer);
+}
+
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     struct server_links *l = &a->links;
@@ -125,10 +130,11 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
             continue;
         const DfsPb__PeerFault *fault = find_fault(b, b->unreachable[i]);
 
-        if (is_lateness(fault) && l->cause == VERDICT_NONE && links_excuses(n->session))
+        if (is_excused(a, n->session, is_lateness(fault)))
             continue;
         n->session->was_faulty = true;
         a->controller->has_had_broken_link = true;
+        l->is_only_late[l->unreachable_count] = is_lateness(fault);
         l->unreachable[l->unreachable_count++] = n->session;
         take_evidence(a, n->session, fault);
     }
@@ -150,12 +156,13 @@ static bool reports(const struct session *a, const struct session *peer)
     return false;
 }
 
+/* A report may be older than the overload that excuses it, and under that overload the next one is late too. */
 static void count_reports_of(struct session *a)
 {
     for (uint32_t i = 0; i < a->links.unreachable_count; i++) {
         struct session *peer = a->links.unreachable[i];
 
-        if (!remains(peer))
+        if (!remains(peer) || is_excused(a, peer, a->links.is_only_late[i]))
             continue;
         a->links.broken++;
         peer->links.broken += !reports(peer, a); /* a link counts once, even if both ends report it */

@@ -94,7 +94,8 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
 {
     struct session *a = arg;
     /* Without a peer's complaint, a late response from a server whose heartbeats arrive may only show a full link. */
-    bool silent = replica_call_is_lost(status) && (a->is_suspected || a->silent || a->heartbeat_ms < a->pinged_ms);
+    bool is_doubted = a->is_suspected || a->silent || a->heartbeat_ms < a->pinged_ms;
+    bool silent = replica_call_is_lost(status) && is_doubted && !(status == GRPC_DEADLINE_EXCEEDED && links_excuses(a));
 
     (void)message;
     (void)response;

@@ -35,6 +35,7 @@ enum choice { NOT_CHOSEN, CHOSEN_FOR_LINKS, CHOSEN_AS_FAULTY, CHOSEN_FOR_GATEWAY
 /* Only links.c changes this, and verdict.c reads it. */
 struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
+    bool is_only_late[UNREACHABLE_PEERS_MAX];
     uint32_t unreachable_count;
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
     bool says_blocked, says_expired; /* likewise, even if own_fault omits that */
