@@ -2,12 +2,14 @@
 #include "cli/machine/key_client.h"
 
 #include <inttypes.h>
+#include <libgen.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "master/machines/grant.h"
+#include "master/raft/state_dir.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
@@ -136,6 +138,18 @@ static int renew_key_pair(const char *path, struct dfs_key *k, char why[JOIN_WHY
     return store(path, k, why);
 }
 
+/* The file lies in the master's directory.  With the log of its former membership, that master would stay removed. */
+static int end_membership(const char *path, char why[JOIN_WHY_MAX])
+{
+    char copy[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", path);
+    const char *dir = dirname(copy);
+    int rc = state_dir_quarantine_log(dir);
+
+    return rc == 0 ? 0 : fail(why, rc, "cannot quarantine the Raft log in '%.500s': %s", dir, dfs_err_text(rc));
+}
+
 static int join(const struct join_request *r, struct join *j)
 {
     int rc = dfs_key_read(r->path, j->key);
@@ -148,7 +162,9 @@ static int join(const struct join_request *r, struct join *j)
         rc = apply_for_grant(r, j);
     if (rc == 0 && j->grant.removed_s != 0) { /* that key pair never gets in again */
         j->key->removed_s = j->grant.removed_s;
-        rc = renew_key_pair(r->path, j->key, j->why);
+        rc = end_membership(r->path, j->why);
+        if (rc == 0)
+            rc = renew_key_pair(r->path, j->key, j->why);
         if (rc == 0)
             rc = apply_for_grant(r, j);
     }

@@ -195,6 +195,11 @@ static int quarantine_log(struct state_dir *f)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+int state_dir_quarantine_log(const char *dir)
+{
+    return quarantine_log(&(struct state_dir){.dir = dir, .lock_fd = -1, .log_fd = -1});
+}
+
 static int write_piece(void *arg, uint64_t at, struct bytes piece)
 {
     struct state_dir *f = arg;

@@ -47,6 +47,8 @@ int state_dir_write(struct state_dir *f, struct state_dir_write *w);
 /* Atomically replaces the Raft log with a seed: a log that has only this state, and belongs to no address.  The first master that
  * starts in the directory bootstraps a cluster from it. */
 int state_dir_write_seed(struct state_dir *f, const struct fsm *state);
+/* Quarantines the log of a directory that no master has open.  It returns 0 also if there is none. */
+int state_dir_quarantine_log(const char *dir);
 /* Whether no master has started on this log yet. */
 bool state_dir_is_seed(const struct raftlog *j);
 /* Frees the reserve; false if there was none. */

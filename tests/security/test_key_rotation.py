@@ -152,7 +152,8 @@ def a_removed_node_stays_out(c):
         s.join(lost)
         c.equal('a token admits a removed node as a new machine', (machine_id(lost) != before, key_of(lost).keys), (True, [s.same_key()]))
         s.extras.remove(master), s.extras.remove(running), s.extras.remove(lost)
-        s.volume_nodes.append(lost)
+        s.volume_nodes.append(lost), s.nodes.append(s.join(master))
+        c.equal('and a removed master as a new voter', len(s.settled().group()['Members']), 3)
         s.wait('the data', lambda: any(n.read(fid) == b'kept' for n in s.volume_nodes))
 
 
