@@ -103,26 +103,37 @@ static void consider_leader(struct contact *t, const struct surveyed *m, bool ha
     t->leader_has_authority = has_authority;
 }
 
+bool founder_offer_read(const json_t *status, struct founder_offer *out)
+{
+    const json_t *contact = json_object_get(status, "FirstContact");
+    const char *key = survey_text(contact, "PublicKey");
+
+    out->peers = json_integer_value(json_object_get(contact, "Peers"));
+    out->expects_key_from = survey_text(contact, "ExpectsKeyFrom");
+    out->has_authority = json_is_true(json_object_get(contact, "HasAuthority"));
+    return strlen(key) == KEY_TEXT_BYTES - 1 &&
+           sodium_hex2bin(out->public_key, MACHINE_KEY_BYTES, key, strlen(key), NULL, NULL, NULL) == 0;
+}
+
 static void take_response(struct contact *t, const struct surveyed *m, struct round *r)
 {
-    const json_t *contact = json_object_get(m->status, "FirstContact");
-    const char *key = survey_text(contact, "PublicKey");
+    struct founder_offer offer;
     struct known_master *founder = &r->founders[r->count];
 
     if (m->is_denied || json_is_true(json_object_get(m->status, "RequiresKey"))) {
         r->keyed = m;
-    } else if (contact == NULL && m->group != NULL) {
+    } else if (json_object_get(m->status, "FirstContact") == NULL && m->group != NULL) {
         r->open = m;
-    } else if (strlen(key) != KEY_TEXT_BYTES - 1 ||
-               sodium_hex2bin(founder->public_key, MACHINE_KEY_BYTES, key, strlen(key), NULL, NULL, NULL) != 0) {
+    } else if (!founder_offer_read(m->status, &offer)) {
         finding_say(r->trouble, "Waiting for %s: %s.", m->name, m->error != NULL ? m->error : "it is not a master of dfs");
-    } else if (json_integer_value(json_object_get(contact, "Peers")) != t->list.digest) {
+    } else if (offer.peers != t->list.digest) {
         finding_say(r->trouble, "%s has a different list of peers: give every master the same -master.peers.", m->name);
     } else {
         memcpy(founder->address, m->name, sizeof founder->address);
+        memcpy(founder->public_key, offer.public_key, sizeof founder->public_key);
         r->count++;
-        r->agreeing += strcmp(survey_text(contact, "ExpectsKeyFrom"), t->own_key) == 0;
-        consider_leader(t, m, json_is_true(json_object_get(contact, "HasAuthority")));
+        r->agreeing += strcmp(offer.expects_key_from, t->own_key) == 0;
+        consider_leader(t, m, offer.has_authority);
     }
 }
 

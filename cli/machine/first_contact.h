@@ -8,10 +8,22 @@
 #ifndef DFS_CLI_MACHINE_FIRST_CONTACT_H
 #define DFS_CLI_MACHINE_FIRST_CONTACT_H
 
+#include <jansson.h>
+
 #include "conf/config.h"
 #include "master/machines/dfs_key.h"
 #include "master/raft/peer_list.h"
 
+/* What a founder shows in its status. */
+struct founder_offer {
+    uint8_t public_key[MACHINE_KEY_BYTES];
+    json_int_t peers;             /* the digest of its list */
+    const char *expects_key_from; /* a public key in hexadecimal, or ""; it points into the status */
+    bool has_authority;
+};
+
+/* Accepts any document, and NULL.  Returns false if it is not that of a founder. */
+bool founder_offer_read(const json_t *status, struct founder_offer *out);
 /* Blocks for up to an hour, on the main thread after daemon_prepare().  *k is the stored file, without a cluster key.  Returns 0
  * when both have the key, or when a peer runs without one, as this master then does.  DFS_ECANCELLED after SIGTERM or SIGINT.  It
  * logs other failures, of which DFS_EDENIED needs an operator. */

@@ -1,8 +1,9 @@
-/* Any bytes as a token, as dfs.key, as a vault, and as each message between a machine and a master.  Those are also put into
- * genuine boxes, so that the input reaches the decoders behind them. */
+/* Any bytes as a token, as dfs.key, as a vault, as a founder's status, and as each message between a machine and a master.
+ * Those are also put into genuine boxes, so that the input reaches the decoders behind them. */
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "cli/machine/first_contact.h"
 #include "master/machines/grant.h"
 #include "master/machines/vault.h"
 #include "needle/check.h"
@@ -44,6 +45,21 @@ static void decode_file(struct bytes in)
     secret_writer_release(&again);
 }
 
+static void read_offer(struct bytes in)
+{
+    json_t *status = json_loadb(in.p, in.n, 0, NULL);
+    struct founder_offer offer;
+    struct codec box = {0};
+
+    if (founder_offer_read(status, &offer)) { /* it may be a weak public key, for which there is no box */
+        grant_init(&grant, &own.shared, MACHINE_MASTER, 0);
+        grant_box(&grant, challenge, &own, offer.public_key, &box);
+        CHECK((box.rc == 0) == (box.n != 0) && strlen(offer.expects_key_from) < in.n);
+    }
+    codec_release(&box);
+    json_decref(status);
+}
+
 static void open_forgeries(struct bytes in)
 {
     const struct known_master *sender;
@@ -80,6 +96,28 @@ static void open_boxes(struct bytes in)
     codec_release(&sealed);
 }
 
+/* The same grant must come out of a fetch and out of a join. */
+static void open_grants(struct bytes in)
+{
+    static uint8_t plain[sizeof challenge + INPUT_MAX + crypto_box_SEALBYTES];
+    static uint8_t box[MACHINE_KEY_BYTES + sizeof nonce + crypto_box_MACBYTES + sizeof plain];
+    static struct grant joined;
+    const struct known_master *sender;
+    uint8_t key[TOKEN_BYTES], *fetch_box = mempcpy(mempcpy(box, own.public_key, MACHINE_KEY_BYTES), nonce, sizeof nonce);
+    size_t n = sizeof challenge + in.n;
+
+    memcpy(mempcpy(plain, challenge, sizeof challenge), in.p, in.n);
+    CHECK(crypto_box_easy(fetch_box, plain, n, nonce, own.public_key, own.secret_key) == 0);
+    if (grant_unbox(bytes_of(box, (size_t)(fetch_box - box) + crypto_box_MACBYTES + n), challenge, &own, &sender, &grant) != 0)
+        return;
+    CHECK(sender == own.shared.masters && crypto_box_seal(plain, (const uint8_t *)in.p, in.n, own.public_key) == 0);
+    n = in.n + crypto_box_SEALBYTES;
+    join_token_derive(token, TOKEN_KEY_OF_RESPONSE, key);
+    crypto_secretbox_easy(mempcpy(box, nonce, sizeof nonce), plain, n, nonce, key);
+    CHECK(join_response_open(bytes_of(box, sizeof nonce + crypto_secretbox_MACBYTES + n), token, &own, &joined) == 0);
+    CHECK(joined.role == grant.role && joined.shared.generation == grant.shared.generation);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes in = bytes_of(data, min_u64(size, INPUT_MAX));
@@ -90,10 +128,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(sodium_init() >= 0);
         dfs_key_init(&own, MACHINE_MASTER);
         dfs_key_generate(&own);
+        own.shared.master_count = 1;
+        memcpy(own.shared.masters[0].public_key, own.public_key, MACHINE_KEY_BYTES);
     }
     parse_token(in);
     decode_file(in);
+    read_offer(in);
     open_forgeries(in);
     open_boxes(in);
+    open_grants(in);
     return 0;
 }
