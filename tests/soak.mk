@@ -7,7 +7,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-slo
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-room
+SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-membership soak-room
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -50,6 +50,9 @@ soak-one-file: ## damage one file of a simulated cluster, for each of SOAK_SEEDS
 soak-partial: ## let one node of a simulated cluster half work, for each of SOAK_SEEDS seeds
 	@ONLY=drawn FAULT="$${FAULT:-.*}" ATTACHED=any SECOND=any \
 		$(SUBMAKE) test-step STEP=nemesis/test_partial_failures REPEAT=$(or $(SOAK_SEEDS),200)
+
+soak-membership: ## found, join, rotate and lose keys in a simulated cluster, for each of SOAK_SEEDS seeds
+	@$(SUBMAKE) test-step STEP=nemesis/test_membership REPEAT=$(or $(SOAK_SEEDS),200)
 
 soak-room: ## check the promises about free space on a drawn cluster, for each of SOAK_SEEDS seeds
 	@$(SUBMAKE) test-step STEP=storage/test_drawn_clusters REPEAT=$(or $(SOAK_SEEDS),200)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "master/api/master_req.h"
+#include "master/machines/machine_bugs.h"
 #include "master/machines/machines.h"
 #include "needle/err.h"
 #include "needle/label.h"
@@ -91,7 +92,8 @@ static void list_applicant(struct master_req *q, const struct vault_token *token
         record.role = a->can_run_master && lacks_masters(q, v, record.name) ? MACHINE_MASTER : MACHINE_STORAGE;
     log_info("%s joins from %s as %s, with token %08x", record.name, http_req_peer(q->http), machine_role_name(record.role),
              record.token_id);
-    m->next->tokens[token - v->tokens].uses_left--;
+    if (!INJECTED(MACHINE_BUG_TOKEN_LASTS))
+        m->next->tokens[token - v->tokens].uses_left--;
     machines_put(m, &record);
     master_req_commit_machines(q, master_machine_join);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/machines/machine_bugs.h"
 #include "master/raft/members.h"
 #include "master/topology/topology.h"
 #include "needle/array.h"
@@ -128,10 +129,14 @@ int machines_grant(struct machines *m, const uint8_t public_key[MACHINE_KEY_BYTE
         grant_init(g, &own->shared, MACHINE_MASTER, 0);
     else if (v != NULL && record != NULL && (!is_file_newer || v->shared.generation > generation))
         grant_init(g, &v->shared, record->role, record->removed_s);
+    else if (INJECTED(MACHINE_BUG_TRUSTS_LATECOMERS))
+        grant_init(g, &own->shared, MACHINE_MASTER, 0);
     else
         return own->shared.generation == generation ? DFS_EAGAIN : DFS_ENOTFOUND;
     if (g->shared.generation <= generation)
         return DFS_EAGAIN;
+    if (INJECTED(MACHINE_BUG_FORGETS_ABSENT) && generation > GENERATION_MARGIN && g->shared.generation > generation + 2)
+        return DFS_ENOTFOUND;
     grant_box(g, challenge, own, public_key, out);
     return out->rc;
 }
@@ -224,6 +229,10 @@ void machines_start_rotation(struct machines *m)
     m->next->needs_rotation = s->phase != KEY_SINGLE;
     if (m->next->needs_rotation)
         return;
+    if (INJECTED(MACHINE_BUG_SKIPS_STAGING)) {
+        rand_bytes(s->keys.keys[0], KEYRING_KEY_BYTES);
+        return;
+    }
     s->phase = KEY_STAGED;
     s->keys.count = 2;
     rand_bytes(s->keys.keys[1], KEYRING_KEY_BYTES);
@@ -544,6 +553,8 @@ static bool take_step(struct machines *m)
         log_info("all running daemons use the cluster key %s: dropping the previous one", keyring_id_of(before.keys[0], id));
         s->phase = KEY_SINGLE;
         s->keys.count = 1;
+        if (INJECTED(MACHINE_BUG_DROPS_NEW_KEY))
+            memcpy(s->keys.keys[0], before.keys[1], KEYRING_KEY_BYTES);
         sodium_memzero(s->keys.keys[1], KEYRING_KEY_BYTES);
     } else if (is_due) {
         s->phase = KEY_SINGLE;

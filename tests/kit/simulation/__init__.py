@@ -24,7 +24,7 @@ ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../..'))
 DEFAULT_SEED = '20240611'
 REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'EXCEPT', 'PATIENCE', 'AWAY_SECONDS', 'DFS_TEST_WHOLE', 'DFS_TEST_RELEASES',
                       'DFS_TEST_ROTATIONAL', 'DFS_S3_LOOPS', 'SITUATION', 'FAULT', 'FILE', 'FIELD', 'SECURITY', 'VARIANT', 'NODES', 'LEADS',
-                      'HOLDS', 'OFF', 'ATTACHED', 'SECOND', 'FAULT_PERCENT')
+                      'HOLDS', 'OFF', 'ATTACHED', 'SECOND', 'FAULT_PERCENT', 'FOUNDING', 'EVENTS', 'KILLS', 'CLOCKS')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
 DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
 FILE_FAULTS = {'reads fail': 1, 'writes fail': 2, 'flushes fail': 4, 'a write heals': 8}

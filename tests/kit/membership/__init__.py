@@ -1,0 +1,1 @@
+"""The nemesis for the machines of a cluster and their generated key.  trial.py has its rules."""
