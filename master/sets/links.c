@@ -371,16 +371,17 @@ static uint32_t count_sound_peers(const struct topo_volume *v, const struct data
 }
 
 /* These faults need not stop writes, so a server that those need stays.  One with a wrong clock works with the cluster's time.  No
- * put needs a volume whose creation is unfinished, and a faulty server often leaves such a volume. */
+ * put needs a volume whose creation is unfinished or was rolled back, and a faulty server often leaves such a volume. */
 static bool puts_work_without(const struct data_node *n, const struct fsm *fsm)
 {
     bool has_peers = false;
 
     for (uint32_t i = 0; i < n->volume_count; i++) {
-        uint32_t wanted = replica_placement_copies(n->volumes[i]->layout->placement);
+        struct topo_volume *v = n->volumes[i];
+        uint32_t wanted = replica_placement_copies(v->layout->placement);
+        bool is_left_over = fsm_plan(fsm, v->id) != NULL || (v->replica_count == 1 && v->replicas[0].file_count == 0);
 
-        if (wanted > 1 && count_sound_peers(n->volumes[i], n) < min_replicas_required(fsm->min_replicas, wanted) &&
-            fsm_plan(fsm, n->volumes[i]->id) == NULL)
+        if (wanted > 1 && count_sound_peers(v, n) < min_replicas_required(fsm->min_replicas, wanted) && !is_left_over)
             return false;
         has_peers |= wanted > 1;
     }
