@@ -148,7 +148,8 @@ static int purge_volumes(const struct tool_options *o, int argc, char **argv)
 static int show_space(const struct tool_options *o, int argc, char **argv)
 {
     const char *address = argc > 0 ? argv[0] : "";
-    bool is_table = argc == 0 || strcmp(address, S3_SCHEME) == 0 || strcmp(address, FS_SCHEME) == 0 || strcmp(address, DISK_SCHEME) == 0;
+    bool is_table = argc == 0 || strcmp(address, S3_SCHEME) == 0 || strcmp(address, FS_SCHEME) == 0 ||
+                    strcmp(address, DISK_SCHEME) == 0;
 
     if (argc > 1 || (!is_table && !names_scheme(S3_SCHEME, argc, argv) && !names_scheme(FS_SCHEME, argc, argv)))
         return tool_usage(DU_TOOL, "name at most one s3://BUCKET/PREFIX or fs://NAME/PATH. For a path in a mount use `du`, and for "

@@ -397,7 +397,7 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_DU] = {.name = "du",
                 .args = "[s3://[BUCKET[/PREFIX]] | fs://[NAME[/PATH]] | nbd://]",
                 .summary = "show what uses the space",
-                .example = "dfs du fs://home/alice",
+                .example = "dfs du fs://team/alice",
                 .group = GROUP_REPORTS,
                 .mixed = true},
     [CMD_NODE_LS] = {.name = "node ls",

@@ -1,4 +1,4 @@
-/* Runs another program of this host. */
+/* Runs another program of this host, such as systemctl, for a command. */
 #ifndef DFS_CLI_ADMIN_PROGRAM_H
 #define DFS_CLI_ADMIN_PROGRAM_H
 

@@ -17,10 +17,10 @@
 enum { LIVE, TRASH, SNAPSHOTS, STORED };
 enum part { BUCKETS, FILE_SYSTEMS, DISKS, COLLECTIONS, PARTS };
 
-static const struct du_column columns[] = {{"LIVE", "LiveBytes", .ranks = true},
-                                           {"TRASH", "TrashBytes", .ranks = true},
-                                           {"SNAPSHOTS", "SnapshotBytes", .ranks = true},
-                                           {"STORED", "StoredBytes", .ranks = false},
+static const struct du_column columns[] = {{.heading = "LIVE", .json_name = "LiveBytes", .ranks = true},
+                                           {.heading = "TRASH", .json_name = "TrashBytes", .ranks = true},
+                                           {.heading = "SNAPSHOTS", .json_name = "SnapshotBytes", .ranks = true},
+                                           {.heading = "STORED", .json_name = "StoredBytes", .ranks = false},
                                            {0}};
 static const char *const part_names[PARTS] = {"buckets", "file-systems", "disks", "collections"};
 
@@ -70,7 +70,7 @@ static int add_partition(struct overview *s, struct partition_client *client, ui
             const S3__BucketUsage *b = page->bucket_usages[i];
             const S3__Usage *u = b->usage != NULL ? b->usage : &(S3__Usage)S3__USAGE__INIT;
             struct du_row row = {
-                lists_deleted ? "deleted-bucket" : "bucket",
+                .kind = lists_deleted ? "deleted-bucket" : "bucket",
                 .values = {b->has_binding ? DU_UNKNOWN : usage_bytes(u), usage_trash_bytes(u), DU_UNKNOWN, DU_UNKNOWN}};
 
             add_row(s, BUCKETS, row, S3_SCHEME, b->name);
@@ -109,7 +109,7 @@ static void add_buckets(struct overview *s)
 static int add_subvolume(void *arg, const Fs__Subvolume *v)
 {
     struct overview *s = arg;
-    struct du_row row = {v->state == FS__STATE__ACTIVE ? "subvolume" : "deleted-subvolume",
+    struct du_row row = {.kind = v->state == FS__STATE__ACTIVE ? "subvolume" : "deleted-subvolume",
                          .values = {v->counters->bytes, v->counters->trash_bytes, DU_UNKNOWN, DU_UNKNOWN}};
     char address[sizeof FS_SCHEME + FS_SYSTEM_NAME_MAX + 1 + FS_SUBVOLUME_NAME_MAX];
 
@@ -132,13 +132,14 @@ static int add_file_system(struct overview *s, const Fs__Entry *entry)
     if (rc != 0 || found->file_system->state == FS__STATE__NOT_CREATED || found->file_system->state == FS__STATE__SWEPT)
         return rc;
     const Fs__Counters *c = found->counters;
-    struct du_row row = {"file-system", .values = {c->bytes, c->trash_bytes, DU_UNKNOWN, DU_UNKNOWN}};
+    struct du_row row = {.kind = "file-system", .values = {c->bytes, c->trash_bytes, DU_UNKNOWN, DU_UNKNOWN}};
 
     for (const struct journal_register *reg = s->registers; reg < s->registers + s->register_count; reg++)
         if (reg->kind == JOURNAL_KIND_FS && partition_of(reg) == entry->partition)
             row.values[SNAPSHOTS] = reg->usage.pinned_bytes;
     if (found->file_system->state != FS__STATE__ACTIVE) {
-        row = (struct du_row){"deleted-file-system", .values = {0, c->bytes + c->trash_bytes, row.values[SNAPSHOTS], DU_UNKNOWN}};
+        row = (struct du_row){.kind = "deleted-file-system",
+                              .values = {0, c->bytes + c->trash_bytes, row.values[SNAPSHOTS], DU_UNKNOWN}};
         snprintf(address, sizeof address, FS_SCHEME "%s", entry->name);
         du_report_add(&s->report, row, bytes_str(address));
         return 0;
@@ -171,7 +172,7 @@ static void add_disks(struct overview *s)
 {
     for (const struct journal_register *reg = s->registers; reg < s->registers + s->register_count; reg++) {
         bool is_removed = reg->name[0] == '\0';
-        struct du_row row = {is_removed ? "deleted-disk" : "disk",
+        struct du_row row = {.kind = is_removed ? "deleted-disk" : "disk",
                              .values = {is_removed ? 0 : reg->usage.live_bytes, DU_UNKNOWN, reg->usage.pinned_bytes, DU_UNKNOWN}};
         char id[17];
 
@@ -192,8 +193,9 @@ static uint64_t number_of(const json_t *entry, const char *name)
 static bool add_collection(void *arg, const json_t *entry)
 {
     bool has_blobs = strcmp(survey_text(entry, "Role"), "user") == 0;
-    struct du_row row = {"collection", .values = {has_blobs ? number_of(entry, "Bytes") : DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN,
-                                                  number_of(entry, "StoredBytes")}};
+    struct du_row row = {
+        .kind = "collection",
+        .values = {has_blobs ? number_of(entry, "Bytes") : DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN, number_of(entry, "StoredBytes")}};
 
     add_row(arg, COLLECTIONS, row, "", json_object_get(entry, "Collection") != NULL ? survey_text(entry, "Collection") : "?");
     return true;
@@ -231,7 +233,8 @@ int du_cluster(const struct tool_options *o, const char *scheme)
     for (enum part part = 0; part < PARTS && s.registers != NULL; part++) {
         if (scheme[0] != '\0' && strcmp(scheme, schemes[part]) != 0)
             continue;
-        s.totals[part] = (struct du_row){"total", (char *)part_names[part], .values = {0, DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN}};
+        s.totals[part] =
+            (struct du_row){.kind = "total", .name = (char *)part_names[part], .values = {0, DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN}};
         adders[part](&s);
         totals[count++] = s.totals[part];
     }

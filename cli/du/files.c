@@ -16,8 +16,10 @@
 
 enum { LIVE, APPARENT, FILES };
 
-static const struct du_column columns[] = {
-    {"LIVE", "Bytes", .ranks = true}, {"APPARENT", "ApparentBytes", .ranks = false}, {"FILES", "Files", .is_count = true}, {0}};
+static const struct du_column columns[] = {{.heading = "LIVE", .json_name = "Bytes", .ranks = true},
+                                           {.heading = "APPARENT", .json_name = "ApparentBytes", .ranks = false},
+                                           {.heading = "FILES", .json_name = "Files", .is_count = true},
+                                           {0}};
 
 /* A page of a directory that is still to be listed. */
 struct task {

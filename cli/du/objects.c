@@ -8,10 +8,10 @@
 
 enum { CURRENT, OLD, UPLOADS, OBJECTS };
 
-static const struct du_column columns[] = {{"CURRENT", "Bytes", .ranks = true},
-                                           {"OLD", "OldVersionBytes", .ranks = true},
-                                           {"UPLOADS", "UploadBytes", .ranks = true},
-                                           {"OBJECTS", "Objects", .is_count = true},
+static const struct du_column columns[] = {{.heading = "CURRENT", .json_name = "Bytes", .ranks = true},
+                                           {.heading = "OLD", .json_name = "OldVersionBytes", .ranks = true},
+                                           {.heading = "UPLOADS", .json_name = "UploadBytes", .ranks = true},
+                                           {.heading = "OBJECTS", .json_name = "Objects", .is_count = true},
                                            {0}};
 
 struct scan {

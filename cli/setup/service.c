@@ -20,7 +20,6 @@
 #include "net/marker_files.h"
 #include "net/sys/disk.h"
 #include "net/text/text_buffer.h"
-#include "volume/engine/location/disk_location.h"
 
 #define UNIT          "dfs-server"
 #define SERVICE_USER  "dfs"
@@ -219,7 +218,7 @@ int service_plan(struct service *s, const struct config *options, const char *ma
 
 const char *service_used_dir(const struct service *s)
 {
-    static const char *const markers[] = {MARKER_FILE_NAMES, "state", LOCATION_CLUSTER_NAME};
+    static const char *const markers[] = {MARKER_FILE_NAMES, "state"};
     const char *dir;
 
     for (uint32_t i = 0; (dir = dir_at(s, i)) != NULL; i++)

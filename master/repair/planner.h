@@ -15,6 +15,7 @@
 #include "master/repair/repair_nodes.h"
 #include "master/repair/repair_stats.h"
 #include "master/sets/controller.h"
+#include "net/auth/gate.h"
 #include "net/cluster/unavailable_volumes.h"
 
 /* Urgency 1 to 3 is the number of replicas that an under-replicated volume has left; 3 includes more. */
@@ -188,7 +189,12 @@ static inline uint64_t planner_now_ms(const struct repair *r)
 
 /* Whether the shell's lock, if it is held, stops the work on that volume.  A keyless shell can take the lock, but cannot touch a
  * gateway's volume. */
-bool planner_lock_covers(const struct repair *r, uint32_t volume_id);
+static inline bool planner_lock_covers(const struct repair *r, uint32_t volume_id)
+{
+    const struct topo_volume *v = topology_find(r->deps.topology, volume_id);
+
+    return !gate_admits_keyless() || v == NULL || volume_layout_role(v->layout) == COLLECTION_USER;
+}
 
 /* Whether this master leads and has counted all volumes. */
 static inline bool planner_ready(const struct repair *r)

@@ -18,7 +18,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/verify.h"
-#include "net/auth/gate.h"
 #include "net/sys/clock.h"
 
 #define SLICE_NS 1000000u
@@ -143,13 +142,6 @@ static uint32_t on_source(void *arg, uint32_t volume_id)
 }
 
 /* ---- a round ---- */
-
-bool planner_lock_covers(const struct repair *r, uint32_t volume_id)
-{
-    const struct topo_volume *v = topology_find(r->deps.topology, volume_id);
-
-    return !gate_admits_keyless() || v == NULL || volume_layout_role(v->layout) == COLLECTION_USER;
-}
 
 static void begin_round(struct repair *r)
 {

@@ -4,8 +4,8 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/sock.h"
 #include "net/grpc/grpc_internal.h"
+#include "net/sys/sock.h"
 
 /* ---- what users ask ---- */
 

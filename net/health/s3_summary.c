@@ -26,8 +26,9 @@ const char *s3_summary_describe(const struct s3_summary *s, char out[S3_SUMMARY_
     if (s->counted > 0)
         n += snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, " %s %.40s with %.40s (%.20s%s), and %.40s (%.20s) in the trash.",
                       s->counted < s->partitions ? "The partitions that have reported so far store" : "It stores",
-                      phrase_count(t->buckets, "bucket", "buckets").text, phrase_count(s3_current_objects(t), "object", "objects").text,
-                      phrase_bytes(t->bytes).text, t->old_bytes != 0 ? " with their old versions" : "", phrase_count(t->trash_objects, "object", "objects").text,
+                      phrase_count(t->buckets, "bucket", "buckets").text,
+                      phrase_count(s3_current_objects(t), "object", "objects").text, phrase_bytes(t->bytes).text,
+                      t->old_bytes != 0 ? " with their old versions" : "", phrase_count(t->trash_objects, "object", "objects").text,
                       phrase_bytes(t->trash_bytes).text);
     if (s->pinned_bytes > 0)
         snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, " Backups keep at least %.20s more.",

@@ -153,8 +153,9 @@ def comparison(o):
     def sequential(system):
         servers.pause(o.scale)
         return cubefs_patterns(system, round(256 * o.scale) * MIB, 1, 1, PATTERNS[:2])
-    loads = [lambda s: names(o, s, 1, 1), lambda s: deferred_names(o, s), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
-             lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)]
+    loads = [lambda s: names(o, s, 1, 1), lambda s: deferred_names(o, s), lambda s: names(o, s, 16, 1), sequential,
+             lambda s: names(o, s, 16, 8), lambda s: untar(s, archive, entries), lambda s: contents(o, s),
+             lambda s: flushed_overwrites(o, s)]
     return compare(o, 8, o.rounds, loads, KINDS_WITH_CEPH)
 
 

@@ -170,7 +170,8 @@ def the_directories_above_count_as_they_were(c):
             m.path.chmod(0o700)
         with mount(f'above/{i}', *options) as top:  # the closed root is above this mount
             do(ALICE, top, 'umask 0; for x in opened moved public team; do mkdir -p $x/d; echo x >$x/d/removed; echo x >$x/d/cut; done')
-            do(ALICE, top, f'chmod 700 opened moved; chgrp {TEAM} team; chmod 770 team; rm */d/removed; for x in */d/cut; do : >$x; done', [TEAM])
+            do(ALICE, top, f'chmod 700 opened moved; chgrp {TEAM} team; chmod 770 team; rm */d/removed; for x in */d/cut; do : >$x; done',
+               [TEAM])
             do(ALICE, top, 'chmod 777 opened team; mv moved/d out; chmod 755 public')
             do(ALICE, top, 'echo old >saved; (umask 077; echo new >next); mv next saved')
             c.equal('another user restores only what was within reach then, and has no private successor',
@@ -310,7 +311,8 @@ def a_snapshot_is_no_more_open_than_the_present(c):
             script = f'for x in {" ".join(changes | harmless)}; do if dfs get -snapshot {i} $x/f -o - >/dev/null 2>&1; then echo $x; fi; done'
             c.equal('another user copies only what is still open', do(BOB, top, script).split(), list(harmless))
             c.equal('the owner copies all', do(ALICE, top, script).split(), list(changes | harmless))
-            says(c, 'a tree names what it leaves out', shell(BOB, top, f'dfs get -snapshot {i} . -o {copy}'), 1, "'./chmod/f': Permission denied")
+            says(c, 'a tree names what it leaves out', shell(BOB, top, f'dfs get -snapshot {i} . -o {copy}'),
+                 1, "'./chmod/f': Permission denied")
             c.equal('and has the rest', {x.parent.name for x in copy.glob('*/*')}, set(harmless))
             says(c, 'a source that fails stops no other', shell(BOB, top, f'dfs get -snapshot {i} absent chmod/f kept/f -dir {copy}'), 1)
             c.equal('which is copied', (copy / 'f').read_text(), 'x\n')
@@ -404,10 +406,12 @@ def a_tree_is_merged(c):
 def only_different_versions_are_listed(c):
     must('fs', 'create', 'versions', f'-owner={ALICE}:{ALICE}')
     with mount('versions') as m:
-        for i, script in enumerate(('true', 'echo one >f', 'chmod 640 f', 'cp -p f t; echo two >f; touch -r t f', 'echo three >f', 'true', 'rm f')):
+        scripts = 'true', 'echo one >f', 'chmod 640 f', 'cp -p f t; echo two >f; touch -r t f', 'echo three >f', 'true', 'rm f'
+        for i, script in enumerate(scripts):
             do(ALICE, m, script)
             must('fs', 'snapshot', f'versions@{i}')
-        c.equal('with their sizes', {k: x['size'] for k, x in trash(do(ALICE, m, 'dfs ls -snapshots f -json')).items()}, {'1': 4, '3': 4, '4': 6})
+        c.equal('with their sizes', {k: x['size'] for k, x in trash(do(ALICE, m, 'dfs ls -snapshots f -json')).items()},
+                {'1': 4, '3': 4, '4': 6})
         c.equal('the columns', do(ALICE, m, 'dfs ls -snapshots f').split()[:4], ['TAKEN', 'NAME', 'SIZE', 'WRITTEN'])
         c.equal('a directory has all', len(trash(do(ALICE, m, 'dfs ls -snapshots . -json'))), 7)
 

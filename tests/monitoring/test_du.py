@@ -73,10 +73,12 @@ def files(c):
         c.equal('a file with names in several rows counts once', total('fs://team/tree')['Bytes'], system_du(m.path, '-B1'))
         c.equal('and counts if it has other names elsewhere', total('fs://team/tree/empty')['Bytes'], MIB)
     c.equal('a directory of several pages', len(du('fs://team/tree/wide')[0]), 1101)
-    c.equal('one file', du('fs://team/tree/sparse')[0], {'sparse': {'Kind': 'file', 'Bytes': 8192, 'ApparentBytes': (1 << 30) + 8192, 'Files': 1}})
+    c.equal('one file', du('fs://team/tree/sparse')[0],
+            {'sparse': {'Kind': 'file', 'Bytes': 8192, 'ApparentBytes': (1 << 30) + 8192, 'Files': 1}})
     c.equal('the scan agrees with the counters', total('fs://team/tree')['Bytes'], du('fs://')[0]['fs://team/tree']['LiveBytes'])
     text = command('fs://team/tree')
-    c.equal('the text has one line for each row, and no progress', (len(text.stdout.splitlines()), '\x1b' in text.stdout, text.stderr), (9, False, ''))
+    c.equal('the text has one line for each row, and no progress', (len(text.stdout.splitlines()), '\x1b' in text.stdout, text.stderr),
+            (9, False, ''))
     screen, terminal = os.openpty()
     command('fs://team/tree', stderr=terminal)
     shown = os.read(screen, 4096)
@@ -126,7 +128,7 @@ def objects(c):
     s3.set_versioning('history')
     for size in range(1005):
         s3.put('history', 'a/often', bytes(size % 3)).must()
-    for key, size in (('a/null', 11), ('a/', 0), ('a', 13), ('a-b', 17), ('a//b', 19), ('/x', 23), ('ab/c', 29), ('é &+/x', 31), ('gone/x', 37)):
+    for key, size in ('a/null', 11), ('a/', 0), ('a', 13), ('a-b', 17), ('a//b', 19), ('/x', 23), ('ab/c', 29), ('é &+/x', 31), ('gone/x', 37):
         s3.put('history', key, bytes(size)).must()
     s3.delete('history', 'gone/x').must()
     s3.put_multipart('history', 'large/parts', [bytes(5 * MIB), bytes(41)])

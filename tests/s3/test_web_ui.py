@@ -437,14 +437,14 @@ def restoring_a_directory(c):
 
 def each_state_of_versioning(c):
     """The directory has objects from before and after each change of the state, and one that was deleted earlier."""
-    def delete_directory():
+    def delete_directory(bucket, contents):
         go(bucket)
         click('Delete the directory q1/')
         enter('#delete')
         expect(c, '#done', f'Deleted {len(contents)} objects')
         c.equal('the directory is gone', s3.keys(bucket), ['other'])
 
-    def check_restored(how):
+    def check_restored(how, bucket, contents):
         expect(c, '#done', f'Restored {len(contents)} objects of q1/')
         c.equal(f'{how} restores {bucket}', {key: s3.get(bucket, key).body for key in s3.keys(bucket, 'q1/')}, contents)
 
@@ -466,16 +466,16 @@ def each_state_of_versioning(c):
             time.sleep(3)  # a pause of two seconds ends a run of removals
             sign_in(origin=origin)
             for bucket, contents in prepared.items():
-                delete_directory()
+                delete_directory(bucket, contents)
                 enter('#undo')
-                check_restored('the button beside the message')
+                check_restored('the button beside the message', bucket, contents)
             time.sleep(3)
             for bucket, contents in prepared.items():
-                delete_directory()
+                delete_directory(bucket, contents)
                 show('trash' if bucket.endswith('off') else 'versions')
                 click('Restore the directory q1/')
                 enter('#restoring .primary')
-                check_restored('the list')
+                check_restored('the list', bucket, contents)
                 b.look(c, 's3-restored-' + bucket)
             c.equal('a download works too', (go(bucket), download('other')[1]), (['q1/', 'other'], b'Suspended'))
 

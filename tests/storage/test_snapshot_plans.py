@@ -117,7 +117,8 @@ def a_plan_that_removes_snapshots_needs_force(c):
         for key, (old, new) in before.items():
             c.equal(f'a shorter plan for {subjects[key]} that removes nothing', change(key, 'hourly=2')[0], 0)
             status, said = change(key, 'hourly=1')
-            c.ok('one that does is rejected, with its losses', status == 1 and old.name in said and new.name not in said and '-force' in said, said)
+            c.ok('one that does is rejected, with its losses',
+                 status == 1 and old.name in said and new.name not in said and '-force' in said, said)
         c.equal('so is the rest of the command', (change('', 'hourly=1', '-quota=1g')[0], '1.0 GiB' in s.fs.must('info', 'team')), (1, False))
         c.equal('nothing is removed', listed(), before)
         c.equal('-force confirms it', [change(key, 'hourly=1', '-force')[0] for key in ('', 'db', 'vm')], [0] * 3)
