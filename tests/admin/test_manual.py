@@ -54,11 +54,12 @@ def first_commands(c):
 
 
 def curl_session(c):
-    start, wait, assign, *requests = commands('README.md', 'Store a blob with curl').splitlines(keepends=True)
-    shown = re.findall(r'^(?:hello|\{"(?:name|size)".*)$', pathlib.Path(ROOT, 'README.md').read_text(), re.M)
-    c.equal('the README shows three responses', len(shown), 3)
-    follow(c, ('assign', start + wait + f'FID=$({assign.strip()} | {FIRST_ID}); echo $FID', r'^\d+,\w+$'),
-           ('the responses are those that the README shows', ''.join(requests), *map(re.escape, shown)))
+    assign, *requests = commands('docs/getting-started.md', 'Store a blob with curl').splitlines(keepends=True)
+    shown = re.findall(r'^(?:hello|\{"(?:name|size)".*)$', pathlib.Path(ROOT, 'docs/getting-started.md').read_text(), re.M)
+    start = './dfs server -dir ./data &\n' + until('curl -sf http://127.0.0.1:8080/readyz')
+    c.equal('the guide shows three responses', len(shown), 3)
+    follow(c, ('assign', start + f'FID=$({assign.strip()} | {FIRST_ID}); echo $FID', r'^\d+,\w+$'),
+           ('the responses are those that the guide shows', ''.join(requests), *map(re.escape, shown)))
 
 
 def cluster(c):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The README's three nodes, command by command, at an address of the loopback network that nobody else uses.
+"""The three nodes of Getting started, command by command, at an address of the loopback network that nobody else uses.
 key: generated
 scale: full
 tier: quick"""
@@ -18,7 +18,7 @@ from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 c = Checks()
-COMMANDS = commands('README.md', 'Three nodes, and one of them dies')
+COMMANDS = commands('docs/getting-started.md', 'Three nodes, and one of them dies')
 
 
 def follow_readme(victim, host):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands for disks in the README, docs/getting-started.md and docs/disks.md, as a reader types them.
+"""The commands for disks in docs/getting-started.md and docs/disks.md, as a reader types them.
 Needs root, FUSE and a loop device.
 key: generated"""
 import os
@@ -24,7 +24,7 @@ def the_manual_mounts_a_file_system_without_the_driver(c):
     if not (os.path.exists('/dev/fuse') and os.path.exists('/dev/loop-control')):
         c.skip('the example with a socket', 'this machine lacks FUSE or loop devices')
         return
-    start = ''.join(commands('README.md', 'Mount a virtual disk').splitlines(keepends=True)[:2])
+    start = ''.join(commands('docs/disks.md', 'Quick start').splitlines(keepends=True)[:2])
     text = follow(start + commands('docs/disks.md', 'On a socket') + '''echo "hello from ext4" > mnt/h.txt
 umount mnt; umount -l disk; wait $!
 dfs nbd detach vm1 -socket vm1.sock

@@ -126,14 +126,11 @@ def check_commits_go_on(c, what):
 
 
 def the_examples_attach_a_disk(c):
-    readme = commands('README.md', 'Mount a virtual disk')
-    c.equal('the README takes five lines', readme.count('\n'), 5)
-    attach = readme.split('\n', 2)[2].replace('vm1', 'first')
-    host.must(f'dfs nbd create first -size 16m; cd /tmp; ln -s /sbin/dfs .; {attach}\necho hello >mnt/h')
+    guide = commands('docs/disks.md', 'A file system on a host').replace('vm1', 'first').replace('/mnt', '/tmp/mnt')
+    host.must(f'dfs nbd create first -size 16m; mkdir -p /tmp/mnt; {guide}\necho hello >/tmp/mnt/h')
     status, text = host.run('dfs nbd detach first')
     c.ok('a mounted disk is not detached', status == 1 and 'unmount it first' in text, text)
     c.equal('an unmounted one is', host.run('umount /tmp/mnt; dfs nbd detach first'), (0, "detached 'first'"))
-    guide = commands('docs/disks.md', 'A file system on a host').replace('vm1', 'first').replace('/mnt', '/tmp/mnt')
     again = ''.join(x for x in guide.splitlines(keepends=True) if not x.startswith('mkfs'))
     c.equal('it can be attached again at once', host.run(f'{again}\ncat /tmp/mnt/h; umount /tmp/mnt'), (0, 'hello'))
     host.must('dfs nbd detach first')

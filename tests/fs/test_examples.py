@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands for file systems in the README, docs/getting-started.md, docs/file-system.md, docs/file-buckets.md and docs/from-nfs.md,
+"""The commands for file systems in docs/getting-started.md, docs/file-system.md, docs/file-buckets.md and docs/from-nfs.md,
 as a reader types them.  Needs root, FUSE and rsync.
 key: generated"""
 import os
@@ -23,13 +23,6 @@ def follow(script):
     directory = temp_dir()
     os.symlink(o.dfs, directory + '/dfs')
     return shell(f'set -e\n{script}\necho "the script has ended"', directory)
-
-
-def the_readme_mounts_a_file_system(c):
-    lines = commands('README.md', 'Mount a shared file system')
-    c.equal('it takes five lines', lines.count('\n'), 5)
-    text = follow(lines + './dfs umount mnt; test ! -e mnt/h.txt; ./dfs mount home mnt; cat mnt/h.txt; umount mnt')
-    c.ok('the file is in the file system', '\nhello\n' in text and 'the script has ended' in text, text)
 
 
 def a_new_user_mounts_with_a_key(c):
@@ -72,7 +65,7 @@ def the_manual_moves_an_export(c):
 
 checks = Checks()
 isolate(checks)
-run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
+run_cases(checks, [a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
                    the_manual_mounts_a_subvolume, the_manual_serves_files_by_s3,
                    the_manual_moves_an_export])
 checks.done()

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The S3 commands of the README, of docs/getting-started.md, and of docs/s3.md before its clients, as a reader types them.  Needs root."""
+"""The S3 commands of the README, of docs/getting-started.md, and of docs/s3.md before its clients, as a reader types them.  Needs root.
+key: generated"""
 import os
 import re
 import shlex
@@ -25,13 +26,6 @@ def follow(c, script):
     return text
 
 
-def the_readme_leads_to_an_object(c):
-    lines = commands('README.md', 'Use S3')
-    c.equal('it takes five lines', lines.count('\n'), 5)
-    text = follow(c, lines + 'curl -s $(aws s3 presign s3://photos/h.txt)')
-    c.ok('the object is stored', 'hello\n' in text, text)
-
-
 def the_readme_begins_with_all_interfaces(c):
     text = follow(c, commands('README.md', 'Build, run and test', 1) + './dfs nbd ls; ./dfs fs ls; aws s3 ls')
     c.equal('the disk, the file system and the bucket are listed', re.findall(r'(?m)^(?:[\d :-]* )?(vm1|home|photos)\b', text)[-3:],
@@ -41,7 +35,7 @@ def the_readme_begins_with_all_interfaces(c):
 def the_manual_administers_a_bucket(c):
     ready = 'until curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
     text = follow(c, commands('docs/getting-started.md', 'Start a server') + commands('docs/getting-started.md', 'Store an S3 object') +
-                  commands('docs/s3.md', 'Keys and rights') +
+                  'test $(curl -s $(aws s3 presign s3://photos/h.txt)) = hello\n' + commands('docs/s3.md', 'Keys and rights') +
                   '(. ./app.env; aws s3 rm s3://photos/h.txt)\n' +
                   commands('docs/s3.md', 'Undo and purge') + commands('docs/s3.md', 'Quotas and checks') + STOP +
                   commands('docs/s3.md', 'Encryption') + ready +
@@ -53,5 +47,5 @@ def the_manual_administers_a_bucket(c):
 
 
 checks = Checks()
-run_cases(checks, [the_readme_begins_with_all_interfaces, the_readme_leads_to_an_object, the_manual_administers_a_bucket])
+run_cases(checks, [the_readme_begins_with_all_interfaces, the_manual_administers_a_bucket])
 checks.done()
