@@ -23,7 +23,7 @@ from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import Master, Server
 from kit.process import Process
 from kit.security.routes import master_methods, master_routes, volume_methods, volume_routes
-from kit.system import ROOT, free_port, require_namespaces, run, temp_dir
+from kit.system import free_port, require_namespaces, run, temp_dir
 from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S, wait_for
 
@@ -264,10 +264,9 @@ def bad_input(c):
             status, said = run([o.dfs, command, '-strictSecurity', f'-port={s.port}'], cwd=directory)
             c.ok(f'{command}: {want}', status == 2 and said.count('\n') == 1 and want in said and 'security.toml:2' in said and
                  '5a5a5a5a' not in said and not os.path.exists(directory + '/data'), said)
-    with open(os.path.join(ROOT, 'docs/masters.md')) as f:
-        write_private(directory + '/dfs.ini', '[master]\n' + re.search('^key = .*\n', f.read(), re.M)[0])
+    write_private(directory + '/dfs.ini', '[master]\nkey = ...\n')
     status, said = run([o.dfs, 'master', f'-port={s.port}'], cwd=directory)
-    c.ok("the manual's example key", status == 2 and re.search('dfs.ini:2: .*too short', said) and '...' not in said, said)
+    c.ok('a placeholder as the key', status == 2 and re.search('dfs.ini:2: .*too short', said) and '...' not in said, said)
     c.equal('`dfs key` loses no key', ([k.command(v)[0] for v in ('new', 'drop', 'old')], keys_in(k.file)), ([1, 1, 2], [k.key]))
     c.equal('its files are private', [os.stat(p).st_mode & 0o777 for p in (k.file, k.toml)], 2 * [0o600])
 
