@@ -262,10 +262,3 @@ const char *dfs_key_path(void)
 {
     return own_path;
 }
-
-int dfs_key_replace(const struct dfs_key *k)
-{
-    int rc = dfs_key_write(own_path, k);
-
-    return rc != 0 ? rc : dfs_key_use(k);
-}

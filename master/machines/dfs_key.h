@@ -81,7 +81,5 @@ bool dfs_key_current(struct dfs_key *out);
 void dfs_key_set_path(const char *path);
 /* That path, or "". */
 const char *dfs_key_path(void);
-/* dfs_key_write() to that path, and if that succeeds, dfs_key_use().  Blocks. */
-int dfs_key_replace(const struct dfs_key *k);
 
 #endif
