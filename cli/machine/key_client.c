@@ -244,6 +244,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
     (void)call;
     a->status = rc == 0 ? status : 0;
+    f->is_hasty &= a->status != 200; /* every master must get the chance to contradict a grant */
     if ((--f->pending == 0 || (f->is_hasty && a->status == 204)) && !f->responses.is_done)
         sync_finish(&f->responses, 0);
 }

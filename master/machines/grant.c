@@ -84,8 +84,9 @@ int grant_unseal(struct bytes in, const struct dfs_key *own, struct grant *out)
     return rc;
 }
 
-/* ---- from a master: its public key, a nonce, and a box of the challenge and the grant ---- */
+/* ---- from a master: its public key, a nonce, and a box of the challenge, the recipient and the grant ---- */
 
+/* Both directions of a crypto_box have one key, so without the recipient a master could be given its own box for another one. */
 void grant_box(const struct grant *g, const uint8_t challenge[GRANT_CHALLENGE_BYTES], const struct dfs_key *from,
                const uint8_t to[MACHINE_KEY_BYTES], struct codec *out)
 {
@@ -93,6 +94,7 @@ void grant_box(const struct grant *g, const uint8_t challenge[GRANT_CHALLENGE_BY
     uint8_t nonce[NONCE_BYTES], box[GRANT_BYTES_MAX];
 
     codec_append(&plain, bytes_of(challenge, GRANT_CHALLENGE_BYTES));
+    codec_append(&plain, bytes_of(to, MACHINE_KEY_BYTES));
     write_grant(g, &plain);
     rand_bytes(nonce, sizeof nonce);
     if (plain.rc == 0 && crypto_box_easy(box, plain.out, plain.n, nonce, to, from->secret_key) == 0) {
@@ -108,7 +110,8 @@ void grant_box(const struct grant *g, const uint8_t challenge[GRANT_CHALLENGE_BY
 int grant_unbox(struct bytes in, const uint8_t challenge[GRANT_CHALLENGE_BYTES], const struct dfs_key *own,
                 const struct known_master **sender, struct grant *out)
 {
-    const size_t head = MACHINE_KEY_BYTES + NONCE_BYTES, overhead = head + MAC_BYTES + GRANT_CHALLENGE_BYTES;
+    const size_t head = MACHINE_KEY_BYTES + NONCE_BYTES, prefix = GRANT_CHALLENGE_BYTES + MACHINE_KEY_BYTES;
+    const size_t overhead = head + MAC_BYTES + prefix;
     const uint8_t *p = (const uint8_t *)in.p;
     uint8_t plain[GRANT_BYTES_MAX];
     int rc = DFS_EDENIED;
@@ -117,8 +120,9 @@ int grant_unbox(struct bytes in, const uint8_t challenge[GRANT_CHALLENGE_BYTES],
         return DFS_ECORRUPT;
     *sender = shared_secrets_master(&own->shared, p);
     if (*sender != NULL && crypto_box_open_easy(plain, p + head, in.n - head, p + MACHINE_KEY_BYTES, p, own->secret_key) == 0 &&
-        sodium_memcmp(plain, challenge, GRANT_CHALLENGE_BYTES) == 0)
-        rc = read_grant(bytes_of(plain + GRANT_CHALLENGE_BYTES, in.n - overhead), out);
+        sodium_memcmp(plain, challenge, GRANT_CHALLENGE_BYTES) == 0 &&
+        sodium_memcmp(plain + GRANT_CHALLENGE_BYTES, own->public_key, MACHINE_KEY_BYTES) == 0)
+        rc = read_grant(bytes_of(plain + prefix, in.n - overhead), out);
     sodium_memzero(plain, sizeof plain);
     return rc;
 }

@@ -99,14 +99,14 @@ static void open_boxes(struct bytes in)
 /* The same grant must come out of a fetch and out of a join. */
 static void open_grants(struct bytes in)
 {
-    static uint8_t plain[sizeof challenge + INPUT_MAX + crypto_box_SEALBYTES];
+    static uint8_t plain[sizeof challenge + MACHINE_KEY_BYTES + INPUT_MAX + crypto_box_SEALBYTES];
     static uint8_t box[MACHINE_KEY_BYTES + sizeof nonce + crypto_box_MACBYTES + sizeof plain];
     static struct grant joined;
     const struct known_master *sender;
     uint8_t key[TOKEN_BYTES], *fetch_box = mempcpy(mempcpy(box, own.public_key, MACHINE_KEY_BYTES), nonce, sizeof nonce);
-    size_t n = sizeof challenge + in.n;
+    size_t n = sizeof challenge + MACHINE_KEY_BYTES + in.n;
 
-    memcpy(mempcpy(plain, challenge, sizeof challenge), in.p, in.n);
+    memcpy(mempcpy(mempcpy(plain, challenge, sizeof challenge), own.public_key, MACHINE_KEY_BYTES), in.p, in.n);
     CHECK(crypto_box_easy(fetch_box, plain, n, nonce, own.public_key, own.secret_key) == 0);
     if (grant_unbox(bytes_of(box, (size_t)(fetch_box - box) + crypto_box_MACBYTES + n), challenge, &own, &sender, &grant) != 0)
         return;
@@ -116,6 +116,26 @@ static void open_grants(struct bytes in)
     crypto_secretbox_easy(mempcpy(box, nonce, sizeof nonce), plain, n, nonce, key);
     CHECK(join_response_open(bytes_of(box, sizeof nonce + crypto_secretbox_MACBYTES + n), token, &own, &joined) == 0);
     CHECK(joined.role == grant.role && joined.shared.generation == grant.shared.generation);
+}
+
+/* A master's box for another master must not pass as one from that master. */
+static void reflect_box(void)
+{
+    static struct dfs_key a, b;
+    const struct known_master *sender;
+    struct codec box = {0};
+
+    dfs_key_init(&a, MACHINE_MASTER);
+    dfs_key_init(&b, MACHINE_MASTER);
+    a.shared.master_count = b.shared.master_count = 1;
+    memcpy(a.shared.masters[0].public_key, b.public_key, MACHINE_KEY_BYTES);
+    memcpy(b.shared.masters[0].public_key, a.public_key, MACHINE_KEY_BYTES);
+    grant_init(&grant, &own.shared, MACHINE_MASTER, 0);
+    grant_box(&grant, challenge, &a, b.public_key, &box);
+    CHECK(grant_unbox(codec_written(&box), challenge, &b, &sender, &grant) == 0);
+    memcpy(box.out, b.public_key, MACHINE_KEY_BYTES);
+    CHECK(grant_unbox(codec_written(&box), challenge, &a, &sender, &grant) != 0);
+    codec_release(&box);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -130,6 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         dfs_key_generate(&own);
         own.shared.master_count = 1;
         memcpy(own.shared.masters[0].public_key, own.public_key, MACHINE_KEY_BYTES);
+        reflect_box();
     }
     parse_token(in);
     decode_file(in);
