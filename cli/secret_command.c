@@ -9,6 +9,8 @@
 #include "cli/journal/needles.h"
 #include "cli/journal/partition_client.h"
 #include "cli/machine/machine_commands.h"
+#include "cli/nbd/key_commands.h"
+#include "cli/s3/s3_commands.h"
 #include "gateway/map/peer/secrets.h"
 #include "gateway/s3/auth/session.h"
 #include "needle/err.h"
@@ -234,6 +236,8 @@ static int replace_stolen(const struct tool_options *o, const char *service)
         rc = add(&run);
     if (rc == 0 && !o->json)
         show(&run);
+    if (rc == 0 && !o->json && strcmp(service, "s3") == 0)
+        tool_s3_key(o, 1, (char *[]){(char[]){"list"}});
     if (rc != 0 && has_run)
         tool_complain("key rotate", "the secret of %s is not replaced: %s; then run `dfs secret add %s`", service, a->error,
                       service);
@@ -249,8 +253,9 @@ int tool_key_rotate_with_secrets(const struct tool_options *o, int argc, char **
         return status;
     status = replace_stolen(o, "s3");
     status |= replace_stolen(o, FS_SERVICE);
-    tool_say(
-        o, "S3 clients need the new CA, which `dfs s3 key new` writes. Replace the keys that `dfs s3 key ls`, `dfs fs key ls` and "
-           "`dfs nbd key ls` show.\n");
+    if (!o->json)
+        tool_nbd_key(o, 1, (char *[]){(char[]){"ls"}});
+    tool_say(o, "S3 clients need the new CA, which `dfs s3 key new` writes. Replace the clients' keys that are listed above, and "
+                "those that `dfs fs key ls` shows for each file system.\n");
     return status;
 }

@@ -72,7 +72,7 @@ def a_theft_replaces_the_ca_and_the_secrets(c):
     dfs('key', 'rotate')
     c.ok('an ordinary rotation keeps the CA', certificate(trust('ca.crt')))
     old = (home / 'ca.crt').read_bytes()
-    dfs('key', 'rotate', '-all')
+    c.ok("the clients' keys are listed", re.search(r'^app ', dfs('key', 'rotate', '-all'), re.M))
     c.equal('the old CA is of no use', certificate(trust('ca.crt')), None)
     name = os.path.basename(new_key('after')['AWS_CA_BUNDLE'])
     c.ok('the new one works', certificate(trust(name)))
