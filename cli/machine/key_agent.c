@@ -10,6 +10,7 @@
 #include "cli/machine/key_client.h"
 #include "cli/machine/key_socket.h"
 #include "gateway/s3/data/key_agreement.h"
+#include "master/machines/listing_proof.h"
 #include "master/machines/machines.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -60,12 +61,41 @@ bool key_agent_may_use(const struct shared_secrets *s)
     return keyring_count() == 0 || keyring_is_generated() || strcmp(s->adopted, keyring_id(0, id)) == 0;
 }
 
+/* Both have been looked up, and so may be lists. */
+static bool share_host(const struct addr *a, const struct addr *b)
+{
+    for (struct bytes of_a = bytes_str(a->host), x; bytes_split(&of_a, ',', &x);)
+        for (struct bytes of_b = bytes_str(b->host), y; bytes_split(&of_b, ',', &y);)
+            if (bytes_eq(x, y))
+                return true;
+    return false;
+}
+
+/* The socket tells clusters apart only by their ports.  Loopback stands for any other address of this machine. */
+static int is_master_of(struct bytes master, void *key)
+{
+    const struct shared_secrets *s = &((const struct dfs_key *)key)->shared;
+
+    for (const struct known_master *m = s->masters; m < s->masters + s->master_count; m++) {
+        struct addr given, known;
+
+        if (addr_parse(master, &given) != 0 || addr_parse(bytes_str(m->address), &known) != 0)
+            continue;
+        if (strcmp(given.host, known.host) == 0 || (addr_text_is_loopback(given.host) && !addr_text_is_loopback(known.host)) ||
+            (addr_look_up(&given) == 0 && addr_look_up(&known) == 0 && share_host(&given, &known)))
+            return 1;
+    }
+    return 0;
+}
+
 bool key_agent_copy_local(const char *masters, struct dfs_key *out)
 {
     char path[PATH_MAX];
 
-    if (!key_socket_find(masters, false, out, path))
+    if (!key_socket_find(masters, false, out, path) || addr_list_each(bytes_str(masters), is_master_of, out) != 1) {
+        sodium_memzero(out, sizeof *out);
         return false;
+    }
     log_info("taking the cluster key from '%s', which belongs to another daemon on this machine", path);
     out->role = MACHINE_STORAGE;
     return true;
@@ -191,12 +221,17 @@ static void post(struct agent *a, const char *path, const char *name, struct tex
 /* Only a machine that knows no master takes a grant from the response. */
 static void report(struct agent *a)
 {
-    char machine[2 * MACHINE_KEY_BYTES + 1];
+    char machine[2 * MACHINE_KEY_BYTES + 1], proof_text[2 * KEYRING_KEY_BYTES + 1];
+    uint8_t proof[KEYRING_KEY_BYTES];
     struct text_buffer form = {0};
 
     text_printf(&form, "process=%" PRIu32 "&generation=%" PRIu64 "&grant=%d", a->id, a->confirmed, a->own.shared.master_count == 0);
     if (a->has_key_pair)
         put_field(&form, "machine", sodium_bin2hex(machine, sizeof machine, a->own.public_key, MACHINE_KEY_BYTES));
+    if (a->has_key_pair && keyring_count() != 0) {
+        listing_proof(a->own.public_key, proof);
+        put_field(&form, "proof", sodium_bin2hex(proof_text, sizeof proof_text, proof, sizeof proof));
+    }
     put_field(&form, "trouble", a->logged);
     post(a, ROUTE_OF_REPORT, options.name, &form);
 }

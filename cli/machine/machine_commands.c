@@ -225,13 +225,26 @@ int tool_key_rotate(const struct tool_options *o, int argc, char **argv)
 
 #define ENFORCE "key enforce"
 
-static bool is_on_master(void)
+static bool is_master(const json_t *machine)
+{
+    return strcmp(survey_text(machine, "Role"), machine_role_name(MACHINE_MASTER)) == 0;
+}
+
+/* A stranger may have reported under a master's address, and so have got that role.  Returns the exit status. */
+static int check_masters(const json_t *machines)
 {
     struct dfs_key k;
-    bool is_master = dfs_key_current(&k) && k.role == MACHINE_MASTER;
+    uint32_t expected = dfs_key_current(&k) && k.role == MACHINE_MASTER ? k.shared.master_count : 0, listed = 0;
 
     sodium_memzero(&k, sizeof k);
-    return is_master;
+    if (expected == 0)
+        return tool_complain(ENFORCE, "run this on the machine of a master, as its user or as root");
+    for (size_t i = 0; i < json_array_size(machines); i++)
+        listed += is_master(json_array_get(machines, i)) && survey_number(json_array_get(machines, i), "RemovedAt") == 0;
+    if (listed > expected)
+        return tool_complain(ENFORCE, "more machines are listed as masters than the cluster has: remove those that are not "
+                                      "yours with `dfs node rm ID`");
+    return 0;
 }
 
 static bool has_name(const json_t *machine, const char *word)
@@ -260,7 +273,7 @@ static int choose_kept(const json_t *machines, int argc, char **argv, struct tex
             return tool_complain(ENFORCE, "no listed machine has the name or id '%s'", argv[i]);
     for (size_t i = 0; i < json_array_size(machines); i++) {
         const json_t *m = json_array_get(machines, i);
-        bool is_kept = strcmp(survey_text(m, "Role"), machine_role_name(MACHINE_MASTER)) == 0;
+        bool is_kept = is_master(m);
 
         for (int k = 0; k < argc; k++)
             is_kept |= strcmp(argv[k], "all") == 0 || has_name(m, argv[k]);
@@ -307,8 +320,7 @@ static int review(struct admin *a, int argc, char **argv, struct text_buffer *id
             tool_s3_key(a->options, 1, (char *[]){(char[]){"list"}});
         }
         fflush(stdout); /* an error is to be the last line */
-        if (!is_on_master())
-            status = tool_complain(ENFORCE, "run this on the machine of a master, as its user or as root");
+        status = check_masters(machines);
         if (status == 0)
             status = choose_kept(machines, argc, argv, ids);
         if (status == 0 && !a->options->force)

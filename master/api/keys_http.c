@@ -16,6 +16,7 @@
 #include "net/sys/rand.h"
 
 #define TOKEN_LIFE_S           3600u
+#define MASTERS_PATIENCE_MS    10000u /* a master with a full disk never confirms a generation */
 #define UNKNOWN_PROCESSES_TEXT "the leader does not know yet which machines are running: try again"
 
 struct id_text {
@@ -147,6 +148,15 @@ static void reply_new_token(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* Each master goes on admitting the previous key, and relaying its requests, until it has fetched the last step of the rotation. */
+static bool may_admit_previous_key(const struct machines *m, const struct vault *v)
+{
+    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
+        if (p->master[0] != '\0' && p->generation < v->shared.generation && machines_generation_age_ms(m) < MASTERS_PATIENCE_MS)
+            return true;
+    return vault_is_rotating(v) || keyring_count() > 1;
+}
+
 static void create_token(struct master_req *q, struct vault *next)
 {
     const char *role = text_of(q, "role");
@@ -161,7 +171,7 @@ static void create_token(struct master_req *q, struct vault *next)
                          "a token is for a node, master, storage, admin or backup, for 1 to %u machines, and for a "
                          "second to a year",
                          FSM_MACHINES_MAX);
-    } else if (vault_is_rotating(next) || next->shared.master_count == 0) {
+    } else if (may_admit_previous_key(q->api->machines, next) || next->shared.master_count == 0) {
         master_reply_rejected(q, 503, "changing", "the key is being rotated: try again when `dfs key status` shows the end");
     } else if (next->token_count == VAULT_TOKENS_MAX) {
         http_reply_error(q->http, 409, "there are %u tokens already: remove one with `dfs token rm`", VAULT_TOKENS_MAX);

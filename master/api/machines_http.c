@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "master/api/master_req.h"
+#include "master/machines/listing_proof.h"
 #include "master/machines/machine_bugs.h"
 #include "master/machines/machines.h"
 #include "needle/err.h"
@@ -161,6 +162,23 @@ static bool parse_report(const struct master_req *q, struct machine_process *out
     return out->name[0] != '\0';
 }
 
+/* Operators name machines by their ids, which are short enough to be imitated. */
+static bool may_be_listed(const struct master_req *q, const struct vault *v, const uint8_t public_key[MACHINE_KEY_BYTES])
+{
+    const struct fsm_machines *list = machines_list(q->api->machines);
+    uint8_t given[KEYRING_KEY_BYTES], expected[KEYRING_KEY_BYTES];
+
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
+        if (machine_id(record->public_key) == machine_id(public_key))
+            return false;
+    if (v == NULL || v->shared.is_optional)
+        return true;
+    if (keyring_count() == 0 || !take_hex(q, "proof", given, sizeof given))
+        return false;
+    listing_proof(public_key, expected);
+    return sodium_memcmp(given, expected, sizeof given) == 0;
+}
+
 void master_machine_report(struct master_req *q)
 {
     struct machines *m = q->api->machines;
@@ -179,6 +197,8 @@ void master_machine_report(struct master_req *q)
     }
     const struct fsm_machine *record = report.has_key_pair ? fsm_machines_find(machines_list(m), report.public_key) : NULL;
 
+    if (report.has_key_pair && record == NULL)
+        report.has_key_pair = may_be_listed(q, v, report.public_key);
     response.rc = machines_take_report(m, &report);
     codec_u64(&response, &(uint64_t){v != NULL ? v->shared.generation : 0});
     if (v != NULL && record != NULL && http_params_bool(&q->params, "grant", false)) {

@@ -766,6 +766,8 @@ static void on_end(struct http_req *r)
 
     if (q == NULL || r->replied || q->forwarded)
         return;
+    if (q->route != NULL && q->route->run == master_token && !admitted(r, q->route)) /* a slow body may outlast a rotation */
+        return;
     if (q->submit == NULL && !gate_admits_form(q->api->gate, r, q->form_read))
         return;
     if (q->form_read.n != 0) {

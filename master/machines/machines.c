@@ -378,7 +378,7 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
 
 uint64_t machines_generation_age_ms(const struct machines *m)
 {
-    return loop_now_ms(m->loop) - m->generation_since_ms;
+    return m->generation == m->secrets->opened.shared.generation ? loop_now_ms(m->loop) - m->generation_since_ms : 0;
 }
 
 /* ---- the leader's work ---- */
@@ -425,11 +425,15 @@ static void make_list(struct machines *m, const struct vault *outdated)
             keyring_id(0, id));
 }
 
-/* Whoever has the key could also create a token.  But the key that a rotation replaces may have been stolen. */
+/* Whoever has the key could also create a token.  But the key that a rotation replaces may have been stolen, so the reports that
+ * were made with it must not count afterwards either. */
 static bool list_new_machines(struct machines *m)
 {
-    if (vault_is_rotating(m->next) && m->next->shared.phase != KEY_ADOPTED)
+    if (vault_is_rotating(m->next) && m->next->shared.phase != KEY_ADOPTED) {
+        for (struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
+            p->has_key_pair = record_of(m, p) != NULL;
         return false;
+    }
     for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++) {
         struct fsm_machine record = {.role = MACHINE_STORAGE, .joined_s = loop_wall_s(m->loop)};
 

@@ -2,10 +2,12 @@
 """A rotation gives a generated key to every daemon.  A machine that was away gets it later, unless it was removed.
 sim: yes
 tier: slow"""
+import hashlib
 import json
 import os
 import pathlib
 import shutil
+import socket
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -157,6 +159,33 @@ def a_removed_node_stays_out(c):
         s.wait('the data', lambda: any(n.read(fid) == b'kept' for n in s.volume_nodes))
 
 
+def the_old_key_leaves_nothing_behind(c):
+    with KeyedCluster(o.dfs, masters=3).up() as s:
+        old, listed, master, tokens = s.same_key(), set(s.machines()), s.followers()[0].master, []
+        unknown = os.urandom(32)
+        shown = hashlib.blake2b(b'/cluster/machine/report\0' + unknown, key=old, digest_size=32).hexdigest()
+        report = f'/cluster/machine/report?process=1&name=x&machine={unknown.hex()}&proof={shown}'
+
+        def post(target):
+            return ask(master, target, 'POST', headers=proof(old.hex(), master, 'POST', target))[0]
+
+        def is_rejected():
+            tokens.append(post('/cluster/token?action=new'))
+            return post(report) == 401
+        slow, target = socket.create_connection((s.leader().host, s.leader().port), PATIENCE_S), '/cluster/token?action=new'
+        header = proof(old.hex(), s.leader().master, 'POST', target, body=b'x' * 100)['x-dfs-proof2']
+        slow.sendall(f'POST {target} HTTP/1.1\r\nHost: m\r\nContent-Length: 100\r\nx-dfs-proof2: {header}\r\n\r\n'.encode())
+        c.equal('the rotation begins', post('/cluster/key?action=rotate'), 200)
+        s.wait('the end of the old key', is_rejected)
+        s.wait('the leader too', lambda: not admits(s.leader(), old))
+        with slow:
+            slow.sendall(b'x' * 100)
+            c.equal('a request that began before it', slow.recv(12), b'HTTP/1.1 401')
+        s.same_key()
+        c.equal('no token was created with it', set(tokens) - {401}, {503})
+        c.ok('no machine is listed by it', s.holds(lambda: set(s.machines()) == listed, 3))
+
+
 def a_removed_master_cannot_mislead(c):
     with KeyedCluster(o.dfs, masters=3).up() as s:
         node, thief = s.volume_nodes[0].kill(), s[2].kill()
@@ -208,6 +237,6 @@ def a_configured_key_is_adopted(c):
 
 checks = Checks()
 run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, absent_machines_return,
-                   a_removed_node_stays_out, a_removed_master_cannot_mislead, all_removes_the_absent, a_configured_key_is_adopted],
-          at_once=1)
+                   a_removed_node_stays_out, the_old_key_leaves_nothing_behind, a_removed_master_cannot_mislead,
+                   all_removes_the_absent, a_configured_key_is_adopted], at_once=1)
 checks.done()

@@ -13,7 +13,7 @@ from kit.node import VolumeServer
 from kit.release import released_program
 from kit.s3.servers import S3Server
 from kit.security.founding import Machines, exit_status
-from kit.security.machines import NO_LOCAL_KEY, key_of, key_path
+from kit.security.machines import NO_LOCAL_KEY, key_of, key_path, machine_id
 
 o = arguments(__doc__)
 KEYLESS = '-master.generateKey=false'
@@ -104,6 +104,20 @@ def the_operator_confirms_the_machines(c):
         c.equal('from then on a node needs its file', exit_status(own.start()), 2)
 
 
+def a_false_master_is_not_kept(c):
+    with Site(o.dfs, 1).with_optional_key() as s:
+        master = s[0]
+
+        def report(process, machine):
+            ask(master.master, f'/cluster/machine/report?process={process}&name=x&master={master.master}&machine={machine}', 'POST')
+            return s.listed(master)
+        twin, other = machine_id(master) + '1' * 56, os.urandom(32).hex()
+        c.ok("a machine with another one's id is not listed", s.holds(lambda: report(1, twin) == ['master'], 3))
+        s.wait('its role', lambda: report(2, other) == ['master'] * 2)
+        status, said = s.on(master, 'key', 'enforce', '-force')
+        c.ok('the key is not enforced', status == 1 and 'dfs node rm' in said and s.keys(master)['Optional'], said)
+
+
 def nobody_is_cut_off_unasked(c):
     with Site(o.dfs, 1).with_optional_key() as s:
         master = s[0]
@@ -149,7 +163,7 @@ def the_leader_dies_at_the_introduction(c):
 
 
 checks = Checks()
-run_cases(checks, [the_last_release_is_upgraded, the_operator_confirms_the_machines, nobody_is_cut_off_unasked,
+run_cases(checks, [the_last_release_is_upgraded, the_operator_confirms_the_machines, a_false_master_is_not_kept, nobody_is_cut_off_unasked,
                    (the_status_fails_after_a_day, [], 0), (the_status_fails_after_a_day, ['-ip.bind=0.0.0.0'], 1),
                    the_leader_dies_at_the_introduction])
 checks.done()
