@@ -582,6 +582,14 @@ static enum protection_lack worst_lack(const struct process *p)
     return worst;
 }
 
+/* NULL unless the process is a gateway by itself. */
+static const char *lone_gateway_dir(const struct process *p)
+{
+    enum command_id cmd = p->config->cmd;
+
+    return command_is_gateway(cmd) && found_dirs_can_run(p->dirs, cmd) ? found_dirs_of(p->dirs, cmd)->path : NULL;
+}
+
 static bool admit_security(const struct process *p)
 {
     const struct usable_dirs dirs = list_usable_dirs(p->dirs, p->with_volume);
@@ -591,6 +599,8 @@ static bool admit_security(const struct process *p)
     for (uint32_t i = 0; i < dirs.volume_count; i++)
         if (!protection_record_admits(p->config, dirs.volumes[i], CMD_VOLUME))
             return false;
+    if (lone_gateway_dir(p) != NULL)
+        return protection_record_admits(p->config, lone_gateway_dir(p), p->config->cmd);
     return dirs.master == NULL || protection_record_admits(p->config, dirs.master, CMD_MASTER);
 }
 
@@ -603,6 +613,8 @@ static void record_security(struct process *p, bool forgets)
         protection_record_update(dirs.volumes[i], CMD_VOLUME, forgets);
     if (dirs.master != NULL)
         protection_record_update(dirs.master, CMD_MASTER, forgets);
+    if (lone_gateway_dir(p) != NULL && (keyring_is_generated() || forgets))
+        protection_record_update(lone_gateway_dir(p), p->config->cmd, forgets);
 }
 
 /* Most reloads only reopen the log, and must not wait for a disk that hangs. */

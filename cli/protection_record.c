@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cli/found_dirs.h"
 #include "conf/security.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -32,6 +33,8 @@ static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key"
 
 static unsigned concerning(enum command_id part)
 {
+    if (command_is_gateway(part))
+        return BIT(CLUSTER_KEY);
     return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER : OF_VOLUME);
 }
 
@@ -149,6 +152,11 @@ bool protection_record_admits(const struct config *c, const char *dir, enum comm
     return !objects;
 }
 
+static const char *lock_name(enum command_id part)
+{
+    return command_is_gateway(part) ? found_dirs_marker(part) : part == CMD_MASTER ? MASTER_LOCK_NAME : LOCATION_LOCK_NAME;
+}
+
 void protection_record_update(const char *dir, enum command_id part, bool forgets)
 {
     char path[PATH_MAX], marker[PATH_MAX], text[RECORD_BYTES_MAX];
@@ -158,7 +166,7 @@ void protection_record_update(const char *dir, enum command_id part, bool forget
 
     if (wanted == recorded || (wanted == 0 && !forgets))
         return;
-    snprintf(marker, sizeof marker, "%s/%s", dir, part == CMD_MASTER ? MASTER_LOCK_NAME : LOCATION_LOCK_NAME);
+    snprintf(marker, sizeof marker, "%s/%s", dir, lock_name(part));
     if (disk_stat(marker, &(struct stat){0}) != 0) /* its disk is gone */
         return;
     text[n++] = '\n';

@@ -1,5 +1,6 @@
 /* Each directory of a master or a volume server records the keys and the TLS that have protected it, so that a lost or damaged
- * security file cannot open it.  The file has the name of a setting on each line.  Blocks on the disk; main thread. */
+ * security file cannot open it.  That of a gateway that runs by itself records a generated key.  The file has the name of a setting
+ * on each line.  Blocks on the disk; main thread. */
 #ifndef DFS_CLI_PROTECTION_RECORD_H
 #define DFS_CLI_PROTECTION_RECORD_H
 
@@ -14,8 +15,8 @@
 unsigned protection_in_effect(void);
 /* Whether there is any key or TLS, even an optional one. */
 bool protection_is_configured(void);
-/* `part` is CMD_MASTER or CMD_VOLUME.  Returns true, with cause and remedy, if the present settings lack a recorded protection,
- * and -acceptWeakerSecurity is not set. */
+/* `part` is CMD_MASTER, CMD_VOLUME or a gateway.  Returns true, with cause and remedy, if the present settings lack a recorded
+ * protection, and -acceptWeakerSecurity is not set. */
 bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX]);
 /* The same without a text. */
 enum protection_lack { LACKS_NOTHING, LACKS_ONLY_KEY, LACKS_MORE };

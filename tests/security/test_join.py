@@ -13,6 +13,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.node import Node, Server, VolumeServer
+from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, key_id, key_of, key_path, machine_id, public_key_of
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S
@@ -140,6 +141,16 @@ def a_lost_file_opens_nothing(c):
         s.wait('the new key pair of the master', lambda: (master.full, public_key_of(key_of(master).secret)) in key_of(node).masters)
 
 
+def a_gateway_needs_its_file_too(c):
+    with KeyedCluster(o.dfs).up() as s:
+        s.extras.append(gateway := S3Gateway(o.dfs, s.masters, env=NO_LOCAL_KEY))
+        gateway.start('-join=' + s.token('storage')).wait('its record', lambda: 'dfs.protection' in os.listdir(gateway.data))
+        os.unlink(key_path(gateway.kill()))
+        c.equal('it does not start, and asks for a token', (exit_of(gateway), '-join' in gateway.last_log_text()), (2, True))
+        gateway.start('-join=' + s.token('storage')).wait('the join', lambda: (k := key_of(gateway)) and k.keys)
+        c.equal('with one it has the key again', key_of(gateway).keys, [s.same_key()])
+
+
 def a_second_disk_has_a_copy(c):
     with KeyedCluster(o.dfs, servers=0).up() as s:
         node = s.add_server()
@@ -183,6 +194,6 @@ def a_stranger_gets_nothing(c):
 
 checks = Checks()
 run_cases(checks, [one_machine_needs_no_token, a_token_has_a_count_and_a_lifetime, a_join_that_crashed_is_repeated,
-                   node_tokens_make_three_masters, a_lost_file_opens_nothing, a_second_disk_has_a_copy, a_lost_log_is_listed_again,
-                   a_stranger_gets_nothing], at_once=1)
+                   node_tokens_make_three_masters, a_lost_file_opens_nothing, a_gateway_needs_its_file_too, a_second_disk_has_a_copy,
+                   a_lost_log_is_listed_again, a_stranger_gets_nothing], at_once=1)
 checks.done()
