@@ -126,9 +126,9 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
         return false;
     char path[PATH_MAX], list[RECORD_BYTES_MAX];
     unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
-    bool has_security_file = (present(true) & ~BIT(GUARD)) != 0 || security_has_guard_list();
 
-    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || has_security_file))
+    /* A damaged record may have named the key of dfs.key, which is lost independently of the other settings. */
+    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || keyring_count() != 0))
         return false;
     list_names(lacking, ", ", list);
     if (lacking == BIT(CLUSTER_KEY))
@@ -138,7 +138,7 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
              "it with -security. If dfs.key is lost, start with -join and a token from `dfs token new`, or, if no "
              "master has the key, start one with -recover; the data stays. "
              "To turn that protection off, start once with -acceptWeakerSecurity",
-             dir, lacking != 0 ? list : "keys or TLS");
+             dir, lacking != 0 ? list : "a cluster key (presumably: its " RECORD_NAME " is damaged)");
     return true;
 }
 

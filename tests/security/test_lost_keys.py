@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.keys import write_private
 from kit.node import empty_directory
 from kit.security.founding import Machines, exit_status
 from kit.security.machines import key_path
@@ -63,6 +64,19 @@ def all_lose_it(c, count, loss):
         c.equal('a leftover option changes nothing', (s.up().keys(first)['Key'], first.status()['TopologyId']), (key, cluster))
 
 
+def an_allowlist_does_not_satisfy_a_damaged_record(c):
+    toml = temp_dir() + '/security.toml'
+    write_private(toml, '[guard]\nwhite_list = "127.0.0.0/8"\n')
+    with Machines(o.dfs, 1, ['-security=' + toml]).up() as s:
+        s.end()
+        for directory in s[0].data, s[0].mdir:
+            pathlib.Path(directory, 'dfs.protection').write_text('damaged\n')
+        os.unlink(key_path(s[0]))
+        stays_down(c, s[0])
+        s[0].start('-recover')
+        c.ok('-recover closes it again', s.up().is_closed())
+
+
 def recovery_beside_a_majority_takes_nothing_over(c):
     with Machines(o.dfs, 3).up() as s:
         victim, key = s[0], s.keys(s[0])['Key']
@@ -104,5 +118,6 @@ def a_restored_cluster_has_a_new_key(c, count):
 checks = Checks()
 run_cases(checks, [*((one_of_three_loses_it, loss) for loss in LOSSES), *((all_lose_it, 1, loss) for loss in LOSSES),
                    (all_lose_it, 3, 'removed'), (all_lose_it, 3, 'with its directory'), recovery_beside_a_majority_takes_nothing_over,
-                   only_the_logs_are_lost, (a_restored_cluster_has_a_new_key, 1), (a_restored_cluster_has_a_new_key, 3)])
+                   an_allowlist_does_not_satisfy_a_damaged_record, only_the_logs_are_lost,
+                   (a_restored_cluster_has_a_new_key, 1), (a_restored_cluster_has_a_new_key, 3)])
 checks.done()
