@@ -21,6 +21,7 @@
 #include "needle/err.h"
 #include "net/client/master_start.h"
 #include "net/cluster/attachment.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -200,7 +201,7 @@ static uint64_t patience_ms(const struct journal_admin *a, const struct register
     return a->first_contact_ms;
 }
 
-int journal_admin_call(struct journal_admin *a, struct register_call *call)
+static int call_patiently(struct journal_admin *a, struct register_call *call)
 {
     const struct register_call request = *call;
     const uint64_t began_ms = clock_mono_ms();
@@ -225,6 +226,17 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
             a->first_wait_ms = began_ms + FIRST_CONTACT_MS;
         announce_wait(a, call->error);
     }
+}
+
+/* With a configured cluster key, only a response tells this process to encrypt.  So its first call must carry no secret. */
+int journal_admin_call(struct journal_admin *a, struct register_call *call)
+{
+    bool has_secrets = call->op == REGISTER_ADD_KEY || call->op == REGISTER_LIST_KEYS;
+    int rc = 0;
+
+    if (has_secrets && !a->has_contact && keyring_count() != 0)
+        rc = call_patiently(a, &(struct register_call){.op = REGISTER_GET, .reg.name = "any"});
+    return rc == 0 || rc == DFS_ENOTFOUND ? call_patiently(a, call) : rc;
 }
 
 int journal_admin_check_collection(struct journal_admin *a, enum journal_kind kind, const char *collection)

@@ -15,7 +15,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "net/text/json_print.h"
@@ -35,12 +34,7 @@ struct key_run {
 static int call_add(struct journal_admin *a, const char *pattern, bool is_read_only, struct disk_key *out)
 {
     uint8_t secret[DISK_KEY_SECRET_BYTES];
-    struct register_call harmless;
-    /* With a configured cluster key, only a response tells this process to encrypt. */
-    int rc = keyring_count() != 0 ? journal_admin_get(a, 0, "any", &harmless) : 0;
 
-    if (rc != 0 && rc != DFS_ENOTFOUND)
-        return rc;
     *out = (struct disk_key){.id = rand_u64() % UINT64_MAX + 1, .is_read_only = is_read_only, .created_s = clock_wall_s()};
     snprintf(out->disks, sizeof out->disks, "%s", pattern);
     rand_bytes(secret, sizeof secret);

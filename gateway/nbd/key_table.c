@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
+#include "net/keyring.h"
 
 #define PAUSE_MS 20u /* between two rounds, so that clients without a key cannot load the masters */
 
@@ -13,6 +14,7 @@ _Static_assert(TLS_PSK_BYTES == DISK_KEY_SECRET_BYTES, "a key's secret is the pr
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* the first loop needs it only to change the copy */
 static struct disk_keys copy;
+static bool has_response; /* with a configured cluster key, only a response tells this process to encrypt */
 
 static void replace_copy(struct disk_keys *next)
 {
@@ -42,6 +44,17 @@ static void on_page(struct register_call *call, int rc)
     t->refreshed(t, has_changed && rc == 0);
 }
 
+static void on_empty_page(struct register_call *call, int rc)
+{
+    struct key_table *t = call->arg;
+
+    has_response = rc == 0;
+    if (has_response)
+        loop_timer_set(&t->timer, 0);
+    else
+        on_page(call, rc);
+}
+
 static void fetch_page(void *arg)
 {
     struct key_table *t = arg;
@@ -56,6 +69,10 @@ static void fetch_page(void *arg)
     t->call.is_poll = true;
     t->call.arg = t;
     t->call.done = on_page;
+    if (!has_response && keyring_count() != 0 && !keyring_is_generated()) {
+        t->call.key.id = UINT64_MAX; /* no key comes after it */
+        t->call.done = on_empty_page;
+    }
     int rc = objects->masters != NULL ? register_call_start(objects, &t->call) : DFS_EUNAVAILABLE;
     if (rc != 0)
         on_page(&t->call, rc);

@@ -15,6 +15,7 @@
 #include "net/http/http_server.h"
 #include "net/keyring.h"
 #include "net/metrics.h"
+#include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -363,15 +364,15 @@ static bool respond_to_probe(const struct access_check *v, struct http_req *r, c
     return true;
 }
 
-/* Blobs, and content under -plainContent, travel in plain text.  Their proofs name one needle, and are of no other use. */
+/* Blobs, and content under -plainContent, travel in plain text.  Their proofs name needles or an upload, and have no other use. */
 static enum proof_verdict proof_of_request(const struct http_req *r, struct proof_destination *to)
 {
     const struct http_head *h = &r->head;
     struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
     enum proof_verdict proof = proof_check(http_header_get(h, PROOF_HEADER), &q, to);
-    bool names_needle = h->path.n > 1 && ascii_is_digit(h->path.p[1]);
+    bool is_for_needle = (h->path.n > 1 && ascii_is_digit(h->path.p[1])) || bytes_eq(h->path, BYTES_LIT(SUBMIT_PATH));
 
-    return names_needle && proof == PROOF_GOOD ? proof : on_connection(proof, http_req_sock(r));
+    return is_for_needle && proof == PROOF_GOOD ? proof : on_connection(proof, http_req_sock(r));
 }
 
 static bool request_proves_key(struct access_check *v, struct http_req *r)

@@ -442,6 +442,8 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .ops = ops,
         .arg = op,
     };
+    if (r->is_of_gateway)
+        encryption_note_gateway_volume(op->addr);
     if (!op->is_resumable)
         op->got_bytes = 0;
     if (is_ranged(op) || op->got_bytes > 0)

@@ -11,6 +11,8 @@
 #include "net/sys/sock.h"
 #include "net/text/ascii.h"
 
+#define ENTRY_BYTES (ADDR_TEXT_MAX + 2)
+
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static char *complete, *partial; /* the last announcement that was complete, and the last list after it; or NULL */
 static atomic_bool is_announced, has_plain_servers;
@@ -44,13 +46,19 @@ void encryption_learn(struct bytes announcement)
     is_announced = true;
 }
 
+static void format_entry(const struct addr *server, char out[ENTRY_BYTES])
+{
+    out[0] = ',';
+    memcpy(out + 1 + addr_join(bytes_str(addr_name(server)), server->port, out + 1), ",", sizeof ",");
+}
+
 static bool is_plain_server(const struct addr *to)
 {
-    char entry[ADDR_TEXT_MAX + 2] = ",";
+    char entry[ENTRY_BYTES];
 
     if (!has_plain_servers || to->role != ADDR_OF_VOLUME_SERVER)
         return false;
-    entry[1 + addr_join(bytes_str(addr_name(to)), to->port, entry + 1)] = ',';
+    format_entry(to, entry);
     pthread_rwlock_rdlock(&lock);
     bool is_listed = (complete != NULL && strstr(complete, entry) != NULL) || (partial != NULL && strstr(partial, entry) != NULL);
     pthread_rwlock_unlock(&lock);
@@ -60,6 +68,28 @@ static bool is_plain_server(const struct addr *to)
 static bool has_own_key(void)
 {
     return keyring_is_generated() && keyring_enforced();
+}
+
+static void remove_entry(char *announcement, const char *entry)
+{
+    for (char *at; announcement != NULL && (at = strstr(announcement, entry)) != NULL;) {
+        const char *rest = at + strlen(entry) - 1;
+
+        memmove(at, rest, strlen(rest) + 1);
+    }
+}
+
+void encryption_note_gateway_volume(const struct addr *server)
+{
+    char entry[ENTRY_BYTES];
+
+    if (!has_own_key() || !is_plain_server(server))
+        return;
+    format_entry(server, entry);
+    pthread_rwlock_wrlock(&lock);
+    remove_entry(complete, entry);
+    remove_entry(partial, entry);
+    pthread_rwlock_unlock(&lock);
 }
 
 /* Messages to a peer port are encrypted anyway.  Only a generated key says that every gateway can use TLS as well. */

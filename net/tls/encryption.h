@@ -22,6 +22,9 @@
 
 /* Takes an announcement, which may be any bytes. */
 void encryption_learn(struct bytes announcement);
+/* Before a call about a gateway's volume.  With an enforced generated key, only servers with the key have those.  So an entry for
+ * that server is outdated, and is removed, although no leader may have said so yet. */
+void encryption_note_gateway_volume(const struct addr *server);
 
 /* Whether a call to that address is to use tls_connect_node(). */
 bool encryption_applies(const struct addr *to);

@@ -15,11 +15,12 @@ from kit import client, nbd, simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.faults import DrivenMount
 from kit.keys import proof
-from kit.network import make_network
+from kit.network import Simulated, make_network
 from kit.s3.servers import S3Cluster
 from kit.security.deployment import keyed
 from kit.security.machines import NO_LOCAL_KEY, key_of, key_path, public_key_of, write_dfs_key
 from kit.system import run, temp_dir
+from kit.vdisk.relay import Key
 
 CONTENT = {'object': b'OBJECT-CONTENT--', 'file': b'FILE-CONTENT----', 'disk': b'DISK-CONTENT----'}
 NAMES = {'object name': b'payroll-object', 'file name': b'payroll-file'}
@@ -94,6 +95,7 @@ def use_everything(c, s, options):
     s.admin('nbd', 'create', 'vm', '-size=64m')
     secret = re.search(r'AWS_SECRET_ACCESS_KEY=(\S+)', s.admin('s3', 'key', 'new', 'app'))[1]
     disk_secret = re.search(r'[0-9a-f]{32,}', s.admin('nbd', 'key', 'new', 'vm', '-psk'))[0]
+    s.admin('nbd', 'key', 'ls')
     s[0].client().create_bucket('box')
     for node in s.nodes:
         for size in 4, 40000:
@@ -171,11 +173,32 @@ def a_server_with_a_configured_key_is_told_to_encrypt(c):
         c.ok('it has registered only once', s.leader().log_text().count(f'{late.volume} is up') == 1)
 
 
+def a_new_gateway_gets_the_keys_of_disks_encrypted(c):
+    with site('configured') as s:
+        s.admin('nbd', 'create', 'vm', '-size=64m')
+        gateway = s.start_client(nbd.Gateway(o.dfs, s.masters, ['-keysOnly'], s.machine_env())).start()
+        key = Key(nbd.Disks(o.dfs, s.masters, env=s.admin_env), 'vm')
+        gateway.restart()
+        with key.relay('vm', [gateway]).start() as relay:
+            c.equal('the key opens the disk', relay.connect().read(0, 4), bytes(4))
+        c.equal('and is not found', s.found({'key': key.psk.partition(':')[2].encode()}), set())
+
+
 def a_proof_in_plain_text_does_not_count(c):
     with site('generated') as s:
         master, target = s.leader().master, '/cluster/key?action=status'
         status, _, body = client.ask(master, target, 'POST', b'', proof(s.key.hex(), master, 'POST', target))
         c.ok('it is rejected', status == 401 and b'only with TLS' in body, body)
+
+
+def the_key_admits_uploads_without_an_id(c):
+    with site('generated', [f'-whiteList={Simulated.NET}1']) as s:  # only this script
+        paths = [pathlib.Path(temp_dir(), f'{i}.jpg') for i in range(30)]
+        for path in paths:
+            path.write_bytes(BLOB)
+        s.admin('upload', arguments=map(str, paths))
+        c.ok('they are made in plain text', s.found({'upload': b' /submit'}))
+        c.equal('and none is rejected', s.found({'rejection': b'only with TLS'}), set())
 
 
 def a_rotation_fails_no_request(c):
@@ -196,5 +219,6 @@ def a_rotation_fails_no_request(c):
 
 run_cases(checks, [(the_key_hides_everything_but_blobs, 'generated'), (the_key_hides_everything_but_blobs, 'configured'),
                    plain_content_shows_only_content, without_a_key_everything_is_found, a_server_without_the_key_gets_no_proof,
-                   a_server_with_a_configured_key_is_told_to_encrypt, a_proof_in_plain_text_does_not_count, a_rotation_fails_no_request])
+                   a_server_with_a_configured_key_is_told_to_encrypt, a_proof_in_plain_text_does_not_count,
+                   a_new_gateway_gets_the_keys_of_disks_encrypted, the_key_admits_uploads_without_an_id, a_rotation_fails_no_request])
 checks.done()
