@@ -2,6 +2,9 @@
  * the daemon gets, and one rename installs it.  A dfs.ini that has settings belongs to the operator, and is used as it is. */
 #include "cli/setup/service.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -186,20 +189,36 @@ static const char *dir_at(const struct service *s, uint32_t i)
     return i == 0 ? s->config.master.dir : i <= s->config.volume.dir_count ? s->config.volume.dirs[i - 1] : NULL;
 }
 
+/* For a directory that is yet to be created, it gives the parent. */
+static void resolve_links(const char *dir, char out[PATH_MAX])
+{
+    char copy[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", dir);
+    if (realpath(dir, out) == NULL && realpath(dirname(copy), out) == NULL)
+        snprintf(out, PATH_MAX, "%s", dir);
+}
+
+static bool lies_in(const char *dir, const char *top)
+{
+    size_t n = strlen(top);
+
+    return strncmp(dir, top, n) == 0 && (dir[n] == '/' || dir[n] == '\0');
+}
+
 /* The unit hides these from the daemon, or makes them read-only.  In its private /tmp, data would be lost at each stop. */
 static int check_visible(const struct service *s, const char *dir)
 {
     static const char *const closed[] = {"/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr", "/boot", "/etc"};
+    char real[PATH_MAX];
 
     if (dir[0] != '/')
         return tool_usagef(s->tool, "directory '%s' needs an absolute path", dir);
-    for (size_t i = 0; i < ARRAY_LEN(closed); i++) {
-        size_t n = strlen(closed[i]);
-
-        if (strncmp(dir, closed[i], n) == 0 && (dir[n] == '/' || dir[n] == '\0'))
+    resolve_links(dir, real);
+    for (size_t i = 0; i < ARRAY_LEN(closed); i++)
+        if (lies_in(dir, closed[i]) || lies_in(real, closed[i]))
             return tool_usagef(s->tool, "the service cannot keep data below %s: choose another directory than '%s'", closed[i],
                                dir);
-    }
     return 0;
 }
 
@@ -234,6 +253,24 @@ static int is_content(const char *name, void *arg)
     return strcmp(name, "lost+found") != 0;
 }
 
+/* The service's user may own the parent, and so could make a link to any empty directory of root. */
+static int give_dir(const struct service *s, const char *dir)
+{
+    char path[PATH_MAX];
+    size_t n = strlen(dir);
+    int fd = -1, status = 0;
+
+    while (n > 1 && dir[n - 1] == '/') /* with which a link would be followed */
+        n--;
+    snprintf(path, sizeof path, "%.*s", (int)n, dir);
+    if (disk_open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW, &fd) != 0 || fchown(fd, s->user, s->group) != 0 ||
+        fchmod(fd, DISK_FOLDER_MODE) != 0)
+        status = tool_complain(s->tool, "cannot give '%s' to the user " SERVICE_USER ": %s", dir,
+                               errno == ENOTDIR ? "it is a symbolic link; name its target instead" : strerror(errno));
+    disk_close(&fd);
+    return status;
+}
+
 static int prepare_dir(const struct service *s, const char *dir)
 {
     struct stat st;
@@ -247,9 +284,7 @@ static int prepare_dir(const struct service *s, const char *dir)
                              "'%s' has files, and does not belong to the user " SERVICE_USER ": name an empty directory "
                              "with -dir, or if these are files of dfs, run `chown -R " SERVICE_USER ": %s`",
                              dir, dir);
-    if (chown(dir, s->user, s->group) != 0 || chmod(dir, DISK_FOLDER_MODE) != 0)
-        return tool_complain(s->tool, "cannot give '%s' to the user " SERVICE_USER ": %m", dir);
-    return 0;
+    return give_dir(s, dir);
 }
 
 int service_prepare_dirs(const struct service *s)

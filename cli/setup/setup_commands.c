@@ -186,6 +186,19 @@ static int join_with(const struct config *c, const char *text)
     return status;
 }
 
+/* Other users can read the arguments of a process, and the token may admit another machine. */
+static int join_with_argument(const struct config *c, char *argument)
+{
+    char text[TOKEN_INPUT_MAX];
+
+    snprintf(text, sizeof text, "%s", argument);
+    memset(argument, '*', strlen(argument));
+    int status = join_with(c, text);
+
+    sodium_memzero(text, sizeof text);
+    return status;
+}
+
 int setup_join(const struct config *c, int argc, char **argv)
 {
     struct text_file input;
@@ -194,7 +207,7 @@ int setup_join(const struct config *c, int argc, char **argv)
     if (argc != 1)
         return tool_usage("join", "expected one token from `dfs init` or `dfs token new`, or - to read it from standard input");
     if (strcmp(argv[0], "-") != 0)
-        return join_with(c, argv[0]);
+        return join_with_argument(c, argv[0]);
     if (text_file_read("-", TEXT_FILE_OR_INPUT, TOKEN_INPUT_MAX, &input) == 0)
         status = join_with(c, input.text);
     else

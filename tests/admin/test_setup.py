@@ -30,7 +30,8 @@ def check_rejected(c, node, what, command, words):
 def killed_at(node, verb, command):
     """Runs the command with a systemctl that kills it instead of doing that."""
     node.type('mkdir -p /srv/bin; install /dev/null /srv/bin/systemctl')
-    node.path('/srv/bin/systemctl').write_text(f'#!/bin/sh\ncase "$*" in *{verb}*) kill -9 $PPID;; *) exec /usr/bin/systemctl "$@";; esac\n')
+    node.path('/srv/bin/systemctl').write_text(f'#!/bin/sh\ncat /proc/$PPID/cmdline >/srv/arguments\n'
+                                               f'case "$*" in *{verb}*) kill -9 $PPID;; *) exec /usr/bin/systemctl "$@";; esac\n')
     return node.attempt(f'PATH=/srv/bin:$PATH; {command}; true')[0] == 128 + 9
 
 
@@ -42,11 +43,14 @@ def init_rejects_what_cannot_work(c):
     check_rejected(c, first, 'another user', AS_USER + 'dfs init', 'needs root')
     check_rejected(c, first, 'no systemd', WITHOUT_SYSTEMD + 'dfs init', 'needs systemd')
     first.type('ip address add 10.0.1.11/24 dev eth0; mkdir /data/other /data/used; touch /data/other/file /data/used/dfs.cluster')
+    first.type('mkdir /data/empty; ln -s empty /data/link; ln -s /tmp /data/hidden')
     check_rejected(c, first, 'two addresses', 'dfs init', '10.0.0.11, 10.0.1.11')
     for what, options, words in (('loopback', '-ip 127.0.0.1', 'cannot reach'), ('the address of another', '-ip 10.0.0.12', 'no address of'),
                                  ('a relative path', '-dir data', 'absolute'), ('a hidden directory', '-dir /tmp/data', 'below /tmp'),
+                                 ('a link to one', '-dir /data/hidden/data', 'below /tmp'), ('a link', '-dir /data/link/', 'symbolic link'),
                                  ("another's files", '-dir /data/other', 'has files'), ('existing data', '-dir /data/used', '-force')):
         check_rejected(c, first, what, f'dfs init -ip {first.host} {options}', words)
+    c.equal("the link's target", first.type('stat -c %U /data/empty').strip(), 'root')
 
 
 def init_is_repeated(c):
@@ -87,6 +91,8 @@ def join_is_repeated(c):
     second.type(f'printf "[common]\\nip = {second.host}\\nrack = own\\n[master]\\ndir = /var/lib/dfs\\n" >{INI}')
     own = second.path(INI).read_text()
     c.ok('it is killed after the token is used up', killed_at(second, 'enable', f'dfs join {token}'))
+    arguments_seen = second.path('/srv/arguments').read_text()
+    c.ok('the list of processes does not show the token', 'join' in arguments_seen and token[:30] not in arguments_seen)
     for _ in range(2):
         c.ok('the same token finishes the job', 'runs no master' in second.type(f'echo " {token}" | dfs join -'))
     c.equal("the operator's settings stay", second.path(INI).read_text(), own)
