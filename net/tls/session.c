@@ -842,11 +842,6 @@ static const struct session *session_with_cluster_key(const struct sock *s)
     return NULL;
 }
 
-bool tls_has_cluster_key(const struct sock *s)
-{
-    return session_with_cluster_key(s) != NULL;
-}
-
 bool tls_is_outdated(const struct sock *s)
 {
     const struct session *session = session_with_cluster_key(s);

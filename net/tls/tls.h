@@ -68,8 +68,6 @@ bool tls_connect_node(struct sock *s, const union addr_socket *to);
 /* The identity of the key that the peer has proved, or NULL.  Valid as long as s is open. */
 const char *tls_psk_identity(const struct sock *s);
 
-/* Whether the peer has proved one of the cluster keys that this process has now. */
-bool tls_has_cluster_key(const struct sock *s);
 /* Whether a caller should open another connection for its next call, because the cluster key of this one will be dropped. */
 bool tls_is_outdated(const struct sock *s);
 
