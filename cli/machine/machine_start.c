@@ -1,6 +1,7 @@
 /* Chooses the path of dfs.key, and decides what a process does if the file is missing, damaged or outdated. */
 #include "cli/machine/machine_start.h"
 
+#include <libgen.h>
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -22,6 +23,7 @@
 #include "net/address_forms.h"
 #include "net/client/address_file.h"
 #include "net/client/master_start.h"
+#include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -324,6 +326,22 @@ static bool join(const struct config *c, struct dfs_key *k)
     return rc == 0 || (has_key && dfs_key_read(dfs_key_path(), k) == 0);
 }
 
+static void log_file_error(const char *verb, int rc)
+{
+    char copy[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", dfs_key_path());
+    log_error("cannot %s '%s': %s", verb, dfs_key_path(), phrase_file_error(dirname(copy), dfs_key_path(), rc).text);
+}
+
+/* Whoever opens an unusable directory reports it. */
+static int read_own_file(struct dfs_key *k)
+{
+    int rc = dfs_key_read(dfs_key_path(), k);
+
+    return rc != 0 && !exists(dfs_key_path()) ? DFS_ENOTFOUND : rc;
+}
+
 static bool store_first(const char *dir, const struct dfs_key *k)
 {
     int rc = dir != NULL ? state_dir_create(dir) : address_file_create_parents(dfs_key_path());
@@ -331,7 +349,7 @@ static bool store_first(const char *dir, const struct dfs_key *k)
     if (rc == 0)
         rc = dfs_key_write(dfs_key_path(), k);
     if (rc != 0)
-        log_error("cannot write '%s': %s", dfs_key_path(), dfs_err_text(rc));
+        log_file_error("write", rc);
     return rc == 0;
 }
 
@@ -397,10 +415,8 @@ static int key_master(struct found_dirs *dirs, enum protection_lack lack, bool h
 static int obtain(struct found_dirs *dirs, enum protection_lack lack, struct dfs_key *k, bool *has_file)
 {
     const struct config *c = &dirs->config;
-    int rc = dfs_key_read(dfs_key_path(), k);
+    int rc = read_own_file(k);
 
-    if (rc != 0 && !exists(dfs_key_path())) /* whoever opens an unusable directory reports it */
-        rc = DFS_ENOTFOUND;
     *has_file = true;
     if (c->common.join_token[0] != '\0' && (rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT))
         return join(c, k) ? 0 : DFS_EDENIED;
@@ -414,7 +430,11 @@ static int obtain(struct found_dirs *dirs, enum protection_lack lack, struct dfs
 
         if (keyed != 0)
             return keyed;
-        rc = dfs_key_read(dfs_key_path(), k);
+        rc = read_own_file(k);
+    }
+    if (rc != 0 && rc != DFS_ENOTFOUND && !file_error_is_damage(rc)) {
+        log_file_error("read", rc);
+        return DFS_EDENIED;
     }
     if (rc != 0 && rc != DFS_ENOTFOUND) {
         log_error("cannot read '%s': %s. Restore it, or start with -join and a token from `dfs token new`, or, if no master has "

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Root has run a server in another user's directory.  That user's next start names the owner and the command that cures it, and
 advises no removal.  It needs root, and real time, because the simulation has only one user.
-tier: gate"""
+tier: gate
+key: generated"""
 import os
 import pathlib
 import re
@@ -20,8 +21,8 @@ o = arguments(__doc__)
 NOBODY = 65534
 AS_NOBODY = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups']
 REMEDY = 'change the owner as root: '
-FILES = ['state', 'state.lock', 'raft', 'raft/log', 'dfs.lock', 'vol_dir.uuid', 'dfs.cluster', '{vid}.dat', '{vid}.idx',
-         '{vid}.vif', '**/fs.lock', '.']
+FILES = ['state', 'state.lock', 'raft', 'raft/log', 'dfs.lock', 'vol_dir.uuid', 'dfs.cluster', 'dfs.key', '{vid}.dat',
+         '{vid}.idx', '{vid}.vif', '**/fs.lock', '.']
 
 
 def store_blob(node):
