@@ -10,6 +10,7 @@
 #include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
 #include "net/health/advice.h"
+#include "net/tls/encryption.h"
 
 /* How long an offline server that no file depends on remains a note. */
 #define MENTIONED_S    86400u
@@ -36,6 +37,10 @@ static bool may_drain(const struct cluster_check *e, const struct data_node *n)
 /* `n` is NULL for a server that this master has never seen. */
 static void say_remedy(const struct cluster_check *e, const struct data_node *n, struct finding *f)
 {
+    if (n != NULL && encryption_has_other_key(n->addr.host)) {
+        finding_say(f->advice, "Its host responds, but has another cluster key: give it the key of this cluster, or a token.");
+        return;
+    }
     finding_say(f->advice, "Start it again, or fix its network.");
     if (f->severity == SEVERITY_UNREADABLE)
         finding_say(f->advice, "If its disks are lost, restore a backup (docs/backup.md).");

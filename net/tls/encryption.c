@@ -3,20 +3,28 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "net/keyring.h"
 #include "net/load/tenant.h"
 #include "net/local_peer.h"
+#include "net/sys/clock.h"
 #include "net/sys/sock.h"
 #include "net/text/ascii.h"
 
-#define ENTRY_BYTES (ADDR_TEXT_MAX + 2)
+#define ENTRY_BYTES       (ADDR_TEXT_MAX + 2)
+#define OTHER_KEYS_MAX    8u
+#define OTHER_KEY_KEPT_MS 15000u /* longer than a rejected server waits before it calls again */
 
 static pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
 static char *complete, *partial; /* the last announcement that was complete, and the last list after it; or NULL */
 static atomic_bool is_announced, has_plain_servers;
 static bool exempts_content;
+static struct other_key {
+    char host[ADDR_HOST_MAX + 1];
+    uint64_t until_ms;
+} other_keys[OTHER_KEYS_MAX]; /* under the lock */
 
 static bool has_servers(const char *announcement)
 {
@@ -105,6 +113,30 @@ bool encryption_applies(const struct addr *to)
 bool encryption_allows_proof(const struct addr *to)
 {
     return !has_own_key() || !is_plain_server(to);
+}
+
+void encryption_note_other_key(const char *host)
+{
+    struct other_key *entry = other_keys;
+
+    pthread_rwlock_wrlock(&lock);
+    for (struct other_key *e = other_keys; e < other_keys + OTHER_KEYS_MAX && strcmp(entry->host, host) != 0; e++)
+        if (strcmp(e->host, host) == 0 || e->until_ms < entry->until_ms)
+            entry = e;
+    snprintf(entry->host, sizeof entry->host, "%s", host);
+    entry->until_ms = clock_mono_ms() + OTHER_KEY_KEPT_MS;
+    pthread_rwlock_unlock(&lock);
+}
+
+bool encryption_has_other_key(const char *host)
+{
+    bool is_noted = false;
+
+    pthread_rwlock_rdlock(&lock);
+    for (const struct other_key *e = other_keys; e < other_keys + OTHER_KEYS_MAX; e++)
+        is_noted |= clock_mono_ms() < e->until_ms && strcmp(e->host, host) == 0;
+    pthread_rwlock_unlock(&lock);
+    return is_noted;
 }
 
 void encryption_exempt_content(void)

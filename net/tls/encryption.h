@@ -31,6 +31,11 @@ bool encryption_applies(const struct addr *to);
 /* Whether a request to that address may have a proof of the cluster key.  A server without the key could forward it. */
 bool encryption_allows_proof(const struct addr *to);
 
+/* Notes that a handshake with that host has failed for the cluster key, which may be all that a master hears of it. */
+void encryption_note_other_key(const char *host);
+/* Whether that has happened lately. */
+bool encryption_has_other_key(const char *host);
+
 /* -plainContent.  Before any thread starts. */
 void encryption_exempt_content(void);
 /* Whether the content that is read or written for that tenant (net/load/tenant.h) may travel in plain text.  NULL is allowed. */

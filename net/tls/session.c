@@ -23,6 +23,7 @@
 #include "net/tls/cluster_ca.h"
 #include "net/tls/cluster_psk.h"
 #include "net/tls/context.h"
+#include "net/tls/encryption.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/psk.h"
 #include "net/tls/self_connections.h"
@@ -228,12 +229,14 @@ static enum tls_fault fault_of(const struct session *s, int reason)
     }
 }
 
+static const char other_key_text[] = "it has another cluster key";
+
 static const char *failure_text(const struct session *s, int reason)
 {
     if (fault_of(s, reason) == TLS_FAULT_PLAIN_PEER)
         return "it does not use TLS";
     if (s->psk != NULL && s->psk->is_of_node && s->phase != OPEN)
-        return s->server && !s->psk->is_offered ? "this port has no certificate: use http://" : "it has another cluster key";
+        return s->server && !s->psk->is_offered ? "this port has no certificate: use http://" : other_key_text;
     if (s->psk != NULL && s->psk->is_offered && s->phase != OPEN)
         return "its key is wrong or was removed; give it one from `dfs nbd key new`";
     if (s->psk != NULL && s->server && !tls_is_on(s->use) && s->phase != OPEN)
@@ -276,6 +279,8 @@ static void log_failure(struct session *s, int reason)
     (void)snprintf(last_host, sizeof last_host, "%s", s->host);
     if (s->use == TLS_NEVER)
         s->context->failure = why;
+    if (why == other_key_text)
+        encryption_note_other_key(sock_other_address(&s->wire.sock, other));
     if (s->psk != NULL && !s->server && !s->psk->is_of_node) /* its owner knows better what to say */
         return;
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))

@@ -15,6 +15,7 @@ from kit.keys import write_private
 from kit.machines import make_machines
 from kit.network import make_network
 from kit.system import preload, run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -80,13 +81,13 @@ def stopped(name):
     return lambda t: simulation.stopped_thread(t.victim.pid, name)
 
 
-def check_exclusion(c, t, fault, evidence, return_s=RETURN_S):
+def check_exclusion(c, t, fault, evidence, return_s=RETURN_S, state='excluded'):
     with fault(t):
         began = time.monotonic()
         t.s.wait('a write without the victim', lambda: t.writes() and not t.is_in_sync(), 60)
         c.ok('writes go on in time', time.monotonic() - began < RECOVERY_S, time.monotonic() - began)
         c.ok('the status gives the reason', evidence in t.status(), t.status())
-        c.ok('the victim stays excluded although it gets no writes', t.s.holds(lambda: t.is_excluded() and not t.is_in_sync(), HOLD_S))
+        c.ok('the victim stays excluded although it gets no writes', t.s.holds(lambda: state in t.status() and not t.is_in_sync(), HOLD_S))
     ended = time.monotonic()
     t.s.wait('its return', lambda: t.s.sets()[volume_of(t.fid)]['Filling'] or t.is_in_sync(), 60)
     c.ok('it returns soon after the fault', time.monotonic() - ended < return_s, time.monotonic() - ended)
@@ -94,14 +95,14 @@ def check_exclusion(c, t, fault, evidence, return_s=RETURN_S):
 
 
 def a_wrong_key(c):
+    """Its heartbeats cannot arrive, because they are encrypted with that key."""
     with trial() as t:
-        check_exclusion(c, t, wrong_key, 'key')
+        check_exclusion(c, t, wrong_key, 'another cluster key', state='is down')
 
 
 def a_wrong_key_is_found_without_writes(c):
     with trial() as t, wrong_key(t):
-        t.s.wait('the exclusion', t.is_excluded, RECOVERY_S)
-        c.ok('the status names the key', 'key' in t.status(), t.status())
+        c.ok('the status names the key', eventually(lambda: 'another cluster key' in t.status(), RECOVERY_S), t.status())
 
 
 def large_packets_are_lost(c):
