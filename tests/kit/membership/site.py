@@ -193,8 +193,11 @@ class MemberSite(Cluster):
         self.wait(f'dfs {" ".join(words)}', succeeds, explain=lambda: results[-1][1])
         return results[-1][1]
 
-    def token(self, role: str, count: int = 1, life: str = '1h') -> str:
-        return json_in(self.must('token', 'new', role, f'-count={count}', f'-for={life}', '-json'))['Token']
+    def new_token(self, role: str, count: int = 1, life: str = '1h') -> dict:
+        return json_in(self.must('token', 'new', role, f'-count={count}', f'-for={life}', '-json'))
+
+    def token(self, role: str, life: str = '1h') -> str:
+        return self.new_token(role, life=life)['Token']
 
     def key_status(self) -> dict:
         status, said = self.run('key', 'status', '-json')

@@ -12,6 +12,7 @@ import os
 import pathlib
 import random
 from collections.abc import Iterator
+from typing import Optional
 
 from kit.checks import Checks
 from kit.client import ask
@@ -21,12 +22,13 @@ from kit.membership.stranger import Stranger
 from kit.nemesis import say
 from kit.network import Network
 from kit.node import empty_directory
+from kit.process import Process
 from kit.security.machines import key_id, key_path
-from kit.system import temp_dir
+from kit.system import json_in, temp_dir
 from kit.wait import eventually
 
 FOUNDINGS = 'first_contact', 'joins'
-EVENTS = 'rotation', 'killed_rotation', 'join', 'removal', 'absence', 'years_off', 'lost_file', 'all_files_lost', 'restore'
+EVENTS = 'rotation', 'killed_rotation', 'join', 'removal', 'theft', 'absence', 'years_off', 'lost_file', 'all_files_lost', 'restore'
 EVENTS_OF_A_SEED = 3
 DAY_S = 86400
 CLOCK_ERRORS_S = 600, -600, 2 * DAY_S, -2 * DAY_S, 3650 * DAY_S, -3650 * DAY_S
@@ -60,12 +62,15 @@ class Trial:
     def killing(self) -> contextlib.AbstractContextManager:
         return self.s.kill_at_a_step(self.draws(self.plan.kills, KILL_SHARE))
 
-    def boot(self, node: Member) -> None:
-        """Starts it, maybe with a wrong clock.  One machine at a time has one, so the others outvote it."""
+    def draw_clock(self, node: Process) -> None:
+        """One machine at a time has a wrong one, so the others outvote it."""
         if not self.s.errors_s and self.draws(self.plan.clocks, WRONG_CLOCK_SHARE):
             self.s.errors_s = {node.host: self.rng.choice(CLOCK_ERRORS_S)}
             say(f'the clock of {node} is wrong by {self.s.errors_s[node.host]} s')
             self.s.set_clocks()
+
+    def boot(self, node: Member) -> None:
+        self.draw_clock(node)
         node.start()
 
     def correct_clocks(self) -> None:
@@ -74,7 +79,7 @@ class Trial:
 
     # ---- the rules ----
 
-    def holders(self) -> list:
+    def holders(self) -> list[Process]:
         return self.s.everybody() + ([self.clients.gateway] if self.clients and self.clients.gateway.running else [])
 
     def await_key(self) -> dict:
@@ -123,11 +128,12 @@ class Trial:
     # ---- founding and joining ----
 
     def admit(self, nodes: list[Member], role: str = 'node') -> None:
-        token = self.s.token(role, len(nodes))
+        made = self.s.new_token(role, len(nodes))
+        token = made['Token']
         for node in nodes:
             give_token(node, token)
             self.boot(node)
-        self.s.wait(f'the join of {nodes}', lambda: all(map(self.s.file_of, nodes)))
+        self.s.wait(f'the join of {nodes}', lambda: all((k := self.s.file_of(n)) and k.token_id == int(made['Id'], 16) for n in nodes))
         self.stranger.tokens.append(('a token that is used up', token))
 
     def first_contact(self) -> None:
@@ -140,7 +146,7 @@ class Trial:
             s.pause(self.rng.choice([0, 0, 0.3, 5]))
         self.await_key()
 
-    def joins(self, first: Member = None) -> None:
+    def joins(self, first: Optional[Member] = None) -> None:
         first = first or self.s[0]
         for node in self.s.nodes:
             node.peers = []
@@ -176,6 +182,7 @@ class Trial:
         self.rule('dfs.key keeps its owner', [x for x in ('st_uid', 'st_gid', 'st_mode') if getattr(os.stat(path), x) != getattr(before, x)])
 
     def killed_rotation(self) -> None:
+        self.draw_clock(self.rng.choice(self.holders()))
         with self.s.kill_at_a_step(True):
             self.rotate()
 
@@ -213,6 +220,22 @@ class Trial:
             victim = s.new_member(members)
         else:
             return
+        with self.killing():
+            self.admit([victim])
+            self.await_key()
+
+    def theft(self) -> None:
+        """The operator does not name the machine, but removes all that are offline.  It then returns with a token."""
+        s, victim = self.s, self.rng.choice(self.s.everybody())
+        say(f'{victim} is stolen')
+        self.stranger.files.append(s.file_of(victim))
+        s.cut_power([victim])
+        s.wait('its absence', lambda: not any(m['Running'] for m in json_in(s.must('key', 'status', '-json'))['Machines']
+                                              if m['Name'].startswith(victim.host + ':')) or s.pause(REPEAT_S))
+        s.must('key', 'rotate', '-all')
+        self.await_key()
+        if self.rng.random() < 0.5:
+            self.must_exit('a removed machine exits', victim.start())
         with self.killing():
             self.admit([victim])
             self.await_key()
@@ -339,8 +362,10 @@ class Trial:
         self.judge()
         yield 'the first clients'
         self.clients = Clients(s, self.rng)
+        self.draw_clock(self.clients.gateway)
         self.clients.start()
         self.clients.await_work()
+        self.correct_clocks()
         for event in self.plan.events.split(',') if self.plan.events else self.rng.sample(EVENTS, EVENTS_OF_A_SEED):
             yield event
             getattr(self, event)()
