@@ -578,7 +578,9 @@ static bool may_dial(struct master_link *l)
 
 static void on_up(struct master_link *l)
 {
-    heartbeat_in_full(CONTAINER_OF(l, struct master, link));
+    struct master *m = CONTAINER_OF(l, struct master, link);
+    m->stream.has_health_check = false;
+    heartbeat_in_full(m);
 }
 
 static void on_down(struct master_link *l, bool rejected)

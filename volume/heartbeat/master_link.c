@@ -5,12 +5,12 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/keyring.h"
 #include "net/name_cache.h"
 #include "net/tls/encryption.h"
 
 #define COMPLAIN_EVERY_MS 5000u
 #define WORKER_BUSY_MS 100u
+#define KEY_CHECK_MS 500u
 
 void master_link_hang_up(struct master_link *l)
 {
@@ -21,6 +21,7 @@ void master_link_hang_up(struct master_link *l)
     l->call = NULL;
     l->state = LINK_IDLE;
     loop_timer_cancel(&l->timer);
+    loop_timer_cancel(&l->key_timer);
 }
 
 static void go_down(struct master_link *l, bool rejected)
@@ -88,6 +89,34 @@ static void on_connected(void *arg, struct grpc_channel *ch)
     if (l->state != LINK_DIALLING)
         return;
     l->state = LINK_UP;
+    if (keyring_is_generated())
+        loop_timer_set(&l->key_timer, KEY_CHECK_MS);
+    l->ops->on_up(l);
+}
+
+static int start_call(struct master_link *l)
+{
+    static const struct grpc_call_ops stream_ops = {.on_message = on_message, .on_closed = on_closed};
+    l->has_key = keyring_count() != 0;
+    if (l->has_key)
+        keyring_id(0, l->key_id);
+    return grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
+}
+
+/* The end of a rotation breaks the connections of the previous key, and the master would then count this server as down.  So a
+ * stream under the new key begins before that.  The master ends the previous one. */
+static void on_key_timer(void *arg)
+{
+    struct master_link *l = arg;
+    char id[KEYRING_ID_TEXT];
+    loop_timer_set(&l->key_timer, KEY_CHECK_MS);
+    if (strcmp(keyring_id(0, id), l->key_id) == 0)
+        return;
+    if (start_call(l) != 0) {
+        go_down(l, false);
+        return;
+    }
+    loop_timer_set(&l->timer, l->response_ms);
     l->ops->on_up(l);
 }
 
@@ -102,7 +131,6 @@ static void give_up_channel(struct master_link *l)
 static void open_stream(struct master_link *l)
 {
     static const struct grpc_channel_ops channel_ops = {.on_up = on_connected};
-    static const struct grpc_call_ops stream_ops = {.on_message = on_message, .on_closed = on_closed};
     int rc = l->resolve_rc;
     uint64_t more;
     l->resolved = l->looked_up;
@@ -114,8 +142,7 @@ static void open_stream(struct master_link *l)
         rc = grpc_channel_new(l->work.loop, &l->resolved, &channel_ops, l, &l->channel);
     if (rc == 0) {
         grpc_channel_set_tls(l->channel, TLS_GRPC_VOLUME_CLIENT);
-        l->has_key = keyring_count() != 0;
-        rc = grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
+        rc = start_call(l);
     }
     if (rc != 0) {
         if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))
@@ -184,6 +211,7 @@ void master_link_init(struct master_link *l, struct loop *loop, struct work_pool
     l->pool = pool;
     l->work = (struct work){.loop = loop, .run = run_resolve, .done = done_resolve};
     loop_timer_init(&l->timer, loop, on_timer, l);
+    loop_timer_init(&l->key_timer, loop, on_key_timer, l);
 }
 
 void master_link_dial(struct master_link *l, uint32_t delay_ms, uint32_t response_ms)
@@ -200,4 +228,5 @@ void master_link_release(struct master_link *l)
     l->state = LINK_IDLE;
     give_up_channel(l);
     loop_timer_release(&l->timer);
+    loop_timer_release(&l->key_timer);
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "net/grpc/grpc.h"
+#include "net/keyring.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
@@ -19,7 +20,7 @@ struct master_link;
 struct master_link_ops {
     /* Called once `resolved` is known. If it returns false, the address is not dialled, and on_down follows. */
     bool (*may_dial)(struct master_link *l);
-    /* The first heartbeat is due. */
+    /* The first heartbeat is due, also on a stream that replaces the previous one after a change of the cluster key. */
     void (*on_up)(struct master_link *l);
     void (*on_response)(struct master_link *l, const MasterPb__HeartbeatResponse *m);
     /* The stream has ended or could not be opened, and the reason has been logged. rejected: the master rejects this server. */
@@ -39,10 +40,11 @@ struct master_link {
     /* private */
     const struct master_link_ops *ops;
     struct work_pool *pool;
-    struct loop_timer timer;
+    struct loop_timer timer, key_timer;
     uint32_t response_ms;
     struct work work;
-    bool has_key; /* when the stream began */
+    bool has_key;                 /* when the stream began */
+    char key_id[KEYRING_ID_TEXT]; /* of that key */
     bool working;
     struct addr looked_up; /* belongs to the worker, as does resolve_rc */
     int resolve_rc;

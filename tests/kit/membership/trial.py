@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import Optional
 
 from kit.checks import Checks
-from kit.client import ask
+from kit.client import ask, metric
 from kit.membership.load import Clients
 from kit.membership.site import REPEAT_S, Member, MemberSite, give_token
 from kit.membership.stranger import Stranger
@@ -170,14 +170,19 @@ class Trial:
         self.s.must('key', 'rotate')
         self.stranger.files.append(old._replace(secret=os.urandom(32)))
 
+    def broken_heartbeats(self) -> float:
+        """Each makes a server count as down for a moment, which only some requests would notice."""
+        return sum(metric(n.volume, 'SeaweedFS_volumeServer_master_disconnections') for n in self.s.everybody())
+
     def rotation(self) -> None:
         path = key_path(self.rng.choice(self.s.everybody()))
         if os.geteuid() == 0:
             os.chown(path, OWNER, OWNER)
         os.chmod(path, 0o640)
-        before = os.stat(path)
+        before, broken = os.stat(path), self.broken_heartbeats()
         with self.clients.watched() as troubles:
             self.rotate()
+        troubles += ['a heartbeat stream has broken'] * (self.broken_heartbeats() != broken)
         self.rule('an orderly rotation fails no request', troubles)
         self.rule('dfs.key keeps its owner', [x for x in ('st_uid', 'st_gid', 'st_mode') if getattr(os.stat(path), x) != getattr(before, x)])
 
