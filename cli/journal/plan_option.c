@@ -36,7 +36,7 @@ int plan_option_apply(struct journal_admin *a, const struct tool_options *o, con
     int rc = journal_admin_change_plan(a, change);
 
     if (change->needs_confirmation)
-        fprintf(stderr, "The new plan does not keep: %s\n", change->losses.data);
+        fprintf(stderr, "The new plan may remove: %s\n", change->losses.data);
     if (rc == 0)
         report(o, subject, change);
     else
