@@ -98,8 +98,11 @@ int host_options_split(struct config *c, enum command_id cmd)
 {
     int rc = 0;
 
-    for (const struct option *o = option_table; o < option_table + option_count; o++)
-        if (find_host_option(o) != NULL)
+    for (const struct option *o = option_table; o < option_table + option_count; o++) {
+        bool is_of_other_tool = (o->scope & IN(INIT)) != 0 && !option_applies(o, cmd); /* tools share their fields */
+
+        if (find_host_option(o) != NULL && !is_of_other_tool)
             rc |= split(c, cmd, o);
+    }
     return rc;
 }
