@@ -49,12 +49,14 @@ def write_for(s, minutes):
 
 
 def a_settled_verdict_is_tested_less_often(c):
-    """The disk is idle for the first minute, so its flushes are tested after 2, 3, 4, 6, 10 and 18 minutes."""
+    """Its flushes are tested after 1, 2, 3, 5, 9 and 17 minutes.  The writes come in between, because an idle minute has no test."""
     with ReplicaCluster(o.dfs, servers=1) as s:
         node = s.volume_nodes[0]
         node.data = temp_dir()
         disk = disk_at(node.data)
-        write_for(s.up(), minutes=11)
+        s.up()
+        time.sleep(30)
+        write_for(s, minutes=11)
         with disk.fault('spinning'):
             write_for(s, minutes=3)
             c.equal('no test runs for some minutes', verdicts(s), [('fast', 'fast')])
