@@ -164,10 +164,15 @@ class Trial:
 
     # ---- rotations ----
 
-    def rotate(self) -> None:
+    def rotate(self, troubles: Optional[list[str]] = None) -> None:
+        """With `troubles`, the command is not repeated, and its failure is added to them."""
         self.stranger.tokens.append(('a token from before a rotation', self.s.token('node')))
         old = self.s.file_of(self.s.awake()[0])
-        self.s.must('key', 'rotate')
+        if troubles is None:
+            self.s.must('key', 'rotate')
+        else:
+            status, said = self.s.run('key', 'rotate')
+            troubles += [f'dfs key rotate exits with {status}: {said}'] * (status != 0)
         self.stranger.files.append(old._replace(secret=os.urandom(32)))
 
     def broken_heartbeats(self) -> float:
@@ -181,7 +186,7 @@ class Trial:
         os.chmod(path, 0o640)
         before, broken = os.stat(path), self.broken_heartbeats()
         with self.clients.watched() as troubles:
-            self.rotate()
+            self.rotate(troubles)
         troubles += ['a heartbeat stream has broken'] * (self.broken_heartbeats() != broken)
         self.rule('an orderly rotation fails no request', troubles)
         self.rule('dfs.key keeps its owner', [x for x in ('st_uid', 'st_gid', 'st_mode') if getattr(os.stat(path), x) != getattr(before, x)])
