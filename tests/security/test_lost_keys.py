@@ -6,6 +6,7 @@ sim: yes"""
 import os
 import pathlib
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -39,7 +40,9 @@ def one_of_three_loses_it(c, loss):
         fid, victim = s.put(b'blob', ''), s.leader()
         LOSSES[loss](victim.kill())
         stays_down(c, victim)
+        time.sleep(15)  # until the leader counts it as stopped
         join(s, [victim], s.leader())
+        c.ok('it joins as a master again', victim.says('joined the cluster as master'), victim.last_log_text())
         c.equal('it has kept its data', s.wait('a read', lambda: victim.read(fid) == b'blob'), True)
         s.must(victim, 'status')
 
