@@ -42,7 +42,6 @@ struct agent {
     uint64_t report_ms;        /* of the next report, while it has no key pair */
     char trouble[JOIN_WHY_MAX], logged[JOIN_WHY_MAX];
     struct grant grant;
-    struct sync_client *client;
     struct master_call call;
     struct sync_wait outcome;
     int status;
@@ -51,6 +50,7 @@ struct agent {
 };
 
 static struct key_agent_options options;
+static struct sync_client *client; /* of the agent's thread; a leak checker would not find it in the agent's memory */
 static _Atomic uint64_t removed_s;
 static bool is_deferred; /* key_agent_start() has had nothing to do */
 
@@ -213,8 +213,8 @@ static void post(struct agent *a, const char *path, const char *name, struct tex
                                    .response_cap = sizeof a->response,
                                    .is_urgent = true,
                                    .done = on_response};
-    if (!form->failed && (a->client != NULL || sync_client_new(options.masters, CALL_MS, false, &a->client, error) == 0))
-        sync_await(a->client, &a->outcome, master_call_start(sync_client_objects(a->client)->masters, &a->call));
+    if (!form->failed && (client != NULL || sync_client_new(options.masters, CALL_MS, false, &client, error) == 0))
+        sync_await(client, &a->outcome, master_call_start(sync_client_objects(client)->masters, &a->call));
     text_release(form);
 }
 
@@ -335,8 +335,8 @@ static void wait_for_period(struct agent *a)
         bool hurries = key_agreement_is_pending() && now_ms - a->started_ms < HURRY_FOR_MS;
         uint32_t ms = hurries ? HURRY_MS : (uint32_t)(until_ms - now_ms);
 
-        if (a->client != NULL)
-            sync_wait_for(a->client, &(struct sync_wait){0}, ms);
+        if (client != NULL)
+            sync_wait_for(client, &(struct sync_wait){0}, ms);
         else
             clock_sleep_ms(ms);
         if (!hurries)
@@ -369,7 +369,7 @@ static void *run(void *arg)
             log_error("%s", a->trouble);
         memcpy(a->logged, a->trouble, sizeof a->logged);
     }
-    sync_client_free(a->client);
+    sync_client_free(client);
     sodium_free(a);
     return NULL;
 }
