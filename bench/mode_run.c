@@ -93,9 +93,8 @@ int mode_reach_master(const struct mode_run *r)
 
     if (rc == 0) {
         masters_await_port(r->o->masters, r->o->timeout_ms);
+        masters_await_service("benchmark", r->o->masters, c);
         rc = sync_reach_master(c, error);
-        if (rc == 0)
-            masters_await_service("benchmark", r->o->masters, c);
         sync_client_free(c);
     }
     return rc == 0 ? 0 : mode_complain(r->result.meta.mode, "%s", error);

@@ -38,6 +38,8 @@ def founders_wait_for_each_other(c, late):
         c.equal('an assign meanwhile', {ask(n.master, '/dir/assign')[0] for n in first}, {503})
         status, said = s.on(None, 'cluster', 'status')
         c.ok('the status names the missing one', status == 1 and last.master in said, said)
+        status, said = s.on(None, 'benchmark', '-n=1', '-timeout=5s')
+        c.ok('so does the benchmark, while it waits', status == 1 and f'waiting: Waiting for {last.master}' in said, said)
         c.equal('a founder that waits can be stopped', first[0].end(), 0)
         s.up()
         c.equal('the listed machines', s.listed(last), FOUNDERS)
