@@ -378,7 +378,7 @@ int fs_serve_resize(struct fs_txn *t)
     if (size > inode->size && map_is_full(t->rows.map))
         return ENOSPC;
     if (size == 0)
-        rc = fs_trash_content(t, c.node);
+        rc = fs_trash_content(t, c.node, 0);
     else
         rc = fs_content_punch(&c, size, inode->size, &reached);
     if (rc != 0)

@@ -270,7 +270,7 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
     return fs_trash_keep(t, n, lost);
 }
 
-int fs_trash_content(struct fs_txn *t, struct fs_node *n)
+int fs_trash_content(struct fs_txn *t, struct fs_node *n, uint64_t lost_ms)
 {
     Fs__InodeRow *old = FS_MESSAGE(InodeRow, inode_row, .inode = FS_MESSAGE(Inode, inode, .size = 0));
     Fs__Inode *empty = FS_MESSAGE(Inode, inode, .mtime_s = n->inode->mtime_s, .mtime_ns = n->inode->mtime_ns);
@@ -291,7 +291,7 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
     int rc = count_content(t, n->inode->subvolume, old->inode->live_bytes, 1);
     if (rc != 0)
         return rc;
-    struct fs_garbage g = {.time_ms = time_of_deletion(t),
+    struct fs_garbage g = {.time_ms = lost_ms != 0 ? lost_ms : time_of_deletion(t),
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
                                              .directory = n->row->directory, .name = n->row->name, .truncated = old,
                                              .subvolume = n->inode->subvolume)};

@@ -14,8 +14,8 @@ _Static_assert(FS_UNFINISHED != FS_LEASED, "a call that must wait would go on");
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost);
 /* The same for an inode without links, which never bypasses the trash. */
 int fs_trash_keep(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost);
-/* Leaves a regular file empty.  Its content goes to the trash if it has any extent. */
-int fs_trash_content(struct fs_txn *t, struct fs_node *n);
+/* Leaves a regular file empty.  Its content goes to the trash if it has any extent, as lost at `lost_ms`, or now if that is 0. */
+int fs_trash_content(struct fs_txn *t, struct fs_node *n, uint64_t lost_ms);
 /* Deletes an entry of the trash from the queue, because what it has is about to be used again. */
 int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g);
 /* The inode that an entry of the kind INODE keeps.  ESTALE: the entry is only one name of a file with hard links. */

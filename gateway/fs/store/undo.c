@@ -844,7 +844,7 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    rc = fs_trash_content(t, n);
+    rc = fs_trash_content(t, n, n->row->trash_ms); /* a removed file has lost its last content with its name */
     if (rc != 0)
         return rc;
     fs_content_copy(n->row, g->row->truncated);
@@ -882,14 +882,25 @@ static int choose(struct walk *w, const struct fs_garbage *g, struct bytes path)
     return 0;
 }
 
-/* `undone` is the number of the last entry from which an undo has restored the path's present file, or 0. */
-static int restore_choice(struct walk *w, uint64_t undone)
+/* What undos have done to the present file of a path. */
+struct undone {
+    uint64_t number;      /* of the last entry from which one has restored it, or 0 */
+    uint64_t named_inode; /* its id, if one has given it the name; otherwise 0 */
+};
+
+/* Since an undo has given a name to a file, that name can have lost nothing but contents of this file. */
+static bool precedes_undo(const struct fs_garbage *g, struct undone undone)
+{
+    return undone.named_inode != 0 && (g->row->kind != FS__GARBAGE__KIND__CONTENT || g->row->inode != undone.named_inode);
+}
+
+static int restore_choice(struct walk *w, struct undone undone)
 {
     struct fs_garbage g;
     int rc = load_entry(w->txn, w->position->choice_ms, w->position->choice_number, &g);
 
-    w->txn->result.is_undone =
-        undone > w->position->choice_number || (rc == 0 && g.row->remover != NULL && g.row->remover->is_undo);
+    w->txn->result.is_undone = undone.number > w->position->choice_number ||
+                               (rc == 0 && (precedes_undo(&g, undone) || (g.row->remover != NULL && g.row->remover->is_undo)));
     if (rc != 0 || w->txn->result.is_undone)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     w->position->time_ms = UINT64_MAX; /* the walk is over */
@@ -924,9 +935,8 @@ static uint64_t recent_number(const struct fs_txn *t, uint64_t time_ms, uint64_t
     return time_ms + fs_trash_retention_ms(t) > t->rows.date_ms ? number : 0;
 }
 
-/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore.  Sets *undone as
- * restore_choice() needs it. */
-static int describe_path(const struct walk *w, uint64_t *undone)
+/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore. */
+static int describe_path(const struct walk *w, struct undone *undone)
 {
     struct fs_txn *t = w->txn;
     struct bytes rest = w->path, name;
@@ -941,8 +951,10 @@ static int describe_path(const struct walk *w, uint64_t *undone)
     }
     t->result.lacks_path = rc != 0 || n == NULL;
     if (!t->result.lacks_path && !S_ISDIR(n->inode->mode)) {
-        *undone = max_u64(recent_number(t, entry.restored_ms, entry.restored_number),
-                          recent_number(t, n->row->restored_ms, n->row->restored_number));
+        uint64_t naming = recent_number(t, entry.restored_ms, entry.restored_number);
+
+        undone->number = max_u64(naming, recent_number(t, n->row->restored_ms, n->row->restored_number));
+        undone->named_inode = naming != 0 ? n->id : 0;
     } else if (!t->result.lacks_path && (rc = fs_viewer_check_access(t, w->viewer, n, R_OK | X_OK)) == 0) {
         t->result.undone_run = n->row->undone_run != NULL ? n->row->undone_run : FS_NEW(t, removal_run);
         rc = t->result.undone_run != NULL ? 0 : DFS_ENOMEM;
@@ -960,7 +972,7 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
                      .is_dry = undo->is_dry,
                      .is_single = undo->since_ms == 0,
                      .overwrites = undo->overwrites};
-    uint64_t undone = 0;
+    struct undone undone = {0};
     int rc = begin(&w, undo->position);
 
     /* The search for a single file may begin at a time that the command has chosen. */

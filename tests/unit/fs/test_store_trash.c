@@ -432,6 +432,38 @@ static void a_restored_name_does_not_hide_a_later_truncation(void **state)
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 1);
 }
 
+static void what_an_undo_takes_from_a_removed_file_was_lost_with_its_name(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "f", 1), truncated_ms = rig.now_ms;
+
+    (void)state;
+    rewrite(id, 2);
+    uint64_t removed_ms = rig.now_ms += 5000;
+    remove_name(FS_ROOT_ID, "f", false);
+    uint64_t undone_ms = rig.now_ms += 5000;
+    rig_undo("", truncated_ms, false);
+    assert_true(size_of(FS_ROOT_ID, "f") == 1 && rig_undo("", undone_ms, false)->n_changes == 0);
+    rig_undo("", removed_ms, false);
+    assert_int_equal(size_of(FS_ROOT_ID, "f"), 2);
+}
+
+static void undo_without_a_time_keeps_what_an_earlier_undo_has_restored(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "f", 1), since_ms = rig.now_ms;
+
+    (void)state;
+    remove_name(FS_ROOT_ID, "f", false);
+    make_file(FS_ROOT_ID, "f", 2);
+    remove_name(FS_ROOT_ID, "f", false);
+    rig_undo("", since_ms, false);
+    assert_true(rig_undo("f", 0, false)->is_undone && size_of(FS_ROOT_ID, "f") == 1);
+    rewrite(id, 3);
+    assert_true(rig_undo("f", 0, false)->n_changes == 1 && size_of(FS_ROOT_ID, "f") == 1);
+    make_file(FS_ROOT_ID, "new", 4);
+    assert_int_equal(rig_rename(FS_ROOT_ID, "new", FS_ROOT_ID, "f")->error, 0);
+    assert_true(rig_undo("f", 0, false)->n_changes == 1 && size_of(FS_ROOT_ID, "f") == 1);
+}
+
 /* The subdirectory is restored before the older entry of its parent. */
 static void restored_directories_have_their_earlier_mtime(void **state)
 {
@@ -697,6 +729,8 @@ int main(void)
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),
         TEST(a_restored_content_does_not_hide_the_file_that_it_has_replaced),
         TEST(a_restored_name_does_not_hide_a_later_truncation),
+        TEST(what_an_undo_takes_from_a_removed_file_was_lost_with_its_name),
+        TEST(undo_without_a_time_keeps_what_an_earlier_undo_has_restored),
         TEST(restored_directories_have_their_earlier_mtime),
         TEST(undo_restores_a_deep_tree_in_steps),
         TEST(the_position_of_a_user_hides_the_entries_of_others),
