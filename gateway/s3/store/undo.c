@@ -867,41 +867,15 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
 
 /* ---- single rows of the trash ---- */
 
-/* The client sees the position, and a policy may hide from it the keys below a common prefix.  So a position never lies inside one.
- */
-static int stop_list_at(struct undo *u, struct bytes row, struct bytes prefix)
+static int list_row(struct undo *u, const struct row_fields *row, struct bytes value)
 {
-    struct row_key *k = arena_alloc(&u->t->arena, sizeof *k);
-
-    if (k == NULL)
-        return DFS_ENOMEM;
-    stop_at(u, prefix.n != 0 ? row_of_trash(k, ROW_TRASH, u->t->bucket_id, prefix, NEWEST_STAMP) : row);
-    return 0;
-}
-
-/* Adds the row or its common prefix to the result, and in the second case moves the cursor past that prefix.  A call cannot end
- * inside a prefix, so it lists that of its last row in any case. */
-static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_fields *row, struct bytes value,
-                    struct bytes prefix, bool is_last)
-{
-    struct s3_txn *t = u->t;
-    struct row_key k, end;
     S3__Trash *trash;
-    bool is_listed = is_last && prefix.n != 0;
-    int rc = trash_decode(t, value, &trash);
+    bool is_listed = false;
+    int rc = trash_decode(u->t, value, &trash);
 
-    if (rc == 0 && !is_listed)
-        rc = is_restorable(t, row->key, trash->object, &is_listed);
-    if (rc != 0 || !is_listed)
-        return rc;
-    if (prefix.n == 0)
-        return list_item(u, row->key, row->stamp, trash);
-    S3__TrashItem *item = arena_message(&t->arena, &s3__trash_item__descriptor);
-    if (item == NULL || (item->key = arena_text(&t->arena, prefix)) == NULL)
-        return DFS_ENOMEM;
-    t->result.trash_items[t->result.n_trash_items++] = item;
-    item->is_prefix = true;
-    return map_seek(cursor, row_after(&end, row_of_key(&k, ROW_TRASH, t->bucket_id, prefix)));
+    if (rc == 0)
+        rc = is_restorable(u->t, row->key, trash->object, &is_listed);
+    return rc == 0 && is_listed ? list_item(u, row->key, row->stamp, trash) : rc;
 }
 
 static int check_requests(struct s3_txn *t)
@@ -914,7 +888,7 @@ int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
     const S3__ListTrash *list = call->list_trash;
     struct undo u = {.t = t, .is_prefix = true, .since_s = list->removals_since_s};
     struct map_cursor *cursor;
-    struct bytes row, value, delimiter = bytes_str(list->delimiter);
+    struct bytes row, value;
     bool is_last = false;
     int rc = begin(&u, list->prefix, list->position);
 
@@ -925,19 +899,17 @@ int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
         return undo_since(&u);
     if ((rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
         return rc;
-    size_t prefix_bytes = u.key.n > u.wanted.n ? common_prefix_of(u.key, u.wanted.n, delimiter).n : 0;
-    if (prefix_bytes != 0 && prefix_bytes < u.key.n) /* a forged position could search for the keys below that prefix */
-        return S3_INVALID_ARGUMENT;
     for (; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; u.visited++) {
         struct row_fields fields;
 
         if (row_parse(row, &fields) != 0 || fields.key.n < u.wanted.n)
             return DFS_ECORRUPT;
-        struct bytes prefix = common_prefix_of(fields.key, u.wanted.n, delimiter);
-        if (is_last || t->result.n_trash_items == list->limit)
-            return stop_list_at(&u, row, prefix);
+        if (is_last || t->result.n_trash_items == list->limit) {
+            stop_at(&u, row);
+            return 0;
+        }
         is_last = u.visited + 1 == CALL_ROWS || t->arena.total >= CALL_ARENA_BYTES;
-        rc = list_row(&u, cursor, &fields, value, prefix, is_last);
+        rc = list_row(&u, &fields, value);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
