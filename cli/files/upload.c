@@ -35,7 +35,24 @@
 #define OVERLAP_CHUNK_MAX (64u << 20) /* up to this size, one chunk is read while another is written */
 #define GROWN_CHUNK_MAX (128u << 20)  /* of standard input; below the default limit of a volume server */
 #define DELETE_WINDOW 8u
+#define BATCH_FILES_MAX 64u          /* small files are stored side by side, so that they share flushes */
+#define SMALL_FILE_BYTES (256u << 10)
+#define UPLOAD_QUERY_MAX 128u
 #define INTERRUPT_CHECK_MS 500      /* for a signal that comes just before a wait for input */
+
+struct needle_write {
+    struct object_op op;
+    struct object_form form;
+    char query[UPLOAD_QUERY_MAX + 48];
+};
+
+struct small_file {
+    struct needle_write write;
+    char path[PATH_BYTES_MAX];
+    uint64_t size;
+    time_t modified_s;
+    char content[SMALL_FILE_BYTES];
+};
 
 struct upload {
     const char *tool;
@@ -43,9 +60,12 @@ struct upload {
     const struct tool_options *o;
     struct sync_client *client;
     char assign_query[512];
-    char upload_query[128]; /* with its question mark */
+    char upload_query[UPLOAD_QUERY_MAX]; /* with its question mark */
     struct submit_servers servers;
     char *buffer;           /* STREAM_BYTES */
+    struct jsonw *named;    /* the array of the named files; NULL while a directory is stored */
+    struct small_file *batch;
+    size_t batch_count, batch_limit;
 
     /* The file that is being stored. */
     const char *path;       /* for standard input: the name to store, which may be "" */
@@ -60,10 +80,12 @@ struct upload {
     struct delete_batch rollback;
 };
 
-/* Where one needle went. */
+/* What has become of a file. */
 struct stored {
     struct fid fid;
     const struct addr *addr;
+    uint64_t size;
+    time_t modified_s;
 };
 
 /* ---- texts ---- */
@@ -102,20 +124,20 @@ static bool has_ttl(const struct upload *u)
 }
 
 /* An empty needle has no metadata, a needle's time is unsigned, and Last-Modified is never later than the response. */
-static bool server_returns_time(const struct upload *u, uint64_t size)
+static bool server_returns_time(const struct upload *u, const struct stored *s)
 {
-    return size > 0 && u->modified_s > 0 && (uint64_t)u->modified_s <= clock_wall_s() && !has_ttl(u);
+    return s->size > 0 && s->modified_s > 0 && (uint64_t)s->modified_s <= clock_wall_s() && !has_ttl(u);
 }
 
 /* SeaweedFS's vacuum, and any volume of version 2, count a TTL from `ts`, so an old file would expire at once.  `mtime` is honored
  * only where that cannot happen. */
-static void add_file_time(const struct upload *u, char *query, size_t cap)
+static void add_file_time(const struct upload *u, time_t modified_s, char *query, size_t cap)
 {
     char text[24];
 
-    if (u->modified_s <= 0 || u->modified_s > MODIFIED_S_MAX)
+    if (modified_s <= 0 || modified_s > MODIFIED_S_MAX)
         return;
-    snprintf(text, sizeof text, "%lld", (long long)u->modified_s);
+    snprintf(text, sizeof text, "%lld", (long long)modified_s);
     object_query_add(query, cap, has_ttl(u) ? "mtime" : "ts", text);
 }
 
@@ -160,24 +182,32 @@ static int stream_file(struct object_op *op, uint64_t at, struct bytes *out)
     return 0;
 }
 
+static void prepare_write(struct upload *u, struct needle_write *w, const char *path, time_t modified_s, struct bytes content,
+                          bool is_manifest)
+{
+    const char *name = basename(path);
+
+    snprintf(w->query, sizeof w->query, "%s", u->upload_query);
+    add_file_time(u, modified_s, w->query + 1, sizeof w->query - 1);
+    object_query_add(w->query + 1, sizeof w->query - 1, "cm", is_manifest ? "true" : "");
+    w->op = (struct object_op){.req = {.kind = OBJECT_WRITE, .verb = "store", .assign_query = bytes_str(u->assign_query),
+                                       .query = query_or_none(w->query), .submit = &u->servers}};
+    object_form_init(&w->form, name, is_manifest ? BYTES_LIT("application/json") : mime_of(name));
+    object_form_attach(&w->form, content, &w->op.req);
+}
+
 /* If content.p is NULL, content.n bytes are read from the file. */
 static int store(struct upload *u, struct bytes content, bool is_manifest, struct stored *out)
 {
-    const char *name = basename(u->path);
-    char query[sizeof u->upload_query + 48];
-    struct object_form form;
+    struct needle_write w;
 
-    snprintf(query, sizeof query, "%s", u->upload_query);
-    add_file_time(u, query + 1, sizeof query - 1);
-    object_query_add(query + 1, sizeof query - 1, "cm", is_manifest ? "true" : "");
-    struct object_op op = {.req = {.kind = OBJECT_WRITE, .verb = "store", .assign_query = bytes_str(u->assign_query),
-                                   .query = query_or_none(query), .submit = &u->servers, .produce = stream_file, .arg = u}};
-    object_form_init(&form, name, is_manifest ? BYTES_LIT("application/json") : mime_of(name));
-    object_form_attach(&form, content, &op.req);
+    prepare_write(u, &w, u->path, u->modified_s, content, is_manifest);
+    w.op.req.produce = stream_file;
+    w.op.req.arg = u;
     u->buffered_bytes = 0;
-    int rc = sync_object(u->client, &op);
-    *out = (struct stored){op.fid, op.addr};
-    return rc == 0 ? 0 : u->read_failed ? 1 : tool_complain(u->tool, "%s", op.error);
+    int rc = sync_object(u->client, &w.op);
+    *out = (struct stored){w.op.fid, w.op.addr, u->size, u->modified_s};
+    return rc == 0 ? 0 : u->read_failed ? 1 : tool_complain(u->tool, "%s", w.op.error);
 }
 
 /* ---- a file in chunks ---- */
@@ -337,7 +367,7 @@ static int store_input_chunks(struct upload *u, struct bytes head, struct stored
 }
 
 /* One byte more than a chunk tells whether the input needs chunks. */
-static int store_input(struct upload *u, uint64_t *size, struct stored *out)
+static int store_input(struct upload *u, struct stored *out)
 {
     size_t cap = (size_t)u->o->max_bytes + 1;
     char *head = malloc(cap);
@@ -352,14 +382,13 @@ static int store_input(struct upload *u, uint64_t *size, struct stored *out)
     size_t n = read_input(u, head, cap);
     if (!u->read_failed)
         status = n < cap ? store(u, bytes_of(head, n), false, out) : store_input_chunks(u, bytes_of(head, n), out);
-    *size = u->size;
     free(head);
     return status;
 }
 
 /* ---- a file ---- */
 
-static int store_file(struct upload *u, const char *path, uint64_t *size, struct stored *out)
+static int store_file(struct upload *u, const char *path, struct stored *out)
 {
     struct stat st;
     int status;
@@ -375,7 +404,7 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
     } else {
         u->path = path;
         u->fd = fd;
-        u->size = *size = (uint64_t)st.st_size;
+        u->size = (uint64_t)st.st_size;
         u->modified_s = st.st_mtime;
         u->read_failed = false;
         if (u->o->max_bytes > 0 && u->size > u->o->max_bytes)
@@ -408,7 +437,7 @@ static void put_exact_path(struct jsonw *w, const char *path)
     json_decref(valid);
 }
 
-static void put_result(const struct upload *u, struct jsonw *w, const char *path, const char *below, int status, uint64_t size,
+static void put_result(const struct upload *u, struct jsonw *w, const char *path, const char *below, int status,
                        const struct stored *s)
 {
     char fid[FID_TEXT_MAX], address[ADDR_TEXT_MAX], url[ADDR_TEXT_MAX + FID_TEXT_MAX + 1];
@@ -421,10 +450,10 @@ static void put_result(const struct upload *u, struct jsonw *w, const char *path
         snprintf(url, sizeof url, "%s/%s", address, fid);
         jsonw_put_str(w, "url", url);
         jsonw_put_str(w, "fid", fid);
-        jsonw_put_u64(w, "size", size);
+        jsonw_put_u64(w, "size", s->size);
         jsonw_put_str(w, "fileUrl", url); /* what release 0.76 of SeaweedFS called it */
-        if (!server_returns_time(u, size))
-            jsonw_put_i64(w, "mtime", u->modified_s);
+        if (!server_returns_time(u, s))
+            jsonw_put_i64(w, "mtime", s->modified_s);
     } else {
         jsonw_put_str(w, "error", tool_last_complaint());
     }
@@ -432,17 +461,6 @@ static void put_result(const struct upload *u, struct jsonw *w, const char *path
         jsonw_put_str(w, "path", below);
     put_exact_path(w, below != NULL ? below : basename(path));
     jsonw_object_end(w);
-}
-
-/* below: the path from the directory of -dir on, or NULL. */
-static int upload_into(struct upload *u, const char *path, const char *below, struct jsonw *w)
-{
-    struct stored s = {.addr = NULL};
-    uint64_t size = 0;
-    bool is_input = u->dash_is_input && strcmp(path, "-") == 0;
-    int status = is_input ? store_input(u, &size, &s) : store_file(u, path, &size, &s);
-    put_result(u, w, is_input ? u->o->name : path, below, status, size, &s);
-    return status;
 }
 
 static int print_array(const struct upload *u, struct jsonw *w)
@@ -456,24 +474,95 @@ static int print_array(const struct upload *u, struct jsonw *w)
     return status;
 }
 
+/* Each file of a directory has an array of its own. */
+static int report(const struct upload *u, const char *path, int status, const struct stored *s)
+{
+    struct jsonw w;
+
+    if (u->named != NULL) {
+        put_result(u, u->named, path, NULL, status, s);
+        return status;
+    }
+    jsonw_init(&w, false);
+    jsonw_array(&w);
+    put_result(u, &w, path, path + strlen(u->o->dir) + 1, status, s);
+    return print_array(u, &w) | status;
+}
+
+/* ---- many files ---- */
+
+/* The batches grow from one file, so that little is stored in vain if the ids cannot be printed.  A signal waits for them. */
+static int store_batch(struct upload *u)
+{
+    struct object_op *ops[BATCH_FILES_MAX];
+    int status = 0;
+
+    if (u->batch_count == 0)
+        return 0;
+    for (size_t i = 0; i < u->batch_count; i++)
+        ops[i] = &u->batch[i].write.op;
+    interrupt_defer();
+    sync_objects(u->client, ops, u->batch_count);
+    for (size_t i = 0; i < u->batch_count; i++) {
+        const struct small_file *f = &u->batch[i];
+        const struct stored s = {ops[i]->fid, ops[i]->addr, f->size, f->modified_s};
+
+        status |= report(u, f->path, ops[i]->rc == 0 ? 0 : tool_complain(u->tool, "%s", ops[i]->error), &s);
+    }
+    interrupt_resume();
+    u->batch_count = 0;
+    u->batch_limit = status == 0 ? min_u64(2 * u->batch_limit, BATCH_FILES_MAX) : 1;
+    return status;
+}
+
+/* False if the file is not small, or if anything is wrong with it, which store_file() then reports. */
+static bool add_to_batch(struct upload *u, const char *path)
+{
+    struct small_file *f = &u->batch[u->batch_count];
+    uint64_t limit = u->o->max_bytes > 0 ? min_u64(u->o->max_bytes, SMALL_FILE_BYTES) : SMALL_FILE_BYTES;
+    struct stat st;
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    if (fd == -1)
+        return false;
+    bool is_read = fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && (uint64_t)st.st_size <= limit &&
+                   pread(fd, f->content, sizeof f->content, 0) == st.st_size;
+    close(fd);
+    if (!is_read)
+        return false;
+    snprintf(f->path, sizeof f->path, "%s", path); /* open() has accepted its length */
+    f->size = (uint64_t)st.st_size;
+    f->modified_s = st.st_mtime;
+    prepare_write(u, &f->write, f->path, f->modified_s, bytes_of(f->content, (size_t)f->size), false);
+    u->batch_count++;
+    return true;
+}
+
+/* The results keep the order of the files.  That of a small one may have to wait for store_batch(). */
+static int upload_file(struct upload *u, const char *path)
+{
+    bool is_input = u->dash_is_input && strcmp(path, "-") == 0;
+    struct stored s = {.addr = NULL};
+
+    if (!is_input && add_to_batch(u, path))
+        return u->batch_count == u->batch_limit ? store_batch(u) : 0;
+    int status = store_batch(u);
+    if (u->named == NULL && ferror(stdout) != 0)
+        return status;
+    return status | report(u, is_input ? u->o->name : path, is_input ? store_input(u, &s) : store_file(u, path, &s), &s);
+}
+
 static int upload_files(struct upload *u, int argc, char **argv)
 {
     struct jsonw w;
     int status = 0;
     jsonw_init(&w, false);
     jsonw_array(&w);
+    u->named = &w;
     for (int i = 0; i < argc; i++)
-        status |= upload_into(u, argv[i], NULL, &w);
-    return print_array(u, &w) | status;
-}
-
-static int upload_found(struct upload *u, const char *path)
-{
-    struct jsonw w;
-    int status;
-    jsonw_init(&w, false);
-    jsonw_array(&w);
-    status = upload_into(u, path, path + strlen(u->o->dir) + 1, &w);
+        status |= upload_file(u, argv[i]);
+    status |= store_batch(u);
+    u->named = NULL;
     return print_array(u, &w) | status;
 }
 
@@ -508,7 +597,7 @@ static int upload_directory(struct upload *u, const char *dir, int depth)
         else if (stat(path, &st) != 0)
             status |= tool_complain(u->tool, "cannot read '%s': %s", path, strerror(errno));
         else if (S_ISREG(st.st_mode))
-            status |= upload_found(u, path);
+            status |= upload_file(u, path);
         else
             tool_complain(u->tool, "'%s' is skipped: it is %s", path,
                           S_ISDIR(st.st_mode) ? "a link to a directory" : "not a regular file");
@@ -540,7 +629,7 @@ static const char *check_input(const struct upload *u, int argc, char **argv)
 static int run(const char *tool, bool dash_is_input, const struct tool_options *o, int argc, char **argv)
 {
     bool has_dir = o->dir != NULL && o->dir[0] != '\0';
-    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o};
+    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o, .batch_limit = 1};
     const char *mistake = check_input(&u, argc, argv);
     int status = 0;
 
@@ -552,16 +641,19 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
     if (u.client == NULL)
         return 1;
     u.buffer = malloc(STREAM_BYTES);
-    if (u.buffer == NULL) {
-        sync_client_free(u.client);
-        return tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
+    u.batch = malloc(BATCH_FILES_MAX * sizeof *u.batch);
+    if (u.buffer == NULL || u.batch == NULL) {
+        status = tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
+    } else {
+        make_texts(&u);
+        if (has_dir)
+            status |= upload_directory(&u, o->dir, 0);
+        status |= store_batch(&u);
+        if (argc > 0)
+            status |= upload_files(&u, argc, argv);
     }
-    make_texts(&u);
-    if (has_dir)
-        status |= upload_directory(&u, o->dir, 0);
-    if (argc > 0)
-        status |= upload_files(&u, argc, argv);
     sync_client_free(u.client);
+    free(u.batch);
     free(u.buffer);
     return status;
 }
@@ -595,7 +687,7 @@ static int reject_all(const struct tool_options *o, int argc, char **argv)
     jsonw_init(&w, false);
     jsonw_array(&w);
     for (int i = 0; i < argc; i++)
-        put_result(&u, &w, argv[i], NULL, 1, 0, NULL);
+        put_result(&u, &w, argv[i], NULL, 1, NULL);
     (void)print_array(&u, &w);
     return 1;
 }

@@ -157,6 +157,28 @@ def an_interrupted_put_leaves_no_chunks(c):
     s.end()
 
 
+def many_files_keep_their_order_and_no_id_is_lost(c):
+    s = Server(DFS, options=SMALL)
+    dfs, rng = Shell(s.master), random.Random(3)
+    sizes = [1, 0, 2, MIB // 4, 3, MIB // 4 + 1, 4, MIB + 1] + [10] * 1000  # their results do not fit into a pipe
+    files = {f'{number:04}': rng.randbytes(size) for number, size in enumerate(sizes)}
+    (dfs.dir / 'up').mkdir()
+    for name, data in files.items():
+        (dfs.dir / 'up' / name).write_bytes(data)
+    p = dfs.start('put', '-dir=up', '-maxMB=0')
+    lines = [p.stdout.readline() for _ in range(100)]
+    p.terminate()
+    results = [json.loads(x)[0] for x in lines + p.communicate(timeout=PATIENCE_S)[0].splitlines()]
+    c.equal('a signal ends it', (p.returncode, len(results) < len(files)), (-signal.SIGTERM, True))
+    c.equal('all that is stored is printed', sorted(x['fid'] for x in results), sorted(dfs.ids()))
+    c.equal('in order', [x['path'] for x in results], list(files)[:len(results)])
+    names = list(files)[:20]
+    results = json.loads(dfs.must('put', '-maxMB=1', *(f'up/{x}' for x in names[:10]), '-', *(f'up/{x}' for x in names[10:]), stdin=b'input'))
+    c.ok('so are named files', [dfs.must('get', x['fid'], '-o', '-') for x in results] ==
+         [*(files[x] for x in names[:10]), b'input', *(files[x] for x in names[10:])])
+    s.end()
+
+
 def a_filter_does_not_separate_chunks_from_their_manifest(c):
     s = Server(DFS, options=SMALL)
     dfs, data = Shell(s.master), random.Random(2).randbytes(2 * MIB)
@@ -292,6 +314,6 @@ def permission(c):
 
 
 checks = Checks()
-run_cases(checks, [filters, streams, an_interrupted_put_leaves_no_chunks, a_filter_does_not_separate_chunks_from_their_manifest, lists,
-                   the_manual, failures, gateways, permission])
+run_cases(checks, [filters, streams, an_interrupted_put_leaves_no_chunks, many_files_keep_their_order_and_no_id_is_lost,
+                   a_filter_does_not_separate_chunks_from_their_manifest, lists, the_manual, failures, gateways, permission])
 checks.done()
