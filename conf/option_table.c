@@ -1149,7 +1149,7 @@ const struct option option_table[] = {
      "With repair, stop waiting for offline volume servers and rebuild their replicas now.", NULL},
     {"apply", NULL, IN(BALANCE), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL, "Carry out the listed moves.", NULL},
     {"auto", NULL, IN(BALANCE), OPTION_CHOICE, TOOL(auto_balance), 0, 0, 0, "keep|on|off", "keep", NULL,
-     "Turn automatic balancing on or off. It is on in a new cluster, and off in an upgraded or restored one.", NULL},
+     "Turn automatic balancing on or off. It is on in a new cluster. An upgrade or a restore keeps the setting.", NULL},
     {"unpin", NULL, IN(BALANCE), OPTION_BOOL, TOOL(unpin), 0, 0, 0, NULL, "false", NULL,
      "Allow a balance to move the volumes that an operator has moved.", NULL},
     {"cancel", NULL, IN(BALANCE) | IN(DRAIN) | IN(DISK_DRAIN), OPTION_BOOL, TOOL(cancel), 0, 0, 0, NULL, "false", NULL,
