@@ -844,7 +844,8 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    rc = fs_trash_content(t, n, n->row->trash_ms); /* a removed file has lost its last content with its name */
+    /* A removed file has lost its last content with its name, unless it was still written afterwards. */
+    rc = fs_trash_content(t, n, g->time_ms <= n->row->trash_ms ? n->row->trash_ms : 0);
     if (rc != 0)
         return rc;
     fs_content_copy(n->row, g->row->truncated);
@@ -951,10 +952,9 @@ static int describe_path(const struct walk *w, struct undone *undone)
     }
     t->result.lacks_path = rc != 0 || n == NULL;
     if (!t->result.lacks_path && !S_ISDIR(n->inode->mode)) {
-        uint64_t naming = recent_number(t, entry.restored_ms, entry.restored_number);
-
-        undone->number = max_u64(naming, recent_number(t, n->row->restored_ms, n->row->restored_number));
-        undone->named_inode = naming != 0 ? n->id : 0;
+        undone->number = max_u64(recent_number(t, entry.restored_ms, entry.restored_number),
+                                 recent_number(t, n->row->restored_ms, n->row->restored_number));
+        undone->named_inode = entry.restored_ms != 0 ? n->id : 0;
     } else if (!t->result.lacks_path && (rc = fs_viewer_check_access(t, w->viewer, n, R_OK | X_OK)) == 0) {
         t->result.undone_run = n->row->undone_run != NULL ? n->row->undone_run : FS_NEW(t, removal_run);
         rc = t->result.undone_run != NULL ? 0 : DFS_ENOMEM;

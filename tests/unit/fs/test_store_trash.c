@@ -432,6 +432,20 @@ static void a_restored_name_does_not_hide_a_later_truncation(void **state)
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 1);
 }
 
+static void a_content_that_was_written_after_the_removal_is_lost_with_the_undo(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "f", 1);
+
+    (void)state;
+    remove_name(FS_ROOT_ID, "f", false);
+    uint64_t truncated_ms = rig.now_ms += 5000;
+    rewrite(id, 2);
+    uint64_t undone_ms = rig.now_ms += 5000;
+    rig_undo("", truncated_ms, false);
+    const Fs__Result *r = rig_undo_removals("", undone_ms);
+    assert_true(r->n_changes == 1 && r->changes[0]->size == 2);
+}
+
 static void what_an_undo_takes_from_a_removed_file_was_lost_with_its_name(void **state)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1), truncated_ms = rig.now_ms;
@@ -729,6 +743,7 @@ int main(void)
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),
         TEST(a_restored_content_does_not_hide_the_file_that_it_has_replaced),
         TEST(a_restored_name_does_not_hide_a_later_truncation),
+        TEST(a_content_that_was_written_after_the_removal_is_lost_with_the_undo),
         TEST(what_an_undo_takes_from_a_removed_file_was_lost_with_its_name),
         TEST(undo_without_a_time_keeps_what_an_earlier_undo_has_restored),
         TEST(restored_directories_have_their_earlier_mtime),
