@@ -65,7 +65,7 @@ struct upload {
     char *buffer;           /* STREAM_BYTES */
     struct jsonw *named;    /* the array of the named files; NULL while a directory is stored */
     struct small_file *batch;
-    size_t batch_count, batch_limit;
+    size_t batch_count;
 
     /* The file that is being stored. */
     const char *path;       /* for standard input: the name to store, which may be "" */
@@ -474,7 +474,7 @@ static int print_array(const struct upload *u, struct jsonw *w)
     return status;
 }
 
-/* Each file of a directory has an array of its own. */
+/* Each file of a directory has an array of its own.  One whose id cannot be printed is deleted, because nobody could find it. */
 static int report(const struct upload *u, const char *path, int status, const struct stored *s)
 {
     struct jsonw w;
@@ -483,15 +483,21 @@ static int report(const struct upload *u, const char *path, int status, const st
         put_result(u, u->named, path, NULL, status, s);
         return status;
     }
-    jsonw_init(&w, false);
-    jsonw_array(&w);
-    put_result(u, &w, path, path + strlen(u->o->dir) + 1, status, s);
-    return print_array(u, &w) | status;
+    if (ferror(stdout) == 0) {
+        jsonw_init(&w, false);
+        jsonw_array(&w);
+        put_result(u, &w, path, path + strlen(u->o->dir) + 1, status, s);
+        if (print_array(u, &w) == 0)
+            return status;
+    }
+    if (status == 0)
+        (void)sync_object(u->client, &(struct object_op){.req = {.kind = OBJECT_DELETE, .fid = s->fid, .addr = s->addr}});
+    return 1;
 }
 
 /* ---- many files ---- */
 
-/* The batches grow from one file, so that little is stored in vain if the ids cannot be printed.  A signal waits for them. */
+/* A signal waits until the ids are printed. */
 static int store_batch(struct upload *u)
 {
     struct object_op *ops[BATCH_FILES_MAX];
@@ -509,9 +515,10 @@ static int store_batch(struct upload *u)
 
         status |= report(u, f->path, ops[i]->rc == 0 ? 0 : tool_complain(u->tool, "%s", ops[i]->error), &s);
     }
+    if (u->named != NULL && interrupt_is_pending())
+        (void)print_array(u, u->named);
     interrupt_resume();
     u->batch_count = 0;
-    u->batch_limit = status == 0 ? min_u64(2 * u->batch_limit, BATCH_FILES_MAX) : 1;
     return status;
 }
 
@@ -545,10 +552,8 @@ static int upload_file(struct upload *u, const char *path)
     struct stored s = {.addr = NULL};
 
     if (!is_input && add_to_batch(u, path))
-        return u->batch_count == u->batch_limit ? store_batch(u) : 0;
+        return u->batch_count == BATCH_FILES_MAX ? store_batch(u) : 0;
     int status = store_batch(u);
-    if (u->named == NULL && ferror(stdout) != 0)
-        return status;
     return status | report(u, is_input ? u->o->name : path, is_input ? store_input(u, &s) : store_file(u, path, &s), &s);
 }
 
@@ -571,7 +576,7 @@ static bool is_asked_for(const struct upload *u, const char *name)
     return u->o->include == NULL || u->o->include[0] == '\0' || fnmatch(u->o->include, name, 0) == 0;
 }
 
-/* Links to directories are not followed: they may lead in a circle.  Once ids cannot be printed, a file that is stored is lost. */
+/* Links to directories are not followed: they may lead in a circle. */
 static int upload_directory(struct upload *u, const char *dir, int depth)
 {
     struct dirent **entries;
@@ -629,7 +634,7 @@ static const char *check_input(const struct upload *u, int argc, char **argv)
 static int run(const char *tool, bool dash_is_input, const struct tool_options *o, int argc, char **argv)
 {
     bool has_dir = o->dir != NULL && o->dir[0] != '\0';
-    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o, .batch_limit = 1};
+    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o};
     const char *mistake = check_input(&u, argc, argv);
     int status = 0;
 

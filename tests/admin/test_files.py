@@ -165,6 +165,9 @@ def many_files_keep_their_order_and_no_id_is_lost(c):
     (dfs.dir / 'up').mkdir()
     for name, data in files.items():
         (dfs.dir / 'up' / name).write_bytes(data)
+    with open('/dev/full', 'wb') as full:
+        status = subprocess.run([DFS, 'put', '-dir=up'], stdout=full, stderr=subprocess.DEVNULL, cwd=dfs.dir, env=dfs.env).returncode
+    c.equal('what cannot be printed is deleted', (status, dfs.ids()), (1, []))
     p = dfs.start('put', '-dir=up', '-maxMB=0')
     lines = [p.stdout.readline() for _ in range(100)]
     p.terminate()
