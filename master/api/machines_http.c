@@ -61,7 +61,7 @@ static bool is_same_machine(const struct master_req *q, const struct fsm_machine
     uint16_t port;
 
     return strcmp(m->name, name) == 0 ||
-           (address_split(bytes_str(m->name), host, &port) && address_split(bytes_str(name), other, &port) &&
+           (m->token_id == 0 && address_split(bytes_str(m->name), host, &port) && address_split(bytes_str(name), other, &port) &&
             strcmp(host, other) == 0 && machines_knows_processes(q->api->machines) &&
             machines_process_of(q->api->machines, m->public_key) == NULL);
 }
