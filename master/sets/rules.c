@@ -566,7 +566,9 @@ static bool unmanage_for_legacy(const struct set_view *s, struct decision *v)
 
 static void take_out(const struct set_view *s, struct decision *v, const struct replica_view *c)
 {
-    bool is_stand_in = c->role == ROLE_BACKFILLING && set_record_count(&s->set, ROLE_EXPECTED) > 0 && !s->unverified;
+    uint32_t expected = set_record_count(&s->set, ROLE_EXPECTED);
+    bool is_surplus = expected > 0 && expected + set_record_count(&s->set, ROLE_FULL) >= s->wanted;
+    bool is_stand_in = c->role == ROLE_BACKFILLING && is_surplus && !s->unverified;
     bool is_excluded = c->role == ROLE_BACKFILLING && c->exclusion > EXCLUSION_TENTATIVE;
 
     if (member_is_deleted(s, c))

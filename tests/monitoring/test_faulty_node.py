@@ -31,7 +31,8 @@ checks = Checks()
 @contextlib.contextmanager
 def healed():
     """The cases share the cluster, because its start is most of their cost."""
-    cluster.wait('a healthy status', lambda: time.sleep(2) or cluster.ask_leader('/cluster/health').get('Status') == 0)
+    cluster.wait('a healthy status', lambda: time.sleep(2) or cluster.ask_leader('/cluster/health').get('Status') == 0,
+                 explain=lambda: command(cluster.nodes, 'status')[1])
     try:
         yield cluster
     finally:

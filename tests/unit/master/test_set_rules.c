@@ -191,6 +191,8 @@ static void by_the_table(void **state)
         {2, MANAGED | SET_IS_UNMANAGED, "Fw Fb F", "=..."},
         {2, MANAGED | SET_IS_UNMANAGED, "Fw- A!", "=.."},
         {1, SET_IS_UNMANAGED, "Fw-", "O deleted"},
+        {3, MANAGED, "F F A? I!", "FFAO strict"},
+        {3, MANAGED, "F A? I!", "FAA strict"},
         {2, MANAGED | SET_IS_UNCONFIRMED, "F F!", "=.."},
         {2, MANAGED | SET_IS_UNCONFIRMED, "F F>", "=.T"},
         {2, MANAGED | SET_IS_DELETED | SET_IS_DROPPED, "F< F! O< O0", "=D.S."},
