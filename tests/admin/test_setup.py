@@ -42,7 +42,7 @@ def new_token(role):
 def init_rejects_what_cannot_work(c):
     check_rejected(c, first, 'another user', AS_USER + 'dfs init', 'needs root')
     check_rejected(c, first, 'no systemd', WITHOUT_SYSTEMD + 'dfs init', 'needs systemd')
-    first.type('ip address add 10.0.1.11/24 dev eth0; mkdir /data/other /data/used; touch /data/other/file /data/used/dfs.cluster')
+    first.type('ip address add 10.0.1.11/24 dev eth0; mkdir /data/other /data/used; touch /data/other/file /data/used/vol_dir.uuid')
     first.type('mkdir /data/empty; ln -s empty /data/link; ln -s /tmp /data/hidden')
     check_rejected(c, first, 'two addresses', 'dfs init', '10.0.0.11, 10.0.1.11')
     for what, options, words in (('loopback', '-ip 127.0.0.1', 'cannot reach'), ('the address of another', '-ip 10.0.0.12', 'no address of'),
@@ -70,9 +70,9 @@ def join_changes_nothing_without_the_cluster(c):
     token = new_token('storage')
     check_rejected(c, second, 'half a token', f'dfs join {token[:30]}', 'not a whole token')
     check_rejected(c, second, 'another user', AS_USER + f'dfs join {token}', 'needs root')
-    second.type('touch /data/dfs/dfs.cluster')
+    second.type('touch /data/dfs/vol_dir.uuid')
     check_rejected(c, second, 'existing data', f'dfs join {token}', '-force')
-    second.type('rm /data/dfs/dfs.cluster')
+    second.type('rm /data/dfs/vol_dir.uuid')
     check_rejected(c, first, 'a node of a cluster', f'dfs join {token}', 'already belongs')
     first.type(f'dfs token rm {token}')
     check_rejected(c, second, 'a token that has ended', f'dfs join {token}', 'token')

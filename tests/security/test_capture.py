@@ -193,7 +193,7 @@ def a_proof_in_plain_text_does_not_count(c):
 
 def the_key_admits_uploads_without_an_id(c):
     with site('generated', [f'-whiteList={Simulated.NET}1']) as s:  # only this script
-        paths = [pathlib.Path(temp_dir(), f'{i}.jpg') for i in range(30)]
+        paths = [pathlib.Path(temp_dir(), f'{i}.jpg') for i in range(100)]  # the first batch learns of the servers
         for path in paths:
             path.write_bytes(BLOB)
         s.admin('upload', arguments=map(str, paths))
@@ -204,16 +204,19 @@ def the_key_admits_uploads_without_an_id(c):
 def a_rotation_fails_no_request(c):
     with site('generated') as s:
         s[0].client().create_bucket('box')
-        rotation = threading.Thread(target=s.admin, args=('key', 'rotate'))
+        s.admin_env['DFS_KEY_PATH'] = key_path(s[0])  # only a listed machine gets the new key
+        registrations, outputs = [n.log_text().count(' is up: ') for n in s.nodes], []
+        rotation = threading.Thread(target=lambda: outputs.append(s.admin('key', 'rotate')))
         rotation.start()
         statuses = set()
         while rotation.is_alive():
             statuses |= {n.client().put('box', 'key', CONTENT['object']).status for n in s.nodes}
             time.sleep(0.1)
         s.holds(lambda: statuses.update(n.client().put('box', 'key', CONTENT['object']).status for n in s.nodes) or True, 3)
-        c.equal('all puts succeed', statuses, {200})
+        c.equal('the command and all puts succeed', (len(outputs), statuses), (1, {200}))
         c.ok('the old key is dropped', all(s.key not in key_of(n).keys for n in s.nodes))
-        c.ok('the heartbeats have left their old connections', all('its heartbeat stream has ended' in n.log_text() for n in s.nodes))
+        c.ok('the heartbeats have left their old connections',
+             all(n.log_text().count(' is up: ') >= before + len(s.nodes) for n, before in zip(s.nodes, registrations)))
         c.equal('nothing is found', s.found(CONTENT), set())
 
 
