@@ -11,6 +11,7 @@
 #include "cli/admin/survey.h"
 #include "cli/commands.h"
 #include "cli/config_check.h"
+#include "cli/fs/mount_command.h"
 #include "cli/fs/mount_helper.h"
 #include "cli/fs/umount_command.h"
 #include "cli/help.h"
@@ -53,6 +54,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         return 0; /* a user may not be able to read the settings */
     if (rc == 0)
         rc = find_masters(c, cmd);
+    if (rc == 0 && cmd == CMD_MOUNT)
+        rc = mount_command_take_masters(c, argc - *rest, argv + *rest);
     if (rc == 0)
         site_set(c->common.data_center);
     if (rc == 0 && c->common.security_file[0] != '\0')

@@ -18,6 +18,8 @@
 #include "cli/fs/mount_process.h"
 #include "cli/fs/mount_source.h"
 #include "cli/notify.h"
+#include "conf/config_error.h"
+#include "conf/option.h"
 #include "conf/security.h"
 #include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/flags.h"
@@ -115,17 +117,17 @@ static int resolve_mount_point(const char *path, char out[PATH_MAX])
                          error == ENOTCONN ? "; unmount the earlier mount with `umount`" : "");
 }
 
-/* The masters of the source replace -master.  Returns 0 or the exit status. */
-static int take_masters(struct mount_command *c)
+int mount_command_take_masters(struct config *c, int argc, char **argv)
 {
-    char *given = strndup(c->source.masters.p, c->source.masters.n);
-    const char *masters = given != NULL ? config_keep_addresses(c->config, given, DEFAULT_MASTER_PORT) : NULL;
+    struct mount_source source = {0};
 
-    free(given);
+    if (argc != 2 || !mount_source_parse(&source, fs_address_skip_scheme(argv[0])) || source.masters.n == 0)
+        return 0;
+    const char *masters = config_keep(c, source.masters.p, source.masters.n);
+
     if (masters == NULL)
-        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
-    c->config->tool.server = masters;
-    return security_check_https(c->config, CMD_MOUNT) == 0 ? 0 : 2;
+        return config_error(TOOL, NULL, "out of memory");
+    return option_set(c, CMD_MOUNT, "master", masters, "the hosts of the source");
 }
 
 /* Returns 0 or the exit status. */
@@ -152,8 +154,6 @@ static int parse(struct mount_command *c, int argc, char **argv)
     c->text = fs_address_skip_scheme(argv[0]);
     if (!mount_source_parse(&c->source, c->text))
         return tool_usagef(TOOL, "'%.200s' does not name a file system: write [HOSTS:/]NAME[@SNAP][/DIR]", c->text);
-    if (c->source.masters.n != 0 && (status = take_masters(c)) != 0)
-        return status;
     if (c->source.snapshot[0] != '\0')
         c->flags |= MOUNT_READ_ONLY;
     if (o->key_file[0] != '\0' && fs_key_file_read(o->key_file, &c->source.key, why) != 0)

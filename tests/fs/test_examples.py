@@ -41,6 +41,12 @@ def the_manual_mounts_a_subvolume(c):
     c.ok('df shows its quota', ' 10G ' in text and 'the script has ended' in text, text)
 
 
+def a_source_with_hosts_finds_their_key(c):
+    text = follow('dfs server -dir ./data -fs -master.port 9444 2>server.log &\n'
+                  'dfs fs create home -master 127.0.0.1:9444; mkdir a; dfs mount 127.0.0.1:9444:/home a; touch a/file; umount a')
+    c.ok('it is mounted', 'the script has ended' in text, text)
+
+
 def the_manual_serves_files_by_s3(c):
     lines = commands('docs/file-buckets.md', 'Bind a bucket')
     c.equal('it takes six commands', lines.count('\n'), 6)
@@ -66,6 +72,6 @@ def the_manual_moves_an_export(c):
 checks = Checks()
 isolate(checks)
 run_cases(checks, [a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
-                   the_manual_mounts_a_subvolume, the_manual_serves_files_by_s3,
+                   the_manual_mounts_a_subvolume, a_source_with_hosts_finds_their_key, the_manual_serves_files_by_s3,
                    the_manual_moves_an_export])
 checks.done()

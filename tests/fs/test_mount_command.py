@@ -53,7 +53,7 @@ def a_bad_command_line_fails_with_one_line(c):
             (['home/web@monday', path], 1, "write 'home@monday/web'"), (['fs://other', path], 1, "there is no file system 'other'"),
             (['other', path], 1, "there is no file system 'other'"), (['home@never', path], 1, "there is no snapshot 'home@never'"),
             (['home/none', path], 1, 'No such file'), (['home/hello', path], 1, 'Not a directory'),
-            (['home/' + 'n' * 256, path], 1, 'too long'), (['9333:/home', path], 1, '9333'),
+            (['home/' + 'n' * 256, path], 1, 'too long'), (['9333:/home', path], 2, '9333'),
             ([f'127.0.0.1:{free_port()}:/home', path], 1, '127.0.0.1')):
         fails(c, ' '.join(map(str, words))[:60], dfs_mount(*words), status, text)
     c.ok('nothing is left', is_gone(path) and str(path) not in server.must('clients', 'home'))
