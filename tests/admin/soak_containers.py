@@ -126,7 +126,8 @@ def three_nodes_of_compose(c):
         shell(f'{CLUSTER} exec dfs1 dfs fs key new team')
         write(top / 'mnt/team.key', shell(f'{CLUSTER} exec dfs1 cat team.key')).chmod(0o600)
         mount = commands('docs/containers.md', 'File systems and disks').split('\n', 1)[1]
-        mount = mount.replace('container:dfs-dfs-1', 'dfs-cluster_default').replace('dfs-dfs-1', 'dfs-cluster-dfs1-1')
+        mount = mount.replace('container:dfs-dfs-1 --volumes-from dfs-dfs-1:ro', 'dfs-cluster_default')
+        mount = mount.replace('dfs-dfs-1', 'dfs-cluster-dfs1-1')
         check_mount(c, mount.replace('-foreground', '-foreground -keyFile /mnt/team.key'))
         shell(f'{CLUSTER} stop dfs1')
         upload('127.0.0.1:8334', key, 'b')
