@@ -78,6 +78,7 @@ void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
         .needle = p->needle,
         .headers = p->headers,
         .tenant = p->tenant,
+        .is_data = true,
         .is_borrowed = true,
         .crc = p->has_crc ? &p->crc : NULL,
         .date_s = p->date_s,

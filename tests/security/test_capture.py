@@ -37,6 +37,7 @@ class Site(S3Cluster):
     def __init__(self, network, generates, options):
         self.network, self.capture = network, pathlib.Path(temp_dir(), 'capture')
         self.capture.touch()
+        self.found_in_writes = set()
         simulation.control.sim_capture(bytes(self.capture))
         super().__init__(o.dfs, ['-fs', '-s3.partitions=1', *options], NO_LOCAL_KEY)
         self.admin_env = {'SIM_HOST': self.new_host(), **NO_LOCAL_KEY}
@@ -100,6 +101,7 @@ def use_everything(c, s, options):
     for node in s.nodes:
         for size in 4, 40000:
             node.client().put('box', f'{NAMES["object name"].decode()}{size}', CONTENT['object'] * size).must()
+    s.found_in_writes = s.found(CONTENT)
     c.ok('an object is read', s[1].client().get('box', NAMES['object name'].decode() + '40000').body == CONTENT['object'] * 40000)
     key_file = os.path.join(temp_dir(), 'home.key')
     s.admin('fs', 'key', 'new', 'home', '-keyFile=' + key_file)
@@ -110,6 +112,7 @@ def use_everything(c, s, options):
         with calls.opened(f'{NAMES["file name"].decode()}{size}', os.O_WRONLY | os.O_CREAT):
             calls.write(CONTENT['file'] * size)
             calls.fsync()
+    s.found_in_writes |= s.found(CONTENT) & {'file'}
     s.admin('fs', 'check', 'home')
     disk = s.start_client(nbd.Gateway(o.dfs, s.masters, options, s.machine_env())).start().attach('vm')
     for size in 256, 65536:
@@ -138,6 +141,7 @@ def plain_content_shows_only_content(c):
     with site('generated', ['-plainContent']) as s:
         markers = CONTENT | NAMES | use_everything(c, s, ['-plainContent'])
         c.equal('only content is found', s.found(markers), set(CONTENT))
+        c.equal('also before it is read', s.found_in_writes, {'object', 'file'})
 
 
 def without_a_key_everything_is_found(c):
