@@ -19,7 +19,7 @@ STEP_LIMITS_CPU_S = {'quick': 30, 'gate': 30, 'slow': 120}
 
 class Duration(typing.NamedTuple):
     seconds: float
-    cpu_s: typing.Optional[float] = None
+    cpu_s: float | None = None
 
 
 def read(path=PATH):

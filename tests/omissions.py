@@ -2,7 +2,6 @@
 import pathlib
 import re
 import subprocess
-from typing import Optional
 
 from kit.release import LAST_RELEASE
 from steps import Step
@@ -39,7 +38,7 @@ def has_run_single_threaded(root: str, logs: str, name: str) -> bool:
     return log.exists() and log.stat().st_mtime >= source.stat().st_mtime and log.read_bytes().endswith(SINGLE_THREAD)
 
 
-def reason_to_omit(step: Step, root: str, logs: str, release: str = LAST_RELEASE) -> Optional[str]:
+def reason_to_omit(step: Step, root: str, logs: str, release: str = LAST_RELEASE) -> str | None:
     """The reason completes "steps are omitted because".  `logs` is the directory with the logs of the earlier tiers."""
     if step.tier != 'full':
         return None

@@ -4,10 +4,15 @@ import glob
 import os
 import pathlib
 import re
+import sys
 
 from kit import simulation
 from kit.release import LAST_RELEASE
 from kit.vdisk.guest import KERNELS
+
+# The modules of the kit that guests and the demo use must also run on Debian's own Python.
+if sys.version_info < (3, 14):
+    sys.exit('the tests need Python 3.14 or newer')
 
 # `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and
 # `make test-full` the last.

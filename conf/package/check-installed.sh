@@ -64,7 +64,7 @@ fi
 has_raft || note "C-Raft 0.22.1 as a static library, which \`make raft\` builds"
 if [ "$purpose" = test ]; then
     need_libraries cmocka:cmocka.h
-    python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' 2>/dev/null || note "Python 3.10 or newer as python3"
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null || note "Python 3.14 or newer as python3"
     need_programs "${CHROMIUM:-chromium}" curl fusermount3 ip nft node npm openssl prometheus rsync strace xz zsh
 fi
 [ -z "$missing" ] || {

@@ -65,7 +65,7 @@ class FileSystem:
     def make_cold(self):
         block_devices.evict(self.directory)
 
-    def flushed(self) -> 'FileSystem':
+    def flushed(self) -> FileSystem:
         other = copy.copy(self)
         other.awaits_flush = True
         return other

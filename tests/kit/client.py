@@ -84,7 +84,7 @@ def raw(addr, data, seconds=PATIENCE_S, half_close=False):
             if not d:
                 return out, True
             out += d
-    except (TimeoutError, socket.timeout):
+    except TimeoutError:
         return out, False
     except OSError:
         return out, True

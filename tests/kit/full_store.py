@@ -17,7 +17,6 @@ import pathlib
 import random
 import shutil
 import signal
-import socket
 import time
 
 from kit import nbd
@@ -313,7 +312,7 @@ class Disk(NumberedLoad):
                 self.stalled, self.client = self.client, self.connect()
                 return False
             if time.monotonic() > end:
-                raise socket.timeout(f'a write stalls\n{self.s.describe()}')
+                raise TimeoutError(f'a write stalls\n{self.s.describe()}')
         if error := self.client.reply().error:
             raise nbd.RequestFailed(error)
         return True

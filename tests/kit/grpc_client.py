@@ -14,7 +14,7 @@ import urllib.parse
 from kit.system import venv_with
 from kit.wait import PATIENCE_S, wait_for
 
-HPACK_VERSION = '4.1.0'
+HPACK_VERSION = '4.2.0'
 sys.path += glob.glob(os.path.join(venv_with('hpack', 'hpack', HPACK_VERSION), 'lib', 'python*', 'site-packages'))
 import hpack  # noqa: E402
 

@@ -7,7 +7,7 @@ from kit import grpc_client
 from kit.system import venv_with
 from kit.wait import PATIENCE_S
 
-GRPCIO_VERSION = '1.71.0'
+GRPCIO_VERSION = '1.86.1'
 sys.path += glob.glob(os.path.join(venv_with('grpcio', 'grpcio', GRPCIO_VERSION), 'lib', 'python*', 'site-packages'))
 import grpc  # noqa: E402
 

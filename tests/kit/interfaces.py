@@ -99,7 +99,7 @@ class Record:
         facts = {VARYING_IN_S3.sub('', f'{name}: {value}') for name, value in pairs if name != 'Error/Message'}
         self.add(source, facts, '\n'.join(f'{name}: {value}' for name, value in pairs))
 
-    def lost_in(self, later: 'Record') -> list[str]:
+    def lost_in(self, later: Record) -> list[str]:
         return sorted(f'{source}: {fact}' for source, facts in self.facts.items() for fact in facts - later.facts[source])
 
 

@@ -133,7 +133,7 @@ class Client:
                 view = view[self.socket.send(view):]
             except (BlockingIOError, ssl.SSLWantWriteError):
                 if not self.poll(select.POLLIN | select.POLLOUT, self.timeout):
-                    raise socket.timeout('the server reads nothing') from None
+                    raise TimeoutError('the server reads nothing') from None
                 self.fill()
 
     def has_input(self, timeout=0):
@@ -143,7 +143,7 @@ class Client:
     def receive(self, count):
         while len(self.input) < count:
             if not self.fill() and not self.poll(select.POLLIN, self.timeout):
-                raise socket.timeout('the server sends nothing')
+                raise TimeoutError('the server sends nothing')
         data = bytes(self.input[:count])
         del self.input[:count]
         return data

@@ -47,7 +47,7 @@ class GatewayStore(SmallStore):
         node.env |= SHORT_DAYS
         return node
 
-    def up(self) -> 'GatewayStore':
+    def up(self) -> GatewayStore:
         super().up()
         for node in self.nodes:
             node.wait_serving()
@@ -253,7 +253,7 @@ class Usage(contextlib.ExitStack):
         self.snapshots: list[tuple[Data, State]] = []
         self.snapshot_name, self.nights, self.longest_s = '', 0, 0.0
 
-    def __enter__(self) -> 'Usage':
+    def __enter__(self) -> Usage:
         with contextlib.ExitStack() as stack:
             for kind, weight in zip(self.kinds, self.weights):
                 self.data.append(kind(self.s, stack))

@@ -28,7 +28,7 @@ class PlanStore(SmallStore):
             node.options += ['-fs', f'-fs.port.peer={free_port()}']
         self.fs, self.disks = FsGateway(dfs, self.masters), Disks(dfs, self.masters)
 
-    def up(self) -> 'PlanStore':
+    def up(self) -> PlanStore:
         super().up()
         self.wait('the gateways for file systems', lambda: self.fs.fs('ls')[0] == 0)
         return self

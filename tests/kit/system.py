@@ -17,9 +17,6 @@ import threading
 
 from kit import simulation
 
-if sys.version_info < (3, 9):
-    sys.exit('Python 3.9 or newer is needed')
-
 # A job in the background of a script is started with interrupts ignored, and so would be all that it starts.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -27,7 +24,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 FIXTURES = os.path.join(ROOT, 'tests', 'fixtures')
 PROMETHEUS = os.path.join(ROOT, 'build/prometheus/usr/bin/prometheus')  # `make test` unpacks it
-RUFF_VERSION = '0.14.14'
+RUFF_VERSION = '0.17.9'
 WEED_VERSION = '4.48'
 
 
@@ -211,7 +208,7 @@ def ruff_binary():
 
 def schema_tools():
     """The environment with the schemas of compose files and of Kubernetes."""
-    return venv_with('schemas', 'check-jsonschema', '0.39.0', 'kubernetes-validate==1.37.0')
+    return venv_with('schemas', 'check-jsonschema', '0.40.0', 'kubernetes-validate==1.37.0')
 
 
 def weed_binary():

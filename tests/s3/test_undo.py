@@ -25,7 +25,7 @@ def next_second():
     """Waits for a new second, and returns the option that names it."""
     second = int(time.time()) + 1
     wait_for('the next second', lambda: time.time() >= second)
-    return datetime.datetime.fromtimestamp(second, datetime.timezone.utc).strftime('-since=%Y-%m-%dT%H:%M:%SZ')
+    return datetime.datetime.fromtimestamp(second, datetime.UTC).strftime('-since=%Y-%m-%dT%H:%M:%SZ')
 
 
 def contents(bucket):

@@ -94,14 +94,14 @@ class FixedSite(FixedCluster):
             node.options.append(f'-volume.journalDir={self.root}/{node.name}/journal')
         return self
 
-    def use_two_disks(self) -> 'FixedSite':
+    def use_two_disks(self) -> FixedSite:
         """Each node also has the data directory `data2`.  The last one has its master's state in the default place."""
         for node in self.nodes:
             node.options.append(f'-dir={node.data},{node.data}2')
         self[-1].mdir = None
         return self
 
-    def use_both_types(self, first: int = 0) -> 'FixedSite':
+    def use_both_types(self, first: int = 0) -> FixedSite:
         """Each node from that index on also has the SSD `ssd`."""
         for node in self.nodes[first:]:
             node.options += [f'-dir={node.data},{self.root}/{node.name}/ssd', '-volume.disk=hdd,ssd']

@@ -2,7 +2,6 @@
 import collections
 import contextlib
 import pathlib
-from typing import Optional
 
 from kit import dat
 from kit.damage.layouts import entries_in
@@ -42,7 +41,7 @@ def compare(model: pathlib.Path, other: pathlib.Path) -> str:
     return f'the records of the keys {keys[:5]} differ' if keys else ''
 
 
-def defects_of(site: DamageSite, victim: DamageNode, unreadable: Optional[pathlib.Path]) -> list[Defect]:
+def defects_of(site: DamageSite, victim: DamageNode, unreadable: pathlib.Path | None) -> list[Defect]:
     """The replicas of the other nodes are the measure."""
     replicas, defects = collections.defaultdict(dict), []
     nodes = sorted(site.nodes, key=lambda node: node is victim)

@@ -8,7 +8,6 @@ import re
 import time
 import zlib
 from collections.abc import Callable
-from typing import Optional
 
 from kit import client
 from kit.damage.site import LEASE_S, DamageNode, DamageSite
@@ -34,7 +33,7 @@ class DescribedBlobs(Blobs):
     def connection(self, address: str) -> client.Client:
         return self.connections.setdefault(address, client.Client(address, ATTEMPT_S))
 
-    def send(self, address: str, fid: str, token: dict[str, str], content: Optional[bytes]) -> None:
+    def send(self, address: str, fid: str, token: dict[str, str], content: bytes | None) -> None:
         if content is None:
             super().send(address, fid, token, None)
             return
@@ -45,7 +44,7 @@ class DescribedBlobs(Blobs):
         if self.request(address, 'POST', '/' + fid, body, {**headers, **token, 'Seaweed-Label': description['label']})[0] == 404:
             raise UnexpectedResponse(f'{address} lacks the volume of {fid}')
 
-    def read(self, node: DamageNode, name: str) -> set[Optional[bytes]]:
+    def read(self, node: DamageNode, name: str) -> set[bytes | None]:
         status, token, body = self.request(node.master, 'GET', f'/dir/lookup?fileId={name}&read=yes')
         if status == 404:
             return {None}
@@ -76,7 +75,7 @@ class Names(Store):
         self.command('nbd', 'create', '-size=1m', f'n{number}')
         return f'n{number}'
 
-    def read(self, node: DamageNode, name: str) -> set[Optional[bytes]]:
+    def read(self, node: DamageNode, name: str) -> set[bytes | None]:
         self.listed = self.listed or self.command('nbd', 'ls')
         return {self.written[name].content if re.search(rf'^{name} ', self.listed, re.M) else None}
 
@@ -137,7 +136,7 @@ class DamageClients(Clients):
         """Reads each name through each of the nodes, if its protocol has a choice."""
         deadline = time.monotonic() + patience_s
 
-        def read(node: DamageNode, store: Store, name: str) -> set[Optional[bytes]]:
+        def read(node: DamageNode, store: Store, name: str) -> set[bytes | None]:
             try:
                 return store.read(node, name)
             except FAILURES as e:
@@ -161,7 +160,7 @@ class DamageClients(Clients):
                 raise failure
         return self.for_each_store(work)
 
-    def judge(self, store: Store, name: str, node: DamageNode, want: Optional[bytes], found: set[Optional[bytes]]) -> None:
+    def judge(self, store: Store, name: str, node: DamageNode, want: bytes | None, found: set[bytes | None]) -> None:
         for got in found - {want}:
             fault = 'is absent' if got is None else 'is back after its delete' if want is None else f'is old or wrong: {got[:100]!r}'
             self.wrong.append(f'{store.label} {name} through {node} {fault}')

@@ -5,7 +5,6 @@ import os
 import pathlib
 import random
 import re
-from typing import Optional
 
 from kit import simulation
 from kit.damage.layouts import fields_of
@@ -23,7 +22,7 @@ class Fault:
     weight = 1
     is_latent = True  # only a read of the damaged bytes can show it
     looks_torn = True  # a power cut during a write could leave the same
-    bad_file: Optional[simulation.BadFile] = None
+    bad_file: simulation.BadFile | None = None
 
     def __init__(self, path: pathlib.Path, earlier: list[bytes], rng: random.Random):
         self.path, self.image, self.rng, self.detail = path, path.read_bytes(), rng, ''

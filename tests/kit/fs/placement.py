@@ -37,7 +37,7 @@ class TwoTypes(ReplicaCluster):
         super().__exit__()
         self.mounts.close()
 
-    def up(self) -> 'TwoTypes':
+    def up(self) -> TwoTypes:
         super().up()
         self.gateway.up()
         if self.ssd_nodes:

@@ -6,7 +6,7 @@ import os
 import random
 import time
 from collections.abc import Callable
-from typing import Optional, TypeVar
+from typing import TypeVar
 
 from kit import client
 from kit.client import BINARY, NoResponse, json_of
@@ -44,10 +44,10 @@ class Store:
         self.change(node, f'n{number}', content)
         return f'n{number}'
 
-    def change(self, node: Host, name: str, content: Optional[bytes]) -> None:
+    def change(self, node: Host, name: str, content: bytes | None) -> None:
         raise NotImplementedError
 
-    def read(self, node: Host, name: str) -> set[Optional[bytes]]:
+    def read(self, node: Host, name: str) -> set[bytes | None]:
         """All contents that were returned."""
         raise NotImplementedError
 
@@ -69,7 +69,7 @@ class Blobs(Store):
             raise UnexpectedResponse(f'{address}{path}: {status} {body[:300]}')
         return status, {name: value for name, value in headers.items() if name == 'authorization'}, body
 
-    def send(self, address: str, fid: str, token: dict[str, str], content: Optional[bytes]) -> None:
+    def send(self, address: str, fid: str, token: dict[str, str], content: bytes | None) -> None:
         status, _, _ = self.request(address, 'DELETE' if content is None else 'PUT', '/' + fid, content, {**BINARY, **token})
         if status == 404 and content is not None:
             raise UnexpectedResponse(f'{address} lacks the volume of {fid}')
@@ -87,11 +87,11 @@ class Blobs(Store):
         self.send(assigned['url'], assigned['fid'], token, content)
         return assigned['fid']
 
-    def change(self, node: Host, name: str, content: Optional[bytes]) -> None:
+    def change(self, node: Host, name: str, content: bytes | None) -> None:
         addresses, token = self.look_up(node, f'fileId={name}')
         self.send(addresses[0], name, token, content)
 
-    def read(self, node: Host, name: str) -> set[Optional[bytes]]:
+    def read(self, node: Host, name: str) -> set[bytes | None]:
         addresses, token = self.look_up(node, f'fileId={name}&read=yes')
         responses = [self.request(address, 'GET', '/' + name, None, token) for address in addresses]
         return {body if status == 200 else None for status, _, body in responses}
@@ -107,10 +107,10 @@ class Objects(Store):
     def s3(self, node: Host) -> Client:
         return self.connections.setdefault(node, node.client(timeout=ATTEMPT_S))
 
-    def change(self, node: Host, name: str, content: Optional[bytes]) -> None:
+    def change(self, node: Host, name: str, content: bytes | None) -> None:
         self.s3(node).request('DELETE' if content is None else 'PUT', self.bucket, name, content or b'').must()
 
-    def read(self, node: Host, name: str) -> set[Optional[bytes]]:
+    def read(self, node: Host, name: str) -> set[bytes | None]:
         key, _, version = name.partition('@')
         response = self.s3(node).get(self.bucket, key, versionId=version or None)
         return {None if response.status == 404 else response.must().body}
@@ -138,14 +138,14 @@ class Blocks(Store):
         super().__init__('block')
         self.gateway, self.guest = Gateway(site.dfs, site.masters), None
 
-    def request(self, method: str, name: str, argument: object) -> Optional[bytes]:
+    def request(self, method: str, name: str, argument: object) -> bytes | None:
         self.guest = self.guest or self.gateway.connect(DISK, timeout=ATTEMPT_S)
         return getattr(self.guest, method)(int(name[1:]) * BLOCK, argument)
 
-    def change(self, node: Host, name: str, content: Optional[bytes]) -> None:
+    def change(self, node: Host, name: str, content: bytes | None) -> None:
         self.request('write', name, content or bytes(BLOCK))
 
-    def read(self, node: Host, name: str) -> set[Optional[bytes]]:
+    def read(self, node: Host, name: str) -> set[bytes | None]:
         content = self.request('read', name, BLOCK)
         return {content if any(content) else None}
 
@@ -184,7 +184,7 @@ class Files(Store):
             self.connections[mount].connection.settimeout(ATTEMPT_S)
         return self.connections[mount]
 
-    def change(self, node: Host, name: str, content: Optional[bytes]) -> None:
+    def change(self, node: Host, name: str, content: bytes | None) -> None:
         calls = self.calls_of(self.writer)
         if content is None:
             with contextlib.suppress(FileNotFoundError):
@@ -192,7 +192,7 @@ class Files(Store):
         else:
             calls.write_file(name, content)
 
-    def read(self, node: Host, name: str) -> set[Optional[bytes]]:
+    def read(self, node: Host, name: str) -> set[bytes | None]:
         try:
             return {self.calls_of(self.reader).read_file(name)}
         except FileNotFoundError:
@@ -253,7 +253,7 @@ class Clients:
             name = self.persist(store, deadline, store.create, node, next(self.numbers), content)
             store.written[name] = Write(content, time.monotonic())
 
-    def change(self, patience_s: float, nodes: Optional[list[Host]] = None) -> None:
+    def change(self, patience_s: float, nodes: list[Host] | None = None) -> None:
         """Overwrites one name of each kind, and deletes another, by default through any node."""
         deadline = time.monotonic() + patience_s
         for store in self.stores:

@@ -7,7 +7,6 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from typing import Optional
 
 from kit import client, simulation
 from kit.cluster import Cluster
@@ -37,7 +36,7 @@ class Member(S3Server):
         self.env['XDG_STATE_HOME'] = str(self.root / 'state')
 
 
-def give_token(process: Process, token: Optional[str]) -> None:
+def give_token(process: Process, token: str | None) -> None:
     """It stays in the settings, as it does with an operator who forgets it."""
     process.options = [x for x in process.options if not x.startswith('-join=')] + [f'-join={token}'] * bool(token)
 
@@ -206,7 +205,7 @@ class MemberSite(Cluster):
     # ---- states ----
 
     @staticmethod
-    def file_of(process: Process) -> Optional[DfsKey]:
+    def file_of(process: Process) -> DfsKey | None:
         """None unless it is intact and has a key."""
         with contextlib.suppress(AssertionError):
             return k if (k := key_of(process)) and k.keys else None

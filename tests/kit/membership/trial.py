@@ -12,7 +12,6 @@ import os
 import pathlib
 import random
 from collections.abc import Iterator
-from typing import Optional
 
 from kit.checks import Checks
 from kit.client import ask, metric
@@ -146,7 +145,7 @@ class Trial:
             s.pause(self.rng.choice([0, 0, 0.3, 5]))
         self.await_key()
 
-    def joins(self, first: Optional[Member] = None) -> None:
+    def joins(self, first: Member | None = None) -> None:
         first = first or self.s[0]
         for node in self.s.nodes:
             node.peers = []
@@ -164,7 +163,7 @@ class Trial:
 
     # ---- rotations ----
 
-    def rotate(self, troubles: Optional[list[str]] = None) -> None:
+    def rotate(self, troubles: list[str] | None = None) -> None:
         """With `troubles`, the command is not repeated, and its failure is added to them."""
         self.stranger.tokens.append(('a token from before a rotation', self.s.token('node')))
         old = self.s.file_of(self.s.awake()[0])

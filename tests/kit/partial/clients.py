@@ -7,7 +7,6 @@ import random
 import re
 import time
 from collections.abc import Callable
-from typing import Optional
 
 from kit import client
 from kit.client import BINARY, json_of
@@ -128,7 +127,7 @@ class Blobs(Timed):
         token, body = self.request(self.s[self.retries % len(self.s.nodes)].master, MASTER_TIMEOUT_S, 'GET', path)
         return token, json_of(body)
 
-    def at_any_replica(self, query: str, timeout_s: float, method: str, fid: str, content: Optional[bytes] = None) -> bytes:
+    def at_any_replica(self, query: str, timeout_s: float, method: str, fid: str, content: bytes | None = None) -> bytes:
         token, found = self.ask_master(f'/dir/lookup?fileId={fid}{query}')
         addresses = [x['url'] for x in found.get('locations') or []]
         failure = UnexpectedResponse(f'{fid} has no location')

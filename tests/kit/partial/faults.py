@@ -24,13 +24,13 @@ CERTIFICATE_S = 10
 
 @dataclasses.dataclass
 class Fault:
-    steps: Callable[['Trial'], Steps]
+    steps: Callable[[Trial], Steps]
     weight: int
     is_intermittent: bool = False  # clients may stall again and again
     blames_victim: bool = True  # otherwise the victim is healthy, and the status may be too
 
 
-def port(t: 'Trial') -> Steps:
+def port(t: Trial) -> Steps:
     """Packets to a port of the victim are dropped, or the victim's packets to that port of its peers."""
     direction, name = t.variant([f'{way} {name}' for way in ('in', 'out') for name in [*t.victim.cluster_ports(), 'all', 'all']]).split()
     targets = [t.victim] if direction == 'in' else t.healthy
@@ -42,7 +42,7 @@ def port(t: 'Trial') -> Steps:
     yield
 
 
-def mtu(t: 'Trial') -> Steps:
+def mtu(t: Trial) -> Steps:
     variant = t.variant(['both', 'both', 'in', 'out'])
     if variant != 'out':
         simulation.limit_packet_size(None, t.victim.host)
@@ -52,13 +52,13 @@ def mtu(t: 'Trial') -> Steps:
     yield
 
 
-def loss(t: 'Trial') -> Steps:
+def loss(t: Trial) -> Steps:
     simulation.drop_around(t.victim.host, 30)
     t.evidence = 'loses many packets'
     yield
 
 
-def flapping(t: 'Trial') -> Steps:
+def flapping(t: Trial) -> Steps:
     variant = t.variant([f'{down} s down, {up} s up' for down, up in ((2, 2), (1, 1), (4, 4), (6, 3), (2, 6), (1, 4))])
     down_s, up_s = map(int, re.findall(r'\d+', variant))
     is_over = threading.Event()
@@ -76,13 +76,13 @@ def flapping(t: 'Trial') -> Steps:
     thread.join()
 
 
-def forgotten(t: 'Trial') -> Steps:
+def forgotten(t: Trial) -> Steps:
     for node in t.site.nodes if t.variant(['of the victim', 'of all nodes']) == 'of all nodes' else [t.victim]:
         simulation.forget_connections(node.host)
     yield
 
 
-def thread(t: 'Trial') -> Steps:
+def thread(t: Trial) -> Steps:
     names = list(simulation.threads_of(t.victim.pid).values())
     name = t.variant(sorted(set(names)))
     t.evidence = r'thread|loop|\bport\b|is down'  # a thread that sends the reports cannot report itself
@@ -90,7 +90,7 @@ def thread(t: 'Trial') -> Steps:
         yield
 
 
-def key(t: 'Trial') -> Steps:
+def key(t: Trial) -> Steps:
     """One bit of the victim's cluster key flips.  It reads the file at a restart or a reload."""
     restarts, shared, own = t.variant(['restart', 'reload']) == 'restart', os.environ['WEED_CONFIG_DIR'], t.victim.env['WEED_CONFIG_DIR']
     text = pathlib.Path(shared, 'cluster.key').read_text()
@@ -116,7 +116,7 @@ def own_key_directory() -> str:
     return own
 
 
-def certificate(t: 'Trial') -> Steps:
+def certificate(t: Trial) -> Steps:
     """That of the victim expires while it runs, so its open connections still work.  The fault begins only then."""
     replace_certificate(t.victim, CERTIFICATE_S)
     time.sleep(CERTIFICATE_S)
@@ -125,13 +125,13 @@ def certificate(t: 'Trial') -> Steps:
     replace_certificate(t.victim)
 
 
-def memory(t: 'Trial') -> Steps:
+def memory(t: Trial) -> Steps:
     t.evidence = r'memory|\bport\b|is down'
     with simulation.no_memory(t.victim.pid, int(t.variant([f'from {n} bytes' for n in (1, 1024, 16384, 131072)]).split()[1])):
         yield
 
 
-def descriptors(t: 'Trial') -> Steps:
+def descriptors(t: Trial) -> Steps:
     """As with a leak, what the victim closes is soon gone too.  Otherwise its exclusion would free enough to end the fault."""
     t.evidence, is_over, pid = 'descriptors', threading.Event(), t.victim.pid
 
@@ -146,7 +146,7 @@ def descriptors(t: 'Trial') -> Steps:
         leaker.join()
 
 
-def mount(t: 'Trial') -> Steps:
+def mount(t: Trial) -> Steps:
     """The mount reaches every node but the victim."""
     host, variant = t.mount.mount.host, t.variant(['port', 'host', 'responses'])
     if variant == 'responses':

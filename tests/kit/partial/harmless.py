@@ -28,7 +28,7 @@ LEAST_MILLICPUS = 50  # the limit of docs/limits.md; with less, the handshakes o
 RESTART_S = 15  # for each node, until the next may stop
 
 
-def keep_busy(t: 'Trial', bucket: str) -> None:
+def keep_busy(t: Trial, bucket: str) -> None:
     """Many clients put and get through all gateways without a pause."""
     end = time.monotonic() + EVENT_S
 
@@ -43,7 +43,7 @@ def keep_busy(t: 'Trial', bucket: str) -> None:
         list(pool.map(work, range(BUSY_CLIENTS)))
 
 
-def overload(t: 'Trial') -> None:
+def overload(t: Trial) -> None:
     """Flushes take seconds.  The masters' state has a disk of its own, as the manual advises."""
     disks = [simulation.disk_at(directory) for node in t.site.nodes for directory in node.directories()]
     for disk in disks:
@@ -53,7 +53,7 @@ def overload(t: 'Trial') -> None:
         disk.set_capacity(SEEK_MS, 0)
 
 
-def limit_cpu(t: 'Trial', factor: int) -> None:
+def limit_cpu(t: Trial, factor: int) -> None:
     """To a multiple of what the busiest node needs, when its connections are charged for too."""
     def used_s() -> list[float]:
         return [client.metric(node.master, 'process_cpu_seconds_total') for node in t.site.nodes]
@@ -68,7 +68,7 @@ def limit_cpu(t: 'Trial', factor: int) -> None:
     time.sleep(6)
 
 
-def upload_at_once(t: 'Trial') -> None:
+def upload_at_once(t: Trial) -> None:
     """Many clients upload to nodes whose CPU time is limited."""
     def upload(number: int) -> None:
         with t.site[number % len(t.site.nodes)].client(timeout=BURST_S) as s3:
@@ -87,20 +87,20 @@ def upload_at_once(t: 'Trial') -> None:
     t.check_recovery()
 
 
-def burst(t: 'Trial') -> None:
+def burst(t: Trial) -> None:
     """The limit stays afterwards."""
     limit_cpu(t, int(t.variant([f'{n} times the need' for n in (2, 2, 3)]).split()[0]))
     upload_at_once(t)
 
 
-def tenant(t: 'Trial') -> None:
+def tenant(t: Trial) -> None:
     with t.victim.client() as s3:
         s3.create_bucket('busy')
     t.site.must('s3', 'bucket', 'busy', t.variant(['-rate=256k', '-quota=1']))
     keep_busy(t, 'busy')
 
 
-def slow_link(t: 'Trial') -> None:
+def slow_link(t: Trial) -> None:
     """The victim is at another site."""
     delay_ms, mbit = (int(x) for x in t.variant(['20 ms, 4 Mbit/s', '80 ms, 20 Mbit/s']).split()[::2])
     for peer in t.healthy:
@@ -110,12 +110,12 @@ def slow_link(t: 'Trial') -> None:
     time.sleep(EVENT_S)
 
 
-def light_loss(t: 'Trial') -> None:
+def light_loss(t: Trial) -> None:
     simulation.drop_around(t.victim.host, 5)
     time.sleep(EVENT_S)
 
 
-def pause(t: 'Trial') -> None:
+def pause(t: Trial) -> None:
     seconds = int(t.variant(['3 s', '8 s', '20 s']).split()[0])
     for node in t.site.nodes:
         node.freeze()
@@ -124,7 +124,7 @@ def pause(t: 'Trial') -> None:
         node.thaw()
 
 
-def key_rotation(t: 'Trial') -> None:
+def key_rotation(t: Trial) -> None:
     """As in docs/security.md."""
     directory = os.environ['WEED_CONFIG_DIR']
     for verb in 'add', 'drop':
@@ -136,7 +136,7 @@ def key_rotation(t: 'Trial') -> None:
     t.cleanup.enter_context(unittest.mock.patch.object(client, 'cluster_key', keys_in(os.path.join(directory, 'cluster.key'))[0]))
 
 
-def certificate_rotation(t: 'Trial') -> None:
+def certificate_rotation(t: Trial) -> None:
     """The servers notice the new files by themselves."""
     with open(path := os.path.join(os.environ['WEED_CONFIG_DIR'], 'tls/node.crt')) as f:
         old = f.read()
@@ -146,7 +146,7 @@ def certificate_rotation(t: 'Trial') -> None:
     time.sleep(EVENT_S)
 
 
-def rolling_restart(t: 'Trial') -> None:
+def rolling_restart(t: Trial) -> None:
     """The leader is the last, and only its own restart may end its term."""
     def may_stop(node: PartialNode) -> bool:
         return t.site.run('ok-to-stop', node.host)[0] == 0 or bool(time.sleep(2))

@@ -2,7 +2,6 @@
 import pathlib
 import time
 from collections.abc import Iterable
-from typing import Optional
 
 from kit import client
 from kit.backup.site import GatewayCluster
@@ -100,7 +99,7 @@ class PartialSite(GatewayCluster):
     def health(self, node: PartialNode) -> dict:
         return self.poll(node, '/cluster/health')
 
-    def leader_now(self, among: Optional[Iterable[PartialNode]] = None) -> Optional[PartialNode]:
+    def leader_now(self, among: Iterable[PartialNode] | None = None) -> PartialNode | None:
         return next((n for n in among or self.awake() if self.poll(n, '/cluster/status').get('IsLeader')), None)
 
     def node_at(self, address: str) -> PartialNode:

@@ -22,7 +22,6 @@ import random
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Optional
 
 from kit import simulation
 from kit.checks import Checks
@@ -127,7 +126,7 @@ class Trial:
             x.start()
         site.wait('the load', lambda: all(len(x.written) >= len(BUCKETS) or x.failures for x in self.clients))
 
-    def holders(self) -> Optional[dict[str, PartialNode]]:
+    def holders(self) -> dict[str, PartialNode] | None:
         doc = self.site.await_health()
         fs = [x['Holder'] for x in doc.get('FileSystems', {}).get('List', []) if x['Holder']]
         s3 = [x['Address'] for x in doc.get('S3', {}).get('Holders', []) if 0 in x['Partitions']]
@@ -167,7 +166,7 @@ class Trial:
     def others_clients(self) -> list[Timed]:
         return [x for x in self.clients if x.node is not self.victim]
 
-    def first_stall(self) -> Optional[float]:
+    def first_stall(self) -> float | None:
         return min((span.began for x in self.clients for span in x.stalls(self.began, time.time())), default=None)
 
     def settled_at(self) -> float:
@@ -262,7 +261,7 @@ class Trial:
         if not fault.is_intermittent:
             self.c.ok('its relay does not return to the victim', self.victim not in itertools.dropwhile(lambda n: n is self.victim, used), used)
 
-    def crash_second_node(self) -> Optional[PartialNode]:
+    def crash_second_node(self) -> PartialNode | None:
         """Of three nodes, the victim must then still vote and store."""
         site, rng = self.site, self.draw('second')
         role = rng.choice(['leader', 'follower', '']) if self.plan.second == 'any' else self.plan.second
@@ -336,7 +335,7 @@ class Trial:
 
     # ---- harmless events ----
 
-    def term_now(self) -> Optional[int]:
+    def term_now(self) -> int | None:
         return self.site.poll(self.leader, '/cluster/status').get('Group', {}).get('Term')
 
     def check_recovery(self) -> None:
@@ -348,7 +347,7 @@ class Trial:
     def check_leader(self) -> None:
         self.c.equal('the leader stays', (self.site.leader_now(), self.term_now()), (self.leader, self.term))
 
-    def run_harmless(self, event: Callable[['Trial'], None]) -> None:
+    def run_harmless(self, event: Callable[[Trial], None]) -> None:
         self.site.enter('the event begins')
         self.began, lengths = time.time(), {node: len(node.log_text()) for node in self.site.nodes}
         event(self)

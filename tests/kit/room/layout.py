@@ -82,7 +82,7 @@ class ShapedCluster(Cluster):
         super().__exit__()
         self.mounts.close()
 
-    def up(self) -> 'ShapedCluster':
+    def up(self) -> ShapedCluster:
         super().up()
         self.capacities = {server.name: free_bytes(server) for server in self.volume_nodes}
         return self

@@ -19,17 +19,17 @@ DEPENDENCY = '<dependency><groupId>{}</groupId><artifactId>{}</artifactId><versi
 
 def boto3_directory():
     """The directory of `aws`, and of a `python3` that has boto3."""
-    return venv_with('boto3', 'boto3', '1.45.8', 'awscli==1.46.3') + '/bin'
+    return venv_with('boto3', 'boto3', '1.45.15', 'awscli==1.46.3') + '/bin'
 
 
 def arrow_directory():
     """The directory of a `python3` that has pyarrow and deltalake."""
-    return venv_with('arrow', 'pyarrow', '27.0.0', 'deltalake==1.7.0') + '/bin'
+    return venv_with('arrow', 'pyarrow', '27.0.0', 'deltalake==1.8.0') + '/bin'
 
 
 def duckdb_directory():
     """The directory of a `python3` that has DuckDB, and its extension for S3 as a package.  DuckDB verifies the extension's signature."""
-    return venv_with('duckdb', 'duckdb', '1.5.5', 'duckdb-extension-httpfs==1.5.5', pip_options=['--no-compile']) + '/bin'
+    return venv_with('duckdb', 'duckdb', '2.0.0', 'duckdb-extension-httpfs==2.0.0', pip_options=['--no-compile']) + '/bin'
 
 
 def installed_directory(program):

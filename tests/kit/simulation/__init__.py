@@ -16,7 +16,6 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from typing import Optional
 
 from kit.simulation import power_cut
 
@@ -118,11 +117,11 @@ def limit_link(sender: str, receiver: str, mbit: float, loss_percent: int = 0) -
     control.sim_limit_link(sender.encode(), receiver.encode(), int(mbit * 1e6 / 8), loss_percent)
 
 
-def filter_packets(sender: Optional[str], receiver: Optional[str], port: int, loss_percent: int, max_bytes: int) -> None:
+def filter_packets(sender: str | None, receiver: str | None, port: int, loss_percent: int, max_bytes: int) -> None:
     control.sim_filter_packets(sender and sender.encode(), receiver and receiver.encode(), port, loss_percent, max_bytes)
 
 
-def drop_packets(sender: Optional[str], receiver: Optional[str], port: int = 0, percent: int = 100) -> None:
+def drop_packets(sender: str | None, receiver: str | None, port: int = 0, percent: int = 100) -> None:
     """Drops packets in one direction, until control.sim_heal_links().  None is any other address.  `port` is that of the destination, and
     may be LISTENING_PORTS."""
     filter_packets(sender, receiver, port, percent, 0)
@@ -134,7 +133,7 @@ def drop_around(host: str, percent: int = 100) -> None:
     drop_packets(None, host, percent=percent)
 
 
-def limit_packet_size(sender: Optional[str], receiver: Optional[str], max_bytes: int = 1500) -> None:
+def limit_packet_size(sender: str | None, receiver: str | None, max_bytes: int = 1500) -> None:
     """A write that needs a larger packet wedges its connection in that direction, until control.sim_heal_links()."""
     filter_packets(sender, receiver, 0, 0, max_bytes)
 

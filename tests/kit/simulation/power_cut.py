@@ -12,7 +12,8 @@ import stat
 import struct
 import tempfile
 import time
-from typing import Callable, NamedTuple
+from typing import NamedTuple
+from collections.abc import Callable
 
 HEADER = struct.Struct('11Q')
 WRITE, RESIZE, FLUSH, CREATE, REMOVE, RENAME = range(6)

@@ -1,7 +1,6 @@
 """Disks that a script mounts, unmounts and exchanges.  It needs root."""
 import contextlib
 import os
-from typing import Optional
 
 from kit.network import sh
 from kit.system import run, small_disk, temp_dir
@@ -19,7 +18,7 @@ class Bays(contextlib.ExitStack):
             self.mount(i)
             self.callback(run, ['umount', '-l', point])
 
-    def mount(self, i: int, disk: Optional[str] = None) -> None:
+    def mount(self, i: int, disk: str | None = None) -> None:
         self.disks[i] = disk or self.enter_context(small_disk('200m'))
         sh('mount', '--bind', self.disks[i], self.points[i])
 
