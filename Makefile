@@ -25,7 +25,10 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointe
 # Line tables suffice for backtraces and profiles.  For a debugger, build with OPT='-O2 -g', which takes a fifth longer.
 OPT ?= -O2 -g1
 HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
-CFLAGS_ALL := -std=gnu11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
+STD ?= gnu23
+# Without this option, GCC 15 and later let `= {0}` zero only the first member of a union.  Other compilers zero it all, and lack the option.
+ZERO_UNIONS := $(shell option=-fzero-init-padding-bits=unions; $(CC) $$option -E -x c /dev/null >/dev/null 2>&1 && echo $$option)
+CFLAGS_ALL := -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The tests are hundreds of programs, and gold links them faster than the default linker.
@@ -65,7 +68,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
 	libfuse3-dev libzip-dev protobuf-compiler
-DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
+DEPS_TEST := libcmocka-dev clang-22 clang-tidy-22 libclang-rt-22-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
@@ -147,7 +150,7 @@ $(PBC:.c=.o): | $(PBC)
 
 $(B)/gen/%.o: $(B)/gen/%.c
 	@echo "  CC    $<"
-	$(Q)$(CC) -std=gnu11 -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
+	$(Q)$(CC) -std=$(STD) -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(B)/tests/support/thread_use.o $(LIBSUPPORT) $(LIBDFS)
@@ -192,7 +195,7 @@ $(FLEET): $(patsubst %.c,$(B)/%.o,$(wildcard tests/scale/*.c)) $(LIBDFS)
 # The simulation replaces functions of the C library, so it is never fortified or sanitized.  All builds share one copy.
 # It makes no tail calls: ThreadSanitizer would ignore those that come from leveldb, and see a lock without its unlock.
 SIM_SRC := $(filter-out tests/sim/simulate.c,$(wildcard tests/sim/*.c))
-SIM_CC = $(CC) -std=gnu11 -D_GNU_SOURCE -U_FORTIFY_SOURCE -I. $(WARN) $(if $(DEVELOPER),-Werror) -O2 -g
+SIM_CC = $(CC) -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -U_FORTIFY_SOURCE -I. $(WARN) $(if $(DEVELOPER),-Werror) -O2 -g
 $(B)/tests/sim/%.o: CFLAGS_ALL += -U_FORTIFY_SOURCE
 simulator: build/sim/simulate build/sim/libsim.so
 build/sim/simulate: SIM_ARGUMENTS = $(addprefix tests/sim/,simulate.c world.c tcp.c)
@@ -335,12 +338,12 @@ asan-programs:
 	+@$(ASAN_MAKE) $(or $(if $(filter gate,$(TIER)),$(GATE_ASAN_PROGRAMS)),asan-build)
 
 clang-check: ## compile everything with clang, warnings as errors
-	+@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
+	+@$(SUBMAKE) CC=clang-22 B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
 
 # clang-tidy checks a C file again only when its object file was rebuilt.  The static analyzer takes most of the time, so it is
 # limited to a third of its default number of steps.  Without the injected bugs, it would report their variables as unused.
-TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN),$(CFLAGS_ALL)) -DDFS_INJECTED_BUGS -Xclang -analyzer-config -Xclang max-nodes=75000
-TIDY = out=$$(clang-tidy --quiet $(1) -- $(TIDY_FLAGS) 2>&1) || { echo "$$out" | grep -v 'warnings generated'; exit 1; }
+TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN) $(ZERO_UNIONS),$(CFLAGS_ALL)) -DDFS_INJECTED_BUGS -Xclang -analyzer-config -Xclang max-nodes=75000
+TIDY = out=$$(clang-tidy-22 --quiet $(1) -- $(TIDY_FLAGS) 2>&1) || { echo "$$out" | grep -v 'warnings generated'; exit 1; }
 $(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	@echo "  TIDY  $<"
 	$(Q)mkdir -p $(@D)
@@ -376,9 +379,9 @@ tsan: ## run the tests under ThreadSanitizer
 FUZZ_SECONDS ?= 60
 fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 	@for source in $(FUZZ_SRC); do t=$$(basename $${source#*fuzz_} .c); echo "  $$t"; \
-		$(MAKE) --no-print-directory CC=clang B=build/fuzz OPT="-O1 -g" HARDEN=-fPIE \
+		$(MAKE) --no-print-directory CC=clang-22 B=build/fuzz OPT="-O1 -g" HARDEN=-fPIE \
 			SAN="-fsanitize=fuzzer-no-link,address,undefined" build/fuzz/libdfs.a && \
-		clang -std=gnu11 -D_GNU_SOURCE -I. -Ibuild/fuzz/gen $(PKG_CFLAGS) -O1 -g -fsanitize=fuzzer,address,undefined \
+		clang-22 -std=$(STD) -D_GNU_SOURCE -I. -Ibuild/fuzz/gen $(PKG_CFLAGS) -O1 -g -fsanitize=fuzzer,address,undefined \
 			-o build/fuzz/fuzz_$$t $$source build/fuzz/libdfs.a $(LIBS) && \
 		mkdir -p build/fuzz/corpus/$$t && \
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \

@@ -4,7 +4,8 @@ ARM64 := build/arm64
 ARM64_SYSROOT := $(ARM64)/sysroot-$(firstword $(shell echo $(DEPS_BUILD) | cksum))
 DEPS_ARM64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 # The variables name what the Makefile would otherwise find on this machine.
-ARM64_MAKE = $(SUBMAKE) B=$(ARM64) CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)/$(ARM64_SYSROOT)" AR=aarch64-linux-gnu-ar \
+# Debian 12's cross compiler knows C23 only by its draft name.
+ARM64_MAKE = $(SUBMAKE) B=$(ARM64) STD=gnu2x CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)/$(ARM64_SYSROOT)" AR=aarch64-linux-gnu-ar \
 	PKG_CFLAGS= HAVE_RAFT=true RAFT_LIBS=-l:libraft.a LDFLAGS_TEST='$$(LDFLAGS_ALL)' \
 	LDFLAGS=-Wl,-rpath-link,$(ARM64_SYSROOT)/usr/lib/aarch64-linux-gnu
 # The tests of stored formats, checksums, ciphers, parsers and the switch of stacks.

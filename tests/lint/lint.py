@@ -438,7 +438,7 @@ def check_headers_alone(t):
     warn = re.search(r'^WARN := (.*?[^\\])$', open(os.path.join(ROOT, 'Makefile'), encoding='utf-8').read(), re.M | re.S)
     warn = warn.group(1).replace('\\\n', ' ').split()
     strictness = ['-Werror'] if os.environ.get('DEVELOPER') else []
-    compilers = [c for c in ('gcc', 'clang') if shutil.which(c)]
+    compilers = [c for c in ('gcc', 'clang-22') if shutil.which(c)]
     # What a file of the program begins with, both compilers have seen alone when they built that file.
     first_lines = (csource.strip(t.text[p], strings=False).lstrip().split('\n', 1)[0] for p in t.c_files(*MODULES, suffix='.c'))
     seen = {m.group(1) for line in first_lines if (m := re.match(r'#include "(.+)"', line))}
@@ -446,7 +446,7 @@ def check_headers_alone(t):
 
     def compile_one(job):
         compiler, header = job
-        argv = [compiler, '-std=gnu11', '-D_GNU_SOURCE', '-I.', '-I' + os.path.join(t.build, 'gen'), '-I' + os.path.dirname(header),
+        argv = [compiler, '-std=gnu23', '-D_GNU_SOURCE', '-I.', '-I' + os.path.join(t.build, 'gen'), '-I' + os.path.dirname(header),
                 *warn, *strictness, *cflags, '-fsyntax-only', '-x', 'c', '-']
         p = subprocess.run(argv, cwd=ROOT, input=f'#include "{header}"\n', capture_output=True, text=True, check=False)
         first = p.stderr.strip().splitlines()
@@ -455,7 +455,7 @@ def check_headers_alone(t):
         for bad in pool.map(compile_one, [(c, h) for c in compilers for h in headers]):
             if bad is not None:
                 yield bad
-    if compilers != ['gcc', 'clang']:
+    if compilers != ['gcc', 'clang-22']:
         yield f'only {compilers} to compile with'
 
 

@@ -43,7 +43,7 @@
 #define PENDING_MIN 64u
 #define CRC_PIECE (1u << 20)
 
-static const char checkpoint_magic[8] = "DFSCKP01";
+[[gnu::nonstring]] static const char checkpoint_magic[8] = "DFSCKP01";
 
 /* ---- rows ---- */
 

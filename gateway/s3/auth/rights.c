@@ -104,7 +104,7 @@ static bool acl_allows(const struct s3_request *r, const struct s3_access *a, co
 
 /* If a request has several addresses, nobody knows which of them is that of its client, so each must be allowed. */
 static enum policy_effect effect_on_all(const struct policy *policy, const struct s3_request *r, const struct action_list *actions,
-                                        struct policy_request *q)
+                                        struct policy_request q)
 {
     enum policy_effect effect = POLICY_ALLOW;
     union addr_socket sources[SENDER_ADDRESSES_MAX + SENDER_CLAIMS_MAX];
@@ -114,10 +114,10 @@ static enum policy_effect effect_on_all(const struct policy *policy, const struc
     if ((policy_keys(policy) & KEY(SOURCE_IP)) != 0)
         count += sender_claims(&r->sender, &r->http->head, &sources[count]);
     for (uint32_t k = 0; k < count; k++) {
-        q->source = &sources[k].any;
+        q.source = &sources[k].any;
         for (size_t i = 0; i < actions->count; i++) {
-            q->action = actions->v[i];
-            enum policy_effect one = policy_evaluate(policy, q);
+            q.action = actions->v[i];
+            enum policy_effect one = policy_evaluate(policy, &q);
             if (one == POLICY_DENY)
                 return POLICY_DENY;
             if (one == POLICY_SILENT && actions->must_be_allowed[i])
@@ -144,12 +144,12 @@ static enum policy_effect effect_of(const struct policy *policy, bool must_be_na
         translated = minio_translate_access(r, a, &context.request);
         actions = &translated;
     }
-    enum policy_effect effect = effect_on_all(policy, r, actions, &context.request), as_sent = POLICY_DENY;
+    enum policy_effect effect = effect_on_all(policy, r, actions, context.request), as_sent = POLICY_DENY;
 
     if (effect == POLICY_DENY || !policy_is_imported(policy) || !minio_may_differ(r, policy_keys(policy)))
         return effect;
     if (minio_describe_as_sent(&sent, r, a, policy_keys(policy), &context.request))
-        as_sent = effect_on_all(policy, r, actions, &context.request);
+        as_sent = effect_on_all(policy, r, actions, context.request);
     sent_request_release(&sent);
     return as_sent == POLICY_ALLOW ? effect : as_sent;
 }

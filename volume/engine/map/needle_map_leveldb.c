@@ -492,7 +492,7 @@ static void ldb_free(struct needle_map *map)
     bool clean = m->sealable && m->batch_rows == 0 && !atomic_load_explicit(&m->broken, memory_order_relaxed);
     if (clean) {
         /* Compacting an empty range above all keys has one effect: what is in memory goes into a table, synced. */
-        static const char above[KEY_BYTES + 1] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff";
+        [[gnu::nonstring]] static const char above[KEY_BYTES + 1] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff";
         leveldb_compact_range(m->db, above, sizeof above, above, sizeof above);
     }
     if (m->db != NULL)

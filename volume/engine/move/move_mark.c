@@ -12,7 +12,7 @@
 #define SOURCE_REMOVED       1u
 #define OLDER_SOURCE_REMAINS 2u
 
-static const char magic[8] = "dfsmove1";
+[[gnu::nonstring]] static const char magic[8] = "dfsmove1";
 
 /* ---- the file ---- */
 

@@ -31,7 +31,7 @@
 #define FLAG_IN_ORDER 8u
 #define FLAG_CONVERTED 16u
 
-static const char magic[8] = "DFSLDG01";
+[[gnu::nonstring]] static const char magic[8] = "DFSLDG01";
 
 void digest_file_encode(const struct digest_file *f, uint8_t out[DIGEST_FILE_BYTES])
 {
