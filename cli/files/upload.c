@@ -65,7 +65,7 @@ struct upload {
     char *buffer;           /* STREAM_BYTES */
     struct jsonw *named;    /* the array of the named files; NULL while a directory is stored */
     struct small_file *batch;
-    size_t batch_count;
+    size_t batch_count, batch_limit;
 
     /* The file that is being stored. */
     const char *path;       /* for standard input: the name to store, which may be "" */
@@ -497,7 +497,7 @@ static int report(const struct upload *u, const char *path, int status, const st
 
 /* ---- many files ---- */
 
-/* A signal waits until the ids are printed. */
+/* The batches grow, because the first assigns tell which servers take a file without one.  A signal waits for the printed ids. */
 static int store_batch(struct upload *u)
 {
     struct object_op *ops[BATCH_FILES_MAX];
@@ -519,6 +519,7 @@ static int store_batch(struct upload *u)
         (void)print_array(u, u->named);
     interrupt_resume();
     u->batch_count = 0;
+    u->batch_limit = min_u64(2 * u->batch_limit, BATCH_FILES_MAX);
     return status;
 }
 
@@ -552,7 +553,7 @@ static int upload_file(struct upload *u, const char *path)
     struct stored s = {.addr = NULL};
 
     if (!is_input && add_to_batch(u, path))
-        return u->batch_count == BATCH_FILES_MAX ? store_batch(u) : 0;
+        return u->batch_count == u->batch_limit ? store_batch(u) : 0;
     int status = store_batch(u);
     return status | report(u, is_input ? u->o->name : path, is_input ? store_input(u, &s) : store_file(u, path, &s), &s);
 }
@@ -634,7 +635,7 @@ static const char *check_input(const struct upload *u, int argc, char **argv)
 static int run(const char *tool, bool dash_is_input, const struct tool_options *o, int argc, char **argv)
 {
     bool has_dir = o->dir != NULL && o->dir[0] != '\0';
-    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o};
+    struct upload u = {.tool = tool, .dash_is_input = dash_is_input, .o = o, .batch_limit = 1};
     const char *mistake = check_input(&u, argc, argv);
     int status = 0;
 

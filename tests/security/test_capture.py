@@ -197,7 +197,7 @@ def a_proof_in_plain_text_does_not_count(c):
 
 def the_key_admits_uploads_without_an_id(c):
     with site('generated', [f'-whiteList={Simulated.NET}1']) as s:  # only this script
-        paths = [pathlib.Path(temp_dir(), f'{i}.jpg') for i in range(100)]  # the first batch learns of the servers
+        paths = [pathlib.Path(temp_dir(), f'{i}.jpg') for i in range(30)]
         for path in paths:
             path.write_bytes(BLOB)
         s.admin('upload', arguments=map(str, paths))
