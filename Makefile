@@ -150,7 +150,7 @@ $(PBC:.c=.o): | $(PBC)
 
 $(B)/gen/%.o: $(B)/gen/%.c
 	@echo "  CC    $<"
-	$(Q)$(CC) -std=$(STD) -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
+	$(Q)$(CC) -std=$(STD) $(ZERO_UNIONS) -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(B)/tests/support/thread_use.o $(LIBSUPPORT) $(LIBDFS)

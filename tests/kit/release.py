@@ -17,6 +17,8 @@ from kit.system import ROOT, LeftOut, run
 LAST_RELEASE = 'b7796552c'
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
+# Releases up to 0.8.0 need that option too, but their Makefiles lack it.
+COMPILER_RULE = 'compiler: ; @echo $(CC) $(ZERO_UNIONS)'
 
 
 def names_in(code: types.CodeType) -> set[str]:
@@ -74,8 +76,9 @@ def locked(path: os.PathLike, mode: str) -> Iterator[IO]:
 def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
     """The build inherits the lock, because it may outlive a script that is killed."""
     env = {name: value for name, value in os.environ.items() if name not in CHECKOUT_VARIABLES}
-    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *words], cwd=tree, env=env, stdout=subprocess.DEVNULL, pass_fds=[lock.fileno()],
-                   check=True)
+    compiler = subprocess.check_output(['make', '-s', '--eval', COMPILER_RULE, 'compiler'], cwd=ROOT, env=env, text=True).strip()
+    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'CC=' + compiler, *words], cwd=tree, env=env, stdout=subprocess.DEVNULL,
+                   pass_fds=[lock.fileno()], check=True)
 
 
 @simulation.paused()
