@@ -5,6 +5,7 @@
 #include <linux/magic.h>
 #include <mntent.h>
 #include <sched.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 #include <sys/resource.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/sysinfo.h>
 #include <unistd.h>
 
@@ -40,6 +42,21 @@ EXPORT ssize_t getrandom(void *p, size_t n, unsigned flags)
 EXPORT int getentropy(void *p, size_t n)
 {
     return getrandom(p, n, 0) == -1 ? -1 : 0;
+}
+
+/* A Python that was built for an old C library gets its random bytes in this way. */
+EXPORT long syscall(long number, ...)
+{
+    void *a[6];
+    va_list list;
+
+    va_start(list, number);
+    for (size_t i = 0; i < sizeof a / sizeof *a; i++)
+        a[i] = va_arg(list, void *);
+    va_end(list);
+    if (number == SYS_getrandom && is_simulated())
+        return getrandom(a[0], (size_t)a[1], 0);
+    return REAL(syscall)(number, a[0], a[1], a[2], a[3], a[4], a[5]);
 }
 
 /* ---- processors and memory ---- */
