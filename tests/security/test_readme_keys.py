@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands of docs/getting-started.md, word for word in a network of its own.  That server, and the README's three nodes, then get
+"""The commands of docs/getting-started.md, word for word in a network of its own.  That server, and its three nodes, then get
 configured keys and TLS.
 scale: full
 tier: quick"""
@@ -51,7 +51,7 @@ c.ok('another node makes no second CA', 'status 1' in text and not os.path.exist
 text = shell('chown 1:2 tls/*; ./dfs cert 127.0.0.1 && stat -c "owner %u:%g" tls/*', directory)
 c.ok('renewed files keep their owner', text.count('owner 1:2') == 3, text)
 
-text = shell(commands('README.md', 'Three nodes, and one of them dies') + 'cat h.txt', directory)
+text = shell(commands('docs/getting-started.md', 'Three nodes, and one of them dies') + 'cat h.txt', directory)
 c.ok('three nodes write and read after one has died', '"fid"' in text and '"error"' not in text and 'hello\n' in text, text)
 
 with open(directory + '/security.toml') as f:
