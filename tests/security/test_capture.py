@@ -3,6 +3,7 @@
 tier: slow
 sim: yes"""
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -37,7 +38,6 @@ class Site(S3Cluster):
     def __init__(self, network, generates, options):
         self.network, self.capture = network, pathlib.Path(temp_dir(), 'capture')
         self.capture.touch()
-        self.found_in_writes = set()
         simulation.control.sim_capture(bytes(self.capture))
         super().__init__(o.dfs, ['-fs', '-s3.partitions=1', *options], NO_LOCAL_KEY)
         self.admin_env = {'SIM_HOST': self.new_host(), **NO_LOCAL_KEY}
@@ -101,7 +101,6 @@ def use_everything(c, s, options):
     for node in s.nodes:
         for size in 4, 40000:
             node.client().put('box', f'{NAMES["object name"].decode()}{size}', CONTENT['object'] * size).must()
-    s.found_in_writes = s.found(CONTENT)
     c.ok('an object is read', s[1].client().get('box', NAMES['object name'].decode() + '40000').body == CONTENT['object'] * 40000)
     key_file = os.path.join(temp_dir(), 'home.key')
     s.admin('fs', 'key', 'new', 'home', '-keyFile=' + key_file)
@@ -112,7 +111,6 @@ def use_everything(c, s, options):
         with calls.opened(f'{NAMES["file name"].decode()}{size}', os.O_WRONLY | os.O_CREAT):
             calls.write(CONTENT['file'] * size)
             calls.fsync()
-    s.found_in_writes |= s.found(CONTENT) & {'file'}
     s.admin('fs', 'check', 'home')
     disk = s.start_client(nbd.Gateway(o.dfs, s.masters, options, s.machine_env())).start().attach('vm')
     for size in 256, 65536:
@@ -141,7 +139,23 @@ def plain_content_shows_only_content(c):
     with site('generated', ['-plainContent']) as s:
         markers = CONTENT | NAMES | use_everything(c, s, ['-plainContent'])
         c.equal('only content is found', s.found(markers), set(CONTENT))
-        c.equal('also before it is read', s.found_in_writes, {'object', 'file'})
+
+
+def plain_content_applies_to_the_writes_of_a_gateway(c):
+    with site('generated', ['-plainContent', '-master.defaultReplication=000']) as s:
+        s[0].client().create_bucket('box')
+        for node in s.nodes:
+            node.client().put('box', 'key', CONTENT['object'] * 40000).must()
+        c.equal('without a replica or a read', s.found(CONTENT), {'object'})
+
+
+def early_sends_are_plain_like_others(c):
+    with site('generated') as s:
+        grant = json.loads(client.ask(s.leader().master, '/dir/assign?replication=002')[2])
+        for content in b'the peers become known', BLOB * (1 << 18):
+            c.equal('a blob is stored', client.ask(grant['url'], '/' + grant['fid'], 'PUT', content)[0], 201)
+        c.ok('the large one is passed on early', client.metric(grant['url'], 'dfs_volume_early_sends_total', {'result': 'completed'}))
+        c.equal('in plain text', s.found({'blob': BLOB}), {'blob'})
 
 
 def without_a_key_everything_is_found(c):
@@ -225,7 +239,8 @@ def a_rotation_fails_no_request(c):
 
 
 run_cases(checks, [(the_key_hides_everything_but_blobs, 'generated'), (the_key_hides_everything_but_blobs, 'configured'),
-                   plain_content_shows_only_content, without_a_key_everything_is_found, a_server_without_the_key_gets_no_proof,
+                   plain_content_shows_only_content, plain_content_applies_to_the_writes_of_a_gateway, early_sends_are_plain_like_others,
+                   without_a_key_everything_is_found, a_server_without_the_key_gets_no_proof,
                    a_server_with_a_configured_key_is_told_to_encrypt, a_proof_in_plain_text_does_not_count,
                    a_new_gateway_gets_the_keys_of_disks_encrypted, the_key_admits_uploads_without_an_id, a_rotation_fails_no_request])
 checks.done()

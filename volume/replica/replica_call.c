@@ -316,18 +316,18 @@ static const char *tenant_of(const struct replica_call *s)
     return s->owner != NULL ? request_tenant(s->owner->request) : NULL;
 }
 
-static bool may_be_plain(const struct replica_call *s)
+static bool may_be_plain(const struct vs_loop *l, uint32_t volume_id, const char *tenant)
 {
     struct volume_facts v;
 
-    if (keyring_count() == 0 || (s->owner == NULL && s->passes_on == NULL) ||
-        !store_volume_facts(s->l->data->store, s->owner != NULL ? s->owner->fid.volume_id : s->passes_on->fid.volume_id, &v))
+    if (keyring_count() == 0 || !store_volume_facts(l->data->store, volume_id, &v))
         return false;
-    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(tenant_of(s)));
+    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(tenant));
 }
 
 static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
 {
+    const struct fid *fid = s->owner != NULL ? &s->owner->fid : s->passes_on != NULL ? &s->passes_on->fid : NULL;
     char *target_end = mempcpy(texts->target, s->target, s->target_len);
     if (s->peer != NULL && s->addr.name[0] != '\0')
         target_end = replica_put_recipient(target_end, s->peer->at.url);
@@ -341,7 +341,7 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .silence_ms = s->deadline_ms,
         .asks_progress = true,
         .tenant = tenant_of(s),
-        .may_be_plain = may_be_plain(s),
+        .may_be_plain = fid != NULL && may_be_plain(s->l, fid->volume_id, tenant_of(s)),
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
@@ -424,8 +424,8 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
     return call_now(s, false);
 }
 
-void replica_call_start_early(struct early_send *early, struct http_req *request, const struct peer *peer, struct bytes target,
-                              struct replica_body *body)
+void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
+                              struct bytes target, struct replica_body *body)
 {
     struct replica_call s = {.addr = peer->at.addr, .peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
     struct request_texts texts;
@@ -435,6 +435,7 @@ void replica_call_start_early(struct early_send *early, struct http_req *request
     if (build_request(&s, &texts, &req) != 0 || !s.bare)
         return;
     req.tenant = request_tenant(request);
+    req.may_be_plain = may_be_plain(s.l, volume_id, req.tenant);
     early_send_add(early, &req);
 }
 

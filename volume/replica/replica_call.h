@@ -76,8 +76,8 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
                        struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *s));
 /* Adds to `early` the request that replica_call_start() would send for that write, if the peer is known to accept raw bytes. The
  * target has at most REPLICA_TARGET_MAX bytes, and nothing is borrowed. */
-void replica_call_start_early(struct early_send *early, struct http_req *request, const struct peer *peer, struct bytes target,
-                              struct replica_body *body);
+void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
+                              struct bytes target, struct replica_body *body);
 /* After done. */
 void replica_call_release(struct replica_call *s);
 

@@ -1023,7 +1023,7 @@ struct early_send *replicated_write_early(struct http_req *request, const struct
             continue;
         terms.fan_out = fan_out_recipients(&plan, set.peers, set.count, i);
         size_t n = replica_target(fid, meta, &terms, target);
-        replica_call_start_early(early, request, set.peers[i], bytes_of(target, n), &body);
+        replica_call_start_early(early, request, fid->volume_id, set.peers[i], bytes_of(target, n), &body);
     }
     replica_body_release(&body);
     return early;
