@@ -116,6 +116,25 @@ static struct bytes query_or_none(const char *query)
     return bytes_str(query[1] != '\0' ? query : "");
 }
 
+static int print_array(const struct upload *u, struct jsonw *w)
+{
+    struct bytes text;
+    int status = 0;
+    jsonw_array_end(w);
+    if (jsonw_done(w, &text) != 0 || printf("%.*s\n", (int)text.n, text.p) < 0 || fflush(stdout) != 0)
+        status = tool_complain(u->tool, "cannot print what was stored");
+    jsonw_release(w);
+    return status;
+}
+
+/* A signal that is pending ends the process, so the ids of the named files are printed first. */
+static void resume_interrupts(const struct upload *u)
+{
+    if (u->named != NULL && interrupt_is_pending())
+        (void)print_array(u, u->named);
+    interrupt_resume();
+}
+
 /* ---- one needle ---- */
 
 static bool has_ttl(const struct upload *u)
@@ -296,7 +315,7 @@ static int finish_chunks(struct upload *u, struct stored *out)
     if (status != 0)
         sync_delete_batch(u->client, &u->rollback);
     chunk_writer_release(w);
-    interrupt_resume();
+    resume_interrupts(u);
     return status;
 }
 
@@ -463,17 +482,6 @@ static void put_result(const struct upload *u, struct jsonw *w, const char *path
     jsonw_object_end(w);
 }
 
-static int print_array(const struct upload *u, struct jsonw *w)
-{
-    struct bytes text;
-    int status = 0;
-    jsonw_array_end(w);
-    if (jsonw_done(w, &text) != 0 || printf("%.*s\n", (int)text.n, text.p) < 0 || fflush(stdout) != 0)
-        status = tool_complain(u->tool, "cannot print what was stored");
-    jsonw_release(w);
-    return status;
-}
-
 /* Each file of a directory has an array of its own.  One whose id cannot be printed is deleted, because nobody could find it. */
 static int report(const struct upload *u, const char *path, int status, const struct stored *s)
 {
@@ -490,9 +498,9 @@ static int report(const struct upload *u, const char *path, int status, const st
         if (print_array(u, &w) == 0)
             return status;
     }
-    if (status == 0)
-        (void)sync_object(u->client, &(struct object_op){.req = {.kind = OBJECT_DELETE, .fid = s->fid, .addr = s->addr}});
-    return 1;
+    struct object_op op = {.req = {.kind = OBJECT_DELETE, .fid = s->fid, .addr = s->addr}};
+
+    return status == 0 && sync_object(u->client, &op) != 0 ? tool_complain(u->tool, "%s", op.error) : 1;
 }
 
 /* ---- many files ---- */
@@ -515,9 +523,7 @@ static int store_batch(struct upload *u)
 
         status |= report(u, f->path, ops[i]->rc == 0 ? 0 : tool_complain(u->tool, "%s", ops[i]->error), &s);
     }
-    if (u->named != NULL && interrupt_is_pending())
-        (void)print_array(u, u->named);
-    interrupt_resume();
+    resume_interrupts(u);
     u->batch_count = 0;
     u->batch_limit = min_u64(2 * u->batch_limit, BATCH_FILES_MAX);
     return status;
@@ -555,6 +561,8 @@ static int upload_file(struct upload *u, const char *path)
     if (!is_input && add_to_batch(u, path))
         return u->batch_count == u->batch_limit ? store_batch(u) : 0;
     int status = store_batch(u);
+    if (u->named == NULL && ferror(stdout) != 0)
+        return status;
     return status | report(u, is_input ? u->o->name : path, is_input ? store_input(u, &s) : store_file(u, path, &s), &s);
 }
 

@@ -147,13 +147,14 @@ def streams(c):
 def an_interrupted_put_leaves_no_chunks(c):
     s = Server(DFS, options=SMALL)
     dfs = Shell(s.master)
-    p = dfs.start('put', '-', '-maxMB=1')
+    (dfs.dir / 'first').write_text('x')
+    p = dfs.start('put', 'first', '-', '-maxMB=1')
     with open(p.stdin.fileno(), 'wb', closefd=False) as pipe:
         pipe.write(bytes(2 * MIB + 1))
-    wait_for('two chunks', lambda: len(dfs.ids()) == 2)
+    wait_for('the file and two chunks', lambda: len(dfs.ids()) == 3)
     p.terminate()
     c.equal('the signal ends it', p.wait(PATIENCE_S), -signal.SIGTERM)
-    c.equal('no chunk is left', dfs.ids(), [])
+    c.equal('only the file is left, and it is printed', dfs.ids(), [x['fid'] for x in json.loads(p.stdout.read())])
     s.end()
 
 
