@@ -42,8 +42,8 @@ SECTIONS = [
       for name in results.SECTIONS),
     Section('production', 'PRODUCTION.md', 12, 'production.py --published --rounds 2 --seconds 3 --dir {dir}'),
     Section('large_writes', 'LARGE-WRITES.md', 4, f'large_writes.py --rounds 1 --dir {{dir}} --page {PAGE}'),
-    Section('small_files', 'SMALL-FILES.md', 6.5,
-            f'small_files.py --rows tar,rsync,pip,rm,epoch-2 --systems moosefs,dfs,writeback --rounds 2 --page {PAGE}'),
+    Section('small_files', 'SMALL-FILES.md', 4.5,
+            f'small_files.py --rows tar,rsync,rm,epoch-2 --systems moosefs,dfs,writeback --rounds 2 --page {PAGE}'),
     Section('arrays', 'ARRAYS.md', 5.5, f"arrays.py --rows '*-3-blobs,plain-5-blobs,plain-3-disk' --systems dfs --rounds 1 --page {PAGE}"),
     Section('scale', 'SCALE.md', 4, 'scale.py --limits links --clusters 3,5,12 --systems dfs --parts keyed,s3 --rounds 1 --no-page '
             f"--rows '{','.join(PLOTTED)},4 keyed mounts: random write' --dir {{dir}}"),
