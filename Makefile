@@ -64,7 +64,7 @@ VARIANT_MAKE = $(SUBMAKE) OPT="-Og -g1" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
 ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
 TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 
-# What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
+# The packages of Debian 12 or 13: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
 	libfuse3-dev libzip-dev protobuf-compiler
@@ -124,7 +124,11 @@ $(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/
 # Any file may include the generated protobuf headers, so they are built first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check
 
-raft-check:
+compiler-check:
+	@$(CC) -std=$(STD) -E -x c /dev/null >/dev/null 2>&1 || \
+		{ echo "$(CC) does not know -std=$(STD): use GCC 16, or for the compiler of Debian 12 run \`make STD=gnu2x\`" >&2; exit 1; }
+
+raft-check: compiler-check
 	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
 		"(0.15 can lose committed entries): \`make deps\` or \`make raft\` gets it" >&2; exit 1; }
 
@@ -209,12 +213,12 @@ tests-build: simulator $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER) $(LOOP_DFS) $(TEST_B
 asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 
 raft: ## build C-Raft 0.22 from its source into build/, for a system that lacks it; RAFT_GIT=URL names another repository
-	@sh conf/package/build-raft.sh "$(RAFT_PREFIX)"
+	@CC="$(CC) $(ZERO_UNIONS)" sh conf/package/build-raft.sh "$(RAFT_PREFIX)"
 
 ifneq ($(shell command -v apt-get),)
 deps-build: ## install what building and the demo need (root or sudo); without apt, only name what is missing
 	@$(call FIND_MISSING,$(DEPS_BUILD) python3); $(INSTALL_MISSING)
-	@$(HAVE_RAFT) || $(SUDO) sh conf/package/install-raft.sh
+	@$(HAVE_RAFT) || $(SUDO) env CC="$(CC) $(ZERO_UNIONS)" sh conf/package/install-raft.sh
 
 deps: deps-build ## also install what the tests need
 	@$(call FIND_MISSING,$(DEPS_TEST)); \
@@ -452,6 +456,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft raft-check soak-damage tests-build asan-build deps deps-build deps-bench deps-reference demo figures bench bench-production bench-fairness bench-file-buckets bench-disk-speed bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE compiler-check gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

@@ -128,4 +128,4 @@ $(B)/dfs-assertions: $(B)/cli/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
 
 build/raft-assertions/libraft.a: | deps-soak
-	@tests/nemesis/raft_with_assertions.sh $(@D)
+	@CC="$(CC) $(ZERO_UNIONS)" tests/nemesis/raft_with_assertions.sh $(@D)

@@ -54,7 +54,7 @@ static const struct vault_token *open_request(const struct master_req *q, const 
     return NULL;
 }
 
-/* A founder is named by its master's port, and an applicant by that of its volume server. */
+/* A master without a token is named by its master's port, and an applicant by that of its volume server. */
 static bool is_same_machine(const struct master_req *q, const struct fsm_machine *m, const char *name)
 {
     char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];

@@ -189,7 +189,7 @@ def venv_with(directory, package, version, *others, pip_options=()):
     """The directory below build/ of a Python environment that has that package, made when it is not there; an error when that
     fails: the suite needs what it names.  `others` are further packages, each as NAME==VERSION."""
     venv = os.path.join(ROOT, 'build', directory)
-    stamp = os.path.join(venv, ','.join([f'{package}-{version}', *others]))
+    stamp = os.path.join(venv, ','.join([sys.implementation.cache_tag, f'{package}-{version}', *others]))
     os.makedirs(os.path.dirname(venv), exist_ok=True)
     with open(venv + '.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # scripts that run side by side want the same
