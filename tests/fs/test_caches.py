@@ -300,7 +300,7 @@ def names_that_nobody_changes_stay_cached(c):
 
 def sent_from(fd):
     """The content of a small file as sendfile() reads it, which does not ask for the size."""
-    with open(os.memfd_create('copy'), 'rb') as copy:
+    with open(libc.memfd_create(b'copy', 0), 'rb') as copy:
         os.sendfile(copy.fileno(), fd, 0, 1 << 20)
         return os.pread(copy.fileno(), 1 << 20, 0)
 

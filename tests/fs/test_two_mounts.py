@@ -199,7 +199,7 @@ def sqlite_in_wal_mode_has_one_mount_at_a_time(c):
     a, b = directories(c)
     with contextlib.closing(sqlite3.connect(a / 'db', isolation_level=None)) as first:
         first.executescript('pragma journal_mode=wal; create table t(x); insert into t values (1)')
-        insert = 'import sqlite3, sys; sqlite3.connect(sys.argv[1], 1, isolation_level=None).execute("insert into t values (2)")'
+        insert = 'import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=1, isolation_level=None).execute("insert into t values (2)")'
         c.equal('another process of that mount', run([sys.executable, '-c', insert, a / 'db']), (0, ''))
         status, text = run([sys.executable, '-c', insert, b / 'db'])
         c.ok('one of another mount', status == 1 and 'lock' in text, text)

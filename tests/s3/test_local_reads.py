@@ -25,6 +25,7 @@ from kit.tls import TlsDirectory
 from kit.wait import eventually
 
 o = arguments(__doc__)
+RWF_NOWAIT = 8
 B, CHUNK = 'local', 4 * MIB
 OPTIONS = ['-volume.writeCache=on', '-accessLog=access.log']
 DATA = random.Random(5).randbytes(4 * CHUNK)  # more than the sockets of a stalled client hold
@@ -237,10 +238,12 @@ def other_replicas_take_over(c):
 
 
 def reads_without_waiting():
-    with open(os.path.join(temp_dir(), 'probe'), 'w+b', buffering=0) as f, contextlib.suppress(OSError):
+    """Not every Python has this call."""
+    byte = ctypes.create_string_buffer(1)
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(byte), 1)
+    with open(os.path.join(temp_dir(), 'probe'), 'w+b', buffering=0) as f:
         f.write(b'x')
-        return os.preadv(f.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT) == 1
-    return False
+        return ctypes.CDLL(None).preadv2(f.fileno(), vector, 1, ctypes.c_int64(0), RWF_NOWAIT) == 1
 
 
 checks = Checks()
