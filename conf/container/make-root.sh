@@ -50,6 +50,8 @@ done
 for file in $files $(ldd "$1" $files 2>/dev/null | sed -n 's|^\t[^/]*\(/[^ ]*\) (.*|\1|p' | sort -u); do
     add_file "$file"
 done
+# A compiler from outside Debian brings libraries that the loader finds only by its cache.
+(cd "$root" && find . -name 'lib*.so.*' -printf '/%h\n' | sort -u | xargs /sbin/ldconfig -X -f /dev/null -r .)
 for command in $(busybox --list); do
     [ -e "$root/usr/bin/$command" ] || ln -s busybox "$root/usr/bin/$command"
 done
