@@ -26,6 +26,7 @@ MS = 1000000
 VOLUMES = 'abc'
 SEEKING = '-volume.diskReads=slow', '-volume.diskFlushes=slow'
 IDS = 2000
+THREADS_START_S = 0.004
 
 
 class Array(contextlib.AbstractContextManager):
@@ -64,8 +65,14 @@ class Array(contextlib.AbstractContextManager):
 
     @contextlib.contextmanager
     def running(self, writers):
+        """The writers begin together, however long Python takes to start their threads."""
+        def write(*writer):
+            time.sleep(begin - time.monotonic())
+            self.write(*writer)
+        begin = time.monotonic() + THREADS_START_S
         with concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
-            jobs = [pool.submit(self.write, *writer) for writer in writers]
+            jobs = [pool.submit(write, *writer) for writer in writers]
+            time.sleep(begin - time.monotonic())
             yield jobs
         for job in jobs:
             job.result()
