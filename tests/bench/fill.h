@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "cli/journal/journal_admin.h"
+#include "master/machines/dfs_key.h"
 #include "needle/err.h"
 
 #define FILL_TIMEOUT_MS 120000u
@@ -61,13 +62,16 @@ static inline void on_closed(void *arg, int rc, const char *error)
     sync_finish(&event, 0);
 }
 
-/* Connects to the masters, and returns the id of the journal of that kind whose name sorts last. */
+/* Connects to the masters with the key in DFS_KEY_PATH, and returns the id of the journal of that kind whose name sorts last. */
 static inline uint64_t find_journal(const char *masters, enum journal_kind kind)
 {
     const struct journal_register *last = NULL;
     struct journal_register *all;
+    struct dfs_key key;
     uint32_t count;
 
+    must(dfs_key_read(getenv("DFS_KEY_PATH") ?: "", &key), "read the cluster key");
+    must(dfs_key_use(&key), "use the cluster key");
     must(journal_admin_open(&admin, "fill", masters, FILL_TIMEOUT_MS), "reach the masters");
     must(journal_admin_list(&admin, &all, &count), "list the journals");
     for (uint32_t i = 0; i < count; i++)

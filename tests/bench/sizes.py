@@ -28,6 +28,7 @@ from kit.network import Namespaces
 from kit.node import Node
 from kit.process import daemon_environment
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Endpoint, empty_trash
+from kit.security.machines import key_path
 from kit.system import free_port, temp_dir
 from production_site import Machine, command, cpu_s
 
@@ -128,8 +129,9 @@ class Store(S3Endpoint, Node):
         return (self.sum_of('request_total.*"GET"') - before) / SAMPLES
 
 
-def fill(o, program, *words):
-    subprocess.run([os.path.join(o.build, 'tests/bench', program), *map(str, words)], check=True, env=daemon_environment())
+def fill(o, store, program, *words):
+    subprocess.run([os.path.join(o.build, 'tests/bench', program), *map(str, words)], check=True,
+                   env={**daemon_environment(), 'DFS_KEY_PATH': key_path(store)})
 
 
 def traffic_mb():
@@ -184,9 +186,9 @@ def objects(o, count):
         store.serve('s3')
         store.must('s3', 'bucket', BUCKET, '-public')
         store.end()
-        fill(o, 'fill_names', 'needles', store.data, count)
+        fill(o, store, 'fill_names', 'needles', store.data, count)
         store.serve()
-        fill(o, 'fill_names', 'objects', store.masters, count)
+        fill(o, store, 'fill_names', 'objects', store.masters, count)
         store.serve('s3')
         with store.client() as s3:
             if s3.get(BUCKET, key_of(count - 1)).must().body != b'x':
@@ -204,7 +206,7 @@ def files(o, count):
         store.serve('fs')
         store.must('fs', 'create', FILE_SYSTEM)
         store.serve()
-        fill(o, 'fill_names', 'files', store.masters, count)
+        fill(o, store, 'fill_names', 'files', store.masters, count)
         store.serve('fs')
         yield from scan_costs(store, 'fs', count, 'Files')
         with Mount(store, FILE_SYSTEM) as mount:
@@ -235,7 +237,7 @@ def fragmented_disk(o, count):
             for offset in PROBES:
                 writer.write(offset, PROBE_CONTENT)
         gateway.end()
-        fill(o, 'fill_disk', store.masters, count)
+        fill(o, store, 'fill_disk', store.masters, count)
         yield costs_of
 
 
