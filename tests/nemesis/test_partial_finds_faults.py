@@ -3,7 +3,6 @@
 tier: slow
 sim: yes"""
 import os
-import ssl
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -29,14 +28,6 @@ def the_bug_is_found(c, name):
     c.equal('rules that it does not break', failures.unbroken(rules), [])
 
 
-def context_with_small_hello(create=ssl.create_default_context, **options):
-    """OpenSSL 3.5 offers a post-quantum key, so the probe itself would need a large packet."""
-    context = create(**options)
-    context.set_ecdh_curve('prime256v1')
-    return context
-
-
-ssl.create_default_context = context_with_small_hello
 os.environ['OPENSSL_CONF'] = os.devnull  # as in test_partial_failures.py
 MISTAKEN = test_program(arguments(__doc__).dfs, 'mistaken')
 checks, seed = Checks(), seed_of('partial failures')

@@ -23,7 +23,7 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from kit import simulation
+from kit import client, simulation
 from kit.checks import Checks
 from kit.life.clients import DISK, FILE_SYSTEM
 from kit.network import Network
@@ -419,4 +419,6 @@ class Trial:
 
 def run_trial(c: Checks, dfs: str, network: Network, seed: int, plan: Plan) -> None:
     with secured(dfs, network):
+        # OpenSSL 3.5 would offer a post-quantum key, and the probes of readiness would then need large packets themselves.
+        client.cluster_tls.set_ecdh_curve('prime256v1')
         Trial(c, dfs, network, seed, plan).run()
