@@ -208,9 +208,10 @@ static bool proves_key(struct access_check *v, enum proof_verdict proof, const s
 
 /* ---- HTTP ---- */
 
+/* It travels in plain text with the replicas of blobs, so an enforced key of either kind replaces it. */
 static bool issued_key_counts(const struct access_check *v, const struct gate_request *q)
 {
-    return q->has_issued_key && !demands_configured_key(v);
+    return q->has_issued_key && !demands_configured_key(v) && !gate_admits_keyless();
 }
 
 /* For a request that another master has forwarded, the client's address is checked, not that master's.  Only that master has seen
@@ -541,7 +542,8 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
         return reject_for_key(v);
     if (gate_allowlist(v->gate)->n == 0 || caller_is_listed(v, call))
         return true;
-    return !demands_configured_key(v) && (from_server || (permission != PERM_ADMIN && is_member != NULL && is_member(call)));
+    return !demands_configured_key(v) &&
+           ((from_server && !gate_admits_keyless()) || (permission != PERM_ADMIN && is_member != NULL && is_member(call)));
 }
 
 static bool reject_call(struct access_check *v, struct grpc_call *call)

@@ -219,6 +219,21 @@ def the_key_admits_uploads_without_an_id(c):
         c.equal('and none is rejected', s.found({'rejection': b'only with TLS'}), set())
 
 
+def a_captured_internal_key_passes_no_allowlist(c):
+    with site('generated', [f'-whiteList={Simulated.NET}1']) as s:
+        s.upload('002')
+        key = re.search(rb'X-Dfs-Cluster-Key: (\w+)', s.capture.read_bytes())[1].decode()
+        grant = json.loads(client.ask(s.leader().master, '/dir/assign')[2])
+        node = next(n for n in s.nodes if n.volume == grant['url'])
+        node.end()
+        node.options = [*(x for x in node.options if not x.startswith('-whiteList')), '-whiteList=127.0.0.1']
+        node.start()
+        time.sleep(10)  # in which it gets that key from the leader
+        s.upload('002')
+        c.equal('the members still write, and a stranger does not',
+                client.ask(node.volume, '/' + grant['fid'], 'PUT', BLOB, {'X-Dfs-Cluster-Key': key})[0], 401)
+
+
 def a_rotation_fails_no_request(c):
     with site('generated') as s:
         s[0].client().create_bucket('box')
@@ -242,5 +257,6 @@ run_cases(checks, [(the_key_hides_everything_but_blobs, 'generated'), (the_key_h
                    plain_content_shows_only_content, plain_content_applies_to_the_writes_of_a_gateway, early_sends_are_plain_like_others,
                    without_a_key_everything_is_found, a_server_without_the_key_gets_no_proof,
                    a_server_with_a_configured_key_is_told_to_encrypt, a_proof_in_plain_text_does_not_count,
-                   a_new_gateway_gets_the_keys_of_disks_encrypted, the_key_admits_uploads_without_an_id, a_rotation_fails_no_request])
+                   a_new_gateway_gets_the_keys_of_disks_encrypted, the_key_admits_uploads_without_an_id,
+                   a_captured_internal_key_passes_no_allowlist, a_rotation_fails_no_request])
 checks.done()
