@@ -65,14 +65,14 @@ class Array(contextlib.AbstractContextManager):
 
     @contextlib.contextmanager
     def running(self, writers):
-        """The writers begin together, however long Python takes to start their threads."""
+        """The writers begin together, once Python has started their threads."""
         def write(*writer):
-            time.sleep(begin - time.monotonic())
+            time.sleep(max(0, begin - time.monotonic()))
             self.write(*writer)
         begin = time.monotonic() + THREADS_START_S
         with concurrent.futures.ThreadPoolExecutor(len(writers)) as pool:
             jobs = [pool.submit(write, *writer) for writer in writers]
-            time.sleep(begin - time.monotonic())
+            time.sleep(max(0, begin - time.monotonic()))
             yield jobs
         for job in jobs:
             job.result()
