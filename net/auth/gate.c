@@ -206,13 +206,13 @@ static bool proves_key(struct access_check *v, enum proof_verdict proof, const s
     return v->proof == PROOF_GOOD && !v->misdirected;
 }
 
-/* ---- HTTP ---- */
-
 /* It travels in plain text with the replicas of blobs, so an enforced key of either kind replaces it. */
-static bool issued_key_counts(const struct access_check *v, const struct gate_request *q)
+static bool issued_key_counts(const struct access_check *v, bool is_shown)
 {
-    return q->has_issued_key && !demands_configured_key(v) && !gate_admits_keyless();
+    return is_shown && !demands_configured_key(v) && !gate_admits_keyless();
 }
+
+/* ---- HTTP ---- */
 
 /* For a request that another master has forwarded, the client's address is checked, not that master's.  Only that master has seen
  * a watcher's token. */
@@ -229,7 +229,7 @@ static bool is_listed(struct access_check *v, struct http_req *r, const struct g
 
     if (list->n == 0)
         return true;
-    if (!issued_key_counts(v, q) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
+    if (!issued_key_counts(v, q->has_issued_key) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
         return reject_address(v, http_req_peer(r));
     return client_is_listed(v, q);
 }
@@ -292,7 +292,7 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
         return false;
-    if (issued_key_counts(v, q))
+    if (issued_key_counts(v, q->has_issued_key))
         return true;
     if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
         return reject(v, REJECTED_ADMIN, "this request is served only on -master.port.admin");
@@ -380,7 +380,8 @@ static bool request_proves_key(struct access_check *v, struct http_req *r)
 {
     struct proof_destination to;
 
-    return proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
+    r->has_proved_key = proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
+    return r->has_proved_key;
 }
 
 static bool is_for_client(const struct http_head *h)
@@ -398,8 +399,7 @@ bool gate_lacks_key(const struct http_req *r)
 
     if (!has_key_file())
         return false;
-    enum proof_verdict proof = is_for_client(&r->head) ? PROOF_MISSING : proof_of_request(r, &to);
-    return proof != PROOF_GOOD;
+    return is_for_client(&r->head) || (!r->has_proved_key && proof_of_request(r, &to) != PROOF_GOOD);
 }
 
 bool gate_is_keyless(const struct http_req *r, struct bytes client)
@@ -540,10 +540,9 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
         return true;
     if (demands_key(v) && !is_left_open(v, permission))
         return reject_for_key(v);
-    if (gate_allowlist(v->gate)->n == 0 || caller_is_listed(v, call))
+    if (gate_allowlist(v->gate)->n == 0 || caller_is_listed(v, call) || issued_key_counts(v, from_server))
         return true;
-    return !demands_configured_key(v) &&
-           ((from_server && !gate_admits_keyless()) || (permission != PERM_ADMIN && is_member != NULL && is_member(call)));
+    return !demands_configured_key(v) && permission != PERM_ADMIN && is_member != NULL && is_member(call);
 }
 
 static bool reject_call(struct access_check *v, struct grpc_call *call)
