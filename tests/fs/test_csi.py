@@ -18,7 +18,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, READ_ONLY, WRITABLE, Controller, NodeDriver, SecureServer, capability
 from kit.fs.csi import from_volume, target
-from kit.fs.mounts import NOBODY, as_user, error_of, isolate, libc, mount_point, opened, processes_of, table_entry
+from kit.fs.mounts import NOBODY, as_user, c_call, error_of, isolate, mount_point, opened, processes_of, table_entry
 from kit.fs.users import outage_with_write
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
@@ -55,7 +55,10 @@ def mounts_of(path):
 @contextlib.contextmanager
 def ending_mount(path):
     """Waits after the block until the mount's processes have closed their files, which is later than they lose their command lines."""
-    descriptors = [fd for pid in processes_of(path) if (fd := libc.pidfd_open(int(pid), 0)) != -1]  # not every Python has that call
+    descriptors = []
+    for pid in processes_of(path):
+        with contextlib.suppress(ProcessLookupError):
+            descriptors.append(c_call('pidfd_open', int(pid), 0))  # not every Python has that call
     yield
     for fd in descriptors:
         wait_for('the end of the mount', lambda: select.select([fd], [], [], 0)[0])
