@@ -15,6 +15,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import client, nbd, simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.faults import DrivenMount
+from kit.grpc_client import MASTER, VOLUME, Code, Peer
 from kit.keys import proof
 from kit.network import Simulated, make_network
 from kit.s3.servers import S3Cluster
@@ -228,10 +229,13 @@ def a_captured_internal_key_passes_no_allowlist(c):
         node.end()
         node.options = [*(x for x in node.options if not x.startswith('-whiteList')), '-whiteList=127.0.0.1']
         node.start()
-        time.sleep(10)  # in which it gets that key from the leader
+        s.wait('its registration, which brings it that key', lambda: client.ask(node.volume, '/readyz')[0] == 200)
         s.upload('002')
         c.equal('the members still write, and a stranger does not',
                 client.ask(node.volume, '/' + grant['fid'], 'PUT', BLOB, {'X-Dfs-Cluster-Key': key})[0], 401)
+        for port, path in (node.vgrpc, VOLUME + 'VolumeServerStatus'), (node.grpc, MASTER + 'VolumeList'):
+            with Peer(f'{node.host}:{port}') as peer:
+                c.equal(f'nor may it call {path}', peer.code(path, metadata=[('x-dfs-cluster-key', key)]), Code.PERMISSION_DENIED)
 
 
 def a_rotation_fails_no_request(c):
