@@ -141,7 +141,7 @@ static int tell(uint64_t key, bool is_delete, uint32_t deadline_ms)
 
     if (!is_delete)
         assert_int_equal(replica_body_init(&body, &meta, "", &data, 1, data.n, crc32c(0, data.p, data.n)), 0);
-    replica_call_init(&call, NULL, &at);
+    replica_call_init(&call, NULL, 0, &at);
     assert_int_equal(replica_call_start(&call, &l, is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n), is_delete ? NULL : &body,
                                         deadline_ms, on_done), 0);
     loop_timer_set(&patience, PATIENCE_MS);

@@ -166,7 +166,7 @@ static void start_calls(struct fan_out *f, const struct set_view *set)
         if (peer == NULL)
             continue;
         f->calls[i].owner = f;
-        replica_call_init(call, NULL, &peer->at);
+        replica_call_init(call, f->request, f->fid.volume_id, &peer->at);
         call->peer = peer;
         call->passes_on = f;
         uint32_t wait_ms = REPLICA_DEADLINE_MS + (uint32_t)(f->body.data_bytes / REPLICA_BYTES_PER_MS);

@@ -214,7 +214,7 @@ static void report_refusal(const struct replica_call *s)
 {
     struct set_view set;
 
-    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
+    sets_view(s->l->data->sets, s->volume_id, &set);
     for (uint32_t i = set.full; i < set.count; i++)
         if (set.peers[i] == s->peer)
             sets_report_silent(s->l->data->sets, s->url);
@@ -309,25 +309,17 @@ struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
 };
 
-static const char *tenant_of(const struct replica_call *s)
-{
-    if (s->passes_on != NULL)
-        return request_tenant(s->passes_on->request);
-    return s->owner != NULL ? request_tenant(s->owner->request) : NULL;
-}
-
-static bool may_be_plain(const struct vs_loop *l, uint32_t volume_id, const char *tenant)
+static bool may_be_plain(const struct replica_call *s)
 {
     struct volume_facts v;
 
-    if (keyring_count() == 0 || !store_volume_facts(l->data->store, volume_id, &v))
+    if (keyring_count() == 0 || s->volume_id == 0 || !store_volume_facts(s->l->data->store, s->volume_id, &v))
         return false;
-    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(tenant));
+    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(s->tenant));
 }
 
 static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
 {
-    const struct fid *fid = s->owner != NULL ? &s->owner->fid : s->passes_on != NULL ? &s->passes_on->fid : NULL;
     char *target_end = mempcpy(texts->target, s->target, s->target_len);
     if (s->peer != NULL && s->addr.name[0] != '\0')
         target_end = replica_put_recipient(target_end, s->peer->at.url);
@@ -340,8 +332,8 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .on_progress = on_progress,
         .silence_ms = s->deadline_ms,
         .asks_progress = true,
-        .tenant = tenant_of(s),
-        .may_be_plain = fid != NULL && may_be_plain(s->l, fid->volume_id, tenant_of(s)),
+        .tenant = s->tenant,
+        .may_be_plain = may_be_plain(s),
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
@@ -357,11 +349,10 @@ bool replica_call_is_needless(const struct replica_call *s)
 
     if ((s->owner == NULL && s->passes_on == NULL) || s->body == NULL || s->relays)
         return false;
-    uint32_t volume_id = s->owner != NULL ? s->owner->fid.volume_id : s->passes_on->fid.volume_id;
     uint32_t generation = s->owner != NULL ? s->owner->generation : s->passes_on->terms->generation;
 
-    sets_view(s->l->data->sets, volume_id, &set);
-    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(s->l->data->store, volume_id, &v))
+    sets_view(s->l->data->sets, s->volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(s->l->data->store, s->volume_id, &v))
         return false;
     for (uint32_t i = 0; i < set.count; i++)
         if (strcmp(set.peers[i]->at.url, s->url) == 0)
@@ -397,9 +388,10 @@ static int call_now(struct replica_call *s, bool fresh)
     return rc;
 }
 
-void replica_call_init(struct replica_call *s, struct replicated_write *owner, const struct volume_location *at)
+void replica_call_init(struct replica_call *s, const struct http_req *request, uint32_t volume_id, const struct volume_location *at)
 {
-    s->owner = owner;
+    s->volume_id = volume_id;
+    s->tenant = request_tenant(request);
     s->addr = at->addr;
     memcpy(s->url, at->url, sizeof s->url);
 }
@@ -427,16 +419,14 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
 void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
                               struct bytes target, struct replica_body *body)
 {
-    struct replica_call s = {.addr = peer->at.addr, .peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
+    struct replica_call s = {.peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
     struct request_texts texts;
     struct http_call_request req;
+    replica_call_init(&s, request, volume_id, &peer->at);
     s.target_len = target.n;
     memcpy(s.target, target.p, target.n);
-    if (build_request(&s, &texts, &req) != 0 || !s.bare)
-        return;
-    req.tenant = request_tenant(request);
-    req.may_be_plain = may_be_plain(s.l, volume_id, req.tenant);
-    early_send_add(early, &req);
+    if (build_request(&s, &texts, &req) == 0 && s.bare)
+        early_send_add(early, &req);
 }
 
 void replica_call_release(struct replica_call *s)
@@ -456,7 +446,7 @@ bool replica_call_may_be_seaweedfs(const struct replica_call *s)
     enum software software = known_software(s);
     if (s->peer != NULL || s->is_dfs || software == SOFTWARE_DFS_FORMS || software == SOFTWARE_DFS_BARE)
         return false;
-    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
+    sets_view(s->l->data->sets, s->volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)
         if (set.peers[i]->is_legacy && strcmp(set.peers[i]->at.url, s->url) == 0)
             return true;

@@ -17,6 +17,8 @@ struct fan_out;
 
 struct replica_call {
     struct replicated_write *owner;
+    uint32_t volume_id; /* 0 for a queued rollback, which is therefore never exempt from encryption */
+    const char *tenant; /* or NULL */
     struct addr addr;
     char url[ADDR_TEXT_MAX];
     void (*done)(struct replica_call *s);
@@ -69,8 +71,9 @@ struct replica_call {
     uint32_t deadline_ms;
 };
 
-/* Prepares a call to the server at that location, on behalf of `owner`. */
-void replica_call_init(struct replica_call *s, struct replicated_write *owner, const struct volume_location *at);
+/* Prepares a call to the server at that location, for the request's tenant. The request outlives the call, or is NULL. */
+void replica_call_init(struct replica_call *s, const struct http_req *request, uint32_t volume_id,
+                       const struct volume_location *at);
 /* The body, which is NULL for a delete, must stay valid until done(). That is called once, asynchronously. */
 int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_method method, struct bytes target,
                        struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *s));

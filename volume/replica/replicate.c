@@ -756,7 +756,8 @@ static bool new_replicas(struct replicated_write *w, uint32_t count)
 static void add_replica(struct replicated_write *w, const struct volume_location *at, const struct peer *peer)
 {
     struct replica_call *t = &w->replicas[w->replica_count++];
-    replica_call_init(t, w, at);
+    replica_call_init(t, w->request, w->fid.volume_id, at);
+    t->owner = w;
     t->l = w->l;
     t->peer = peer;
     t->touched = w->rounds > 0;
