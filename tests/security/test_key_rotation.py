@@ -18,7 +18,8 @@ from kit.cluster import ReplicaCluster
 from kit.keys import Keys, proof
 from kit.node import Master
 from kit.s3.servers import S3Gateway
-from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, key_id, key_of, key_path, machine_id, public_key_of, read_dfs_key, write_dfs_key
+from kit.security.machines import (NO_LOCAL_KEY, KeyedCluster, give_key, key_id, key_of, key_path, machine_id, public_key_of, read_dfs_key,
+                                   write_dfs_key)
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S
 
@@ -159,6 +160,25 @@ def a_removed_node_stays_out(c):
         s.wait('the data', lambda: any(n.read(fid) == b'kept' for n in s.volume_nodes))
 
 
+def a_removed_node_is_missed_only_for_its_data(c):
+    s = KeyedCluster(o.dfs, servers=0)
+    holder, empty = (s.add_server(host=f'127.0.0.{x}') for x in (2, 3))
+    give_key(s.nodes, s.volume_nodes)
+    with s.up():
+        def missed():
+            said = s.dfs_on(s[0], 'status')[1]
+            return [n for n in (holder, empty) if f'{n.volume} is down' in said]
+        c.equal('the drain', s.dfs_on(s[0], 'volume', 'drain', empty.volume)[0], 0)
+        s.put(b'kept', '000')
+        s.converge()
+        for n in holder, empty:
+            s.volume_nodes.remove(n.kill())
+            s.extras.append(n)
+        s.wait('two servers that are down', lambda: missed() == [holder, empty])
+        c.equal('the removals', [s.dfs_on(s[0], 'node', 'rm', n.host, '-force')[0] for n in (holder, empty)], [0, 0])
+        s.wait('a status without the empty one', lambda: missed() == [holder])
+
+
 def the_old_key_leaves_nothing_behind(c):
     with KeyedCluster(o.dfs, masters=3).up() as s:
         old, listed, master, tokens = s.same_key(), set(s.machines()), s.followers()[0].master, []
@@ -237,6 +257,6 @@ def a_configured_key_is_adopted(c):
 
 checks = Checks()
 run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, absent_machines_return,
-                   a_removed_node_stays_out, the_old_key_leaves_nothing_behind, a_removed_master_cannot_mislead,
-                   all_removes_the_absent, a_configured_key_is_adopted], at_once=1)
+                   a_removed_node_stays_out, a_removed_node_is_missed_only_for_its_data, the_old_key_leaves_nothing_behind,
+                   a_removed_master_cannot_mislead, all_removes_the_absent, a_configured_key_is_adopted], at_once=1)
 checks.done()
