@@ -112,6 +112,7 @@ struct command {
     struct journal_admin admin;
     uint64_t since_s;
     bool is_quiet;               /* about a trash that it cannot list */
+    bool has_disk;               /* the name that was listed last is in use */
     struct trash_entry *entries; /* those of one disk are in the order of their checkpoints */
     uint32_t count, cap;
     struct wipe wipe;
@@ -148,6 +149,7 @@ static bool list_trash(struct command *c, const char *name)
     int rc = journal_admin_list(&c->admin, &all, &count);
 
     c->count = 0;
+    c->has_disk = false;
     if (rc != 0 && c->is_quiet)
         return false;
     if (rc == DFS_EDENIED && name == NULL) /* a purge of volumes needs only gRPC, and the cluster may have no disks */
@@ -159,6 +161,7 @@ static bool list_trash(struct command *c, const char *name)
     for (const struct journal_register *reg = all; reg < all + count; reg++) {
         struct root_read r = {.id = reg->id};
 
+        c->has_disk |= reg->kind == JOURNAL_KIND_DISK && name != NULL && strcmp(reg->name, name) == 0;
         if (reg->kind != JOURNAL_KIND_DISK || reg->usage.pins == 0 ||
             (name != NULL && reg->name[0] != '\0' && strcmp(reg->name, name) != 0))
             continue;
@@ -195,10 +198,16 @@ static void undo_disk(struct command *c, const char *name)
     if (!list_trash(c, name))
         return;
     const struct trash_entry *e = choose(c);
+    if (e == NULL && c->since_s != 0 && c->has_disk) { /* an undo that is repeated finds nothing either, so this is no failure */
+        tool_say(c->o, "Nothing of the disk '%s' is left to restore since then, so check the time.\n", name);
+        return;
+    }
     if (e == NULL) {
-        FAIL(c,
-             "no removal or rollback of '%s'%s is kept: the name is wrong, or it expired, was purged, or was dropped to free space",
-             name, c->since_s != 0 ? " since that time" : "");
+        FAIL(
+            c,
+            "no removal or rollback of '%s'%s is kept: the name is wrong, or it was undone, expired, was purged, or was dropped to "
+            "free space",
+            name, c->since_s != 0 ? " since that time" : "");
         return;
     }
     if (c->since_s == 0 && !e->is_removal && e->pin.tag == JOURNAL_UNDONE_TAG) {

@@ -145,7 +145,9 @@ def a_removed_disk_comes_back(c):
         c.ok('a dry run restores nothing', r.undo('vm', '-dryRun')[0] == 0 and r.names() == ['other'], r.names())
         c.equal('the undo succeeds', r.undo('vm')[0], 0)
         c.ok('the disk has its last write and its snapshots', (r.read('vm'), r.read('vm@a')) == (b'tail' + last[4:], a))
+        c.equal('a repetition with -since is no failure', r.undo('vm', '-since=1h')[0], 0)
         r.disks.remove('vm', '-snapshots')
+        fails(c, r.undo('vm', '-since=1h'), 'no removal or rollback')
         fails(c, r.undo('vm'), 'no removal or rollback')
         r.nothing_is_left(c)
 
