@@ -1,20 +1,20 @@
 /* dfs upload and dfs put: files, standard input, or all files below a directory; large ones in chunks behind a manifest.
  *
  * Prints what `weed upload` prints: one JSON array for the named files, one for each file of a directory.  A file that fails has
- * the error beside its name, a line on standard error, and its chunks are deleted again.  So are the chunks of a file whose upload
- * is interrupted by a signal. */
+ * the error beside its name, a line on standard error, and its chunks are deleted again.  A signal fails the file that is being
+ * read, and ends the process only when all results are printed. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <jansson.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/files/interrupt.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/needle.h"
@@ -38,7 +38,8 @@
 #define BATCH_FILES_MAX 64u          /* small files are stored side by side, so that they share flushes */
 #define SMALL_FILE_BYTES (256u << 10)
 #define UPLOAD_QUERY_MAX 128u
-#define INTERRUPT_CHECK_MS 500      /* for a signal that comes just before a wait for input */
+#define INTERRUPT_CHECK_MS 500      /* while the cluster or the input is waited for */
+#define GRACE_PARTS 20u             /* after a signal, the cluster has this part of -timeout to respond */
 
 struct needle_write {
     struct object_op op;
@@ -66,6 +67,8 @@ struct upload {
     struct jsonw *named;    /* the array of the named files; NULL while a directory is stored */
     struct small_file *batch;
     size_t batch_count, batch_limit;
+    struct loop_timer check;
+    uint64_t interrupted_ms; /* spent waiting for the cluster since a signal */
 
     /* The file that is being stored. */
     const char *path;       /* for standard input: the name to store, which may be "" */
@@ -127,12 +130,39 @@ static int print_array(const struct upload *u, struct jsonw *w)
     return status;
 }
 
-/* A signal that is pending ends the process, so the ids of the named files are printed first. */
-static void resume_interrupts(const struct upload *u)
+/* ---- signals ---- */
+
+static volatile sig_atomic_t noted_signal;
+
+static void on_signal(int signal_number)
 {
-    if (u->named != NULL && interrupt_is_pending())
-        (void)print_array(u, u->named);
-    interrupt_resume();
+    noted_signal = signal_number;
+}
+
+/* The handler runs once, so the same signal ends the process when it comes again, or when run() raises it. */
+static void defer_signal(int signal_number)
+{
+    struct sigaction old, once = {.sa_handler = on_signal, .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+
+    if (sigaction(signal_number, NULL, &old) == 0 && old.sa_handler != SIG_IGN)
+        (void)sigaction(signal_number, &once, NULL);
+}
+
+static bool may_start_file(void)
+{
+    return noted_signal == 0 && ferror(stdout) == 0;
+}
+
+/* A dead cluster must not delay a signal.  With more chunks than the window, some are stored, and their deletion is awaited. */
+static void on_check(void *arg)
+{
+    struct upload *u = arg;
+
+    if (noted_signal != 0 && u->chunks.list.count <= u->chunks.window)
+        u->interrupted_ms += INTERRUPT_CHECK_MS;
+    if (u->o->timeout_ms != 0 && u->interrupted_ms > u->o->timeout_ms / GRACE_PARTS)
+        http_client_stop(sync_client_objects(u->client)->http);
+    loop_timer_set(&u->check, INTERRUPT_CHECK_MS);
 }
 
 /* ---- one needle ---- */
@@ -160,14 +190,14 @@ static void add_file_time(const struct upload *u, time_t modified_s, char *query
     object_query_add(query, cap, has_ttl(u) ? "mtime" : "ts", text);
 }
 
-/* An interrupt counts as a failed read, so that the chunks are deleted. */
-static bool is_interrupted(struct upload *u)
+/* A signal counts as a failed read, so that nothing of the file remains. */
+static bool has_read_failed(struct upload *u)
 {
-    if (interrupt_is_pending() && !u->read_failed) {
+    if (noted_signal != 0 && !u->read_failed) {
         u->read_failed = true;
-        tool_complain(u->tool, "interrupted: deleting the chunks that are stored so far");
+        tool_complain(u->tool, "interrupted: deleting any chunks that are stored so far");
     }
-    return interrupt_is_pending();
+    return u->read_failed;
 }
 
 /* Reads exactly n bytes of the file.  Returns 0, or DFS_EIO after an error message. */
@@ -194,7 +224,7 @@ static int stream_file(struct object_op *op, uint64_t at, struct bytes *out)
     if (at < u->buffered_at || at - u->buffered_at >= u->buffered_bytes) {
         u->buffered_at = at;
         u->buffered_bytes = u->size - at < STREAM_BYTES ? (size_t)(u->size - at) : STREAM_BYTES;
-        if (read_file(u, at, u->buffer, u->buffered_bytes) != 0)
+        if (has_read_failed(u) || read_file(u, at, u->buffer, u->buffered_bytes) != 0)
             return DFS_EIO;
     }
     *out = bytes_of(u->buffer + (at - u->buffered_at), u->buffered_bytes - (size_t)(at - u->buffered_at));
@@ -240,7 +270,7 @@ static void feed_chunks(struct chunk_writer *w)
         bool is_last = u->size - w->list.size <= n;
 
         n = is_last ? (size_t)(u->size - w->list.size) : n;
-        if (!is_interrupted(u) && read_file(u, w->list.size, room, n) == 0)
+        if (!has_read_failed(u) && read_file(u, w->list.size, room, n) == 0)
             chunk_writer_commit(w, n);
         if (is_last || u->read_failed) { /* after a cancel, a chunk in flight could be stored behind its rollback */
             chunk_writer_finish(w);
@@ -297,7 +327,6 @@ static int start_chunks(struct upload *u)
     u->chunks_rc = DFS_EAGAIN;
     if (chunk_writer_start(sync_client_objects(u->client), w) != 0)
         return tool_complain(u->tool, "cannot store '%s': %s", u->path, dfs_err_text(DFS_ENOMEM));
-    interrupt_defer();
     return 0;
 }
 
@@ -308,14 +337,11 @@ static int finish_chunks(struct upload *u, struct stored *out)
 
     while (u->chunks_rc == DFS_EAGAIN)
         loop_run(sync_client_objects(u->client)->loop);
-    int status = is_interrupted(u) || u->read_failed ? 1
-                 : u->chunks_rc == 0                 ? store_manifest(u, out)
-                                                     : tool_complain(u->tool, "%s", w->error);
+    int status = has_read_failed(u) ? 1 : u->chunks_rc == 0 ? store_manifest(u, out) : tool_complain(u->tool, "%s", w->error);
     u->rollback = (struct delete_batch){.count = w->list.count, .window = DELETE_WINDOW, .prepare = prepare_rollback};
     if (status != 0)
         sync_delete_batch(u->client, &u->rollback);
     chunk_writer_release(w);
-    resume_interrupts(u);
     return status;
 }
 
@@ -339,7 +365,7 @@ static size_t read_input(struct upload *u, char *out, size_t n)
     size_t got = 0;
     ssize_t r = 1;
 
-    while (got < n && r > 0 && !is_interrupted(u))
+    while (!has_read_failed(u) && got < n && r > 0) /* the signal may also have ended the writer of the input */
         if (stream_is_readable(STDIN_FILENO, INTERRUPT_CHECK_MS) && (r = stream_read(STDIN_FILENO, out + got, n - got)) > 0)
             got += (size_t)r;
     if (r == -1) {
@@ -505,17 +531,16 @@ static int report(const struct upload *u, const char *path, int status, const st
 
 /* ---- many files ---- */
 
-/* The batches grow, because the first assigns tell which servers take a file without one.  A signal waits for the printed ids. */
+/* The batches grow, because the first assigns tell which servers take a file without one. */
 static int store_batch(struct upload *u)
 {
     struct object_op *ops[BATCH_FILES_MAX];
     int status = 0;
 
-    if (u->batch_count == 0)
+    if (u->batch_count == 0 || !may_start_file())
         return 0;
     for (size_t i = 0; i < u->batch_count; i++)
         ops[i] = &u->batch[i].write.op;
-    interrupt_defer();
     sync_objects(u->client, ops, u->batch_count);
     for (size_t i = 0; i < u->batch_count; i++) {
         const struct small_file *f = &u->batch[i];
@@ -523,7 +548,6 @@ static int store_batch(struct upload *u)
 
         status |= report(u, f->path, ops[i]->rc == 0 ? 0 : tool_complain(u->tool, "%s", ops[i]->error), &s);
     }
-    resume_interrupts(u);
     u->batch_count = 0;
     u->batch_limit = min_u64(2 * u->batch_limit, BATCH_FILES_MAX);
     return status;
@@ -561,7 +585,7 @@ static int upload_file(struct upload *u, const char *path)
     if (!is_input && add_to_batch(u, path))
         return u->batch_count == u->batch_limit ? store_batch(u) : 0;
     int status = store_batch(u);
-    if (u->named == NULL && ferror(stdout) != 0)
+    if (!may_start_file())
         return status;
     return status | report(u, is_input ? u->o->name : path, is_input ? store_input(u, &s) : store_file(u, path, &s), &s);
 }
@@ -573,7 +597,7 @@ static int upload_files(struct upload *u, int argc, char **argv)
     jsonw_init(&w, false);
     jsonw_array(&w);
     u->named = &w;
-    for (int i = 0; i < argc; i++)
+    for (int i = 0; i < argc && may_start_file(); i++)
         status |= upload_file(u, argv[i]);
     status |= store_batch(u);
     u->named = NULL;
@@ -596,7 +620,7 @@ static int upload_directory(struct upload *u, const char *dir, int depth)
     n = scandir(dir, &entries, NULL, alphasort);
     if (n == -1)
         return tool_complain(u->tool, "cannot read directory '%s': %s", dir, strerror(errno));
-    for (int i = 0; i < n && ferror(stdout) == 0; i++) {
+    for (int i = 0; i < n && may_start_file(); i++) {
         char path[PATH_BYTES_MAX];
         const char *name = entries[i]->d_name;
         struct stat st;
@@ -660,11 +684,19 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
         status = tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
     } else {
         make_texts(&u);
+        defer_signal(SIGINT);
+        defer_signal(SIGTERM);
+        defer_signal(SIGHUP);
+        loop_timer_init(&u.check, sync_client_objects(u.client)->loop, on_check, &u);
+        on_check(&u);
         if (has_dir)
             status |= upload_directory(&u, o->dir, 0);
         status |= store_batch(&u);
-        if (argc > 0)
+        if (argc > 0 && may_start_file())
             status |= upload_files(&u, argc, argv);
+        loop_timer_release(&u.check);
+        if (noted_signal != 0)
+            (void)raise(noted_signal);
     }
     sync_client_free(u.client);
     free(u.batch);

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """dfs ls, put, get and rm: filters, pipes, lists of ids, and a listing that outlives a vacuum and its replica."""
+import fcntl
+import itertools
 import json
 import os
 import pathlib
+import queue
 import random
 import signal
 import subprocess
 import sys
+import termios
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -14,8 +18,10 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import Client, ask, vacuum
 from kit.cluster import ReplicaCluster
 from kit.grpc_client import Code, Peer
+from kit.http_proxy import HttpProxy
 from kit.manual import commands
-from kit.node import Server
+from kit.node import Master, Server
+from kit.process import tcp_table
 from kit.s3.servers import S3Server
 from kit.system import temp_dir
 from kit.wait import PATIENCE_S, wait_for
@@ -144,18 +150,55 @@ def streams(c):
     s.end()
 
 
-def an_interrupted_put_leaves_no_chunks(c):
-    s = Server(DFS, options=SMALL)
-    dfs = Shell(s.master)
-    (dfs.dir / 'first').write_text('x')
-    p = dfs.start('put', 'first', '-', '-maxMB=1')
-    with open(p.stdin.fileno(), 'wb', closefd=False) as pipe:
-        pipe.write(bytes(2 * MIB + 1))
-    wait_for('the file and two chunks', lambda: len(dfs.ids()) == 3)
+def an_interrupted_put_prints_or_deletes_what_it_has_stored(c):
+    def put(*words):
+        started.put(p := dfs.start('put', '-maxMB=1', '-timeout=1h', *words))
+        return p
+
+    def interrupt(_method, _path, *response):
+        """Sends the signal when a needle is stored and the command does not know it yet."""
+        if response[0] == 201 and next(writes) == 0:
+            started.get().terminate()
+        return response
+
+    def check(what, p, count):
+        status = p.wait(PATIENCE_S)
+        printed = [x['fid'] for line in p.stdout for x in json.loads(line) if 'fid' in x]
+        dfs('rm', *printed)
+        left = dfs.ids()
+        c.equal(f'{what}: it ends, and its ids name all that is stored', (status, len(printed), left), (-signal.SIGTERM, count, []))
+        dfs('rm', *left)
+
+    master = Master(DFS, options=['-volumeSizeLimitMB=64', '-growth.copy1=1'])
+    proxy = HttpProxy(DFS, master.full, 'volume', ['-zeroAheadMB=0', '-minFreeSpace=0'])
+    dfs = Shell(master.full)
+    (dfs.dir / 'up').mkdir()
+    for name, size in ('small', 1), ('up/whole', MIB), ('chunked', MIB + 1):
+        (dfs.dir / name).write_bytes(bytes(size))
+    proxy.response = interrupt
+    for what, words, write, count in (('a batch', ['small', 'chunked'], 1, 1), ('one chunk', ['small', 'up/whole', 'small'], 2, 2),
+                                      ('-dir', ['-dir=up', 'small'], 1, 1), ('a chunk', ['small', 'chunked', 'small'], 2, 1),
+                                      ('a manifest', ['small', 'chunked', 'small'], 4, 2)):
+        started, writes = queue.Queue(), itertools.count(1 - write)
+        check(what, put(*words), count)
+    proxy.response = None
+    for size, needles in (1, 1), (2 * MIB + 1, 3):
+        p = put('small', '-', 'small')
+        with open(p.stdin.fileno(), 'wb', closefd=False) as pipe:
+            pipe.write(bytes(size))
+        wait_for('the input to be read', lambda p=p: fcntl.ioctl(p.stdin, termios.FIONREAD, bytes(4)) == bytes(4))
+        wait_for('the needles', lambda needles=needles: len(dfs.ids()) == needles)
+        p.terminate()
+        check(f'a wait for input after {size} bytes', p, 1)
+
+    proxy.end()
+    master.freeze()
+    p = dfs.start('put', 'up/whole')
+    wait_for('its request', lambda: any(x.local_port == master.port and x.queued_bytes > 1 for x in tcp_table()))
     p.terminate()
-    c.equal('the signal ends it', p.wait(PATIENCE_S), -signal.SIGTERM)
-    c.equal('only the file is left, and it is printed', dfs.ids(), [x['fid'] for x in json.loads(p.stdout.read())])
-    s.end()
+    errors = p.communicate(timeout=PATIENCE_S)[1]
+    c.ok('the signal ends a wait for a silent cluster', p.returncode == -signal.SIGTERM and b'cancelled' in errors, errors)
+    master.end()
 
 
 def many_files_keep_their_order_and_no_id_is_lost(c):
@@ -167,9 +210,10 @@ def many_files_keep_their_order_and_no_id_is_lost(c):
     for name, data in files.items():
         (dfs.dir / 'up' / name).write_bytes(data)
     with open('/dev/full', 'wb') as full:
-        status = subprocess.run([DFS, 'put', '-dir=up'], stdout=full, stderr=subprocess.DEVNULL, cwd=dfs.dir, env=dfs.env).returncode
-    c.equal('what cannot be printed is deleted', (status, dfs.ids()), (1, []))
-    p = dfs.start('put', '-dir=up', '-maxMB=0')
+        status = subprocess.run([DFS, 'put', '-dir=up', 'up/0000'], stdout=full, stderr=subprocess.DEVNULL, cwd=dfs.dir,
+                                env=dfs.env).returncode
+    c.equal('what cannot be printed is deleted, and nothing follows it', (status, dfs.ids()), (1, []))
+    p = dfs.start('put', '-dir=up', '-maxMB=0', '-timeout=1h')
     lines = [p.stdout.readline() for _ in range(100)]
     p.terminate()
     results = [json.loads(x)[0] for x in lines + p.communicate(timeout=PATIENCE_S)[0].splitlines()]
@@ -318,6 +362,7 @@ def permission(c):
 
 
 checks = Checks()
-run_cases(checks, [filters, streams, an_interrupted_put_leaves_no_chunks, many_files_keep_their_order_and_no_id_is_lost,
-                   a_filter_does_not_separate_chunks_from_their_manifest, lists, the_manual, failures, gateways, permission])
+run_cases(checks, [filters, streams, an_interrupted_put_prints_or_deletes_what_it_has_stored,
+                   many_files_keep_their_order_and_no_id_is_lost, a_filter_does_not_separate_chunks_from_their_manifest, lists, the_manual,
+                   failures, gateways, permission])
 checks.done()
