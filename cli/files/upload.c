@@ -22,6 +22,7 @@
 #include "net/client/object_form.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
+#include "net/sys/memory.h"
 #include "net/sys/stream.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
@@ -415,7 +416,7 @@ static int store_input_chunks(struct upload *u, struct bytes head, struct stored
 static int store_input(struct upload *u, struct stored *out)
 {
     size_t cap = (size_t)u->o->max_bytes + 1;
-    char *head = malloc(cap);
+    char *head = memory_io_buffer(cap);
     int status = 1;
 
     if (head == NULL)
@@ -678,7 +679,7 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
     u.client = tool_client(tool, o);
     if (u.client == NULL)
         return 1;
-    u.buffer = malloc(STREAM_BYTES);
+    u.buffer = memory_io_buffer(STREAM_BYTES);
     u.batch = malloc(BATCH_FILES_MAX * sizeof *u.batch);
     if (u.buffer == NULL || u.batch == NULL) {
         status = tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));

@@ -15,6 +15,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/memory.h"
 #include "net/text/reporter.h"
 
 #define CHUNK_BYTES (1u << 20)
@@ -223,7 +224,7 @@ static int open_image(struct image *i)
 
 int disk_import(struct disk_copy *c, const char *path, const char *name)
 {
-    struct image i = {c, path, -1, malloc(CHUNK_BYTES)};
+    struct image i = {c, path, -1, memory_io_buffer(CHUNK_BYTES)};
     int rc = i.chunk != NULL ? open_image(&i) : journal_admin_fail(c->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
 
     if (rc == 0)

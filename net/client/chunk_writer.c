@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/object_form.h"
+#include "net/sys/memory.h"
 
 struct chunk_slot {
     struct object_op op;
@@ -139,7 +140,7 @@ size_t chunk_writer_room(struct chunk_writer *w, char **p)
     if (s->buffer_bytes != chunk_size(w)) { /* the slot is empty, because the size changes only between chunks */
         free(s->buffer);
         s->buffer_bytes = chunk_size(w);
-        s->buffer = malloc(s->buffer_bytes);
+        s->buffer = memory_io_buffer(s->buffer_bytes);
     }
     if (s->buffer == NULL) {
         fail(w, DFS_ENOMEM, NULL);

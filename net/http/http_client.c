@@ -8,6 +8,7 @@
 #include "net/http/http_client_tls.h"
 #include "net/http/http_retry.h"
 #include "net/load/tenant.h"
+#include "net/sys/memory.h"
 #include "net/sys/sock_source.h"
 #include "net/tls/encryption.h"
 #include "net/tls/tls.h"
@@ -750,7 +751,7 @@ int http_client_new(const struct http_client_options *o, struct http_client **ou
     struct http_client *c = calloc(1, sizeof *c);
     if (c == NULL)
         return DFS_ENOMEM;
-    c->read_buf = malloc(o->read_bytes);
+    c->read_buf = memory_io_buffer(o->read_bytes);
     if (c->read_buf == NULL) {
         free(c);
         return DFS_ENOMEM;

@@ -1,5 +1,6 @@
 #include "net/sys/memory.h"
 
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "needle/bytes.h"
@@ -23,4 +24,11 @@ uint64_t memory_total_bytes(const char *root)
 size_t memory_page_bytes(void)
 {
     return (size_t)sysconf(_SC_PAGESIZE);
+}
+
+void *memory_io_buffer(size_t bytes)
+{
+    void *buffer;
+
+    return posix_memalign(&buffer, memory_page_bytes(), bytes) == 0 ? buffer : NULL;
 }

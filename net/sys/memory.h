@@ -1,4 +1,4 @@
-/* The memory still available to this process, which is the least that the machine and its cgroups allow, and the page size. */
+/* The memory still available to this process, which is the least that the machine and its cgroups allow, and pages. */
 #ifndef DFS_NET_SYS_MEMORY_H
 #define DFS_NET_SYS_MEMORY_H
 
@@ -22,5 +22,9 @@ uint64_t memory_total_bytes(const char *root);
 /* The unit of mappings and of the page cache: a power of two, 4 KiB on x86-64, up to 64 KiB on arm64 and POWER.  No system call;
  * any thread. */
 size_t memory_page_bytes(void);
+
+/* malloc() for a large buffer that is filled from files or sockets; it begins at a page.  A large block of malloc() begins 16 bytes
+ * after one, and AMD's Zen 3 copies twenty times as slowly if the target's offset in its page is 1 to 31 bytes above the source's. */
+void *memory_io_buffer(size_t bytes);
 
 #endif

@@ -12,6 +12,7 @@
 #include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 #include "volume/backup/point_lengths.h"
@@ -564,7 +565,7 @@ static int read_all(int fd, void *buf, size_t n, uint64_t pos)
 
 static int compute_crc(int fd, uint64_t bytes, int (*read_piece)(int fd, void *buf, size_t n, uint64_t pos), uint64_t *crc)
 {
-    char *piece = malloc(RAW_PIECE_BYTES);
+    char *piece = memory_io_buffer(RAW_PIECE_BYTES);
     int rc = piece != NULL ? 0 : DFS_ENOMEM;
 
     *crc = 0;

@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/disk.h"
+#include "net/sys/memory.h"
 #include "net/text/reporter.h"
 #include "volume/backup/backup_dir.h"
 #include "volume/backup/live_records.h"
@@ -392,7 +393,7 @@ int restore_main(const struct file_tool_options *o, const struct restore_hooks *
     if (console_start(&r.console, "restore") != 0)
         return 1;
     char *dirs = strdup(o->dirs);
-    r.piece = malloc(RAW_PIECE_BYTES);
+    r.piece = memory_io_buffer(RAW_PIECE_BYTES);
     if (r.piece == NULL)
         console_error(&r.console, "out of memory");
     else if (reserve_target(&r, dirs) == 0)

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
 
@@ -160,7 +161,7 @@ static int write_file(struct fill *f)
 int holder_fill(const struct block_sources *from, struct shard_task *task)
 {
     char name[SHARD_NAME_MAX];
-    uint8_t *buf = malloc(2 * BATCH_BYTES);
+    uint8_t *buf = memory_io_buffer(2 * BATCH_BYTES);
 
     if (buf == NULL)
         return DFS_ENOMEM;

@@ -11,6 +11,7 @@
 #include "needle/order.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 
 #define PIECE_BYTES    (256u << 10)
 #define KEY_BYTES      8u
@@ -30,7 +31,7 @@ static int open_file(const struct legacy_volume *v, struct legacy_place at, cons
 static int read_pieces(const struct legacy_volume *v, struct legacy_place at, const char *suffix,
                        int (*fn)(void *arg, struct bytes piece), void *arg)
 {
-    char *piece = malloc(PIECE_BYTES);
+    char *piece = memory_io_buffer(PIECE_BYTES);
     size_t got = PIECE_BYTES;
     int fd = -1, rc = piece == NULL ? DFS_ENOMEM : open_file(v, at, suffix, O_RDONLY, &fd);
 

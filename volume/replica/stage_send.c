@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/memory.h"
 
 static void run_read(struct work *w)
 {
@@ -37,7 +38,7 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
     if (*s->pool == NULL)
         return DFS_ECANCELLED;
     if (s->buf == NULL)
-        s->buf = malloc(STAGE_SEND_BYTES);
+        s->buf = memory_io_buffer(STAGE_SEND_BYTES);
     if (s->buf == NULL)
         return DFS_ENOMEM;
     if (off != s->from.pos) { /* a retry on another connection */

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "net/sys/memory.h"
 #include "volume/shards/shard_reader.h"
 
 #define KEEP_MS 1000u
@@ -49,7 +50,7 @@ uint8_t *buffer_cache_get(struct buffer_cache *c, uint64_t bytes)
 {
     if (!is_cached_size(bytes))
         return malloc(bytes);
-    return c->first != NULL ? pop(c) : malloc(SHARD_PIECE_BYTES);
+    return c->first != NULL ? pop(c) : memory_io_buffer(SHARD_PIECE_BYTES);
 }
 
 void buffer_cache_put(struct buffer_cache *c, uint8_t *buf, uint64_t bytes)

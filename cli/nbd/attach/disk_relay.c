@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 
 #define ARENA_BYTES     (8u << 20)
 #define REQUESTS_MAX    256u
@@ -579,7 +580,7 @@ bool disk_relay_gateway_is_excluded(const struct disk_relay *r)
 int disk_relay_new(struct loop *loop, struct disk_relay **out)
 {
     struct disk_relay *r = calloc(1, sizeof *r);
-    char *arena = malloc(ARENA_BYTES);
+    char *arena = memory_io_buffer(ARENA_BYTES);
 
     if (r == NULL || arena == NULL) {
         free(r);

@@ -7,6 +7,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume.h"
@@ -40,7 +41,7 @@ static int look_for(const char *dir, struct bytes base, const char *suffix)
 /* Writes and syncs `to`. */
 static int copy_file(const char *from, const char *to)
 {
-    char *buffer = malloc(COPY_BYTES);
+    char *buffer = memory_io_buffer(COPY_BYTES);
     int in = -1, out = -1, rc = buffer != NULL ? disk_open(from, O_RDONLY, &in) : DFS_ENOMEM;
     uint64_t bytes = 0;
 

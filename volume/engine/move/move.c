@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/move/move_copy.h"
@@ -462,7 +463,7 @@ static int run(struct move *m, struct disk_location *to)
 
 int store_move(struct store *s, struct store_move *order)
 {
-    struct move m = {.copy = {.order = order, .buf = malloc(RAW_PIECE_BYTES)}, .source = store_get(s, order->volume_id)};
+    struct move m = {.copy = {.order = order, .buf = memory_io_buffer(RAW_PIECE_BYTES)}, .source = store_get(s, order->volume_id)};
     int rc = m.source == NULL ? DFS_ENOVOLUME : m.copy.buf == NULL ? DFS_ENOMEM : 0;
 
     order->why[0] = '\0';

@@ -9,6 +9,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
@@ -44,7 +45,7 @@ static int create_cut_file(const struct volume *v, uint64_t pos, int *fd, char p
 
 static int copy_out(int dat_fd, uint64_t from, uint64_t to, int fd)
 {
-    uint8_t *buf = malloc(COPY_BYTES);
+    uint8_t *buf = memory_io_buffer(COPY_BYTES);
     int rc = buf == NULL ? DFS_ENOMEM : 0;
 
     for (uint64_t pos = from; pos < to && rc == 0;) {

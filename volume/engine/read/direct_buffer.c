@@ -81,9 +81,7 @@ void *direct_buffer_new(size_t bytes, uint64_t pool_bytes)
 {
     void *buffer = take(bytes, pool_bytes, true);
 
-    if (buffer != NULL)
-        return buffer;
-    return posix_memalign(&buffer, memory_page_bytes(), bytes) == 0 ? buffer : NULL;
+    return buffer != NULL ? buffer : memory_io_buffer(bytes);
 }
 
 void *direct_buffer_borrow(size_t bytes, uint64_t pool_bytes)

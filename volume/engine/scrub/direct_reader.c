@@ -14,7 +14,7 @@ int direct_reader_open(struct direct_reader *p, const char *path)
 {
     size_t got;
 
-    p->window = aligned_alloc(memory_page_bytes(), DIRECT_READER_WINDOW_BYTES);
+    p->window = memory_io_buffer(DIRECT_READER_WINDOW_BYTES);
     if (p->window == NULL)
         return DFS_ENOMEM;
     p->direct = disk_open(path, O_RDONLY | O_DIRECT, &p->fd) == 0 &&

@@ -16,6 +16,7 @@
 #include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/doubts.h"
@@ -105,8 +106,8 @@ int vacuum_copy_open(struct vacuum *r)
 
     r->rows_raw = malloc(VACUUM_ROWS * IDX_ROW_BYTES_MAX);
     r->rows = malloc(VACUUM_ROWS * sizeof *r->rows);
-    r->window = malloc(VACUUM_BUF_BYTES);
-    r->dat_buf = malloc(VACUUM_BUF_BYTES);
+    r->window = memory_io_buffer(VACUUM_BUF_BYTES);
+    r->dat_buf = memory_io_buffer(VACUUM_BUF_BYTES);
     r->idx_buf = malloc(VACUUM_ROWS * IDX_ROW_BYTES_MAX);
     if (rc == 0 && (r->rows_raw == NULL || r->rows == NULL || r->window == NULL || r->dat_buf == NULL || r->idx_buf == NULL))
         rc = DFS_ENOMEM;
