@@ -82,7 +82,7 @@ struct gate_request {
     bool as_manifest;    /* that file is to be written as a chunk manifest */
     bool is_for_gateway; /* a register or a gateway's needle: an enforced cluster key is required, whatever the permission */
     bool has_dfs_terms;  /* a replica write uses dfs's extensions */
-    bool has_issued_key; /* net/http/cluster_key.h; it passes the allowlist, unless a cluster key is enforced */
+    bool has_issued_key; /* net/http/cluster_key.h; it passes the allowlist, unless this process enforces a cluster key */
     struct bytes client; /* the client for which a master forwards the request, or none */
 };
 /* False: the request was rejected and counted, and its response was sent.  On the request's loop. */
