@@ -10,7 +10,6 @@
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
-#include "net/address_forms.h"
 #include "net/health/advice.h"
 #include "net/tls/encryption.h"
 
@@ -118,31 +117,12 @@ static bool awaits_verdict(const struct cluster_check *e, const struct data_node
     return may_run && is_recent && n->keeps_sets && e->stats != NULL && !verdict_on_server(e->monitor->controller, n, NULL);
 }
 
-/* A machine may be listed only by its host or by its master, so a server counts as removed once all nodes on its host are. */
-static bool is_removed(const struct cluster_check *e, const struct data_node *n)
-{
-    const struct fsm_machines *list = machines_list(e->monitor->machines);
-    bool is_listed = false;
-
-    for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++) {
-        char host[ADDR_HOST_MAX + 1];
-        uint16_t port;
-
-        if (m->role > MACHINE_STORAGE || !address_split(bytes_str(m->name), host, &port) || strcmp(host, addr_name(&n->addr)) != 0)
-            continue;
-        if (m->removed_s == 0)
-            return false;
-        is_listed = true;
-    }
-    return is_listed;
-}
-
 static void report_down(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
 
-    if (!n->up && !a.lacks_replicas && is_removed(e, n))
+    if (!n->up && !a.lacks_replicas && fsm_machines_have_removed(machines_list(e->monitor->machines), n->url))
         return;
     if (faulty_node_describe(e, n, &f)) {
         a.severity = a.severity != SEVERITY_FINE ? a.severity : SEVERITY_AT_RISK;

@@ -32,6 +32,12 @@ static bool is_from_master(const struct heartbeats *heartbeats, struct grpc_call
     return addr_numeric(host, 0, &peer, &length) == 0 && peer_is_local(grpc_call_fd(call), &peer);
 }
 
+/* The directories of a removed machine stay in use, because its data may still be needed. */
+static bool is_of_member(const struct fsm *fsm, const struct fsm_location *l)
+{
+    return l->use == LOCATION_IN_USE && !fsm_machines_have_removed(&fsm->machines, l->server);
+}
+
 /* Once a key is enforced, the address of a node that has it gives nothing to the other users of that machine. */
 static bool is_from_member(struct grpc_call *call)
 {
@@ -42,12 +48,13 @@ static bool is_from_member(struct grpc_call *call)
     if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
         return false;
     TOPOLOGY_FOREACH_NODE (n, heartbeats->topology)
-        if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host))
+        if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host) &&
+            !fsm_machines_have_removed(&fsm->machines, n->url))
             return true;
     if (gate_admits_keyless())
         return false;
     for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
-        if (l->use == LOCATION_IN_USE && has_host(l->server, peer.host))
+        if (has_host(l->server, peer.host) && is_of_member(fsm, l))
             return true;
     return is_from_master(heartbeats, call, peer.host);
 }
@@ -68,7 +75,7 @@ static bool names_directory(const MasterPb__Heartbeat *hb, const char *uuid)
 static bool has_known_directory(const struct fsm *fsm, const MasterPb__Heartbeat *hb)
 {
     for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
-        if (l->use == LOCATION_IN_USE && names_directory(hb, l->uuid))
+        if (names_directory(hb, l->uuid) && is_of_member(fsm, l))
             return true;
     return false;
 }
@@ -141,6 +148,12 @@ bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, cons
     grpc_call_finish(call, GRPC_UNAUTHENTICATED,
                      "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`", url);
     return false;
+}
+
+bool admission_keeps(struct heartbeats *heartbeats, const struct data_node *n)
+{
+    return !n->claim.is_keyless || !fsm_machines_have_removed(&raft_cluster_fsm(heartbeats->raft)->machines, n->url) ||
+           gate_admits_call(heartbeats->gate, n->stream, false, is_from_member);
 }
 
 /* While a gateway's volume is offline, only the log knows its id. */

@@ -124,7 +124,7 @@ static bool review(struct heartbeats *heartbeats, struct data_node *n, const Mas
     if (gate_admits_keyless() && !n->has_key && !n->claim.is_keyless) {
         grpc_call_finish(n->stream, GRPC_UNAVAILABLE, "the cluster key is now enforced: register again");
         node_down(heartbeats, n, "it has registered before the cluster key was enforced");
-    } else if (!membership_review(heartbeats, n, hb)) {
+    } else if (!admission_keeps(heartbeats, n) || !membership_review(heartbeats, n, hb)) {
         node_down(heartbeats, n, "it is rejected");
     }
     return n->up;
