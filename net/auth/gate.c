@@ -392,14 +392,15 @@ static bool is_for_client(const struct http_head *h)
     return false;
 }
 
-/* The destination of the proof is not checked, because a caller behind NAT that a token has admitted was never challenged. */
+/* The destination of the proof is not checked, because a caller behind NAT that a token has admitted was never challenged.
+ * It is verified again, because a slow body may outlast a rotation. */
 bool gate_lacks_key(const struct http_req *r)
 {
     struct proof_destination to;
 
     if (!has_key_file())
         return false;
-    return is_for_client(&r->head) || (!r->has_proved_key && proof_of_request(r, &to) != PROOF_GOOD);
+    return is_for_client(&r->head) || proof_of_request(r, &to) != PROOF_GOOD;
 }
 
 bool gate_is_keyless(const struct http_req *r, struct bytes client)

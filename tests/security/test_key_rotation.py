@@ -2,7 +2,9 @@
 """A rotation gives a generated key to every daemon.  A machine that was away gets it later, unless it was removed.
 sim: yes
 tier: slow"""
+import contextlib
 import hashlib
+import http.client
 import json
 import os
 import pathlib
@@ -206,6 +208,31 @@ def the_old_key_leaves_nothing_behind(c):
         c.ok('no machine is listed by it', s.holds(lambda: set(s.machines()) == listed, 3))
 
 
+def a_slow_batch_delete_loses_the_old_key(c):
+    with KeyedCluster(o.dfs).up() as s:
+        old, node = s.same_key(), s.volume_nodes[0]
+        with S3Gateway(o.dfs, s.masters, env={'DFS_KEY_PATH': key_path(s[0])}).up() as gateway:
+            gateway.client().create_bucket('photos')
+        form = f'fid={min(node.dats())},ffff01637037d6'.encode()
+        node.restart('-whiteList=127.0.0.9')
+        s.wait('its return', lambda: ask(node.volume, '/readyz')[0] == 200)
+
+        def begin():
+            call = http.client.HTTPConnection(node.volume, timeout=PATIENCE_S)
+            headers = {'Content-Length': len(form), 'Content-Type': 'application/x-www-form-urlencoded'}
+            call.request('POST', '/delete', headers=headers | proof(old.hex(), node.volume, 'POST', '/delete', body=form))
+            return call
+
+        def finish(call):
+            with contextlib.closing(call):
+                call.send(form)
+                return json.load(call.getresponse())[0]['status']
+        slow = begin()
+        c.equal("the key reaches a gateway's volume", finish(begin()), 404)
+        s.rotate()
+        c.equal('but not once it is replaced', finish(slow), 401)
+
+
 def a_removed_master_cannot_mislead(c):
     with KeyedCluster(o.dfs, masters=3).up() as s:
         node, thief = s.volume_nodes[0].kill(), s[2].kill()
@@ -258,5 +285,6 @@ def a_configured_key_is_adopted(c):
 checks = Checks()
 run_cases(checks, [no_request_fails, kills_at_every_step, a_full_disk_stops_it, a_hanging_disk_stops_it, absent_machines_return,
                    a_removed_node_stays_out, a_removed_node_is_missed_only_for_its_data, the_old_key_leaves_nothing_behind,
-                   a_removed_master_cannot_mislead, all_removes_the_absent, a_configured_key_is_adopted], at_once=1)
+                   a_slow_batch_delete_loses_the_old_key, a_removed_master_cannot_mislead, all_removes_the_absent,
+                   a_configured_key_is_adopted], at_once=1)
 checks.done()
