@@ -380,8 +380,7 @@ static bool request_proves_key(struct access_check *v, struct http_req *r)
 {
     struct proof_destination to;
 
-    r->has_proved_key = proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
-    return r->has_proved_key;
+    return proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
 }
 
 static bool is_for_client(const struct http_head *h)

@@ -21,7 +21,7 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     r->server_arg = s->opts.arg;
     r->start_ns = c->first_byte_ns;
     r->body_bytes = r->sent_bytes = r->handler_bytes = 0;
-    r->dead = r->replied = r->cors = r->drops_headers = r->is_authorized = r->has_proved_key = false;
+    r->dead = r->replied = r->cors = r->drops_headers = r->is_authorized = false;
     r->status = 0;
     x->holds = 0;
     x->shown = x->mux_after = false;

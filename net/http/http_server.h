@@ -66,7 +66,6 @@ struct http_req {
     const struct text_buffer *header_lines; /* set by the handler, or NULL: each reply has them, as they are by then */
     bool drops_headers;  /* set by the handler: headers that it adds after the reply has begun to leave are ignored */
     bool is_authorized;  /* set by the handler, for options.unauthorized_bytes_max: the client has the right to this request */
-    bool has_proved_key; /* set by the gate, which then need not verify the proof again */
     uint64_t handler_bytes; /* set by the handler, for the same: the memory that it holds for the request */
     int status;          /* of the reply, for counters */
     uint64_t sent_bytes;

@@ -22,7 +22,7 @@ static void exempt_gateway(const struct http_req *r)
 
 void request_tenant_accept(struct http_req *r, struct bytes name)
 {
-    if (!tenant_is_of_gateway(name) || (!r->has_proved_key && gate_lacks_key(r)))
+    if (!tenant_is_of_gateway(name) || gate_lacks_key(r))
         return;
     struct request_notes *notes = request_notes_of(r);
 
