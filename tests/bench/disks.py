@@ -121,10 +121,12 @@ def comparison(o):
 
     def start(kind):
         directory = temp_dir('dfs-bench-')
-        if kind == 'dfs':
-            gateway = stack.enter_context(Gateway(setup))
+        if kind in ('dfs', 'baseline'):
+            own = setup if kind == 'dfs' else servers.Setup(o.baseline, setup.build, setup.mport + 80)
+            store = server if kind == 'dfs' else stack.enter_context(block_devices.store(own))
+            gateway = stack.enter_context(Gateway(own))
             unix[kind], tcp[kind] = gateway.create('bench', sizes.disk), gateway.disk('bench', gateway.port)
-            unix[kind].processes['server'] = tcp[kind].processes['server'] = server
+            unix[kind].processes['server'] = tcp[kind].processes['server'] = store
         elif kind == 'ceph':
             unix[kind] = block_devices.RbdImage(stack.enter_context(rados.Ceph(directory, setup.other + 10)), sizes.disk)
         elif kind == 'nbdkit':
@@ -153,7 +155,7 @@ def comparison(o):
 
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(block_devices.store(setup))
-        yield from report.in_turn(0, ['ceph', 'dfs', 'nbdkit', 'null'], start)
+        yield from report.in_turn(0, ['ceph', 'dfs', *['baseline'] * bool(o.baseline), 'nbdkit', 'null'], start)
         if o.whole:
             cached = stack.enter_context(Gateway(setup, 'cached', sizes.disk * 5 // 4)).create('cached', sizes.disk)
             cached.processes['server'] = server
@@ -171,7 +173,8 @@ def comparison(o):
                 if o.whole and test == 'write-4k-1':
                     yield record(test, 'needle', number, needle_write, setup, sizes, server)
         yield from in_turn('overwrite', 0, overwrite_each_block, unix, ['null', 'ceph'])  # Ceph would take minutes
-        unix['dfs'].gateway.restart()
+        for kind in unix.keys() & {'dfs', 'baseline'}:
+            unix[kind].gateway.restart()
         for number in range(o.rounds):
             yield from in_turn('read-1m-overwritten', number, sequential_read, unix, ['null', 'ceph'])
 

@@ -115,7 +115,7 @@ def main():
     a.add_argument('--dir', type=pathlib.Path, help='keep the figures and the pages there, and print the targets')
     a.add_argument('--smoke', action='store_true', help='one round with tiny sizes, to check that it works; implies --dir build/bench/smoke')
     a.add_argument('--whole', action='store_true', help='add the loads and rounds that only the scorecard needs')
-    a.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which also runs on mounts and in disk_reference')
+    a.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which also runs on mounts and disks')
     a.add_argument('--rounds', type=int)
     a.add_argument('--minutes', type=float, default=MINUTES, help='the time limit of all sections')
     a.add_argument('--records', help=argparse.SUPPRESS)
