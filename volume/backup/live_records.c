@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/disk.h"
+#include "net/sys/memory.h"
 #include "volume/engine/coded/stub_table.h"
 
 /* A restore leaves the dead records out if they are more than both of these. */
@@ -311,7 +312,7 @@ static int copy_idx(struct copy *c, const struct idx_row *rows)
 
 int live_records_copy(const struct live_records *r, live_records_append_fn *append, void *arg, bool *is_changed)
 {
-    struct copy c = {.records = r, .append = append, .arg = arg, .piece = malloc(RAW_PIECE_BYTES)};
+    struct copy c = {.records = r, .append = append, .arg = arg, .piece = memory_io_buffer(RAW_PIECE_BYTES)};
     struct idx_row *rows;
 
     if (c.piece == NULL)

@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/memory.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
@@ -136,7 +137,7 @@ static int prepare_read(struct reader *d, size_t n)
         return DFS_EUNAVAILABLE;
     if (n > d->cap) {
         free(d->buf);
-        d->buf = malloc(n);
+        d->buf = memory_io_buffer(n);
         d->cap = d->buf != NULL ? n : 0;
     }
     return n > d->cap ? DFS_ENOMEM : 0;

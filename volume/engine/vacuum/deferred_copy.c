@@ -60,7 +60,7 @@ uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_spa
 
 int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to)
 {
-    char *buf = malloc(BUF_BYTES);
+    char *buf = memory_io_buffer(BUF_BYTES);
     int rc = buf == NULL ? DFS_ENOMEM : 0;
 
     for (uint64_t pos = from; rc == 0 && pos < to; pos += BUF_BYTES) {
