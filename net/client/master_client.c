@@ -31,7 +31,7 @@
 #define HTTPS_PORT    443
 #define FORGET_MIN_MS 1000u
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
-#define TURN_MS            1000u /* a lone reader stays at one replica for so long, so a slow one costs only its share of time */
+#define TURN_MS            1000u /* a lone reader stays so long at one of equal replicas, so a slow one costs only its share */
 #define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
 #define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
 

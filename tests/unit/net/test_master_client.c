@@ -316,6 +316,44 @@ static void test_probe_ends_silence(void **state)
     client_end();
 }
 
+/* The last place is tried first. */
+static const struct addr *first_choice(void)
+{
+    const struct addr *places[MASTER_PLACES_MAX];
+    assert_int_equal(master_client_places(client, 7, places), 2);
+    return places[1];
+}
+
+static void test_a_lone_reader_takes_replicas_in_turns(void **state)
+{
+    (void)state;
+    struct canned_server m;
+    struct loop_timer timer;
+    struct master_lookup l = {.volume_id = 7, .done = on_looked_up};
+    canned_start(&m, (struct canned_response[]){{200, "", PLACES}}, 1);
+    client_start(master_text(m.port, 0), false);
+    waiting = 1;
+    assert_int_equal(master_lookup_start(client, &l), 0);
+    loop_run(loop);
+    loop_timer_init(&timer, loop, stop_loop, loop);
+    uint64_t began_ms = loop_now_ms(loop);
+    const struct addr *first = first_choice();
+    for (uint32_t i = 0; first_choice() == first; i++) {
+        assert_true(i < 100);
+        loop_timer_set(&timer, 20);
+        loop_run(loop);
+    }
+    assert_true(loop_now_ms(loop) - began_ms >= 1000);
+
+    /* A silent server loses its turn. */
+    const struct addr *second = first_choice();
+    master_client_mark_silent(client, second);
+    assert_ptr_not_equal(first_choice(), second);
+    canned_stop(&m);
+    loop_timer_release(&timer);
+    client_end();
+}
+
 static void test_failed_writes_are_avoided(void **state)
 {
     (void)state;
@@ -369,6 +407,7 @@ int main(void)
         cmocka_unit_test(test_polling_ignores_retry_after), cmocka_unit_test(test_probe_ends_silence),
         cmocka_unit_test(test_failed_writes_are_avoided), cmocka_unit_test(test_a_master_that_rejects_the_key_is_left),
         cmocka_unit_test(test_a_key_that_no_master_accepts_fails_at_once),
+        cmocka_unit_test(test_a_lone_reader_takes_replicas_in_turns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
