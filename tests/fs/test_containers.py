@@ -201,6 +201,21 @@ def a_squashed_root_drops_set_id_bits(c):
             c.ok(command, status == 0 and eventually(lambda: run(['stat', '-c', '%a', m / str(number)])[1].strip() == '777'), status)
 
 
+def a_squashed_root_reverts_no_mode(c):
+    """Each call clears the bits of a file that was opened before another host has changed its mode."""
+    name = server.create('reverted')
+    changes = {'write': lambda fd: os.write(fd, b'x'), 'truncate': lambda fd: os.ftruncate(fd, 1),
+               'allocate': lambda fd: os.posix_fallocate(fd, 0, 8192)}
+    with Mount(server, name, [key_option(server, name)]) as admin, Mount(server, name, [key_option(server, name, '-squash=root')]) as m:
+        for what, change in changes.items():
+            (admin / what).write_text('content')
+            (admin / what).chmod(0o6777)
+            with open(m / what, 'r+b') as f:
+                (admin / what).chmod(0o6733)
+                change(f.fileno())
+            c.equal(what, run(['stat', '-c', '%a', admin / what])[1].strip()[-3:], '733')
+
+
 def a_member_keeps_the_set_group_id_bit(c):
     name = server.create('project')
     mount = Mount(server, name, [key_option(server, name)])
@@ -218,6 +233,11 @@ def a_member_keeps_the_set_group_id_bit(c):
                  succeeds(['sh', '-c', f'echo x 1<>{file}'], 1000, groups))
             want = [(2000, bit | 0o770), (2000, bit | 0o660)]
             c.ok(f'{who}: the modes', eventually(lambda: owners(directory, file) == want), owners(directory, file))
+        file.chmod(0o2660)
+        with open(file, 'r+b'):
+            subprocess.run(['/usr/bin/python3', '-c', f'import os; os.chown("{file}", -1, -1)'], user=4000, group=4000, check=True)
+            c.ok("another user's chown(-1, -1) does not turn a member into a stranger",
+                 succeeds(['sh', '-c', f'echo x 1<>{file}'], 1000, [2000]) and owners(file) == [(2000, 0o2660)], owners(file))
         os.setxattr(file, 'user.x', b'value', os.XATTR_CREATE)
         c.equal('other xattrs keep their values and flags',
                 (os.getxattr(file, 'user.x'), error_of(os.setxattr, file, 'user.x', b'', os.XATTR_CREATE)), (b'value', errno.EEXIST))
@@ -252,5 +272,5 @@ with SecureServer(o.dfs).up() as server:
         run_cases(checks, [access_modes_are_enforced, an_evicted_owner_cannot_write_late, the_fs_group_stays_in_its_volume,
                            an_outage_holds_up_no_other_call, a_context_reaches_the_kernel, a_volume_gets_an_id_mapping,
                            (group_0_is_squashed, True), (group_0_is_squashed, False), a_member_keeps_the_set_group_id_bit,
-                           a_squashed_root_drops_set_id_bits, no_mount_loses_its_secret])
+                           a_squashed_root_drops_set_id_bits, a_squashed_root_reverts_no_mode, no_mount_loses_its_secret])
 checks.done()

@@ -316,9 +316,9 @@ static void set_attributes(struct mount *m, struct mount_request *r, uint64_t id
 {
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
-    /* To clear a bit sets the whole mode, which another host may have changed. */
-    bool needs_mode = privileges_may_change(wanted) && !vnode_is_fresh(m, v) &&
-                      (wanted->handle == NULL || (wanted->handle->vnode->mode & (S_ISUID | S_ISGID)) != 0);
+    /* To clear a bit sets the whole mode, which another host may have changed even while the cache is fresh. */
+    bool has_bits = v != NULL && !S_ISDIR(v->mode) && (v->mode & (S_ISUID | S_ISGID)) != 0;
+    bool needs_mode = privileges_may_change(wanted) && (has_bits || (wanted->handle == NULL && !vnode_is_fresh(m, v)));
 
     if (c == NULL)
         return;
@@ -387,7 +387,7 @@ static void on_privileges_removed(struct operation *op, const struct outcome *ou
         continue_allocation(op);
 }
 
-static void begin_allocation(struct operation *op)
+static void remove_privileges(struct operation *op, struct vnode *v)
 {
     const struct mount_attributes removal = privileges_removal(op->mount, op->request, op->handle);
 
@@ -395,8 +395,17 @@ static void begin_allocation(struct operation *op)
         continue_allocation(op);
         return;
     }
-    prepare_commit(op, op->vnode->id, &removal, on_privileges_removed);
+    prepare_commit(op, v->id, &removal, on_privileges_removed);
     operation_send(op);
+}
+
+/* To clear a bit sets the whole mode, which another host may have changed. */
+static void begin_allocation(struct operation *op)
+{
+    if (privileges_removal(op->mount, op->request, op->handle).mask != 0)
+        permissions_await(op, op->vnode->id, remove_privileges);
+    else
+        continue_allocation(op);
 }
 
 /* Nothing is reserved, because every write goes to a new needle. */

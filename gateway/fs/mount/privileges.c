@@ -70,21 +70,25 @@ int privileges_adjust(const struct operation *op, struct vnode *v, struct mount_
         bits |= st.st_mode & ((st.st_mode & S_IXGRP) != 0 ? S_ISUID | S_ISGID : S_ISUID);
     if (bits == 0)
         return 0;
-    if (!sets_nothing || op->request->uid == st.st_uid || permissions_have_capability(op->mount, op->request, CAP_FOWNER))
+    if (!sets_nothing || op->request->uid == st.st_uid || permissions_have_capability(op->mount, op->request, CAP_FOWNER)) {
         clear_bits(&st, bits, a);
-    else if (may_precede_write)
-        v->file->may_have_outside_writer = true;
-    else
+        return 0;
+    }
+    if (!may_precede_write)
         return permissions_check_owner(op, v);
+    v->file->may_have_outside_writer = true;
+    v->file->outside_writer = op->request->uid;
     return 0;
 }
 
 /* ---- changes of content ---- */
 
 /* Before a change through its cache, the kernel announces a user who is outside the group. */
-static bool may_be_in_group(const struct mount_handle *h)
+static bool may_be_in_group(const struct mount_request *r, const struct mount_handle *h)
 {
-    return !h->bypasses_pages && !h->vnode->file->may_have_outside_writer;
+    const struct open_file *f = h->vnode->file;
+
+    return !h->bypasses_pages && !(f->may_have_outside_writer && f->outside_writer == r->uid);
 }
 
 struct mount_attributes privileges_removal(const struct mount *m, struct mount_request *r, const struct mount_handle *h)
@@ -92,7 +96,7 @@ struct mount_attributes privileges_removal(const struct mount *m, struct mount_r
     const struct stat st = vnode_entry(m, h->vnode).attributes;
     struct mount_attributes a = {0};
 
-    clear_bits(&st, cleared_bits(m, r, &st, may_be_in_group(h)), &a);
+    clear_bits(&st, cleared_bits(m, r, &st, may_be_in_group(r, h)), &a);
     return a;
 }
 

@@ -160,6 +160,7 @@ struct open_file {
     uint32_t overwriting_handles;
     LIST_ENTRY(open_file) written_link; /* while it has any */
     bool may_have_outside_writer;       /* the kernel has announced a write that clears a set-ID bit (privileges.c) */
+    uint32_t outside_writer;            /* the last such user */
     bool has_other_writers;             /* or may have; each write is committed, and waits for them */
     uint64_t sharing_notices;           /* that it has got */
 
