@@ -94,6 +94,7 @@ class Run:
             return
         with self.attempt(f'{name}, round {round_number}'), client.entered(), SYSTEMS[name](self.machines, client, self.options) as system:
             system.start()
+            _ = system.mounts  # their first use creates the file system, which must rest too
             time.sleep(START_REST_S)
             for row in rows:
                 with self.attempt(f'{name}, {row.name}, round {round_number}'):
