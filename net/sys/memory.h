@@ -24,7 +24,7 @@ uint64_t memory_total_bytes(const char *root);
 size_t memory_page_bytes(void);
 
 /* malloc() for a large buffer that is filled from files or sockets; it begins at a page.  A large block of malloc() begins 16 bytes
- * after one, and AMD's Zen 3 copies twenty times as slowly if the target's offset in its page is 1 to 31 bytes above the source's. */
+ * after one, and AMD's Zen 3 copies twenty times as slowly if the target's offset in its page is 1 to 31 above the source's. */
 void *memory_io_buffer(size_t bytes);
 
 #endif
