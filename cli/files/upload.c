@@ -40,6 +40,7 @@
 #define SMALL_FILE_BYTES (256u << 10)
 #define UPLOAD_QUERY_MAX 128u
 #define INTERRUPT_CHECK_MS 500      /* while the cluster or the input is waited for */
+#define REPEAT_MS 500u              /* an earlier signal is part of the first: timeout(1) sends it to the child and its group */
 #define GRACE_PARTS 20u             /* after a signal, the cluster has this part of -timeout to respond */
 
 struct needle_write {
@@ -135,18 +136,30 @@ static int print_array(const struct upload *u, struct jsonw *w)
 
 static volatile sig_atomic_t noted_signal;
 
-static void on_signal(int signal_number)
+static void end_by(int signal_number)
 {
-    noted_signal = signal_number;
+    (void)signal(signal_number, SIG_DFL);
+    (void)raise(signal_number);
 }
 
-/* The handler runs once, so the same signal ends the process when it comes again, or when run() raises it. */
+static void on_signal(int signal_number)
+{
+    static uint64_t noted_ms;
+
+    if (noted_signal == 0) {
+        noted_ms = clock_mono_ms();
+        noted_signal = signal_number;
+    } else if (clock_mono_ms() - noted_ms >= REPEAT_MS) {
+        end_by(signal_number);
+    }
+}
+
 static void defer_signal(int signal_number)
 {
-    struct sigaction old, once = {.sa_handler = on_signal, .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+    struct sigaction old, noting = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
 
     if (sigaction(signal_number, NULL, &old) == 0 && old.sa_handler != SIG_IGN)
-        (void)sigaction(signal_number, &once, NULL);
+        (void)sigaction(signal_number, &noting, NULL);
 }
 
 static bool may_start_file(void)
@@ -697,7 +710,7 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
             status |= upload_files(&u, argc, argv);
         loop_timer_release(&u.check);
         if (noted_signal != 0)
-            (void)raise(noted_signal);
+            end_by(noted_signal);
     }
     sync_client_free(u.client);
     free(u.batch);
