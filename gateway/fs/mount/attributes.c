@@ -295,7 +295,8 @@ static void start_change(struct attribute_change *c, uint64_t id)
     else
         prepare_commit(op, id, &a, operation_end_with_attributes);
     /* With a key that squashes, the holder may reject the change, which must not fail the buffered writes. */
-    if (!a.sets_size && has_next_commit(m, v, &a) && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
+    if (!a.sets_size && a.cleared_bits == 0 && has_next_commit(m, v, &a) && !m->options.squashes_root &&
+        !lock_owners_fence(m, r->thread))
         join_commit(c, v);
     else
         commits_await_inode(op, id, send_change);
@@ -304,7 +305,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
 static void change_if_permitted(struct operation *op, struct vnode *v)
 {
     struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
-    int error = c->wanted.handle == NULL && permissions_need_check(op) ? permissions_check_change(op, v, &c->wanted) : 0;
+    int error = permissions_need_check(op) ? permissions_check_change(op, v, &c->wanted) : 0;
 
     if (error != 0)
         operation_end(op, error);
@@ -316,14 +317,12 @@ static void set_attributes(struct mount *m, struct mount_request *r, uint64_t id
 {
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
-    /* To clear a bit sets the whole mode, which another host may have changed even while the cache is fresh. */
-    bool has_bits = v != NULL && !S_ISDIR(v->mode) && (v->mode & (S_ISUID | S_ISGID)) != 0;
-    bool needs_mode = privileges_may_change(wanted) && (has_bits || (wanted->handle == NULL && !vnode_is_fresh(m, v)));
+    bool needs_mode = wanted->handle == NULL && privileges_may_change(wanted) && !vnode_is_fresh(m, v);
 
     if (c == NULL)
         return;
     c->wanted = *wanted;
-    if (!needs_mode && (wanted->handle != NULL || !permissions_need_check(&c->op)))
+    if (wanted->handle != NULL || (!permissions_need_check(&c->op) && !needs_mode))
         start_change(c, id);
     else if (!wanted->sets_size && vnode_is_dirty(v) && may_stay_buffered(m, v, wanted))
         change_if_permitted(&c->op, v);
@@ -387,7 +386,7 @@ static void on_privileges_removed(struct operation *op, const struct outcome *ou
         continue_allocation(op);
 }
 
-static void remove_privileges(struct operation *op, struct vnode *v)
+static void begin_allocation(struct operation *op)
 {
     const struct mount_attributes removal = privileges_removal(op->mount, op->request, op->handle);
 
@@ -395,17 +394,8 @@ static void remove_privileges(struct operation *op, struct vnode *v)
         continue_allocation(op);
         return;
     }
-    prepare_commit(op, v->id, &removal, on_privileges_removed);
+    prepare_commit(op, op->vnode->id, &removal, on_privileges_removed);
     operation_send(op);
-}
-
-/* To clear a bit sets the whole mode, which another host may have changed. */
-static void begin_allocation(struct operation *op)
-{
-    if (privileges_removal(op->mount, op->request, op->handle).mask != 0)
-        permissions_await(op, op->vnode->id, remove_privileges);
-    else
-        continue_allocation(op);
 }
 
 /* Nothing is reserved, because every write goes to a new needle. */

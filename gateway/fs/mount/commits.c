@@ -754,7 +754,7 @@ Fs__Attributes commits_encode_attributes(const struct mount_attributes *a)
 {
     return *FS_MESSAGE(Attributes, attributes, .mask = a->mask, .mode = a->mode, .uid = a->uid, .gid = a->gid,
                        .atime_s = a->atime.tv_sec, .atime_ns = (uint32_t)a->atime.tv_nsec, .mtime_s = a->mtime.tv_sec,
-                       .mtime_ns = (uint32_t)a->mtime.tv_nsec);
+                       .mtime_ns = (uint32_t)a->mtime.tv_nsec, .cleared_bits = a->cleared_bits);
 }
 
 static bool fits_in_commit(const struct batch *b, const struct extent_list *list)

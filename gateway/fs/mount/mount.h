@@ -121,6 +121,7 @@ struct mount_dirent {
 struct mount_attributes {
     uint32_t mask; /* enum fs_attribute */
     uint32_t mode, uid, gid;
+    uint32_t cleared_bits;        /* set by the core: `mode` only removes these from the cached mode */
     struct timespec atime, mtime; /* UTIME_NOW is allowed */
     bool sets_size;
     uint64_t size;

@@ -44,8 +44,10 @@ static void clear_bits(const struct stat *st, uint32_t bits, struct mount_attrib
 {
     if (bits == 0)
         return;
-    if ((a->mask & FS_SET_MODE) == 0)
+    if ((a->mask & FS_SET_MODE) == 0) {
         a->mode = st->st_mode & ALLPERMS;
+        a->cleared_bits = bits;
+    }
     a->mask |= FS_SET_MODE;
     a->mode &= ~bits;
 }
@@ -123,7 +125,7 @@ static void resume_with_new_mode(struct operation *op)
         resume_write(op);
 }
 
-/* Each result has brought the vnode up to date, so a mode that another host has set meanwhile is not overwritten. */
+/* Each result has brought the vnode up to date, so this also finds the bits that another host has set meanwhile. */
 static void remove_next(struct operation *op, const struct outcome *outcome)
 {
     struct vnode *v = op->vnode;

@@ -404,6 +404,7 @@ static int commit_to_copy(struct fs_txn *t, const struct meeting *m, struct fs_n
         return rc;
     a.mask |= FS_SET_MODE | SETS_OWNER;
     a.mode = d->mode & (is_private ? S_IRWXU : ACCESSPERMS);
+    a.cleared_bits = 0;
     a.uid = d->uid;
     a.gid = d->gid;
     commit.attributes = &a;
@@ -511,6 +512,7 @@ static int divert(struct fs_txn *t, const Fs__Commit *diverted)
         rc = load(t, d->copy, &copy);
     a.mask = (a.mask & SETS_TIMES) | FS_SET_MODE;
     a.mode = copy != NULL ? copy->inode->mode & S_IRWXU : S_IRUSR | S_IWUSR;
+    a.cleared_bits = 0;
     if (rc == 0 && copy == NULL) {
         rc = new_copy(t, source, d->directory, &copy);
         a.mask |= SETS_OWNER;

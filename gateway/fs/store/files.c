@@ -161,6 +161,13 @@ static const Fs__Needle *needle_of(const struct batch *b, const Fs__Extent *e)
     return e->needle != 0 ? b->needles[e->needle - 1] : NULL;
 }
 
+uint32_t fs_mode_after(const Fs__Inode *inode, const Fs__Attributes *a)
+{
+    if ((a->mask & FS_SET_MODE) == 0)
+        return inode->mode & ALLPERMS;
+    return a->cleared_bits != 0 ? inode->mode & ALLPERMS & ~(a->cleared_bits & (S_ISUID | S_ISGID)) : a->mode;
+}
+
 static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attributes *a)
 {
     Fs__Inode *inode = n->inode;
@@ -172,7 +179,7 @@ static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attribu
     fs_node_change(t, n);
     n->has_set_times |= (mask & (FS_SET_ATIME | FS_SET_MTIME)) != 0;
     if ((mask & FS_SET_MODE) != 0)
-        inode->mode = (inode->mode & S_IFMT) | a->mode;
+        inode->mode = (inode->mode & S_IFMT) | fs_mode_after(inode, a);
     if ((mask & FS_SET_UID) != 0)
         inode->uid = a->uid;
     if ((mask & FS_SET_GID) != 0)

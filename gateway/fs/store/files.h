@@ -11,6 +11,8 @@ int fs_serve_move(struct fs_txn *t);
 int fs_serve_resize(struct fs_txn *t);
 int fs_serve_punch(struct fs_txn *t);
 
+/* The permissions that the inode has after that change. */
+uint32_t fs_mode_after(const Fs__Inode *inode, const Fs__Attributes *a);
 /* Validates a Move and applies it to that content, whatever inode it names.  Without a node it only retires the needle.  The caller
  * saves the content's owner. */
 int fs_file_move(struct fs_content *c, const Fs__Move *move);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "gateway/fs/store/acls.h"
+#include "gateway/fs/store/files.h"
 #include "gateway/fs/store/names.h"
 
 #define SET_ID_BITS ((uint32_t)(S_ISUID | S_ISGID))
@@ -239,15 +240,15 @@ static int check_change(struct fs_txn *t, uint64_t id, Fs__Attributes *attribute
 
     if (rc != 0)
         return rc;
+    a->mode = fs_mode_after(n->inode, a);
+    a->cleared_bits = 0; /* so that the mode which is checked is the one that is set */
     if (is_owner(t, n))
         rc = check_owners_change(t, n->inode, a);
     else
         rc = check_writers_change(t, n, a);
     if (rc != 0)
         return rc;
-    uint32_t mode = (a->mask & FS_SET_MODE) != 0 ? a->mode : n->inode->mode;
-
-    return writes && raises_rights(t, n, mode) ? EPERM : 0;
+    return writes && raises_rights(t, n, fs_mode_after(n->inode, a)) ? EPERM : 0;
 }
 
 /* ---- xattrs ---- */
