@@ -10,6 +10,7 @@
 
 #include "cli/config_meaning.h"
 #include "cli/found_dirs.h"
+#include "cli/machine/machine_start.h"
 #include "cli/protection_record.h"
 #include "cli/reload_socket.h"
 #include "conf/config_error.h"
@@ -187,10 +188,13 @@ static void note_lost_protection(const struct found_dirs *found)
     char why[PROTECTION_WHY_MAX];
 
     for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
-        bool is_of_master = w == found_dirs_of(found, CMD_MASTER);
+        enum command_id part = w == found_dirs_of(found, CMD_MASTER) ? CMD_MASTER : CMD_VOLUME;
 
-        if ((is_of_master || wanted_dir_holds_volumes(w)) && can_be_read(w) &&
-            protection_record_objects(&found->config, w->path, is_of_master ? CMD_MASTER : CMD_VOLUME, why)) {
+        if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !can_be_read(w))
+            continue;
+        if (protection_record_lack(&found->config, w->path, part) == LACKS_ONLY_KEY && machine_finds_key_file(found))
+            continue;
+        if (protection_record_objects(&found->config, w->path, part, why)) {
             config_error(NULL, NULL, "note: dfs would not start: %s", why);
             return;
         }
@@ -265,8 +269,13 @@ static void show_option(const struct config *c, const struct option *o, setting_
 
     if (g->value == NULL) {
         bool is_text = o->type == OPTION_TEXT || o->type == OPTION_ADDRESSES;
-        const char *used = is_text ? *(const char *const *)((const char *)c + o->offset) : value;
+        const void *field = (const char *)c + o->offset;
+        const char *used = is_text ? *(const char *const *)field : value;
 
+        if (o->type == OPTION_DOUBLE) {
+            snprintf(both, sizeof both, "%g", *(const double *)field);
+            used = both;
+        }
         from = strcmp(used, value) == 0 ? "default" : "derived from other options";
         value = used;
     } else if (g->overridden != NULL) {

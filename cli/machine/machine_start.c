@@ -254,6 +254,12 @@ static void choose_path(const struct found_dirs *dirs)
         consider_dir(SERVICE_STATE);
 }
 
+bool machine_finds_key_file(const struct found_dirs *dirs)
+{
+    choose_path(dirs);
+    return exists(dfs_key_path());
+}
+
 /* A server with several disks must be able to start without any one of them. */
 static void choose_spare_path(const struct discovery *d)
 {

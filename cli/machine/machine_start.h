@@ -18,6 +18,8 @@ int machine_keep_authority(const char *master_dir);
 
 /* Before config_finish() of a daemon: sets c->known_masters.  0, or -1 after a line on standard error. */
 int machine_find_masters(struct config *c);
+/* Whether a daemon with these directories would find a dfs.key. */
+bool machine_finds_key_file(const struct found_dirs *dirs);
 /* Before any port is opened.  Unless the options name masters, those of the file go into both configurations, and the machine's
  * role decides whether `dfs server` runs one.  `lack` is the worst of all directories.  It logs why the daemon cannot start.
  * DFS_EDENIED: another attempt would not help; DFS_ECANCELLED: the daemon was told to stop. */

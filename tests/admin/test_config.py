@@ -39,10 +39,11 @@ def check(text, *words):
 
 def values_and_sources(c):
     run([o.dfs, 'key', 'new'], cwd=directory)
-    status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8')
+    status, text = check(CLEAN + f'[security]\njwt.signing.key = {KEY}\n', '-dirtyMB=8', '-fs', '-volume.undoDays=3')
     c.ok('no key is shown', status == 0 and KEY not in text, text)
     for row in ('master.garbageThreshold 0.5 reload dfs.ini:5', 'volume.dirtyMB 8 restart command line, which overrides dfs.ini:8',
                 'volume.port 8080 restart default', 'master.dir disk restart derived from other options',
+                'fs.undoDays 3 restart derived from other options', 'master.clientRoom 10 reload default',
                 'jwt.signing.key (hidden) reload dfs.ini:11'):
         c.ok(row, row in re.sub(' +', ' ', text).splitlines(), text)
     pathlib.Path(directory, 'security.toml').unlink(missing_ok=True)

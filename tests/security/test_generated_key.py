@@ -194,6 +194,13 @@ def commands_need_the_key(c):
         c.ok(f'dfs {words[0]}', status != 0 and 'cluster key' in said, said)
 
 
+def the_check_of_the_options_finds_the_key(c):
+    def objects(directory):
+        status, text = run([o.dfs, 'config', 'check', '-conf=/dev/null', f'-dir={s[0].data}', f'-master.dir={directory}'], env=NO_LOCAL_KEY)
+        return status, 'would not start' in text
+    c.equal("it predicts a refusal only without the master's directory", [objects(s[0].mdir), objects(temp_dir())], [(0, False), (0, True)])
+
+
 def deleted_volumes_go_to_the_trash(c):
     fid = put_blob('collection=moved&replication=000')
     holder = next(n for n in s.nodes if dat.volume_of(fid) in n.dats())
@@ -294,5 +301,5 @@ with S3Cluster(o.dfs, env=NO_LOCAL_KEY) as s:
                   no_master_passes_its_key_on, the_lock_of_the_shell_stops_no_repair, commands_need_the_key, deleted_volumes_go_to_the_trash,
                   timestamps_without_the_key_are_ignored, a_server_without_the_key_stores_only_blobs,
                   a_heartbeat_without_the_key_takes_nothing_over, nobody_uses_the_ids_up, the_status_says_what_is_open,
-                  a_local_caller_needs_no_right_clock])
+                  the_check_of_the_options_finds_the_key, a_local_caller_needs_no_right_clock])
 c.done()
