@@ -62,7 +62,7 @@ def prepare(mode):
 def xfstests(c, mode):
     """Each test has a run of the suite to itself, so that one that hangs or leaves a mount behind spoils no other."""
     home = prepare(mode)
-    with FsServer(o.dfs).up() as server:
+    with FsServer(o.dfs, ['-volume.max=1000']).up() as server:  # the trash keeps all that the tests write, which is over 6 GB
         for name in 'tested', 'scratched':
             server.create(name, '-quota=1500m')
         env = {'DFS_MASTER': server.masters, 'HOST_OPTIONS': str(home / 'settings'), 'TMPDIR': str(home / 'tmp')}
