@@ -67,7 +67,7 @@ def xfstests(c, mode):
             server.create(name, '-quota=1500m')
         env = {'DFS_MASTER': server.masters, 'HOST_OPTIONS': str(home / 'settings'), 'TMPDIR': str(home / 'tmp')}
         for test in TESTS:
-            argv = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-ec', ENTER, home, f'generic/{test}']
+            argv = ['unshare', '--ipc', '--pid', '--fork', '--kill-child', '--mount-proc', 'sh', '-ec', ENTER, home, f'generic/{test}']
             status, output = run(argv, TEST_S, SUITE, env)
             c.ok(f'generic/{test}', status == 0 and 'Passed all 1 tests' in output and 'Not run' not in output, output[-2500:])
         status, output = server.fs('check')
