@@ -14,6 +14,7 @@ import random
 import shutil
 import sqlite3
 import struct
+import subprocess
 import sys
 import threading
 import time
@@ -315,6 +316,18 @@ def strangers_on_both_mounts_drop_set_id_bits(c):
         c.equal(f'round {number}', (at_once(write, *paths), [run(['stat', '-c', '%a', x])[1].strip() for x in paths]), ([0] * 2, ['777'] * 2))
 
 
+def dropping_set_id_bits_reverts_no_mode(c):
+    """The second mount has the old mode in its cache when a stranger changes the file that it has open."""
+    a, b = (x / 'f' for x in directories(c))
+    for call in 'write(0, b"x")', 'ftruncate(0, 1)', 'posix_fallocate(0, 0, 8192)':
+        a.write_text('content')
+        a.chmod(0o4777)
+        with open(b, 'r+b') as f:
+            a.chmod(0o6710)
+            subprocess.run(['/usr/bin/python3', '-c', f'import os; os.{call}'], stdin=f, user=65534, group=65534, extra_groups=[], check=True)
+        c.equal(call, run(['stat', '-c', '%a', a])[1].strip(), '710')
+
+
 # ---- writes ----
 
 def appends_in_turn_keep_their_order(c):
@@ -530,7 +543,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             a_lock_raises_the_size_after_a_commit_or_the_feed,
             sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
             an_open_file_follows, a_thread_without_an_id_sees_no_estale, a_mount_without_a_name_cache_sees_every_replacement,
-            capabilities_are_dropped_by_a_write, strangers_on_both_mounts_drop_set_id_bits,
+            capabilities_are_dropped_by_a_write, strangers_on_both_mounts_drop_set_id_bits, dropping_set_id_bits_reverts_no_mode,
             appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,

@@ -428,7 +428,7 @@ static int commit_in_place(struct fs_txn *t, const struct meeting *m, Fs__Attrib
 
 static bool has_attributes(const struct fs_node *n, const Fs__Attributes *a)
 {
-    if ((a->mask & FS_SET_MODE) != 0 && (n->inode->mode & ALLPERMS) != a->mode)
+    if ((a->mask & FS_SET_MODE) != 0 && (n->inode->mode & ALLPERMS) != fs_mode_after(n->inode, a))
         return false;
     return ((a->mask & FS_SET_UID) == 0 || n->inode->uid == a->uid) && ((a->mask & FS_SET_GID) == 0 || n->inode->gid == a->gid);
 }

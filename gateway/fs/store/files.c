@@ -165,7 +165,12 @@ uint32_t fs_mode_after(const Fs__Inode *inode, const Fs__Attributes *a)
 {
     if ((a->mask & FS_SET_MODE) == 0)
         return inode->mode & ALLPERMS;
-    return a->cleared_bits != 0 ? inode->mode & ALLPERMS & ~(a->cleared_bits & (S_ISUID | S_ISGID)) : a->mode;
+    if (a->cleared_bits == 0)
+        return a->mode;
+    /* Whoever clears any bit also clears those that give rights, even if another host has only just set them. */
+    uint32_t group_bit = (inode->mode & S_IXGRP) != 0 ? S_ISGID : a->cleared_bits & S_ISGID;
+
+    return inode->mode & ALLPERMS & ~(S_ISUID | group_bit);
 }
 
 static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attributes *a)
