@@ -274,6 +274,10 @@ def a_dropped_collection_has_lost_a_server(c, fate):
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
 
+def orders_to_drop(server):
+    return [task for task in server.tasks() if task['Kind'] == 'drop']
+
+
 def a_drop_is_under_way(c):
     with ReplicaCluster(o.dfs) as s:
         slow, quick = s.volume_nodes
@@ -287,9 +291,11 @@ def a_drop_is_under_way(c):
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
         expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is restored')
+        s.wait("the leader's order, which has to wait for the first drop", lambda: orders_to_drop(slow))
         switch.unlink()
         s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
+        s.wait('the end of that order', lambda: not orders_to_drop(slow))
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
 

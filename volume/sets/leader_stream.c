@@ -346,7 +346,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
         c->set_task = SET_TASK_QUARANTINE;
-    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP && !c->deleted)
         c->set_task = SET_TASK_DROP;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
         set_moves_obey_locked(t, c, order);

@@ -432,6 +432,8 @@ void local_replica_deleted(struct replica_table *t, struct local_replica *c)
 {
     disappeared(c);
     c->deleted = true;
+    if (c->set_task != SET_TASK_CREATE) /* a pending removal would hit the next replica here, such as one that an undo restores */
+        c->set_task = SET_TASK_NONE;
     c->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
     c->partial = is_backfilling(c->set);
     if (c->set != NULL)
