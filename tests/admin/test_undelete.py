@@ -274,10 +274,6 @@ def a_dropped_collection_has_lost_a_server(c, fate):
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
 
-def orders_to_drop(server):
-    return [task for task in server.tasks() if task['Kind'] == 'drop']
-
-
 def a_drop_is_under_way(c):
     with ReplicaCluster(o.dfs) as s:
         slow, quick = s.volume_nodes
@@ -291,12 +287,32 @@ def a_drop_is_under_way(c):
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics', timeout=1) and dropped(quick))
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
         expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is restored')
-        s.wait("the leader's order, which has to wait for the first drop", lambda: orders_to_drop(slow))
         switch.unlink()
         s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
-        s.wait('the end of that order', lambda: not orders_to_drop(slow))
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
+
+
+def an_order_to_drop_ends_with_its_replica(c):
+    """The leader's order fails while the deletion of the collection is at work, and would be repeated a second later."""
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        switch = pathlib.Path(v.directory, 'slow')
+        v.env = preloaded(v, preload('slow_disk'), SLOW_TRASH=str(switch))
+        fid = s.up().put(b'x', '000', 'collection=pics')
+        s.converge()
+        switch.touch()
+        ask(s[0].master, '/col/delete?collection=pics', timeout=1)
+
+        def failures():
+            return sum(task['Failures'] for task in v.tasks() if task['Kind'] == 'drop')
+        before = s.wait('the order', failures)
+        s.wait('its next attempt', lambda: failures() > before)
+        switch.unlink()
+        s.wait('the undo', lambda: '1 volume and' in dfs(s, 'undo', '-collection=pics')[1])
+        s.wait('the end of the order', lambda: not failures())
+        c.equal('the volume is deleted once', v.log_text().count("of collection 'pics' deleted"), 1)
+        s.wait('the file', lambda: v.read(fid) == b'x')
 
 
 def a_drop_is_as_old_as_its_first_replica(c):
@@ -461,6 +477,7 @@ run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in 
                    a_dropped_collection_comes_back, purge_reaches_every_replica,
                    the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_directory, a_snapshot_holds_the_room,
                    the_clock_jumps_a_month, the_trash_cannot_be_written, a_vacuum_comes_in_between,
-                   a_drop_is_under_way, a_drop_is_as_old_as_its_first_replica, purge_names_a_second_dat,
-                   a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment, a_volume_that_opens_slowly_stays], 18)
+                   a_drop_is_under_way, an_order_to_drop_ends_with_its_replica, a_drop_is_as_old_as_its_first_replica,
+                   purge_names_a_second_dat, a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment,
+                   a_volume_that_opens_slowly_stays], 19)
 checks.done()

@@ -1,11 +1,14 @@
 /* Preloaded into a server: while the file SLOW_DISK is there, flushes take 250 ms, and so do reads, none of which the page cache
  * answers.  While that file is not empty, flushes do not end.  While the file SLOW_OPEN is there, opening an .idx takes 2 s.
+ * While the file SLOW_TRASH is there, flushes in the trash of volumes do not end.
  * For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -50,11 +53,22 @@ int fdatasync(int fd)
     return NEXT(fdatasync)(fd);
 }
 
+static bool is_in_trash(int fd)
+{
+    char link[32], path[PATH_MAX] = "";
+
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "dfs.attic") != NULL;
+}
+
 /* Creating a volume takes several of these calls, so they are never slowed, only blocked. */
 int fsync(int fd)
 {
+    const char *slow_trash = getenv("SLOW_TRASH");
     struct stat st;
 
+    while (slow_trash != NULL && access(slow_trash, F_OK) == 0 && is_in_trash(fd))
+        usleep(10000);
     if (is_slow(&st) && st.st_size > 0)
         delay();
     return NEXT(fsync)(fd);
