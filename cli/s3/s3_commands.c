@@ -613,7 +613,8 @@ static void report_creation(struct command_run *run)
         jsonw_put_str(&run->json, "Similar", similar);
     if (run->options->json)
         return;
-    printf("There was no bucket '%s', so this command has created a new, empty one.\n", run->bucket_name);
+    if (!run->is_creation)
+        printf("There was no bucket '%s', so this command has created a new, empty one.\n", run->bucket_name);
     if (similar == NULL)
         return;
     (void)snprintf(line, sizeof line, "Did you mean '%.100s'? To remove the new bucket, run: %s", similar,

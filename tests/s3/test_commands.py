@@ -142,6 +142,7 @@ def a_mistyped_bucket_is_named_and_removed(c):
     s3 = gateway.client()
     s3.put(s3.create_bucket('photos'), 'a', b'a').must()
     c.ok('an existing bucket gets no hint', 'There was no' not in server.must('s3', 'bucket', 'photos'))
+    c.ok('nor does one that was asked for', 'There was no' not in server.must('s3', 'bucket', 'new', 'wanted'))
     text = server.must('s3', 'bucket', 'phtos')
     c.ok('a new one does', "There was no bucket 'phtos'" in text and "Did you mean 'photos'?" in text, text)
     with kept_cached('phtos'):
