@@ -208,6 +208,8 @@ static int call_patiently(struct journal_admin *a, struct register_call *call)
 
     for (;; pause_briefly(a)) {
         *call = request;
+        if (!a->has_contact) /* a master that is just starting would log a request without its key as an intruder's */
+            (void)masters_find_late_key();
         int rc = register_call_await(a->client.objects, call);
 
         if (rc == DFS_EDENIED && masters_find_late_key())

@@ -19,6 +19,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/sys/sock.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "net/tls/encryption.h"
@@ -107,6 +108,8 @@ static void count_rejection(struct access_check *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
+    if (v->proof == PROOF_ABANDONED) /* such as a command on this machine that has just exited */
+        return;
     if (v->proof != PROOF_GOOD && v->proof != PROOF_MISSING)
         reject_for_key(v);
     atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
@@ -195,7 +198,11 @@ static enum proof_verdict on_connection(enum proof_verdict proof, const struct s
 {
     if ((proof != PROOF_GOOD && proof != PROOF_STALE) || !gate_admits_keyless())
         return proof;
-    return encryption_protects(s) ? PROOF_GOOD : proof == PROOF_GOOD ? PROOF_UNENCRYPTED : PROOF_STALE;
+    if (encryption_protects(s))
+        return PROOF_GOOD;
+    if (sock_other_name(s->fd, &(struct sockaddr_storage){0}) != 0)
+        return PROOF_ABANDONED;
+    return proof == PROOF_GOOD ? PROOF_UNENCRYPTED : PROOF_STALE;
 }
 
 /* fd: the request's socket. */

@@ -52,7 +52,8 @@ enum proof_verdict {
     PROOF_MISSING, /* also when this process has no keys */
     PROOF_WRONG,
     PROOF_STALE,
-    PROOF_UNENCRYPTED, /* only the gate finds that */
+    PROOF_UNENCRYPTED, /* only the gate finds this and the next */
+    PROOF_ABANDONED, /* its connection has been reset, which hides whether it came from this machine */
 };
 /* `shown` is the header's value, which may be empty or any bytes.  *to is set with PROOF_GOOD and PROOF_STALE. */
 enum proof_verdict proof_check(struct bytes shown, const struct proof_request *q, struct proof_destination *to);
