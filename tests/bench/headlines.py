@@ -1,4 +1,4 @@
-"""The README's table: a few chosen loads, and the worst results of all pages."""
+"""The README's table: the reference workloads, a few other chosen loads, and the worst results of all pages."""
 import json
 import math
 import pathlib
@@ -22,6 +22,7 @@ class Comparison(NamedTuple):
     flushing: Iterable[str] = ()  # the peers that flush every write before they respond
     less: bool = False  # less is better
     is_headline: bool = False  # it is shown even if it is not the worst
+    is_reference: bool = False  # it stands for one of the reference workloads, which come first
 
     def lead_over(self, peer: str) -> float:
         over, under = (self.peers[peer], self.ours) if self.less else (self.ours, self.peers[peer])
@@ -56,7 +57,8 @@ def table(pages: dict[str, list[Comparison]]) -> str:
             if x.lead() < math.inf:
                 groups[x.setup if x.setup in groups else None].append((x, page))
     worst = [min(group, key=lambda pair: pair[0].lead()) for group in groups.values() if group]
-    rows = [x.row(x.setup) for comparisons in pages.values() for x in comparisons if x.is_headline and x not in (y for y, _ in worst)]
+    chosen = [x for comparisons in pages.values() for x in comparisons if x.is_headline and x not in (y for y, _ in worst)]
+    rows = [x.row(x.setup) for x in sorted(chosen, key=lambda x: not x.is_reference)]
     return HEADER + ''.join(rows + [x.row(f'{x.setup}, [worst result](bench/{page})') for x, page in worst])
 
 

@@ -1,5 +1,6 @@
 """Turns the records of a run into the table of targets and the table of figures."""
 import json
+import math
 import os
 import platform
 import re
@@ -132,8 +133,8 @@ class Row:
     """What is measured against a target; at_most: smaller is better.  Without a target it is only told."""
 
     def __init__(self, what, target, value, at_most=True, unit='', detail='', digits=2):
-        # what is printed is what is judged
-        value = None if value is None else round(value, digits)
+        if value is not None and target is not None:  # what is printed is what is judged, so rounding must not reach the target
+            value = (math.ceil if at_most else math.floor)(round(value * 10 ** digits, 6)) / 10 ** digits
         self.digits = digits
         self.what, self.target, self.value, self.at_most, self.unit, self.detail = what, target, value, at_most, unit, detail
 

@@ -28,6 +28,12 @@ other work, and is not compared. KB means 1,024 bytes, and MB 1,000,000.
 [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
 UNFLUSHED_MOUNTS = '`weed mount`', 'MooseFS'
 FLUSHING_PEERS = 'MinIO', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
+# The README begins with one load of each reference workload.  These are their names there, by section and test.
+REFERENCE_HEADLINES = {('blobs', '1k'): "Blobs, SeaweedFS's load: write 1 KB, 16 connections",
+                       ('reference', 'write-16'): "Blobs, Ceph's load: write 4 MiB, 16 clients; MiB/s",
+                       ('disk_reference', 'randrw'): "Virtual disk, Sheepdog's load: four reads per write, 4 KiB, depth 10; IOPS",
+                       ('mount_reference', 'randwrite'): "Mount, CubeFS's load: random write 4 KiB, 16 processes",
+                       ('mount_reference', 'write 1'): "Mount, the load of Quobyte and BeeGFS: write 32 KiB, one thread"}
 
 
 class Line(NamedTuple):
@@ -107,7 +113,7 @@ TABLES = [
           `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio writes a new file in each round, directly
           or through the page cache, and flushes.""",
           'requests/s', ('weed', 'weed-fsync'),
-          [Line('write 1 KB', '1k', {'weed': 3}, headline='Blobs: write 1 KB, 16 connections'),
+          [Line('write 1 KB', '1k', {'weed': 3}),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
            Line('write 1 MB, two replicas', '1m-pair', {'weed': 1, 'fio': 0.6}),
            Line('read 1 KB, 64 connections', 'read-1k'),
@@ -184,6 +190,7 @@ class Result:
 
     def __init__(self, table, line, r):
         self.table, self.line = table, line
+        self.reference = REFERENCE_HEADLINES.get((table.section, line.test))
         found = {kind: values for kind in ('dfs', 'baseline', *table.peers, *table.floors)
                  if (values := dict(r.values(line.test or line.what, kind, 'figures', line.field or table.field)))}
         compared = [set(values) for kind, values in found.items() if kind not in table.floors]
@@ -198,8 +205,8 @@ class Result:
         return report.quotient(self.medians.get(of), self.medians.get(kind))
 
     def headline(self) -> str:
-        """It omits the publisher, because the row would seem to measure that system."""
-        name = self.line.headline or f'{self.table.heading}: {self.line.what}'
+        """It omits the bare name of the publisher, because the row would seem to measure that system."""
+        name = self.reference or self.line.headline or f'{self.table.heading}: {self.line.what}'
         if self.table.unit != 'load' and not self.line.less:
             name += f'; {self.table.unit}'
         return name if len(self.rounds.get('dfs', ())) != 1 else f'{name} (one run)'
@@ -216,7 +223,7 @@ class Result:
         """CephFS counts as flushing only in the loads that call `fsync` for each write."""
         flushing = (*FLUSHING_PEERS, 'CephFS') if '`fsync`' in self.line.what else FLUSHING_PEERS
         return Comparison(ONE_NODE, self.headline(), self.medians.get('dfs'), {name_of(kind): self.medians[kind] for kind in self.peers},
-                          tuple(map(name_of, flushing)), self.line.less, bool(self.line.headline))
+                          tuple(map(name_of, flushing)), self.line.less, bool(self.reference or self.line.headline), bool(self.reference))
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:

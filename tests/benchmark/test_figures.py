@@ -17,6 +17,7 @@ import figures
 import figures_pages
 import headlines
 import production
+import report
 import results
 import results_page
 from headlines import Comparison
@@ -151,6 +152,12 @@ c.equal('the guide lists the pages that were written', set(re.findall(r'(?m)^\| 
 c.ok('a remark follows its rows to the controller', '## Writes on mounts' in pages['PRODUCTION.md'], pages['PRODUCTION.md'])
 c.ok('the README has its headline',
      f'| one node | {results_page.TABLES[0].lines[0].headline}; requests/s (one run) | 900 |' in pages['README.md'])
+loads = {(table.section, line.test) for table in results_page.TABLES for line in table.lines}
+c.equal('each reference workload of the README is measured', set(results_page.REFERENCE_HEADLINES) - loads, set())
+chosen = [Comparison('', 'other', 2, {}, is_headline=True), Comparison('', 'reference', 2, {}, is_headline=True, is_reference=True)]
+c.equal('and comes first', re.findall(r'(\w+) \| 2', headlines.table({'': chosen})), ['reference', 'other'])
+c.equal('no figure is rounded to its target', [report.Row('', 1.3, *x).cells().split(' | ')[2:4] for x in (
+    (1.298, False), (1.3, False), (1.302, True))], [['1.29', 'missed'], ['1.30', 'met'], ['1.31', 'missed']])
 c.ok('a peer that wins is bold', '| rm | 655 | not measured | MooseFS: **2,591** |' in pages['README.md'], pages['README.md'])
 small = headlines.SMALL_FILES, 'SMALL-FILES.md', '655'
 c.equal('the worst rows', worst_rows(), [('one node', 'RESULTS.md', '70'), ('three nodes, modelled', 'PRODUCTION.md', '120'), small])
