@@ -124,7 +124,8 @@ def a_shutdown_unmounts_first(c):
     c.equal('the disk is free', nodes.disks.attachment('vm1')[0], '')
     nodes.disks.must('set', 'vm1', '-rate=0')
     host.up().finish_boot()
-    host.must(f'modprobe nbd; mount {attach("vm1")} /srv')
+    host.must('modprobe nbd')
+    host.must(f'mount {attach("vm1")} /srv')
     host.check_unmounted_cleanly(c)
 
 
