@@ -236,7 +236,7 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
     bool has_secrets = call->op == REGISTER_ADD_KEY || call->op == REGISTER_LIST_KEYS;
     int rc = 0;
 
-    if (has_secrets && !a->has_contact && keyring_count() != 0)
+    if (has_secrets && !a->has_contact)
         rc = call_patiently(a, &(struct register_call){.op = REGISTER_GET, .reg.name = "any"});
     return rc == 0 || rc == DFS_ENOTFOUND ? call_patiently(a, call) : rc;
 }

@@ -2,6 +2,7 @@
 """Tests `dfs undo` and `dfs purge` across vacuum, restart, repair and a move, with dropped collections, and on a nearly full disk.
 scale: every
 tier: gate"""
+import concurrent.futures
 import fcntl
 import gzip
 import json
@@ -293,21 +294,20 @@ def a_drop_is_under_way(c):
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
 
-def an_order_to_drop_ends_with_its_replica(c):
-    """The leader's order fails while the deletion of the collection is at work, and would be repeated a second later."""
-    with ReplicaCluster(o.dfs, servers=1) as s:
+def an_order_to_drop_has_failed(c):
+    """It meets the deletion of the collection at work, and would be repeated a second later.  Rarely the order comes first."""
+    with concurrent.futures.ThreadPoolExecutor() as pool, ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         switch = pathlib.Path(v.directory, 'slow')
         v.env = preloaded(v, preload('slow_disk'), SLOW_TRASH=str(switch))
         fid = s.up().put(b'x', '000', 'collection=pics')
         s.converge()
-        switch.touch()
-        ask(s[0].master, '/col/delete?collection=pics', timeout=1)
 
         def failures():
             return sum(task['Failures'] for task in v.tasks() if task['Kind'] == 'drop')
-        before = s.wait('the order', failures)
-        s.wait('its next attempt', lambda: failures() > before)
+        switch.touch()
+        deletion = pool.submit(ask, s[0].master, '/col/delete?collection=pics', timeout=PATIENCE_S)
+        s.wait('a second attempt', lambda: failures() > 1 or deletion.done())
         switch.unlink()
         s.wait('the undo', lambda: '1 volume and' in dfs(s, 'undo', '-collection=pics')[1])
         s.wait('the end of the order', lambda: not failures())
@@ -477,7 +477,7 @@ run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in 
                    a_dropped_collection_comes_back, purge_reaches_every_replica,
                    the_oldest_make_room, it_ends_with_its_days_and_seaweedfs_opens_the_directory, a_snapshot_holds_the_room,
                    the_clock_jumps_a_month, the_trash_cannot_be_written, a_vacuum_comes_in_between,
-                   a_drop_is_under_way, an_order_to_drop_ends_with_its_replica, a_drop_is_as_old_as_its_first_replica,
+                   an_order_to_drop_has_failed, a_drop_is_under_way, a_drop_is_as_old_as_its_first_replica,
                    purge_names_a_second_dat, a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment,
                    a_volume_that_opens_slowly_stays], 19)
 checks.done()

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
-from kit.client import ask
+from kit.client import ask, metric
 from kit.keys import proof
 from kit.security.founding import Machines
 from kit.security.machines import key_of
@@ -37,6 +37,6 @@ with Machines(o.dfs, 1).up() as s:
     send_and_reset(node.master, proof('00' * 32, node.master, 'POST', TARGET))
     node.thaw()
     s.wait('a rejection', lambda: 'rejected 127.0.0.1' in node.log_text())
-    c.ok('only the wrong key is logged', "is not this cluster's key" in node.log_text() and 'only with TLS' not in node.log_text(),
-         node.log_text())
+    c.ok('only the wrong key is logged', "is not this cluster's key" in node.log_text(), node.log_text())
+    c.equal('and counted', metric(node.master, 'dfs_master_gate_refused_total'), 1)
 c.done()

@@ -332,7 +332,8 @@ void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void 
 static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order)
 {
     struct local_replica *c = replica_table_find(t, order->volume_id);
-    if (c == NULL)
+    bool removes = order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE || order->kind == DFS_PB__ORDER_KIND__ORDER_DROP;
+    if (c == NULL || (removes && c->deleted))
         return;
     if (order->kind == DFS_PB__ORDER_KIND__ORDER_SEND_SET)
         c->report_set = c->unreported = true;
@@ -346,7 +347,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
         c->set_task = SET_TASK_QUARANTINE;
-    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP && !c->deleted)
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
         c->set_task = SET_TASK_DROP;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
         set_moves_obey_locked(t, c, order);
