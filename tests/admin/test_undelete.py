@@ -275,6 +275,29 @@ def a_dropped_collection_has_lost_a_server(c, fate):
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
 
+def disk_hangs(v):
+    return any(disk['health'] in ('stalled', 'failed') for disk in v.status()['DiskStatuses'])
+
+
+def the_disk_hangs_at_the_undo(c):
+    with concurrent.futures.ThreadPoolExecutor() as pool, ReplicaCluster(o.dfs, servers=1) as s:
+        v, = s.volume_nodes
+        switch = pathlib.Path(v.directory, 'slow')
+        v.env = preloaded(v, preload('slow_disk'), SLOW_DISK=str(switch))
+        fid, other = s.up().put(b'x', '000', 'collection=pics'), s.put(b'x', '000')
+        s.converge()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and len(v.dats()) == 1)
+        s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={volume_of(fid)}')) and not x.get('Leftover'))
+        switch.write_text('for good')
+        pool.submit(v.delete, other)
+        s.wait('the stall', lambda: disk_hangs(v))
+        expect(c, 'it is refused', dfs(s, 'undo', '-collection=pics'), 1, 'repeat the undo')
+        switch.unlink()
+        s.wait('its end', lambda: not disk_hangs(v))
+        expect(c, 'and can be repeated', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
+        s.wait('the file', lambda: v.read(fid) == b'x')
+
+
 def a_drop_is_under_way(c):
     with ReplicaCluster(o.dfs) as s:
         slow, quick = s.volume_nodes
@@ -289,7 +312,7 @@ def a_drop_is_under_way(c):
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
         expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is restored')
         switch.unlink()
-        s.wait('its end, and the half that is back', lambda: dropped(slow) and s.full(second) == [quick])
+        s.wait('its end, and the half that is back', lambda: dropped(slow) and not disk_hangs(slow) and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
@@ -479,5 +502,5 @@ run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in 
                    the_clock_jumps_a_month, the_trash_cannot_be_written, a_vacuum_comes_in_between,
                    an_order_to_drop_has_failed, a_drop_is_under_way, a_drop_is_as_old_as_its_first_replica,
                    purge_names_a_second_dat, a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment,
-                   a_volume_that_opens_slowly_stays], 19)
+                   a_volume_that_opens_slowly_stays, the_disk_hangs_at_the_undo], 20)
 checks.done()

@@ -177,10 +177,14 @@ static int run_return(struct rpc *c)
     const DfsPb__TrashRequest *q = c->request;
     int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(deps_of(c)->store, q->volume_id, q->time_ns);
 
-    if (rc == 0)
-        rc = store_mount(deps_of(c)->store, q->volume_id);
+    if (rc == DFS_EUNAVAILABLE)
+        return rpc_fail(c, rc, "the disk of volume %u is not in service; repeat the undo when it is", q->volume_id);
     if (rc != 0)
         return access_failed(c, q->volume_id, rc);
+    rc = store_mount(deps_of(c)->store, q->volume_id);
+    if (rc != 0)
+        return rpc_fail(c, rc, "volume %u has left the trash, but could not be opened (%s); restart that server", q->volume_id,
+                        dfs_err_text(rc));
     log_info("restored the deleted volume %u", q->volume_id);
     return rpc_send(c, NULL);
 }

@@ -132,6 +132,8 @@ static int restore_if_matching(void *dropped_ns, const struct trash_file *f)
 
     if (f->time_ns != *(uint64_t *)dropped_ns || strcmp(f->suffix, ".dat") != 0)
         return 0;
+    if (f->loc->state != DIR_IN_USE || disk_monitor_hangs(f->loc->monitor)) /* it would leave the trash, but not be mounted */
+        return DFS_EUNAVAILABLE;
     (void)snprintf(to, sizeof to, "%s/%.*s", f->loc->dir, (int)f->base.n, f->base.p);
     if (disk_stat(with_suffix(to, ".dat", path), &st) != DFS_ENOTFOUND)
         return DFS_EEXIST;
