@@ -184,7 +184,8 @@ def disable_http(c):
     paths = [*routes, '/1,01637037d6']
     ours_open, theirs_open = ({p for p in paths if ask(m.master, p)[0] != 404} for m in (ours, theirs))
     c.ok('the routes were found', '/dir/assign' in routes and '/cluster/status' in theirs_open, (routes, theirs_open))
-    c.equal('only the status is open beyond what SeaweedFS has', ours_open ^ theirs_open, {'/cluster/health', '/ec/status'})
+    c.equal("only the status and the nodes' routes for their key are open beyond what SeaweedFS has", ours_open ^ theirs_open,
+            {'/cluster/health', '/ec/status', '/cluster/machine/join', '/cluster/machine/key', '/cluster/machine/report'})
     with Peer(f'127.0.0.1:{ours.grpc}') as peer:
         wait_for('an id over gRPC', lambda: peer.code(MASTER + 'Assign', message({1: 1})).name == 'OK')
     wait_for('a green status', lambda: run([o.dfs, 'status', '-master=' + ours.master])[0] == 0)
