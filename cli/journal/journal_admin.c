@@ -238,7 +238,7 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
 
     if (has_secrets && !a->has_contact)
         rc = call_patiently(a, &(struct register_call){.op = REGISTER_GET, .reg.name = "any"});
-    return rc == 0 || rc == DFS_ENOTFOUND ? call_patiently(a, call) : rc;
+    return rc == 0 || rc == DFS_ENOTFOUND || rc == DFS_ELOADING ? call_patiently(a, call) : rc;
 }
 
 int journal_admin_check_collection(struct journal_admin *a, enum journal_kind kind, const char *collection)
