@@ -275,11 +275,19 @@ def a_dropped_collection_has_lost_a_server(c, fate):
         s.wait('the file', lambda: first(s, fid).read(fid) == b'kept')
 
 
-def disk_hangs(v):
-    return any(disk['health'] in ('stalled', 'failed') for disk in v.status()['DiskStatuses'])
+def health(v):
+    """It is empty if the server does not respond."""
+    return {disk['health'] for disk in v.status().get('DiskStatuses', [])}
 
 
-def the_disk_hangs_at_the_undo(c):
+def hold_up(v, name):
+    """Returns the file whose existence makes the server's flushes hang for the paths with that name."""
+    switch = pathlib.Path(temp_dir(), name)
+    v.env = preloaded(v, preload('slow_disk'), SLOW_NAME=str(switch))
+    return switch
+
+
+def the_disk_hangs_at_the_undo(c, is_known):
     with concurrent.futures.ThreadPoolExecutor() as pool, ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
         switch = pathlib.Path(v.directory, 'slow')
@@ -290,12 +298,41 @@ def the_disk_hangs_at_the_undo(c):
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={volume_of(fid)}')) and not x.get('Leftover'))
         switch.write_text('for good')
         pool.submit(v.delete, other)
-        s.wait('the stall', lambda: disk_hangs(v))
-        expect(c, 'it is refused', dfs(s, 'undo', '-collection=pics'), 1, 'repeat the undo')
+        early = None if is_known else pool.submit(dfs, s, 'undo', '-collection=pics')
+        s.wait('the stall', lambda: health(v) & {'stalled', 'failed'})
+        if is_known:
+            expect(c, 'it is refused', dfs(s, 'undo', '-collection=pics'), 1, 'not in service')
         switch.unlink()
-        s.wait('its end', lambda: not disk_hangs(v))
-        expect(c, 'and can be repeated', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
+        s.wait('its end', lambda: health(v) == {'healthy'})
+        outcome = early and early.result()
+        if not outcome or 'not in service' in outcome[1]:
+            outcome = dfs(s, 'undo', '-collection=pics')
+        expect(c, 'the volume is restored', outcome, 0, '1 volume and')
         s.wait('the file', lambda: v.read(fid) == b'x')
+
+
+def an_order_to_drop_is_late(c):
+    """It waits behind the save of another volume's set until after the undo."""
+    with concurrent.futures.ThreadPoolExecutor() as pool, ReplicaCluster(o.dfs, master_options=['-repairDelay=1h']) as s:
+        v, other = s.volume_nodes
+        switch = hold_up(v, 'dfs.sets')
+        s.up().put(b'x', '001', 'collection=ahead')
+        fid = s.put(b'x', '000', f'collection=pics&dataNode={v.volume}')
+        s.converge()
+        switch.touch()
+        s.wait('the other drop', lambda: ask(s[0].master, '/col/delete?collection=ahead') and dropped(other))
+        v.freeze()  # so that the leader finds the replica still there
+        ask(s[0].master, '/col/delete?collection=pics', timeout=1)
+        v.thaw()
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(v))
+        undo = pool.submit(dfs, s, 'undo', '-collection=pics')
+        s.wait('its return', lambda: v.status().get('Volumes') or undo.done())
+        switch.unlink()
+        if 'not in service' in undo.result()[1]:  # on a busy machine, the flush has been held for too long
+            s.wait('a later undo', lambda: dfs(s, 'undo', '-collection=pics')[0] == 0)
+        s.wait('the file', lambda: v.read(fid) == b'x')
+        s.converge()
+        c.equal('the volume is deleted once', v.log_text().count("of collection 'pics' deleted"), 1)
 
 
 def a_drop_is_under_way(c):
@@ -312,7 +349,7 @@ def a_drop_is_under_way(c):
         s.wait('that the master knows', lambda: (x := s[0].get(f'/vol/sets?volumeId={second}')) and not x.get('Leftover'))
         expect(c, 'half is not all', dfs(s, 'undo', '-collection=pics'), 1, f'{volume_of(fids[0])} is still being dropped', 'is restored')
         switch.unlink()
-        s.wait('its end, and the half that is back', lambda: dropped(slow) and not disk_hangs(slow) and s.full(second) == [quick])
+        s.wait('its end, and the half that is back', lambda: dropped(slow) and health(slow) == {'healthy'} and s.full(second) == [quick])
         expect(c, 'the rest', dfs(s, 'undo', '-collection=pics'), 0, '1 volume and')
         s.wait('both files', lambda: [v.read(fid) for v, fid in zip(s.volume_nodes, fids)] == [b'x'] * 2)
 
@@ -321,8 +358,7 @@ def an_order_to_drop_has_failed(c):
     """It meets the deletion of the collection at work, and would be repeated a second later.  Rarely the order comes first."""
     with concurrent.futures.ThreadPoolExecutor() as pool, ReplicaCluster(o.dfs, servers=1) as s:
         v, = s.volume_nodes
-        switch = pathlib.Path(v.directory, 'slow')
-        v.env = preloaded(v, preload('slow_disk'), SLOW_TRASH=str(switch))
+        switch = hold_up(v, 'dfs.attic')
         fid = s.up().put(b'x', '000', 'collection=pics')
         s.converge()
 
@@ -502,5 +538,6 @@ run_cases(checks, [*((a_dropped_collection_has_lost_a_server, fate) for fate in 
                    the_clock_jumps_a_month, the_trash_cannot_be_written, a_vacuum_comes_in_between,
                    an_order_to_drop_has_failed, a_drop_is_under_way, a_drop_is_as_old_as_its_first_replica,
                    purge_names_a_second_dat, a_move_counts_what_it_cannot_take, a_peer_is_away_for_a_moment,
-                   a_volume_that_opens_slowly_stays, the_disk_hangs_at_the_undo], 20)
+                   a_volume_that_opens_slowly_stays, (the_disk_hangs_at_the_undo, True), (the_disk_hangs_at_the_undo, False),
+                   an_order_to_drop_is_late], 22)
 checks.done()

@@ -1,6 +1,6 @@
 /* Preloaded into a server: while the file SLOW_DISK is there, flushes take 250 ms, and so do reads, none of which the page cache
  * answers.  While that file is not empty, flushes do not end.  While the file SLOW_OPEN is there, opening an .idx takes 2 s.
- * While the file SLOW_TRASH is there, flushes in the trash of volumes do not end.
+ * While the file SLOW_NAME is there, flushes do not end for the paths that contain its last component.
  * For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
@@ -47,27 +47,31 @@ int open(const char *path, int flags, ...)
     return NEXT(open)(path, flags, mode);
 }
 
-int fdatasync(int fd)
+static bool is_held(int fd)
 {
-    delay();
-    return NEXT(fdatasync)(fd);
-}
-
-static bool is_in_trash(int fd)
-{
+    const char *name = getenv("SLOW_NAME");
     char link[32], path[PATH_MAX] = "";
 
+    if (name == NULL || access(name, F_OK) != 0)
+        return false;
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "dfs.attic") != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, strrchr(name, '/')) != NULL;
+}
+
+int fdatasync(int fd)
+{
+    while (is_held(fd))
+        usleep(10000);
+    delay();
+    return NEXT(fdatasync)(fd);
 }
 
 /* Creating a volume takes several of these calls, so they are never slowed, only blocked. */
 int fsync(int fd)
 {
-    const char *slow_trash = getenv("SLOW_TRASH");
     struct stat st;
 
-    while (slow_trash != NULL && access(slow_trash, F_OK) == 0 && is_in_trash(fd))
+    while (is_held(fd))
         usleep(10000);
     if (is_slow(&st) && st.st_size > 0)
         delay();

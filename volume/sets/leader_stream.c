@@ -329,11 +329,11 @@ void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void 
 }
 
 /* ---- messages from the leader ---- */
-static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order)
+static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order, uint64_t received_ms)
 {
     struct local_replica *c = replica_table_find(t, order->volume_id);
     bool removes = order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE || order->kind == DFS_PB__ORDER_KIND__ORDER_DROP;
-    if (c == NULL || (removes && c->deleted))
+    if (c == NULL || (removes && (c->deleted || received_ms < c->replaced_ms)))
         return;
     if (order->kind == DFS_PB__ORDER_KIND__ORDER_SEND_SET)
         c->report_set = c->unreported = true;
@@ -418,11 +418,11 @@ static bool passes_fence(struct leader_stream *a)
 }
 
 /* The sets in this message, and in all earlier ones, are already installed. */
-static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpdate *m)
+static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpdate *m, uint64_t received_ms)
 {
     pthread_mutex_lock(&a->table->lock);
     for (size_t i = 0; i < m->n_orders; i++)
-        obey_locked(a->table, m->orders[i]);
+        obey_locked(a->table, m->orders[i], received_ms);
     for (size_t i = 0; i < m->n_shard_removals; i++)
         shard_tasks_remove_locked(a->shard_tasks, m->shard_removals[i]);
     for (size_t i = 0; i < m->n_shard_restores; i++)
@@ -441,7 +441,7 @@ static void on_taken(void *arg, const struct set_update *n)
     if (n->rc != 0)
         give_up(a, dfs_err_text(n->rc));
     else if (passes_fence(a))
-        take_orders_and_respond(a, n->m);
+        take_orders_and_respond(a, n->m, n->received_ms);
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
@@ -459,7 +459,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     if (!passes_fence(a)) {
         dfs_pb__set_update__free_unpacked(m, NULL);
     } else if (a->updates_pending == 0 && m->n_sets + m->n_shard_sets + m->n_locations == 0) {
-        take_orders_and_respond(a, m);
+        take_orders_and_respond(a, m, clock_mono_ms());
         dfs_pb__set_update__free_unpacked(m, NULL);
     } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
         a->updates_pending++;

@@ -468,8 +468,10 @@ static void appeared(struct replica_table *t, struct local_replica *c, uint32_t 
     c->dir_index = dir_index;
     c->since_ms = clock_mono_ms();
     c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
-    if (c->deleted)                            /* this is a different replica */
+    if (c->deleted) {                          /* this is a different replica */
+        c->replaced_ms = c->since_ms;
         drop_set(t, c);
+    }
     if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor does the end of the old set apply to it */
         free(c->coming);
         c->coming = NULL;

@@ -78,6 +78,7 @@ struct local_replica {
     uint64_t opening, agreed_ns;
     struct shard_set_uses uses; /* the last that the store could tell, for as long as the files exist */
     uint64_t since_ms; /* when it last appeared, disappeared, was opened or got its set */
+    uint64_t replaced_ms; /* when it appeared in place of a deleted one, which is what the leader's earlier messages are about */
 
     /* in this generation */
     bool stepped_down, checked;

@@ -47,9 +47,10 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
 }
 
 /* Takes ownership of m. */
-static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, enum update_source source)
+static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, const struct set_update *n)
 {
     struct local_replica *c = replica_table_get(t, told->volume_id);
+    const enum update_source source = n->source;
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
 
     if (c != NULL && newest(c) != NULL && newest(c)->generation == m->generation && told->source != 0)
@@ -57,7 +58,7 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
     /* The end of a set does not apply to a replica that was put here later, or the leader would have that replica quarantined. */
     if (c == NULL || !is_newer(m, newest(c), source) ||
         (may_lack_kind && told->kind == NULL && local_replica_needs_creating(c, m)) ||
-        (may_lack_kind && m->count == 0 && c->present && c->set == NULL)) {
+        (m->count == 0 && c->present && c->set == NULL && (may_lack_kind || n->received_ms < c->replaced_ms))) {
         free(m);
         return c != NULL ? 0 : DFS_ENOMEM;
     }
@@ -160,7 +161,7 @@ static int stage(struct set_updates *in, const struct set_update *n)
         rc = members_from_message(set_update->sets[i], known, set_update->n_locations, &m);
         pthread_mutex_lock(&t->lock);
         if (rc == 0)
-            rc = stage_locked(t, set_update->sets[i], m, source);
+            rc = stage_locked(t, set_update->sets[i], m, n);
         pthread_mutex_unlock(&t->lock);
     }
     if (rc == 0)
@@ -541,7 +542,7 @@ int set_updates_submit(struct set_updates *in, DfsPb__SetUpdate *m, enum update_
         dfs_pb__set_update__free_unpacked(m, NULL);
         return room ? DFS_ENOMEM : DFS_EBUSY;
     }
-    *n = (struct set_update){.m = m, .source = source, .stream = stream};
+    *n = (struct set_update){.m = m, .source = source, .stream = stream, .received_ms = clock_mono_ms()};
     *(in->waiting != NULL ? &in->last->next : &in->waiting) = n;
     in->last = n;
     in->waiting_bytes += sizeof *n + sizeof *m + dfs_pb__set_update__get_packed_size(m);

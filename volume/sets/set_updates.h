@@ -14,6 +14,7 @@ struct set_update {
     enum update_source source;
     uint64_t stream; /* identifies the leader's stream */
     int rc;          /* 0: all of it is installed */
+    uint64_t received_ms;
 };
 
 struct dir_change;

@@ -29,6 +29,9 @@
 /* A comparison by a peer blocks a vacuum briefly. */
 #define VACUUM_TRIES 40
 #define VACUUM_PAUSE_MS 500u
+/* A disk that has hung stays marked a little longer. */
+#define MOUNT_TRIES    50
+#define MOUNT_PAUSE_MS 200u
 /* A holder learns of a retirement a little later than the caller of a purge. */
 #define RETIREMENT_TRIES    150
 #define RETIREMENT_PAUSE_MS 200u
@@ -178,13 +181,18 @@ static int run_return(struct rpc *c)
     int rc = q->volume_id == 0 ? DFS_EINVAL : trash_restore_volume(deps_of(c)->store, q->volume_id, q->time_ns);
 
     if (rc == DFS_EUNAVAILABLE)
-        return rpc_fail(c, rc, "the disk of volume %u is not in service; repeat the undo when it is", q->volume_id);
+        return rpc_fail(c, rc, "the disk of volume %u is not in service", q->volume_id);
     if (rc != 0)
         return access_failed(c, q->volume_id, rc);
     rc = store_mount(deps_of(c)->store, q->volume_id);
+    for (int i = 0; rc == DFS_ENOVOLUME && i < MOUNT_TRIES; i++) {
+        clock_sleep_ms(MOUNT_PAUSE_MS);
+        rc = store_mount(deps_of(c)->store, q->volume_id);
+    }
+    if (rc == DFS_ENOVOLUME)
+        return rpc_fail(c, rc, "volume %u has left the trash, but its disk hangs; restart that server once it works", q->volume_id);
     if (rc != 0)
-        return rpc_fail(c, rc, "volume %u has left the trash, but could not be opened (%s); restart that server", q->volume_id,
-                        dfs_err_text(rc));
+        return access_failed(c, q->volume_id, rc);
     log_info("restored the deleted volume %u", q->volume_id);
     return rpc_send(c, NULL);
 }

@@ -52,7 +52,8 @@ struct trash_volume {
 };
 /* Calls fn for each volume in the trash, possibly more than once. A nonzero result of fn stops the iteration and is returned. */
 int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_volume *v), void *arg);
-/* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST. */
+/* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST, or DFS_EUNAVAILABLE if its
+ * directory is not in service. */
 int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
 /* Overwrites the versions that match the keys and cookies of a sorted list in all segments; NULL removes the segments. Always
  * removes the volume's dropped replicas and retired shards. DFS_EEXIST: done, but a directory has a second .dat with this id, or
