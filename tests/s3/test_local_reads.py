@@ -136,9 +136,11 @@ def no_chunk_overtakes_another_under_a_limit_of_downloads(c):
 
 
 def a_changed_page_never_completes_a_response(c, scheme):
+    """Each chunk has its own server, so that the reaction to the first damage cannot change how the second chunk is read."""
     with serving(scheme=scheme) as (server, s3), kept_in_cache(server, s3):
         corrupt(server, LAST)
         c.equal('in the last chunk', outcome_of_get(s3), 'incomplete')
+    with serving(scheme=scheme) as (server, s3), kept_in_cache(server, s3):
         corrupt(server, DATA[:CHUNK])
         c.equal('in the first chunk', outcome_of_get(s3), 'incomplete')
         c.equal('the volume server then verifies the chunk', outcome_of_get(s3), (500, 'InternalError'))
