@@ -326,9 +326,9 @@ def an_order_to_drop_is_late(c):
         v.thaw()
         s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=pics') and dropped(v))
         undo = pool.submit(dfs, s, 'undo', '-collection=pics')
-        s.wait('its return', lambda: v.status().get('Volumes') or undo.done())
+        s.wait('its return', lambda: v.status().get('Volumes') or health(v) != {'healthy'} or undo.done())
         switch.unlink()
-        if 'not in service' in undo.result()[1]:  # on a busy machine, the flush has been held for too long
+        if 'is restored' not in undo.result()[1]:  # on a busy machine, the flush has been held for too long
             s.wait('a later undo', lambda: dfs(s, 'undo', '-collection=pics')[0] == 0)
         s.wait('the file', lambda: v.read(fid) == b'x')
         s.converge()
