@@ -109,7 +109,5 @@ def sequence(c, version, mix):
 
 
 with nfs_site(o.dfs, checks, options=CLIENT_OPTIONS) as site:
-    for setting in pathlib.Path('/proc/sys/fs').glob('protected_*'):  # the local results depend on this machine's rules for links
-        site.client.must(f'echo {int(setting.read_text())} >{setting}')
     run_cases(checks, [(sequence, version, mix) for version in VERSIONS for mix in MIXES])
 checks.done()

@@ -49,8 +49,11 @@ def attributes(s, with_mtime):
 
 class SystemCalls:
     """Runs in the agent.  `file` is a name that the caller has chosen for a descriptor."""
-    mkdir, rmdir, unlink, link, symlink, readlink, chmod, chown = (
-        os.mkdir, os.rmdir, os.unlink, os.link, os.symlink, os.readlink, os.chmod, os.chown)
+    mkdir, rmdir, unlink, symlink, readlink, chmod, chown = (os.mkdir, os.rmdir, os.unlink, os.symlink, os.readlink, os.chmod, os.chown)
+
+    def link(self, old, new):
+        """As link(2).  Without the argument, Python 3.14 follows a symbolic link, and the older Python of the guests does not."""
+        os.link(old, new, follow_symlinks=False)
     umask, access = os.umask, os.access
 
     def __init__(self):
