@@ -176,6 +176,7 @@ def scan_costs(store, scheme, count, field):
     yield scheme + ' du CPU', (cpu_s([store]) + sum(os.times()[2:4]) - cpu) * 1e6 / count
     if json.loads(store.must('du', '-json', address))['Totals'][0][field] < count:
         raise RuntimeError('`dfs du` has missed some names')
+    store.wait('the complete list of collections', lambda: store.command('du')[0] == 0)
     began = time.monotonic()
     store.measured('du')
     yield 'du table', time.monotonic() - began
