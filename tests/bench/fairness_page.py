@@ -61,8 +61,8 @@ ROWS = [
     *(Row(f'light tenant, median s: {name}', figure(name), at_most=0.25) for name in READS),
     Row('light tenant, median s: S3 PUT', figure('S3 PUT'), at_most=1),
     Row('light tenant, median s: disk flush', figure('disk flush'), at_most=0.05),
-    Row('its slowest request, s', figure('slowest'), at_most=3),
-    Row('its failed requests', figure('failed'), at_most=0),
+    Row('light tenant, slowest request, s', figure('slowest'), at_most=3),
+    Row('light tenant, failed requests', figure('failed'), at_most=0),
     Row(f'rate of {MANY} connections over that of {FEW}', ratio('many', 'few'), at_least=0.8),
     Row(f'*MB/s of {MANY} connections*', figure('many', 1e6)),
     Row('*bytes read for each one received*', ratio('many read', 'many received')),
@@ -123,9 +123,9 @@ def tables(results: dict) -> str:
 
 def comparisons(results: dict) -> list[Comparison]:
     """Those of the rows that have a target."""
-    return [Comparison('three nodes, modelled', f'Under overload: {row.title}', row.of(systems.get('dfs', {})), {'MinIO': theirs}, ['MinIO'],
-                       less=row.at_most is not None)
-            for systems in results['figures'].values() for row in ROWS
+    return [Comparison('three nodes, modelled', f'S3 under overload{", on slow links" * bool(SETUPS[name].link_mbit)}: {row.title} (one run)',
+                       row.of(systems.get('dfs', {})), {'MinIO': theirs}, ['MinIO'], less=row.at_most is not None)
+            for name, systems in results['figures'].items() for row in ROWS
             if row.target() and (theirs := row.of(systems.get('MinIO', {}))) is not None]
 
 
