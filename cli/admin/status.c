@@ -153,7 +153,7 @@ static void report_no_response(const struct tool_options *o, const struct survey
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
         finding_say(f.what, "%s does not report the health of the cluster: %s.", best->name,
-                    rc == DFS_EINVAL ? "it is a master of SeaweedFS" : dfs_err_text(rc));
+                    rc == DFS_EINVAL && best->group == NULL ? "it is a master of SeaweedFS" : dfs_err_text(rc));
     }
     findings_clear(&l->now, now_s);
     findings_add(&l->now, &f);

@@ -14,14 +14,14 @@
 #include "needle/err.h"
 #include "net/client/master_lists.h"
 #include "net/client/master_survey.h"
-#include "net/health/findings.h"
+#include "net/health/findings_format.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
 #define LIMIT_MS     3600000u
 #define ROUND_MS     200u
 #define SURVEY_MS    1000u
-/* How long a founder is quiet, and how long -found waits for more peers than it needs. */
+/* How long a founder is quiet before it logs a new reason, and how long -found waits for more peers than it needs. */
 #define PATIENCE_MS  3000u
 #define LOG_AGAIN_MS 60000u
 
@@ -61,18 +61,49 @@ static json_t *status_locked(const struct contact *t)
                      "HasAuthority", t->has_authority);
 }
 
+/* Commands read it like the report of any master without a leader. */
+static void reply_health(struct http_req *r, struct contact *t)
+{
+    static struct findings all;
+    struct finding f = finding_of(FINDING_NO_LEADER, SEVERITY_AT_RISK, "");
+    uint64_t now_s = clock_wall_s();
+    struct bytes text;
+    struct jsonw w;
+
+    pthread_mutex_lock(&t->lock);
+    finding_say(f.what, "%s", t->trouble);
+    pthread_mutex_unlock(&t->lock);
+    f.since_s = now_s - (clock_mono_ms() - t->began_ms) / 1000;
+    findings_clear(&all, now_s);
+    findings_add(&all, &f);
+    findings_summarize(&all, "");
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    findings_json(&all, now_s, &w);
+    jsonw_object_end(&w);
+    if (jsonw_done(&w, &text) == 0)
+        http_reply_json_text(r, 200, text);
+    else
+        http_reply_error(r, 503, "out of memory");
+    jsonw_release(&w);
+}
+
 static void on_request(struct http_req *r)
 {
     struct contact *t = r->server_arg;
     bool is_status = bytes_eq(r->head.path, BYTES_LIT("/cluster/status"));
 
+    http_req_close_after(r); /* the next request may find the master */
+    if (bytes_eq(r->head.path, BYTES_LIT("/cluster/health"))) {
+        reply_health(r, t);
+        return;
+    }
     pthread_mutex_lock(&t->lock);
     json_t *document = is_status ? status_locked(t) : json_pack("{ss}", "error", t->trouble);
 
     pthread_mutex_unlock(&t->lock);
     char *text = json_dumps(document, JSON_COMPACT);
 
-    http_req_close_after(r); /* the next request may find the master */
     if (text != NULL)
         http_reply_json_text(r, is_status || bytes_eq(r->head.path, BYTES_LIT("/healthz")) ? 200 : 503, bytes_str(text));
     else
@@ -259,7 +290,8 @@ static int take_round(struct contact *t)
 
 static int take_rounds(struct contact *t)
 {
-    uint64_t log_ms = t->began_ms + PATIENCE_MS;
+    char logged[FINDING_TEXT_MAX] = "";
+    uint64_t logged_ms = t->began_ms;
     int rc;
 
     while ((rc = take_round(t)) == DFS_EAGAIN) {
@@ -271,9 +303,10 @@ static int take_rounds(struct contact *t)
             log_error("first contact has ended after an hour: start the founders again. %s", t->trouble);
             return DFS_EDENIED;
         }
-        if (now_ms >= log_ms) {
+        if (now_ms >= logged_ms + (strcmp(logged, t->trouble) != 0 ? PATIENCE_MS : LOG_AGAIN_MS)) {
             log_warning("%s", t->trouble);
-            log_ms = now_ms + LOG_AGAIN_MS;
+            memcpy(logged, t->trouble, sizeof logged);
+            logged_ms = now_ms;
         }
         if (now_ms >= t->began_ms + PATIENCE_MS) /* `systemctl start` must return, so that the operator can start the others */
             notify("READY=1\nWATCHDOG=1");

@@ -83,7 +83,9 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
 
     if (p->rc == DFS_EDENIED) {
         say(text, "master %s has a different key: %s", p->name,
-            keyring_is_generated() ? "on the one that is to join the other's cluster, remove dfs.key and start with -join TOKEN"
+            keyring_is_generated() ? "if both have founded a cluster, correct -master.peers, or start one with -join TOKEN on an "
+                                     "empty directory, because two clusters are never merged.  If they belong to one cluster, "
+                                     "remove dfs.key on the one that is left out, and start it with -join TOKEN"
                                    : "give every master the same -master.key or key file");
         return NOTICE_KEY;
     }

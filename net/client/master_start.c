@@ -131,22 +131,6 @@ static void say_obstacle(const char *tool, const json_t *finding)
     fputc('\n', stderr);
 }
 
-/* A founder serves only its status, so its trouble is put into the form of a finding. */
-static json_t *get_health(struct sync_client *c, const struct found_master *master)
-{
-    struct found_master now = {0};
-    char address[ADDR_TEXT_MAX];
-    json_t *health = NULL;
-
-    addr_format(&master->addr, address);
-    if (json_object_get(master->status, "FirstContact") != NULL && survey_find_master(address, SURVEY_MS, false, &now) == 0 &&
-        json_object_get(now.status, "FirstContact") != NULL)
-        health = json_pack("{s[{ssss}]}", "Findings", "Kind", finding_kind_name(FINDING_NO_LEADER), "What",
-                           survey_text(json_object_get(now.status, "Group"), "Trouble"));
-    json_decref(now.status);
-    return health != NULL ? health : sync_get_json(c, &master->addr, "/cluster/health", NULL);
-}
-
 void masters_await_service(const char *tool, const char *masters, struct sync_client *c)
 {
     struct found_master master = {0};
@@ -155,7 +139,7 @@ void masters_await_service(const char *tool, const char *masters, struct sync_cl
     bool has_said = false;
 
     while (is_waiting) {
-        json_t *health = get_health(c, &master);
+        json_t *health = sync_get_json(c, &master.addr, "/cluster/health", NULL);
         const json_t *obstacle = find_obstacle(health);
         uint64_t waited_ms = clock_mono_ms() - began_ms;
 

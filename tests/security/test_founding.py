@@ -3,6 +3,7 @@
 key: generated
 tier: slow
 sim: yes"""
+import json
 import os
 import signal
 import sys
@@ -38,6 +39,9 @@ def founders_wait_for_each_other(c, late):
         c.equal('an assign meanwhile', {ask(n.master, '/dir/assign')[0] for n in first}, {503})
         status, said = s.on(None, 'cluster', 'status')
         c.ok('the status names the missing one', status == 1 and last.master in said, said)
+        status, said = s.on(None, 'status', '-json')
+        found = [(x['Kind'], last.master in x['What']) for x in json.loads(said)['Findings']]
+        c.equal('and so does the finding of `dfs status`', (status, found), (1, [('no_leader', True)]))
         status, said = s.on(None, 'benchmark', '-n=1', '-timeout=5s')
         c.ok('so does the benchmark, while it waits', status == 1 and f'waiting: Waiting for {last.master}' in said, said)
         c.equal('a founder that waits can be stopped', first[0].end(), 0)
@@ -97,6 +101,16 @@ def a_founder_is_late(c):
         c.ok('and asks for a token', late.says('dfs token new'), late.log_text())
         late.options.append('-join=' + s.token(others[0]))
         c.equal('with which it joins', s.up().listed(late), FOUNDERS)
+
+
+def a_new_reason_is_logged(c):
+    """An unchanged one is repeated only after a minute."""
+    with Machines(o.dfs, 3) as s:
+        first, _, last = by_address(s)
+        c.ok('the first reason', first.start().says('Waiting for ' + last.master), first.log_text())
+        last.start()
+        s.wait('their contact', lambda: last.master not in first.told())
+        c.ok('the second', first.says(first.told().strip(), 45), first.log_text())
 
 
 def a_founder_is_replaced(c):
@@ -168,6 +182,6 @@ def a_single_node_grows(c):
 checks = Checks()
 run_cases(checks, [(founders_wait_for_each_other, 0), (founders_wait_for_each_other, 2), (killed_at_each_flush, 0), (killed_at_each_flush, 1),
                    (a_stranger_calls, []), (a_stranger_calls, ['-generateKey=false', '-found=1']), a_founder_is_late, a_founder_is_replaced,
-                   first_contact_ends, an_open_cluster_takes_masters_as_before, a_single_node_grows,
+                   a_new_reason_is_logged, first_contact_ends, an_open_cluster_takes_masters_as_before, a_single_node_grows,
                    (local_daemons_need_no_token, 0), (local_daemons_need_no_token, 20)])
 checks.done()
