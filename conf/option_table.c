@@ -276,7 +276,7 @@ const struct option option_table[] = {
     {"port.admin", NULL, IN(MASTER), OPTION_U16, MASTER(port_admin), 0, 0, 65535, NULL, "0", "port",
      "Separate port for admin requests such as /vol/grow and /col/delete. With 0, the HTTP port serves them.", NULL},
     {"disableHttp", NULL, IN(MASTER) | SHARED, OPTION_BOOL, MASTER(disable_http), 0, 0, 0, NULL, "false", NULL,
-     "Serve only status and health checks on the master's HTTP port. Clients must use gRPC; port.admin stays open.", NULL},
+     "Serve only status, health checks and joins on the master's HTTP port. Clients must use gRPC; port.admin stays open.", NULL},
     {"ip.admin", NULL, IN(MASTER), OPTION_TEXT, MASTER(ip_admin), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Listen address of port.admin. If empty, -ip.bind is used.", NULL},
     {"dir", "mdir", IN(MASTER), OPTION_TEXT, MASTER(dir), 0, 0, 0, NULL, "", "dir",
