@@ -64,14 +64,15 @@ static json_t *status_locked(const struct contact *t)
 /* Commands read it like the report of any master without a leader. */
 static void reply_health(struct http_req *r, struct contact *t)
 {
-    static struct findings all;
+    static struct findings all; /* the server has one loop */
     struct finding f = finding_of(FINDING_NO_LEADER, SEVERITY_AT_RISK, "");
     uint64_t now_s = clock_wall_s();
     struct bytes text;
     struct jsonw w;
 
+    finding_say(f.what, "This master has not joined a cluster yet.");
     pthread_mutex_lock(&t->lock);
-    finding_say(f.what, "%s", t->trouble);
+    finding_say(f.advice, "%s", t->trouble);
     pthread_mutex_unlock(&t->lock);
     f.since_s = now_s - (clock_mono_ms() - t->began_ms) / 1000;
     findings_clear(&all, now_s);

@@ -83,9 +83,8 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
 
     if (p->rc == DFS_EDENIED) {
         say(text, "master %s has a different key: %s", p->name,
-            keyring_is_generated() ? "if both have founded a cluster, correct -master.peers, or start one with -join TOKEN on an "
-                                     "empty directory, because two clusters are never merged.  If they belong to one cluster, "
-                                     "remove dfs.key on the one that is left out, and start it with -join TOKEN"
+            keyring_is_generated() ? "start one with -join TOKEN.  If it has founded its own cluster, it needs an empty "
+                                     "directory; otherwise remove dfs.key there first"
                                    : "give every master the same -master.key or key file");
         return NOTICE_KEY;
     }

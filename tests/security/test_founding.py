@@ -5,6 +5,7 @@ tier: slow
 sim: yes"""
 import json
 import os
+import re
 import signal
 import sys
 import time
@@ -40,10 +41,10 @@ def founders_wait_for_each_other(c, late):
         status, said = s.on(None, 'cluster', 'status')
         c.ok('the status names the missing one', status == 1 and last.master in said, said)
         status, said = s.on(None, 'status', '-json')
-        found = [(x['Kind'], last.master in x['What']) for x in json.loads(said)['Findings']]
+        found = [(x['Kind'], last.master in x['Advice']) for x in json.loads(said)['Findings']]
         c.equal('and so does the finding of `dfs status`', (status, found), (1, [('no_leader', True)]))
         status, said = s.on(None, 'benchmark', '-n=1', '-timeout=5s')
-        c.ok('so does the benchmark, while it waits', status == 1 and f'waiting: Waiting for {last.master}' in said, said)
+        c.ok('so does the benchmark, while it waits', status == 1 and re.search(f'waiting: .* Waiting for {last.master}', said), said)
         c.equal('a founder that waits can be stopped', first[0].end(), 0)
         s.up()
         c.equal('the listed machines', s.listed(last), FOUNDERS)
