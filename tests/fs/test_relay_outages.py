@@ -171,6 +171,8 @@ def routes_follow_a_replaced_node(c):
         print(f'# delays: {delays}')
         c.ok('the calls wait for a few seconds in all', sum(delays) < 15, delays)
         drain(s, node)
+        s.network.heal()  # a loop of a relay that has not read from that node yet would still wait a second for it
+        s.cut_between(relay, mount)
         successor = s.add_gateway(s.add_in('a').start(), 'a').up()
         c.equal('no call waits while its successor joins', delays_during(mount, files, 10), [])
         c.ok('which relays within these seconds', successor.relayed('write') > 0)
