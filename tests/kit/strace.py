@@ -5,7 +5,10 @@ import re
 import subprocess
 import time
 
-from kit.wait import PATIENCE_S
+from kit.client import BINARY, ask
+from kit.wait import PATIENCE_S, wait_for
+
+RETRY_PAUSE_S = 2  # quicker repetitions would take the CPU time that the replica needs
 
 
 def thread_names(pid):
@@ -18,6 +21,21 @@ def thread_names(pid):
     return out
 
 
+def put_traced(assign, content, query=''):
+    """Returns the file id and the headers of an acknowledged write.  assign() returns an id and a server's address.  On a busy machine,
+    strace can hold a replica up for the second after which it counts as failed, so only a write that fails for that reason is repeated."""
+    def attempt():
+        fid, address = assign()
+        status, headers, body = ask(address, f'/{fid}{query}', 'PUT', content, BINARY)
+        assert status == 201 or headers.get('x-dfs-reason') == 'replicas', (status, headers, body)
+        if status == 201:
+            return fid, headers
+        print(f'# repeated after {body}')
+        time.sleep(RETRY_PAUSE_S)
+        return None
+    return wait_for('an acknowledged write', attempt)
+
+
 class Strace:
     """System calls of a running process, all its threads."""
     LINE = re.compile(r'^(?:\[pid +)?(\d+)\]? +(\d+\.\d+) (\w+)\((.*)$')
@@ -25,7 +43,8 @@ class Strace:
     def __init__(self, pid, calls, directory, extra=()):
         self.path = os.path.join(directory, f'strace-{time.monotonic_ns()}')
         self.p = subprocess.Popen(['strace', '-f', '-ttt', '-y', '-s', '80', '-e', 'trace=' + calls, '-o', self.path, *extra,
-                                   '-p', str(pid)], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+                                   '-p', str(pid)], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
+                                  start_new_session=True)  # every call waits for it, and with autogroups it thus has its own CPU share
         end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end and self.p.poll() is None:
             traced = []

@@ -6,9 +6,14 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
-from kit.client import BINARY, ask
 from kit.cluster import ReplicaCluster
-from kit.strace import Strace
+from kit.strace import Strace, put_traced
+
+
+def assign(s):
+    fid, server = s.assign()
+    return fid, server.volume
+
 
 o = arguments(__doc__)
 c = Checks()
@@ -16,8 +21,7 @@ with ReplicaCluster(o.dfs, server_options=['-durability=none']).up() as s:
     s.put(b'warm')
     traces = [Strace(v.pid, 'fdatasync,fsync,sendmsg,sendto,pwrite64,pwritev,pwritev2', v.directory) for v in s.converge().servers()]
     for _ in range(5):
-        fid, server = s.assign()
-        ask(server.volume, f'/{fid}?fsync=true', 'PUT', os.urandom(3000), BINARY)
+        put_traced(lambda: assign(s), os.urandom(3000), '?fsync=true')
     calls = [t.stop() for t in traces]
     for i, some in enumerate(calls):
         flushes = [x for x in some if x[2] == 'fdatasync' and '.dat>' in x[3]]

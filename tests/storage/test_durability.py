@@ -18,7 +18,7 @@ from kit.files import idx_rows, row_offset
 from kit.expected import ExpectedFiles, put_many
 from kit.node import Master, Server, VolumeServer
 from kit.storage.small_server import SmallServer
-from kit.strace import Strace
+from kit.strace import RETRY_PAUSE_S, Strace, put_traced
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -188,17 +188,24 @@ def early_answers(stored, answers, calls, folder):
     return bad
 
 
+def assigned(master):
+    """An id and its server.  There are none while a replica counts as failed."""
+    def attempt():
+        response = get_json(f'http://{master}/dir/assign')
+        return response if 'fid' in response else time.sleep(RETRY_PAUSE_S)
+    a = wait_for('an id', attempt)
+    return a['fid'], a['url']
+
+
 def each_record(title, master, folders, traces, promised=True):
     """traces: of the servers; the clients' answers are looked for in all of them.  Not promised: some must be seen to be early."""
     stored = []
 
     def client():
         for _ in range(20):
-            a = get_json(f'http://{master}/dir/assign')
-            st, h, _ = ask(a['url'], '/' + a['fid'], 'PUT', os.urandom(random.choice((500, 3000, 40000))))
-            if st == 201:
-                v, key, _ = split_fid(a['fid'])
-                stored.append((h['etag'].strip('"'), int(v), int(key, 16)))
+            fid, headers = put_traced(lambda: assigned(master), os.urandom(random.choice((500, 3000, 40000))))
+            v, key, _ = split_fid(fid)
+            stored.append((headers['etag'].strip('"'), int(v), int(key, 16)))
     threads = [threading.Thread(target=client) for _ in range(8)]
     for t in threads:
         t.start()
@@ -251,8 +258,7 @@ p = Pair('paced', 'none')
 for first, flushed in ((1, False), (0, True)):
     t = Strace(p.v[1].pid, 'fdatasync', p.m.directory)
     for _ in range(5):
-        a = p.m.assign()
-        ask(p.v[first].volume, '/' + a['fid'], 'PUT', os.urandom(2000))
+        put_traced(lambda: (assigned(p.m.master)[0], p.v[first].volume), os.urandom(2000))
     if flushed:
         wait_for('a flush on the replica', lambda: '.dat>' in open(t.path, errors='replace').read())
     else:
