@@ -83,8 +83,8 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
 
     if (p->rc == DFS_EDENIED) {
         say(text, "master %s has a different key: %s", p->name,
-            keyring_is_generated() ? "start one with -join TOKEN.  If it has founded its own cluster, it needs an empty "
-                                     "directory; otherwise remove dfs.key there first"
+            keyring_is_generated() ? "correct -master.peers, or remove dfs.key on the one that is left out, and start it with "
+                                     "-join TOKEN.  One with a cluster of its own needs an empty directory instead"
                                    : "give every master the same -master.key or key file");
         return NOTICE_KEY;
     }

@@ -157,7 +157,7 @@ def routes_follow_a_drain(c):
 
 
 def routes_follow_a_replaced_node(c):
-    """The old node loses its power, so it does not even refuse connections."""
+    """The old node loses its power, so until it is drained, it does not even refuse connections."""
     with RelayNodes(o.dfs, FIVE, '002', BY_DEMAND).up() as s:
         mount, relay, files = s.keyed_mount(), s.relay(), {}
         node, s.admin = node_of(s, relay), s.holder()

@@ -111,7 +111,7 @@ class StoppedGateways(Fault):
             node.has_gateways = has_gateways
             node.start()
             self.site.settled()
-            time.sleep(5)  # a gateway that is stopped while it takes a partition over does not release it
+            time.sleep(5)  # a gateway that is stopped while it requests a partition does not release it
 
 
 class FullQuota(Fault):
