@@ -22,7 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(memory_bytes == 0 || memory_bytes == UINT64_MAX || (memory_bytes > IMAGE_PROCESS_BYTES && memory_bytes <= 1u << 28));
     if (image_probe(image, &width, &height) == IMAGE_NONE)
         return 0;
-    if (image_plan_make(&w, width, height, &p))
+    if (image_plan_as_stored(&w, m.orientation, width, height, &p))
         CHECK(p.width > 0 && p.height > 0);
     CHECK(p.from.width > 0 && p.from.height > 0);
     CHECK((uint64_t)p.from.x + p.from.width <= width && (uint64_t)p.from.y + p.from.height <= height);

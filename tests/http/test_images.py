@@ -7,7 +7,6 @@ import glob
 import gzip
 import json
 import os
-import random
 import re
 import socket
 import struct
@@ -20,6 +19,7 @@ import zlib
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, raw
+from kit.images import LEFT, RIGHT, chunk, png, size_of
 from kit.node import Server
 from kit.system import has_namespaces, temp_dir
 from kit.wait import wait_for
@@ -27,38 +27,6 @@ from kit.wait import wait_for
 o = arguments(__doc__)
 c = Checks()
 s = Server(o.dfs, options=['-volume.poolMB=64'])
-LEFT, RIGHT = (20, 200, 20), (200, 30, 30)
-
-
-def chunk(name, data):
-    return struct.pack('>I', len(data)) + name + data + struct.pack('>I', zlib.crc32(name + data))
-
-
-def png(width, height, noise=0):
-    """Left half green, right half red; noise: random bytes instead, which no compression makes small."""
-    row = b'\0' + bytes(LEFT) * (width // 2) + bytes(RIGHT) * (width - width // 2)
-    rows = random.Random(noise).randbytes(len(row) * height) if noise else row * height
-    if noise:
-        rows = b''.join(b'\0' + rows[i + 1:i + len(row)] for i in range(0, len(rows), len(row)))
-    return (b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', width, height, 8, 2, 0, 0, 0)) +
-            chunk(b'IDAT', zlib.compress(rows, 1)) + chunk(b'IEND', b''))
-
-
-def size_of(data):
-    """(format, width, height)"""
-    if data[:4] == b'\x89PNG':
-        return ('png', *struct.unpack('>II', data[16:24]))
-    if data[:3] == b'GIF':
-        return ('gif', *struct.unpack('<HH', data[6:10]))
-    if data[:4] == b'RIFF':
-        at = data.find(b'\x9d\x01\x2a')
-        return ('webp', *(x & 0x3fff for x in struct.unpack('<HH', data[at + 3:at + 7])))
-    if data[:2] == b'\xff\xd8':
-        at = 2
-        while data[at + 1] not in (0xc0, 0xc1, 0xc2):
-            at += 2 + struct.unpack('>H', data[at + 2:at + 4])[0]
-        return ('jpeg', *reversed(struct.unpack('>HH', data[at + 5:at + 9])))
-    return data[:20]
 
 
 def store(name, data, query='', headers=None, kind='image/png'):
@@ -135,7 +103,27 @@ jpeg = scaled(store('c.jpg', image), 'width=300')[2]
 exif = b'\xff\xe1\0\x22Exif\0\0II*\0\x08\0\0\0\1\0\x12\1\3\0\1\0\0\0\6\0\0\0\0\0\0\0'
 profile = b'\xff\xe2\0\x20ICC_PROFILE\0\1\1' + b'sixteen bytes...'
 got = scaled(store('c.jpg', jpeg[:20] + exif + profile + jpeg[20:]), 'width=100')[2]
-c.ok('a JPEG keeps both', size_of(got) == ('jpeg', 100, 50) and b'\x01\x12\0\3\0\0\0\1\0\6' in got and profile in got, got[:100])
+c.ok('a JPEG is turned upright, and keeps its colours', size_of(got) == ('jpeg', 100, 200) and b'Exif' not in got and profile in got, got[:100])
+c.equal('the width is the one that is shown', size_of(scaled(store('c.png', jpeg[:20] + exif + jpeg[20:]), 'width=100')[2]), ('png', 100, 200))
+
+# Sizes and crops mean the image as it is shown.  Each row has the stored quarters in the order in which they are read when shown.
+QUARTERS = {'a': (250, 0, 0), 'b': (0, 250, 0), 'c': (0, 0, 250), 'd': (250, 250, 0)}
+rows = b''.join((b'\0' + bytes(QUARTERS[left]) * 40 + bytes(QUARTERS[right]) * 40) * 20 for left, right in ('ab', 'cd'))
+for orientation, shown in enumerate(('abcd', 'badc', 'dcba', 'cdab', 'acbd', 'cadb', 'dbca', 'bdac'), 1):
+    turned = store('c.png', b'\x89PNG\r\n\x1a\n' + chunk(b'IHDR', struct.pack('>IIBBBBB', 80, 40, 8, 2, 0, 0, 0)) +
+                   chunk(b'eXIf', exif[10:28] + bytes([orientation]) + exif[29:]) + chunk(b'IDAT', zlib.compress(rows)) + chunk(b'IEND', b''))
+    width, height = (80, 40) if orientation < 5 else (40, 80)
+    top, bottom = (scaled(turned, 'width=10' + crop)[2] for crop in ('', f'&crop_y1={height // 2}&crop_x2={width}&crop_y2={height}'))
+    c.equal(f'orientation {orientation}', (size_of(top), [pixels(part)[x][:3] for part in (top, bottom) for x in (0, -1)]),
+            (('png', 10, 10 * height // width), [QUARTERS[x] for x in shown]))
+
+# Without a known extension, the media type decides.
+for kind, data, want in (('image/jpeg', jpeg, 'jpeg'), ('IMAGE/JPG; a=b', jpeg, 'jpeg'), ('image/png', image, 'png')):
+    typed = s.assign()['fid']
+    ask(s.volume, '/' + typed, 'PUT', data, {'Content-Type': kind})
+    for name, target in ('no name', typed), ('another name', store('upload.tmp', data, kind=kind)):
+        _, head, body = scaled(target, 'width=100')
+        c.equal(f'{kind} with {name}', (head['content-type'], size_of(body)), ('image/' + want, (want, 100, 50)))
 
 out = raw(s.volume, f'GET /{fid}?width=100 HTTP/1.1\r\nHost: x\r\n\r\n'.encode(), half_close=True)[0]
 c.equal('who sends no more may still wait for it', out[9:12], b'200')

@@ -58,9 +58,11 @@ static struct image_params params_of(const struct http_params *p)
     };
 }
 
+/* The format of the result: that of the extension, or else of the stored media type. */
 static enum image_format format_of(const struct read_op *op, struct bytes name)
 {
-    return image_format_by_ext(op->ext.n > 0 ? op->ext : http_name_ext(name));
+    enum image_format format = image_format_by_ext(op->ext.n > 0 ? op->ext : http_name_ext(name));
+    return format != IMAGE_NONE ? format : image_format_by_type(op->nr.needle.mime);
 }
 
 bool image_is_wanted(const struct read_op *op, struct bytes name)
@@ -157,7 +159,7 @@ static void respond_scaled(struct read_op *op)
         return;
     }
     op->nr.needle.flags &= (uint8_t)~NEEDLE_COMPRESSED;
-    op->nr.needle.mime = BYTES_NONE; /* the extension has determined the new format */
+    op->nr.needle.mime = image_format_type(g->as);
     op->fetch = fetch_scaled;
     read_response(op, g->data_n, false);
 }

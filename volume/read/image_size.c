@@ -7,10 +7,11 @@
 #include "net/text/ascii.h"
 
 static const struct {
-    const char *ext;
+    const char *ext, *type;
     enum image_format format;
 } formats[] = {
-    {".jpg", IMAGE_JPEG}, {".jpeg", IMAGE_JPEG}, {".png", IMAGE_PNG}, {".gif", IMAGE_GIF}, {".webp", IMAGE_WEBP},
+    {".jpeg", "image/jpeg", IMAGE_JPEG}, {".jpg", "image/jpg", IMAGE_JPEG}, /* the second type is a common mistake */
+    {".png", "image/png", IMAGE_PNG},    {".gif", "image/gif", IMAGE_GIF},  {".webp", "image/webp", IMAGE_WEBP},
 };
 
 enum image_format image_format_by_ext(struct bytes ext)
@@ -19,6 +20,24 @@ enum image_format image_format_by_ext(struct bytes ext)
         if (bytes_ieq(ext, bytes_str(formats[i].ext)))
             return formats[i].format;
     return IMAGE_NONE;
+}
+
+enum image_format image_format_by_type(struct bytes type)
+{
+    struct bytes bare = BYTES_NONE;
+    bytes_split(&type, ';', &bare);
+    for (size_t i = 0; i < ARRAY_LEN(formats); i++)
+        if (bytes_ieq(bytes_trim(bare), bytes_str(formats[i].type)))
+            return formats[i].format;
+    return IMAGE_NONE;
+}
+
+struct bytes image_format_type(enum image_format format)
+{
+    for (size_t i = 0; i < ARRAY_LEN(formats); i++)
+        if (formats[i].format == format)
+            return bytes_str(formats[i].type);
+    return BYTES_NONE;
 }
 
 /* ---- image headers ---- */
@@ -108,7 +127,7 @@ enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *heig
     return *width != 0 && *height != 0 ? f : IMAGE_NONE;
 }
 
-/* ---- how a JPEG is to be shown ---- */
+/* ---- how an image is to be shown ---- */
 #define EXIF_ORIENTATION 0x0112u
 #define ICC_HEAD_BYTES 14u /* its name, number and count of parts */
 
@@ -130,11 +149,22 @@ static uint32_t exif_orientation(const uint8_t *p, size_t n)
     return 1;
 }
 
+/* A chunk has a length, a name, its data and a CRC. Browsers ignore Exif that follows the pixels. */
+static uint32_t png_orientation(const uint8_t *p, size_t n)
+{
+    for (uint64_t at = 8; at + 12 <= n && memcmp(p + at + 4, "IDAT", 4) != 0; at += 12 + (uint64_t)be32_get(p + at))
+        if (memcmp(p + at + 4, "eXIf", 4) == 0)
+            return exif_orientation(p + at + 8, min_u64(be32_get(p + at), n - at - 8));
+    return 1;
+}
+
 struct image_marks image_marks_of(struct bytes data)
 {
     const uint8_t *p = (const uint8_t *)data.p;
     size_t at = 2, size;
     struct image_marks m = {1, BYTES_NONE};
+    if (data.n >= 4 && memcmp(p, "\x89PNG", 4) == 0)
+        m.orientation = png_orientation(p, data.n);
     if (data.n < 4 || p[0] != 0xff || p[1] != 0xd8)
         return m;
     for (; at + 10 <= data.n && p[at] == 0xff; at += size) {
@@ -224,6 +254,33 @@ bool image_plan_make(const struct image_params *w, uint32_t width, uint32_t heig
     return true;
 }
 
+bool image_is_sideways(uint32_t orientation)
+{
+    return orientation >= 5;
+}
+
+struct image_rect image_rect_as_stored(struct image_rect shown, uint32_t orientation, uint32_t width, uint32_t height)
+{
+    struct image_rect r = image_is_sideways(orientation) ? (struct image_rect){shown.y, shown.x, shown.height, shown.width} : shown;
+    if (orientation == 2 || orientation == 3 || orientation == 7 || orientation == 8)
+        r.x = width - r.x - r.width;
+    if (orientation == 3 || orientation == 4 || orientation == 6 || orientation == 7)
+        r.y = height - r.y - r.height;
+    return r;
+}
+
+bool image_plan_as_stored(const struct image_params *w, uint32_t orientation, uint32_t width, uint32_t height,
+                          struct image_plan *out)
+{
+    bool is_sideways = image_is_sideways(orientation);
+    struct image_plan shown;
+    bool changes = image_plan_make(w, is_sideways ? height : width, is_sideways ? width : height, &shown);
+    out->from = image_rect_as_stored(shown.from, orientation, width, height);
+    out->width = is_sideways ? shown.height : shown.width;
+    out->height = is_sideways ? shown.width : shown.height;
+    return changes;
+}
+
 /* ---- memory estimates ---- */
 #define TRUE_COLOR_BYTES 4u       /* of a pixel in libgd */
 #define ROW_OVERHEAD_BYTES 64u    /* libgd allocates each row by itself */
@@ -288,7 +345,7 @@ uint64_t image_memory_estimate(struct bytes data, enum image_format as, const st
     uint32_t width, height;
     struct image_plan plan;
     enum image_format is = image_probe(data, &width, &height);
-    if (is == IMAGE_NONE || !image_plan_make(wanted, width, height, &plan))
+    if (is == IMAGE_NONE || !image_plan_as_stored(wanted, image_marks_of(data).orientation, width, height, &plan))
         return 0;
     uint64_t pixels = (uint64_t)width * height, result_pixels = (uint64_t)plan.width * plan.height;
     if (pixels > IMAGE_PIXELS_MAX || result_pixels > IMAGE_PIXELS_MAX)

@@ -17,16 +17,20 @@ enum image_format { IMAGE_NONE, IMAGE_JPEG, IMAGE_PNG, IMAGE_GIF, IMAGE_WEBP };
 
 /* Maps an extension such as ".jpg", ignoring case. Returns IMAGE_NONE for formats that are never scaled. */
 enum image_format image_format_by_ext(struct bytes ext);
+/* The same for a media type such as "image/jpeg", with any parameters. */
+enum image_format image_format_by_type(struct bytes type);
+/* The media type of a format; empty for IMAGE_NONE. */
+struct bytes image_format_type(enum image_format format);
 
 /* Reads the format and the size in pixels from the first bytes. Returns IMAGE_NONE if they are unknown or truncated. */
 enum image_format image_probe(struct bytes data, uint32_t *width, uint32_t *height);
 
-/* The display metadata of a JPEG, which the scaled image must keep. */
+/* The display metadata of a JPEG or PNG. The scaled image must look the same. */
 struct image_marks {
     uint32_t orientation; /* the Exif orientation, from 1 to 8; 1 = not rotated or mirrored */
     struct bytes colours; /* the segment with the color profile; empty if that is absent, has several parts, or is not for RGB */
 };
-/* Returns the defaults if the data is not a JPEG. */
+/* Returns the defaults for other formats, and no color profile for a PNG. */
 struct image_marks image_marks_of(struct bytes data);
 
 enum image_mode { IMAGE_MODE_DEFAULT, IMAGE_MODE_FIT, IMAGE_MODE_FILL };
@@ -51,6 +55,14 @@ struct image_plan {
 /* Returns false if the image stays unchanged, because it is no larger than requested and is not cropped. width and height are
  * those of the source, and are not 0. An image is never enlarged in both directions. */
 bool image_plan_make(const struct image_params *w, uint32_t width, uint32_t height, struct image_plan *out);
+
+/* Where a part of the image as it is shown lies in the stored pixels, of which there are width x height. */
+struct image_rect image_rect_as_stored(struct image_rect shown, uint32_t orientation, uint32_t width, uint32_t height);
+/* Whether the stored rows are shown as columns. */
+bool image_is_sideways(uint32_t orientation);
+/* image_plan_make() for a request that means the image as it is shown. width, height and the plan are of the stored pixels. */
+bool image_plan_as_stored(const struct image_params *w, uint32_t orientation, uint32_t width, uint32_t height,
+                          struct image_plan *out);
 
 /* The largest file that a worker may write for that plan, in bytes. */
 uint64_t image_result_bytes_max(enum image_format as, const struct image_plan *plan);

@@ -86,6 +86,23 @@ static gdImagePtr transform(gdImagePtr im, const struct image_plan *p)
     return to;
 }
 
+/* Rotates and mirrors the pixels as the Exif orientation says, so that the result needs none in any format. Takes over im. */
+static gdImagePtr turn_upright(gdImagePtr im, uint32_t orientation)
+{
+    uint32_t width = (uint32_t)gdImageSX(im), height = (uint32_t)gdImageSY(im);
+    bool is_sideways = image_is_sideways(orientation);
+    gdImagePtr to = gd.gdImageCreateTrueColor((int)(is_sideways ? height : width), (int)(is_sideways ? width : height));
+    if (to == NULL)
+        return NULL;
+    for (uint32_t y = 0; y < (uint32_t)gdImageSY(to); y++)
+        for (uint32_t x = 0; x < (uint32_t)gdImageSX(to); x++) {
+            struct image_rect from = image_rect_as_stored((struct image_rect){x, y, 1, 1}, orientation, width, height);
+            gdImageTrueColorPixel(to, x, y) = gdImageTrueColorPixel(im, from.x, from.y);
+        }
+    gd.gdImageDestroy(im);
+    return to;
+}
+
 static bool is_half_hidden(gdImagePtr im, int x, int y)
 {
     return gdTrueColorGetAlpha(gdImageTrueColorPixel(im, x, y)) > gdAlphaMax / 2;
@@ -147,16 +164,12 @@ static bool write_all(const char *p, size_t n)
     return true;
 }
 
-/* The library's JPEG begins with a segment that names its format. The source's orientation and color profile go after that. */
-static bool write_jpeg(const uint8_t *p, size_t n, const struct image_marks *marks)
+/* The library's JPEG begins with a segment that names its format. The source's color profile goes after that. */
+static bool write_jpeg(const uint8_t *p, size_t n, struct bytes profile)
 {
-    char exif[] = "\xff\xe1\0\x22" "Exif\0\0" "MM\0*\0\0\0\x08" "\0\1" "\x01\x12\0\3\0\0\0\1\0\0\0\0" "\0\0\0\0";
     size_t first = n > 6 && p[3] == 0xe0 ? 4u + be16_get(p + 4) : 2;
-    if (first > n)
-        return false;
-    exif[29] = (char)marks->orientation;
-    return write_all((const char *)p, first) && (marks->orientation == 1 || write_all(exif, sizeof exif - 1)) &&
-           write_all(marks->colours.p, marks->colours.n) && write_all((const char *)p + first, n - first);
+    return first <= n && write_all((const char *)p, first) && write_all(profile.p, profile.n) &&
+           write_all((const char *)p + first, n - first);
 }
 
 /* The library does not say why it has failed, but malloc() does. */
@@ -175,11 +188,13 @@ static enum image_verdict convert(enum image_format is, enum image_format as, co
     gdImagePtr im = transform(source, plan);
     if (im != NULL)
         gd.gdImageDestroy(source); /* the estimate counts on the encoder reusing its memory */
+    struct image_marks marks = image_marks_of(in);
+    if (im != NULL && marks.orientation != 1)
+        im = turn_upright(im, marks.orientation);
     char *out = im != NULL ? encode(as, im, &n) : NULL;
     if (out == NULL || n <= 0)
         return failure(IMAGE_FAILED);
-    struct image_marks marks = image_marks_of(in);
-    bool written = as == IMAGE_JPEG ? write_jpeg((const uint8_t *)out, (size_t)n, &marks) : write_all(out, (size_t)n);
+    bool written = as == IMAGE_JPEG ? write_jpeg((const uint8_t *)out, (size_t)n, marks.colours) : write_all(out, (size_t)n);
     return written ? IMAGE_DONE : IMAGE_FAILED;
 }
 
@@ -189,7 +204,7 @@ static int work_on(enum image_format as, const struct image_params *wanted, stru
     uint32_t width, height;
     struct image_plan plan;
     enum image_format is = image_probe(in, &width, &height);
-    if (is == IMAGE_NONE || !image_plan_make(wanted, width, height, &plan))
+    if (is == IMAGE_NONE || !image_plan_as_stored(wanted, image_marks_of(in).orientation, width, height, &plan))
         return IMAGE_KEEP;
     uint64_t result_bytes = image_result_bytes_max(as, &plan);
     if (memory_bytes <= IMAGE_PROCESS_BYTES + result_bytes)
