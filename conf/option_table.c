@@ -841,6 +841,8 @@ const struct option option_table[] = {
     {"dataCenter", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(data_center), 0, 0, 0, NULL, "", "name", "Data center to write to.", NULL},
     {"ttl", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(ttl), 0, 0, 0, NULL, "", "ttl", "Time to live of the blobs.", check_ttl},
     {"disk", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(disk), 0, 0, 0, NULL, "", "type", "Disk type to write to.", NULL},
+    {"cacheControl", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(cache_control), 0, 0, 0, NULL, "", "text",
+     "Cache-Control header for reads of the blobs, such as max-age=3600.", NULL},
     {"maxMB", NULL, IN(UPLOAD), OPTION_U64, TOOL(max_bytes), MB, 0, 2047, NULL, "4", "MB",
      "Split larger files into chunks of this size; 0 disables splitting.", NULL},
     {"fsync", NULL, IN(UPLOAD), OPTION_BOOL, TOOL(fsync), 0, 0, 0, NULL, "false", NULL,

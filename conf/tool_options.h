@@ -20,6 +20,7 @@ struct tool_options {
     const char *list;        /* download, delete: a file with a list of ids, or "" */
     const char *output;      /* download: one file, "-" for standard output, or "" */
     const char *name;        /* upload: the name under which standard input is stored */
+    const char *cache_control; /* upload: the header to store, or "" */
     const char *volumes, *until; /* ls */
     bool only_ids;           /* ls */
     const char *include;     /* upload -dir: pattern of names, as fnmatch(3) */

@@ -6,12 +6,12 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/expiry.h"
 #include "needle/field_sum.h"
 
 #define DATA_SIZE_BYTES 4u
 #define LAST_MODIFIED_BYTES 5u
 #define TTL_BYTES 2u
-#define MINUTE_S 60u
 #define UTF8_CONTINUATIONS_MAX 3u
 
 /* In front of the padding and outside the body. */
@@ -512,13 +512,7 @@ bool needle_looks_deleted(const struct needle *n, bool has_earlier, uint32_t kno
 
 bool needle_expired(uint8_t version, const struct needle *n, uint64_t now_s)
 {
-    uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / 1000000000u : 0;
+    uint64_t expiry_s = needle_expiry_s(version, n);
 
-    if ((n->flags & NEEDLE_HAS_TTL) == 0 || ttl_is_none(n->ttl))
-        return false;
-    if (born_s == 0 && (n->flags & NEEDLE_HAS_LAST_MODIFIED) != 0)
-        born_s = n->last_modified_s;
-    if (born_s == 0) /* no time is known: keeping it too long is better than deleting it too early */
-        return false;
-    return now_s >= born_s + (uint64_t)ttl_minutes(n->ttl) * MINUTE_S;
+    return expiry_s != 0 && now_s >= expiry_s;
 }

@@ -39,6 +39,7 @@
 #define BATCH_FILES_MAX 64u          /* small files are stored side by side, so that they share flushes */
 #define SMALL_FILE_BYTES (256u << 10)
 #define UPLOAD_QUERY_MAX 128u
+#define CACHE_CONTROL_MAX 255u
 #define INTERRUPT_CHECK_MS 500      /* while the cluster or the input is waited for */
 #define REPEAT_MS 500u              /* an earlier signal is part of the first: timeout(1) sends it to the child and its group */
 #define GRACE_PARTS 20u             /* after a signal, the cluster has this part of -timeout to respond */
@@ -47,6 +48,7 @@ struct needle_write {
     struct object_op op;
     struct object_form form;
     char query[UPLOAD_QUERY_MAX + 48];
+    char headers[sizeof((struct object_form){}.header_text) + CACHE_CONTROL_MAX + 32];
 };
 
 struct small_file {
@@ -257,6 +259,10 @@ static void prepare_write(struct upload *u, struct needle_write *w, const char *
                                        .query = query_or_none(w->query), .submit = &u->servers}};
     object_form_init(&w->form, name, is_manifest ? BYTES_LIT("application/json") : mime_of(name));
     object_form_attach(&w->form, content, &w->op.req);
+    if (u->o->cache_control[0] != '\0') { /* SeaweedFS's servers store it too under this name */
+        snprintf(w->headers, sizeof w->headers, "%sSeaweed-Cache-Control: %s\r\n", w->form.header_text, u->o->cache_control);
+        w->op.req.headers = bytes_str(w->headers);
+    }
 }
 
 /* If content.p is NULL, content.n bytes are read from the file. */
@@ -689,6 +695,8 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
         return tool_usage(tool, "name files, - for standard input, or a directory with -dir");
     if (mistake != NULL)
         return tool_usage(tool, mistake);
+    if (strlen(o->cache_control) > CACHE_CONTROL_MAX || !http_is_value(bytes_str(o->cache_control)))
+        return tool_usage(tool, "-cacheControl takes one line of at most 255 bytes");
     u.client = tool_client(tool, o);
     if (u.client == NULL)
         return 1;

@@ -113,7 +113,8 @@ bool header_is_of_body(struct bytes name)
     struct bytes pair = BYTES_LIT("Seaweed-");
 
     return bytes_ieq(name, BYTES_LIT("Content-Type")) || bytes_ieq(name, BYTES_LIT("Content-MD5")) ||
-           bytes_ieq(name, BYTES_LIT("Content-Encoding")) || (name.n > pair.n && bytes_ieq(bytes_of(name.p, pair.n), pair));
+           bytes_ieq(name, BYTES_LIT("Content-Encoding")) || bytes_ieq(name, BYTES_LIT("Cache-Control")) ||
+           (name.n > pair.n && bytes_ieq(bytes_of(name.p, pair.n), pair));
 }
 
 bool refuse_large_body_headers(struct http_req *r)

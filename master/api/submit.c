@@ -48,7 +48,10 @@ static int admit(struct submit *s, uint64_t bytes)
     uint64_t limit = api->self->options.file_size_limit_bytes, more = bytes > s->admitted_bytes ? bytes - s->admitted_bytes : 0;
 
     if (bytes > limit) {
-        http_reply_error(s->req->http, 413, "file over the limited %" PRIu64 " bytes", limit);
+        http_reply_error(s->req->http, 413,
+                         "file over the limited %" PRIu64 " bytes: store it with `dfs put`, which splits it into chunks, or raise "
+                         "-fileSizeLimitMB of the masters and of the volume servers",
+                         limit);
         return DFS_ETOOBIG;
     }
     if (api->submit_bytes + more > limit) {

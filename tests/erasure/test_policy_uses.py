@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The code of a policy together with backups, disk types and a ttl.
 sim: yes"""
+import itertools
 import os
 import pathlib
 import random
@@ -9,6 +10,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.dat import volume_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
@@ -68,11 +70,17 @@ def expired_volumes_take_their_shards(c):
         s.must('collection', 'set', COLLECTION, '-ttl=10d')
         data = rng.randbytes(50_000)
         fid = s.put(data, '001', 'collection=brief&ttl=10d')
+        cached = [s.assign('001', 'collection=brief&ttl=10d') for _ in range(2)]
+        for (cached_fid, server), size in zip(cached, (1000, 300_000)):
+            ask(server.volume, '/' + cached_fid, 'PUT', rng.randbytes(size), {'Cache-Control': 'public, max-age=99999999'})
         s.set_code('2+1', collection='brief')
         s.encode(volume_of(fid))
         s.wait_coded(volume_of(fid))
         restart_on_day(9)
         c.equal('files before their time', s.converge().wrong_files(files | {fid: data}), {})
+        for (cached_fid, server), method in itertools.product(cached, ('GET', 'HEAD')):
+            kept, _, age_s = ask(server.volume, '/' + cached_fid, method)[1].get('cache-control', '=0').partition('=')
+            c.ok(f'{method}: caches may keep a coded file for its last day', kept == 'public, max-age' and 0 < int(age_s) <= 86400, age_s)
         restart_on_day(12)
         s.wait('the volumes to expire', lambda: not any(is_coded(p) for v in s.servers() for p in v.dats().values()))
         s.wait_no_shards()

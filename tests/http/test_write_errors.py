@@ -76,6 +76,7 @@ for name, response in (('a wrong cookie', ask(s.volume, wrong_cookie(path), 'PUT
                      ('a time that is none', ask(s.volume, path + '?ts=x', 'PUT', b'x'))):
     c.ok(f'{name}: 4xx without such words', 400 <= response[0] < 500 and not re.search(b'try again|unavailable', response[2]), response)
 
+ADVICE = re.compile(rb'dfs put.*-fileSizeLimitMB')
 # A file over the limit is called that, however it comes; one of just that size is stored.
 for size, want in ((1 << 20, {201}), ((1 << 20) + 1, {413}), (5 << 20, {413})):
     body, head = form(bytes(size))
@@ -83,9 +84,10 @@ for size, want in ((1 << 20, {201}), ((1 << 20) + 1, {413}), (5 << 20, {413})):
     got = {}
     for how, whole, h in (('a form', body, head), ('a raw body', bytes(size), {}), ('a form in chunks', pieces, head),
                           ('a raw body in chunks', [bytes(size)[i:i + 70001] for i in range(0, size, 70001)], {})):
-        got[how] = ask(s.volume, '/' + s.assign()['fid'], 'POST' if h else 'PUT', iter(whole) if isinstance(whole, list) else whole, h)[0]
-    got['/submit'], got['/submit in chunks'] = (ask(s.master, '/submit', 'POST', x, head)[0] for x in (body, iter(pieces)))
-    c.equal(f'{size} bytes', {k: x for k, x in got.items() if x not in want}, {})
+        got[how] = ask(s.volume, '/' + s.assign()['fid'], 'POST' if h else 'PUT', iter(whole) if isinstance(whole, list) else whole, h)
+    got['/submit'], got['/submit in chunks'] = (ask(s.master, '/submit', 'POST', x, head) for x in (body, iter(pieces)))
+    c.equal(f'{size} bytes', {k: x[0] for k, x in got.items() if x[0] not in want}, {})
+    c.equal(f'{size} bytes: a rejection says what to do', {k: x[2] for k, x in got.items() if x[0] == 413 and not ADVICE.search(x[2])}, {})
 v.close()
 c.equal('it ends with', s.end(), 0)
 
@@ -98,8 +100,9 @@ for name, addr, path, method in (('PUT', s.volume, '/' + s.assign()['fid'], 'PUT
     sock.settimeout(10)
     head = f'{method} {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n' + ''.join(f'{k}: {v}\r\n' for k, v in headers.items())
     sock.sendall((head + '\r\n').encode())
-    answer = sock.recv(1000)
+    answer = sock.recv(2000)
     sock.close()
     c.ok(f'{name} over the limit: 413 before the body', b' 413 ' in answer.split(b'\r\n')[0], answer[:80])
+    c.ok(f'{name} over the limit: it says what to do', ADVICE.search(answer), answer)
 s.end()
 c.done()

@@ -13,6 +13,7 @@
 #include "net/http/http_retry.h"
 #include "net/text/ascii.h"
 #include "volume/read/answer_share.h"
+#include "volume/read/cache_limits.h"
 #include "volume/read/coded_read.h"
 #include "volume/read/relay.h"
 #include "volume/read/source_order.h"
@@ -175,7 +176,8 @@ static void on_relay_ready(struct relay *y)
 
 static bool passes(struct bytes name)
 {
-    static const char *const kept_back[] = {"connection",
+    static const char *const kept_back[] = {"cache-control",
+                                            "connection",
                                             "keep-alive",
                                             "transfer-encoding",
                                             "content-length",
@@ -193,6 +195,16 @@ static bool passes(struct bytes name)
         if (bytes_ieq(name, bytes_str(kept_back[i])))
             return false;
     return true;
+}
+
+/* The peer has applied the blob's TTL.  Whether the response is private depends on this server, which has admitted the client. */
+static void add_peers_headers(const struct proxy *p, const struct http_head *head)
+{
+    struct cache_limits limits = cache_limits_of(p->reads_deleted, 0);
+    for (uint32_t i = 0; i < head->header_count; i++) /* the parser has checked names and values */
+        if (passes(head->headers[i].name) && !cache_forbids_header(limits, head->headers[i].name))
+            http_reply_own_header(p->r, head->headers[i].name, head->headers[i].value);
+    cache_add_headers(p->r, limits, http_header_get(head, "Cache-Control"), BYTES_NONE);
 }
 
 /* Whether to try another server, or to respond locally, instead of forwarding this response. */
@@ -255,9 +267,7 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
         return;
     }
     http_reply_begin(r, head->status);
-    for (uint32_t i = 0; i < head->header_count; i++)
-        if (passes(head->headers[i].name)) /* the parser has checked name and value */
-            http_reply_own_header(r, head->headers[i].name, head->headers[i].value);
+    add_peers_headers(p, head);
     if (p->why == PROXY_BROKEN || p->why == PROXY_DOUBTED_RECORD)
         server_metrics_event(&p->l->data->metrics, EVENT_REPAIR_READ);
     bool bodiless = head->status == 204 || head->status == 304;

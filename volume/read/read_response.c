@@ -6,9 +6,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/expiry.h"
 #include "net/gzip.h"
 #include "net/range_list.h"
 #include "net/text/ascii.h"
+#include "volume/read/cache_limits.h"
 #include "volume/read/image_response.h"
 #include "volume/read/range_list_read.h"
 #include "volume/read/summed_chunk.h"
@@ -54,6 +56,16 @@ static void add_said(struct read_op *op, json_t *pairs, enum said what)
         http_reply_header(op->r, said[what].name, v);
 }
 
+static struct cache_limits limits_of(const struct read_op *op)
+{
+    return cache_limits_of(op->nr.read_deleted, needle_expiry_s(op->nr.version, &op->nr.needle));
+}
+
+static void add_caching(struct read_op *op, json_t *pairs, struct cache_limits limits)
+{
+    cache_add_headers(op->r, limits, say(op, pairs, SAID_CACHE), say(op, pairs, SAID_EXPIRES));
+}
+
 /* Whether the server sets this header itself, so that a stored pair with this name would duplicate it. */
 static bool is_responses_own(struct bytes name)
 {
@@ -72,12 +84,14 @@ static bool is_responses_own(struct bytes name)
     return false;
 }
 
-static void add_pairs(struct http_req *r, json_t *pairs)
+static void add_pairs(struct http_req *r, json_t *pairs, struct cache_limits limits)
 {
     const char *key;
     json_t *value;
-    json_object_foreach(pairs, key, value) if (json_is_string(value) && !is_responses_own(bytes_str(key)))
-        http_reply_header(r, key, bytes_of(json_string_value(value), json_string_length(value)));
+    json_object_foreach(pairs, key, value) {
+        if (json_is_string(value) && !is_responses_own(bytes_str(key)) && !cache_forbids_header(limits, bytes_str(key)))
+            http_reply_header(r, key, bytes_of(json_string_value(value), json_string_length(value)));
+    }
 }
 
 /* ---- headers ---- */
@@ -138,12 +152,12 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
     if (op->encoding.n > 0 && !op->multi)
         http_reply_header(r, "Content-Encoding", op->encoding);
     add_disposition(op, name, pairs);
-    if (op->params == NULL && pairs == NULL)
+    struct cache_limits limits = limits_of(op);
+    if (op->params == NULL && pairs == NULL && !cache_is_limited(limits))
         return;
     add_said(op, pairs, SAID_LANGUAGE);
-    add_said(op, pairs, SAID_CACHE);
-    add_said(op, pairs, SAID_EXPIRES);
-    add_pairs(r, pairs);
+    add_caching(op, pairs, limits);
+    add_pairs(r, pairs, limits);
 }
 
 /* The checksums of an S3 chunk are of no use to its reader. */
@@ -187,8 +201,7 @@ bool read_settled(struct read_op *op, bool gzip)
     add_validators(op, gzip);
     if (v == READ_NOT_MODIFIED) { /* a cache uses these to refresh its entry (RFC 9110, 15.4.5) */
         json_t *pairs = load_pairs(op);
-        add_said(op, pairs, SAID_CACHE);
-        add_said(op, pairs, SAID_EXPIRES);
+        add_caching(op, pairs, limits_of(op));
         json_decref(pairs);
     }
     http_reply_bytes(r, BYTES_NONE);
@@ -305,6 +318,7 @@ void read_unverified_response(struct read_op *op)
     else if (!op->relayed && range_list_is_offered(&op->nr)) /* a proxy would pass the offer on as its own */
         http_reply_own_header(r, BYTES_LIT(RANGE_LIST_OFFER_HEADER), BYTES_LIT("true"));
     http_reply_own_header(r, BYTES_LIT("Content-Type"), BYTES_LIT("application/octet-stream"));
+    cache_add_headers(r, cache_limits_of(op->nr.read_deleted, 0), BYTES_NONE, BYTES_NONE);
     if (count > 0)
         http_reply_headerf(r, "Content-Range", "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, first, first + count - 1, length);
     else

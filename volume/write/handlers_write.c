@@ -288,7 +288,7 @@ static void check_told(struct write_op *op, int rc)
         vs_reply_error(u->r, 400, "Content-Encoding is gzip, but the body is truncated or corrupt");
         return;
     case DFS_ETOOBIG:
-        vs_reply_error(u->r, 413, "decompressed file over the limit of %" PRIu64 " bytes", upload_limit_bytes(u));
+        upload_reply_too_big(u, "decompressed file");
         return;
     default:
         reply_failed(op, rc);

@@ -48,6 +48,8 @@ struct upload {
 
     /* what is stored around the data */
     struct bytes name, mime, pairs;
+    struct bytes cache_control; /* of the request's head */
+    bool has_pairs_of_part;     /* a part of the form has added to those of the request */
     bool mime_given;
     struct bytes md5_text; /* Content-MD5 as sent */
     bool md5_wanted;
@@ -75,6 +77,8 @@ int upload_end(struct upload *u);
 void upload_reply_failed(struct upload *u, int rc, uint64_t last_ns);
 /* What the body may have at most, as it is sent and inflated. */
 uint64_t upload_limit_bytes(const struct upload *u);
+/* Responds that the content exceeds that, and says what to do.  `what` is the subject of the message. */
+void upload_reply_too_big(const struct upload *u, const char *what);
 /* Frees what is not the request's. */
 void upload_release(struct upload *u);
 
