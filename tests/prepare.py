@@ -12,7 +12,7 @@ from kit.fs.ganesha import ganesha_files
 from kit.guest_host import host_files
 from kit.image.chart import helm_binary
 from kit.release import released_program_with_mount
-from kit.s3.programs import boto3_directory, duckdb_directory
+from kit.s3.programs import boto3_directory, duckdb_directory, nginx_program
 from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.systemd.guest import system_files
 from kit.vdisk.guest import IS_POSSIBLE, KERNELS, guest_files
@@ -40,6 +40,7 @@ if tier not in steps.GATE_TIERS:
     released_program_with_mount()
     boto3_directory()
     duckdb_directory()
+    nginx_program()
     data_python()
     mpich_files()
     if IS_POSSIBLE:

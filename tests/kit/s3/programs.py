@@ -63,6 +63,10 @@ def unpacked(package, *libraries):
     return prefix
 
 
+def nginx_program():
+    return shutil.which('nginx', path=os.environ['PATH'] + ':/usr/sbin') or unpacked('nginx') + '/usr/sbin/nginx'
+
+
 def registry_directory():
     """The directory of docker-registry."""
     return unpacked('docker-registry') + '/usr/bin'

@@ -5,14 +5,12 @@
 
 The settings name the gateway as 127.0.0.1:8333.  With a kit.tls.TlsDirectory, the proxy terminates TLS."""
 import glob
-import os
 import pathlib
 import re
-import shutil
 
 from kit.process import Process
 from kit.s3.client import ADMIN, Client
-from kit.s3.programs import unpacked
+from kit.s3.programs import nginx_program, unpacked
 from kit.system import free_port, run, temp_dir
 
 
@@ -51,8 +49,7 @@ class Nginx(Proxy):
                 f'server {{ listen {self.s3}{tls};\n{settings}}} }}\n')
 
     def command_line(self, conf):
-        program = shutil.which('nginx', path=os.environ['PATH'] + ':/usr/sbin') or unpacked('nginx') + '/usr/sbin/nginx'
-        return [program, '-e', 'stderr', '-c', conf]
+        return [nginx_program(), '-e', 'stderr', '-c', conf]
 
 
 class HAProxy(Proxy):
