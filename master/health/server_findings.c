@@ -95,11 +95,13 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
         c.reserved_bytes += c.available_bytes;
         c.available_bytes = 0;
     }
-    if (is_space_counted(counted, n)) { /* only its trash and its garbage are its own */
-        uint64_t usable_bytes = min_u64(c.trash_bytes, c.available_bytes);
+    if (is_space_counted(counted, n)) { /* only its trash, its garbage and its preallocated space are its own */
+        uint64_t usable_bytes = min_u64(c.trash_bytes + c.unwritten_bytes, c.available_bytes);
 
         c = (struct capacity){.available_bytes = usable_bytes,
-                              .reserved_bytes = c.trash_bytes - usable_bytes,
+                              .free_bytes = c.unwritten_bytes,
+                              .unwritten_bytes = c.unwritten_bytes,
+                              .reserved_bytes = c.trash_bytes + c.unwritten_bytes - usable_bytes,
                               .trash_bytes = c.trash_bytes,
                               .garbage_bytes = c.garbage_bytes};
         e->out->capacity.has_shared_devices = true;

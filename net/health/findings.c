@@ -250,6 +250,7 @@ void capacity_add(struct capacity *sum, const struct capacity *c)
     sum->available_bytes += c->available_bytes;
     sum->bytes_per_day += c->bytes_per_day;
     sum->free_bytes += c->free_bytes;
+    sum->unwritten_bytes += c->unwritten_bytes;
     sum->reserved_bytes += c->reserved_bytes;
     sum->trash_bytes += c->trash_bytes;
     sum->garbage_bytes += c->garbage_bytes;
@@ -264,6 +265,26 @@ double capacity_days_left(const struct capacity *c)
     return ((double)c->available_bytes + (double)c->garbage_bytes) / (double)c->bytes_per_day;
 }
 
+/* A term that is 0 is left out: deleted blobs reach the trash only with a vacuum, so "0 bytes" would deny those before it. */
+static void say_available(const struct capacity *c, char *out)
+{
+    char trash[128] = "";
+
+    if (c->trash_bytes > 0)
+        snprintf(trash, sizeof trash, " plus %s in the trash of blobs,", phrase_bytes(c->trash_bytes).text);
+    if (c->available_bytes + c->reserved_bytes == c->free_bytes + c->trash_bytes)
+        finding_say(out, "%s of %s are available for new data: %s are free,%s minus %s reserved.",
+                    phrase_bytes(c->available_bytes).text, phrase_bytes(c->total_bytes).text, phrase_bytes(c->free_bytes).text,
+                    trash, phrase_bytes(c->reserved_bytes).text);
+    else /* the details do not add up */
+        finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
+                    phrase_bytes(c->total_bytes).text);
+    if (c->unwritten_bytes > 0)
+        finding_say(out, "The free space includes %s that are preallocated for volumes.", phrase_bytes(c->unwritten_bytes).text);
+    if (c->garbage_bytes >= CAPACITY_GARBAGE_MIN_BYTES)
+        finding_say(out, "Deleted blobs take %s in the volumes until a vacuum.", phrase_bytes(c->garbage_bytes).text);
+}
+
 const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])
 {
     double days = capacity_days_left(c);
@@ -274,13 +295,7 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         finding_say(out, "No disk has been reported.");
         return out;
     }
-    if (c->available_bytes + c->reserved_bytes == c->free_bytes + c->trash_bytes)
-        finding_say(out, "%s of %s are available for new data: %s are free, plus %s in the trash of blobs, minus %s reserved.",
-                    phrase_bytes(c->available_bytes).text, phrase_bytes(c->total_bytes).text, phrase_bytes(c->free_bytes).text,
-                    phrase_bytes(c->trash_bytes).text, phrase_bytes(c->reserved_bytes).text);
-    else /* the details do not add up */
-        finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
-                    phrase_bytes(c->total_bytes).text);
+    say_available(c, out);
     if (c->replicas > 1 && c->available_bytes > 0)
         finding_say(out, "With the default of %u replicas, there is room for up to %s of data.", c->replicas,
                     phrase_bytes(c->room_bytes).text);

@@ -142,7 +142,8 @@ struct capacity {
     uint64_t total_bytes;
     uint64_t available_bytes; /* for new data: space_available(); in JSON "FreeBytes" */
     uint64_t bytes_per_day;   /* the rate at which available_bytes falls; 0: it does not, or is not known yet */
-    uint64_t free_bytes;      /* as df reports it */
+    uint64_t free_bytes;      /* as df reports it, plus unwritten_bytes */
+    uint64_t unwritten_bytes; /* preallocated for volumes; in JSON "PreallocatedBytes" */
     uint64_t reserved_bytes;  /* the part of the free space and the trash that new data cannot use */
     uint64_t trash_bytes;
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */

@@ -26,6 +26,7 @@ static const struct field capacity_fields[] = {
     FIELD_OF(capacity, total_bytes, "TotalBytes", U64),
     FIELD_OF(capacity, available_bytes, "FreeBytes", U64),
     FIELD_OF(capacity, free_bytes, "DiskFreeBytes", U64),
+    FIELD_OF(capacity, unwritten_bytes, "PreallocatedBytes", U64),
     FIELD_OF(capacity, reserved_bytes, "ReservedBytes", U64),
     FIELD_OF(capacity, trash_bytes, "TrashBytes", U64),
     FIELD_OF(capacity, garbage_bytes, "GarbageBytes", U64),

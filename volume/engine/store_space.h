@@ -16,6 +16,8 @@ uint32_t store_space_of(const struct store *s, uint32_t dir_index);
 uint32_t store_project_of(const struct store *s, uint32_t dir_index);
 /* What dfs stores in that space, plus what is free there, including the reserve.  0 if it is unknown.  Any thread. */
 uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
+/* What is preallocated in that space and still unwritten.  It counts as free.  Any thread. */
+uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
 
 /* With -max 0, a directory's slots follow its room, so a small volume uses none up.  All are 0 with another -max. */
 struct auto_slots {

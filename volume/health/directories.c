@@ -209,6 +209,7 @@ static struct capacity capacity_of(const struct visit *v, uint64_t *stored_bytes
     uint64_t capacity_bytes = store_capacity_bytes(v->store, v->index); /* exceeds the size of one among several datasets */
     struct capacity c = {.total_bytes = max_u64(l->total_bytes, capacity_bytes), .free_bytes = l->free_bytes};
 
+    c.unwritten_bytes = min_u64(store_unwritten_bytes(v->store, v->index), c.free_bytes);
     *stored_bytes = 0;
     for (uint32_t i = 0; i < store_location_count(v->store); i++) {
         struct location_info other;
@@ -231,8 +232,6 @@ static void advise_more_space(const struct visit *v, const struct capacity *c, u
     if (stored_bytes + c->trash_bytes + c->free_bytes < c->total_bytes / 2)
         finding_say(f->what, "Volumes and shards take only %s of it, and other files most of the rest.",
                     phrase_bytes(stored_bytes).text);
-    if (c->garbage_bytes >= CAPACITY_GARBAGE_MIN_BYTES)
-        finding_say(f->what, "Deleted blobs take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
     finding_say(f->advice,
                 "Free some space there, enlarge the disk, add a directory to -dir and reload, or add a server and run: %s",
                 advice_command("dfs balance -apply -master %s", v->masters).text);

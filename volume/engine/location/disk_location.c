@@ -40,6 +40,7 @@ int disk_location_ask_space(struct disk_location *loc, struct disk_space *out)
 
     if (rc != 0)
         return rc;
+    location_space_follow(loc, out);
     pthread_mutex_lock(&loc->lock);
     loc->space = *out;
     loc->space_at_ms = now_ms == 0 ? 1 : now_ms; /* 0 means never */

@@ -69,6 +69,8 @@ struct space_share {
     uint32_t project;  /* whose quota limits the directory, or 0 */
     uint64_t space_id; /* the same for directories with the same free space; 0 for one that has never been started */
     _Atomic uint64_t stored_bytes, capacity_bytes, overcommitted_bytes; /* as of the last maintenance */
+    _Atomic uint64_t unwritten_bytes;    /* preallocated for the volumes of all directories in this space */
+    _Atomic uint64_t counted_free_bytes; /* what was free when those were counted */
 };
 
 struct disk_location {

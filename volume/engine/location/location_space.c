@@ -5,12 +5,15 @@
 #include "net/cluster/master_reserve.h"
 #include "net/sys/file_system.h"
 #include "net/sys/mounts.h"
+#include "volume/engine/preallocate.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
 
 /* Other programs change the free space during a comparison, so one that fails is repeated. */
-#define COMPARISONS 8u
+#define COMPARISONS     8u
+/* Preallocated space is counted again when the free space has changed by this part of a volume's size limit. */
+#define RECOUNT_DIVISOR 4u
 
 /* ---- identity ---- */
 
@@ -134,9 +137,46 @@ static uint64_t overcommitted_bytes(const struct disk_location *loc, uint64_t fr
     return (uint64_t)((double)free_bytes * (1 - (double)whole.free_bytes / promised_bytes));
 }
 
+/* ---- preallocated space ---- */
+
+/* Only the files of volumes that were preallocated and are not yet full are examined. */
+static void count_unwritten(struct disk_location *loc, const struct disk_space *space)
+{
+    struct volume **list;
+    uint32_t count;
+    uint64_t bytes = 0;
+
+    if (store_volumes(loc->store, &list, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        if (list[i]->preallocated_bytes > list[i]->dat_bytes && location_shares_space(list[i]->location, loc))
+            bytes += volume_unused_bytes(list[i]);
+    store_volumes_free(list, count);
+    atomic_store(&loc->share.unwritten_bytes, bytes);
+    atomic_store(&loc->share.counted_free_bytes, space->free_bytes);
+}
+
+void location_space_follow(struct disk_location *loc, const struct disk_space *space)
+{
+    uint64_t counted_bytes = atomic_load(&loc->share.counted_free_bytes);
+    uint64_t change_bytes = max_u64(counted_bytes, space->free_bytes) - min_u64(counted_bytes, space->free_bytes);
+    bool may_have_any = atomic_load(&loc->shared->preallocates) || atomic_load(&loc->share.unwritten_bytes) > 0;
+
+    if (may_have_any && change_bytes > shared_size_limit(loc->shared) / RECOUNT_DIVISOR)
+        count_unwritten(loc, space);
+}
+
+uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index)
+{
+    return atomic_load(&s->locations[dir_index]->share.unwritten_bytes);
+}
+
 uint64_t location_free_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
-    return space->free_bytes - min_u64(space->free_bytes, atomic_load(&loc->share.overcommitted_bytes));
+    uint64_t used_bytes = space->total_bytes - min_u64(space->total_bytes, space->free_bytes);
+    uint64_t free_bytes = space->free_bytes - min_u64(space->free_bytes, atomic_load(&loc->share.overcommitted_bytes));
+
+    return free_bytes + min_u64(atomic_load(&loc->share.unwritten_bytes), used_bytes);
 }
 
 /* ---- capacity ---- */
@@ -201,6 +241,7 @@ void location_space_measure(struct disk_location *loc, struct volume *const *vol
     uint64_t used_bytes = space.total_bytes - min_u64(space.total_bytes, space.free_bytes);
     uint64_t own_bytes = stored_bytes(loc, volumes, count);
 
+    count_unwritten(loc, &space);
     atomic_store(&share->stored_bytes, min_u64(own_bytes, used_bytes)); /* the file system may compress */
     atomic_store(&share->overcommitted_bytes, overcommitted_bytes(loc, space.free_bytes));
     atomic_store(&share->capacity_bytes, present_capacity_bytes(loc, &space));

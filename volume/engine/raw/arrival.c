@@ -38,7 +38,7 @@ static struct disk_location *choose_location(const struct arrival *a)
             continue;
         if (!has_slot || disk_location_verify(loc) != 0 || disk_location_ask_space(loc, &space) != 0)
             continue;
-        space.free_bytes += atomic_load(&loc->trash_bytes);
+        space.free_bytes += atomic_load(&loc->trash_bytes) + atomic_load(&loc->share.unwritten_bytes);
         space.free_bytes -= min_u64(space.free_bytes, min_free_bytes(loc->min_free, space.total_bytes));
         if (space.free_bytes > most) {
             best = loc;
