@@ -1,17 +1,19 @@
-/* Builds the table of the cluster from the counters that the status adds up too.  A part that cannot be read does not hide the
- * others. */
+/* Builds the table of the cluster from the counters that the status adds up too, and from what the volume servers find in their
+ * data directories (stored.h).  A part that cannot be read does not hide the others. */
 #include <inttypes.h>
 
 #include "cli/admin/list_walk.h"
 #include "cli/admin/tool_run.h"
 #include "cli/du/du.h"
 #include "cli/du/report.h"
+#include "cli/du/stored.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "gateway/s3/base/usage.h"
+#include "needle/check.h"
 #include "net/text/reporter.h"
 
 enum { LIVE, TRASH, SNAPSHOTS, STORED };
@@ -32,6 +34,8 @@ struct overview {
     const Fs__Entry *file_system; /* whose subvolumes are being listed */
     struct journal_register *registers;
     uint32_t register_count;
+    struct du_stored stored;
+    struct du_row all_files; /* the total of the data directories */
 };
 
 static void add_row(struct overview *s, enum part part, struct du_row row, const char *scheme, const char *name)
@@ -189,16 +193,70 @@ static uint64_t number_of(const json_t *entry, const char *name)
     return json_is_integer(value) ? (uint64_t)json_integer_value(value) : DU_UNKNOWN;
 }
 
-/* The live data in the collections of the gateways is that of the other rows. */
+static struct du_row row_of_sums(const char *kind, const json_t *sums)
+{
+    return (struct du_row){.kind = kind,
+                           .values = {DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN, survey_number(sums, "Bytes")},
+                           .garbage_bytes = survey_number(sums, "GarbageBytes"),
+                           .expires_s = survey_number(sums, "ExpiresAt")};
+}
+
+/* The live data and the trash in the collections of the gateways are those of the other rows.  If a server has not been scanned,
+ * the master's figure is the better one for STORED, because it includes that server's volumes. */
 static bool add_collection(void *arg, const json_t *entry)
 {
-    bool has_blobs = strcmp(survey_text(entry, "Role"), "user") == 0;
-    struct du_row row = {
-        .kind = "collection",
-        .values = {has_blobs ? number_of(entry, "Bytes") : DU_UNKNOWN, DU_UNKNOWN, DU_UNKNOWN, number_of(entry, "StoredBytes")}};
+    struct overview *s = arg;
+    const char *name = json_object_get(entry, "Collection") != NULL ? survey_text(entry, "Collection") : "?";
+    json_t *volumes = du_stored_sums(&s->stored, "volume", name), *trash = du_stored_sums(&s->stored, "trash", name);
+    struct du_row row = row_of_sums("collection", volumes), kept = row_of_sums("trash", trash);
 
-    add_row(arg, COLLECTIONS, row, "", json_object_get(entry, "Collection") != NULL ? survey_text(entry, "Collection") : "?");
+    if (number_of(entry, "Volumes") == 0 && kept.values[STORED] > 0) /* a policy outlasts the removal of its collection */
+        return true;
+    if (!s->stored.is_complete)
+        row.values[STORED] = number_of(entry, "StoredBytes");
+    if (strcmp(survey_text(entry, "Role"), "user") == 0) {
+        uint64_t trash_bytes = survey_number(volumes, "TrashBytes") + survey_number(trash, "TrashBytes");
+
+        row.values[LIVE] = number_of(entry, "Bytes");
+        row.values[TRASH] = trash_bytes > 0 || s->stored.is_complete ? trash_bytes : DU_UNKNOWN;
+        row.expires_s = max_u64(row.expires_s, kept.expires_s);
+    } else {
+        row.expires_s = 0;
+    }
+    json_object_set_new(volumes, "IsListed", json_true());
+    json_object_set_new(trash, "IsListed", json_true());
+    add_row(s, COLLECTIONS, row, "", name);
     return true;
+}
+
+/* Adds the bytes that no row of a listed collection has. */
+static void add_other_files(struct overview *s)
+{
+    static const char *const kinds[] = {"trash",      "volume",    "preallocated", "indexes",
+                                        "quarantine", "temporary", "reserve",      "other"};
+    const char *name;
+    const json_t *sums;
+
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+        bool is_trash = strcmp(kinds[i], "trash") == 0, is_volume = strcmp(kinds[i], "volume") == 0;
+        struct du_row sum = row_of_sums(is_volume ? "unlisted-volumes" : kinds[i], NULL);
+
+        json_object_foreach (json_object_get(s->stored.kinds, kinds[i]), name, sums) {
+            struct du_row row = row_of_sums("deleted-collection", sums);
+            bool is_listed = json_is_true(json_object_get(sums, "IsListed"));
+
+            if (is_trash && !is_listed) {
+                row.values[LIVE] = 0;
+                row.values[TRASH] = survey_number(sums, "TrashBytes");
+                add_row(s, COLLECTIONS, row, "", name);
+            } else if (is_trash || !is_listed) {
+                du_row_add(&sum, &row);
+            }
+        }
+        if (sum.values[STORED] > 0)
+            du_report_add(&s->report, sum, BYTES_LIT("*"));
+        du_row_add(&s->all_files, &sum);
+    }
 }
 
 static void add_collections(struct overview *s)
@@ -210,9 +268,19 @@ static void add_collections(struct overview *s)
         s->report.status = 1;
         return;
     }
-    s->report.status |= list_walk_run(&admin, &walk);
+    du_stored_collect(&s->stored, &admin, &s->report);
+    if (list_walk_run(&admin, &walk) == 0) { /* or else every collection would seem to be deleted */
+        s->all_files = row_of_sums("total", NULL);
+        add_other_files(s);
+        du_row_add(&s->all_files, &s->totals[COLLECTIONS]);
+        s->all_files.name = (char *)"data-directories";
+        s->all_files.values[LIVE] = s->all_files.values[TRASH] = DU_UNKNOWN;
+    } else {
+        s->report.status = 1;
+    }
     if (walk.warning[0] != '\0')
         du_report_fail(&s->report, "collections may be missing", walk.warning);
+    json_decref(s->stored.kinds);
     admin_close(&admin);
 }
 
@@ -222,8 +290,8 @@ int du_cluster(const struct tool_options *o, const char *scheme)
 {
     static const char *const schemes[PARTS] = {S3_SCHEME, FS_SCHEME, DISK_SCHEME, ""};
     static void (*const adders[PARTS])(struct overview * s) = {add_buckets, add_file_systems, add_disks, add_collections};
-    struct overview s = {.o = o, .report.columns = columns};
-    struct du_row totals[PARTS];
+    struct overview s = {.o = o, .report = {.columns = columns, .shows_garbage = scheme[0] == '\0'}};
+    struct du_row totals[PARTS + 1];
     size_t count = 0;
 
     if (fs_admin_open(&s.fs, DU_TOOL, o) != 0)
@@ -238,6 +306,8 @@ int du_cluster(const struct tool_options *o, const char *scheme)
         adders[part](&s);
         totals[count++] = s.totals[part];
     }
+    if (s.all_files.name != NULL)
+        totals[count++] = s.all_files;
     free(s.registers);
     fs_admin_close(&s.fs);
     return du_report_end(&s.report, totals, count, o->json);

@@ -17,13 +17,15 @@ struct du_row {
     const char *kind; /* static */
     char *name;
     uint64_t values[DU_VALUES_MAX];
-    uint64_t rank; /* private */
+    uint64_t garbage_bytes, expires_s; /* 0 is an empty cell */
+    uint64_t rank;                     /* private */
 };
 
-/* Set the first two members, and zero the rest. */
+/* Set the first three members, and zero the rest. */
 struct du_report {
     const struct du_column *columns;
     bool is_scan;        /* only the largest rows stay, and the others become one */
+    bool shows_garbage;  /* the table has the columns GARBAGE and EXPIRES after the name */
     struct du_row total; /* of the rows so far */
     int status;          /* the exit status; the caller sets it to 1 if it has left something out */
 
@@ -34,7 +36,7 @@ struct du_report {
     bool shows_progress;
 };
 
-/* Adds the known values of a row to a sum. */
+/* Adds the known values of a row to a sum, which expires with the last of its rows. */
 void du_row_add(struct du_row *sum, const struct du_row *row);
 /* Copies the row, and gives it that name.  A lack of memory shows in the status. */
 void du_report_add(struct du_report *r, struct du_row row, struct bytes name);

@@ -62,7 +62,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'shards', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
-    'store_health', 'store_loss', 'store_slots', 'open_files', 'lifetime_stamp',
+    'store_health', 'store_loss', 'store_slots', 'store_usage', 'open_files', 'lifetime_stamp',
     'read/cached_read', 'read/listed_reads',
     'location/location_journal_dir',
     'location/location_preview',

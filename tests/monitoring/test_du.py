@@ -194,7 +194,7 @@ def the_table(c):
             [{'Kind': 'deleted-bucket', 'LiveBytes': 0, 'TrashBytes': 1000}, {'Kind': 'bucket', 'LiveBytes': 1000, 'TrashBytes': 0}])
     c.equal('files count for their subvolume, and not for its bucket',
             (rows['fs://team/files']['TrashBytes'], 'LiveBytes' in rows['s3://files']), (3000, False))
-    c.equal("the data in the gateways' collections is not counted again", set(rows['s3']), {'Kind', 'StoredBytes'})
+    c.equal("the data in the gateways' collections is not counted again", set(rows['s3']) - {'GarbageBytes'}, {'Kind', 'StoredBytes'})
     s3.delete('restored', 'x').must()
     c.equal('an object that is deleted again counts once', du('s3://')[0]['s3://restored']['TrashBytes'], 1000)
     c.equal('and the counters are right', server.command('s3', 'check')[0], 0)

@@ -19,6 +19,7 @@
 #include "net/version.h"
 #include "volume/base/tasks.h"
 #include "volume/engine/store_space.h"
+#include "volume/engine/store_usage.h"
 #include "volume/health/health_check.h"
 #include "volume/health/page.h"
 #include "volume/health/probe_response.h"
@@ -38,6 +39,7 @@ struct page {
     struct work work;
     const char *type;
     bool pretty;
+    bool scans; /* the data directories, which the public port does not offer */
     int (*render)(const struct health_sources *s, struct page *p);
     struct text_buffer text;
     int rc;
@@ -221,12 +223,49 @@ static int render_status(const struct health_sources *s, struct page *p)
     return rc != 0 ? rc : json_rc;
 }
 
+/* A directory that cannot be scanned completely does not hide the others. */
+static void put_usage(struct jsonw *w, struct store *store)
+{
+    char error[400] = "";
+
+    jsonw_put_array(w, "Usage");
+    for (uint32_t i = 0; i < store_location_count(store); i++) {
+        struct location_info loc;
+        struct usage_list list = {0};
+
+        store_location_info(store, i, &loc);
+        int rc = location_is_listed(&loc) ? store_scan_usage(store, i, &list) : 0;
+
+        if (rc != 0)
+            snprintf(error, sizeof error, "cannot scan all of '%.200s': %s", loc.dir_as_given, dfs_err_text(rc));
+        for (const struct file_usage *u = list.entries; u < list.entries + list.count; u++) {
+            jsonw_object(w);
+            jsonw_put_str(w, "Kind", u->kind);
+            jsonw_put_u64(w, "Bytes", u->bytes);
+            if (u->volume_id != 0) {
+                jsonw_put_str(w, "Collection", u->collection);
+                jsonw_put_printf(w, "Part", "%u%s", u->volume_id, u->shard);
+                jsonw_put_u64(w, "GarbageBytes", u->garbage_bytes);
+                jsonw_put_u64(w, "TrashBytes", u->trash_bytes);
+                jsonw_put_u64(w, "ExpiresAt", u->expires_s);
+            }
+            jsonw_object_end(w);
+        }
+        free(list.entries);
+    }
+    jsonw_array_end(w);
+    if (error[0] != '\0')
+        jsonw_put_str(w, "UsageError", error);
+}
+
 static int render_disk(const struct health_sources *s, struct page *p)
 {
     struct jsonw w;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
     put_disks(&w, s, true);
+    if (p->scans)
+        put_usage(&w, s->store);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
     jsonw_object_end(&w);
     return take_json(p, &w);
@@ -386,6 +425,7 @@ static void page_start(struct http_req *r, const struct health_sources *s, const
     if (vs_params(r, &params) != 0)
         return;
     bool pretty = params != NULL && http_params_get(params, "pretty").n > 0;
+    bool scans = params != NULL && http_params_bool(params, "usage", false) && vs_port_of(r)->kind == PORT_MAIN;
     if (params != NULL)
         http_params_release(params);
     p = http_req_alloc(r, sizeof *p);
@@ -399,6 +439,7 @@ static void page_start(struct http_req *r, const struct health_sources *s, const
     p->type = type;
     p->render = render;
     p->pretty = pretty;
+    p->scans = scans;
     p->work = (struct work){.loop = r->loop, .run = run_page, .done = done_page};
     r->user = p;
     http_req_hold(r);

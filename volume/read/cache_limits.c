@@ -8,8 +8,8 @@
 #include "net/http/http_util.h"
 #include "net/text/ascii.h"
 
-#define DIRECTIVE_TEXT_MAX 24u  /* with its separator and its number */
-#define AGE_MAX_S (1ull << 31) /* RFC 9111, 1.2.2 */
+#define DIRECTIVE_TEXT_MAX 24u          /* with its separator and its number */
+#define AGE_MAX_S          (1ull << 31) /* RFC 9111, 1.2.2 */
 
 /* stale-while-revalidate and stale-if-error are missing, because they prolong the use of a response. */
 static const struct directive {

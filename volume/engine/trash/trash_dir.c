@@ -46,6 +46,21 @@ const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char 
     return trash_dir_path_of(v->location, v->base + strlen(v->location->dir) + 1, time_ns, suffix, out);
 }
 
+bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out)
+{
+    *out = (struct trash_file){.loc = loc, .suffix = strrchr(name, '.')};
+    if (strspn(name, "0123456789") != TRASH_TIME_DIGITS || name[TRASH_TIME_DIGITS] != '-' || out->suffix == NULL)
+        return false;
+    out->time_ns = strtoull(name, NULL, 10);
+    out->base = bytes_of(name + TRASH_TIME_DIGITS + 1, (size_t)(out->suffix - name) - TRASH_TIME_DIGITS - 1);
+    return volume_base_parse(out->base, &out->collection, &out->volume_id) == 0;
+}
+
+static uint64_t retention_ns(const struct disk_location *loc, bool is_content)
+{
+    return min_u64(loc->shared->options.trash_ns, is_content ? CONTENT_SPAN_NS : UINT64_MAX);
+}
+
 static uint64_t horizon_ns(const struct disk_location *loc, bool is_content)
 {
     uint64_t span_ns = loc->shared->options.trash_ns, mono_ns = clock_mono_ns();
@@ -53,7 +68,7 @@ static uint64_t horizon_ns(const struct disk_location *loc, bool is_content)
 
     if (mono_ns < loc->trash_guard.doubted_until_ns)
         now_ns = min_u64(now_ns, mono_ns + loc->trash_guard.offset_ns);
-    return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, is_content ? min_u64(span_ns, CONTENT_SPAN_NS) : span_ns);
+    return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, retention_ns(loc, is_content));
 }
 
 uint64_t trash_dir_horizon_ns(const struct volume *v)
@@ -92,14 +107,11 @@ static int visit(const char *name, void *arg)
 {
     const struct walk *w = arg;
     char path[TRASH_PATH_MAX];
-    struct trash_file f = {.loc = w->loc, .suffix = strrchr(name, '.'), .path = path};
+    struct trash_file f;
 
-    if (strspn(name, "0123456789") != TRASH_TIME_DIGITS || name[TRASH_TIME_DIGITS] != '-' || f.suffix == NULL)
+    if (!trash_file_parse(w->loc, name, &f) || (w->volume_id != 0 && f.volume_id != w->volume_id))
         return 0;
-    f.time_ns = strtoull(name, NULL, 10);
-    f.base = bytes_of(name + TRASH_TIME_DIGITS + 1, (size_t)(f.suffix - name) - TRASH_TIME_DIGITS - 1);
-    if (volume_base_parse(f.base, &f.collection, &f.volume_id) != 0 || (w->volume_id != 0 && f.volume_id != w->volume_id))
-        return 0;
+    f.path = path;
     (void)snprintf(path, sizeof path, "%s/" TRASH_DIR_NAME "/%s", w->loc->dir, name);
     return w->fn(w->arg, &f);
 }
@@ -148,6 +160,11 @@ static bool is_content_segment(const struct trash_file *f)
     bool is_content = collection_has_base(name, f->loc->s3_collection) || collection_has_base(name, f->loc->fs_collection);
     pthread_mutex_unlock(&f->loc->names_lock);
     return is_content && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) == 0;
+}
+
+uint64_t trash_file_expiry_s(const struct trash_file *f)
+{
+    return f->time_ns / NS_PER_S + retention_ns(f->loc, is_content_segment(f)) / NS_PER_S;
 }
 
 /* Rollback files are never evicted: they are tiny, and the writes that they name may still be in a .dat. */

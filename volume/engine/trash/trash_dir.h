@@ -41,6 +41,10 @@ const char *trash_dir_path_of(const struct disk_location *loc, const char *base,
 int trash_dir_create(struct disk_location *loc);
 /* Makes renames and removals durable. */
 int trash_dir_sync(const struct disk_location *loc);
+/* Describes the file of the trash directory that has this name, except for its path.  Returns false for any other name. */
+bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out);
+/* The Unix time at which the file expires. */
+uint64_t trash_file_expiry_s(const struct trash_file *f);
 /* Calls fn for the files of a volume (0 = all); each is valid during the call. A nonzero result of fn stops the iteration. */
 int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg);
 

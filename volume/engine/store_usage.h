@@ -1,0 +1,33 @@
+/* What each file of a data directory takes on its disk, and what for.  `dfs du` asks for this; no routine work does. */
+#ifndef DFS_VOLUME_ENGINE_STORE_USAGE_H
+#define DFS_VOLUME_ENGINE_STORE_USAGE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "needle/collection.h"
+
+struct store;
+
+/* A data file, a shard or a file of the trash.  With volume_id 0, it is the sum of all files of another kind. */
+struct file_usage {
+    const char *kind; /* static; dfs-http(7) lists them */
+    uint64_t bytes;   /* as du(1) counts them */
+    uint32_t volume_id;
+    char shard[8]; /* "-NN" for a shard in the trash, or "" */
+    char collection[COLLECTION_NAME_MAX + 1];
+    uint64_t garbage_bytes; /* the part of `bytes` that a vacuum removes */
+    uint64_t trash_bytes;   /* at most so much can be restored from it, */
+    uint64_t expires_s;     /* until this Unix time at the latest; 0 without trash_bytes */
+};
+
+struct usage_list {
+    struct file_usage *entries;
+    size_t count, cap;
+};
+
+/* Lists every block below the directory once, except in other data directories and file systems.  The caller frees out->entries,
+ * which after an error has what could be counted.  DFS_ETIMEOUT, DFS_EUNAVAILABLE, DFS_ENOMEM, or a disk error.  Blocks. */
+int store_scan_usage(struct store *s, uint32_t dir_index, struct usage_list *out);
+
+#endif
