@@ -48,7 +48,8 @@ uint8_t default_disk_type(const struct assign *a, const char *collection, struct
             limit = spill_limit_of(assigner->policies, f->role, rp);
     }
     for (unsigned i = 0; i < end; i++) /* only a degraded volume is left */
-        if (!spill_limit_bars(limit, type_at(t, i)) && volume_growth_check(assigner->grower, rp, type_at(t, i)) == 0)
+        if (!spill_limit_bars(limit, type_at(t, i)) &&
+            volume_growth_check_for(assigner->grower, rp, type_at(t, i), f->role == COLLECTION_USER) == 0)
             return type_at(t, i);
     return limit.barred_types != 0 ? limit.home_type : first_disk_type(t);
 }

@@ -7,6 +7,7 @@
 
 #include "master/assign/assign.h"
 #include "master/base/emptied_volumes.h"
+#include "master/growth/usable_slots.h"
 #include "master/lookup/lookup.h"
 #include "master/sets/controller.h"
 #include "master/topology/disk_report.h"
@@ -94,7 +95,8 @@ static bool is_short_of_slots(const struct empty_volumes *e, const struct data_n
     uint64_t slots = data_node_disks(n, disk_type).max_volumes;
     uint64_t wanted = e->is_requested ? 0 : min_u64(slots / 4, DATA_NODE_SLOTS_KEPT);
 
-    return slots > 0 && data_node_takes_data(n) && data_node_free_slots_on(n, disk_type) < max_u64(wanted, 1);
+    return slots > 0 && data_node_takes_data(n) &&
+           usable_slots(e->assigner->topology, n, disk_type, COLLECTION_USER) < max_u64(wanted, 1);
 }
 
 /* A disk that is full or out of service has no free slot, however few volumes it has. */

@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "master/growth/node_fill.h"
+#include "master/growth/usable_slots.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/room.h"
 #include "needle/check.h"
@@ -181,7 +182,7 @@ void spread_survey(struct volume_layout *l, uint64_t now_ms)
 
 static bool can_spare_slot(const struct volume_layout *l, const struct data_node *n)
 {
-    return !n->is_slow && data_node_free_slots_on(n, l->disk_type) > data_node_kept_slots(n, l->disk_type);
+    return !n->is_slow && usable_slots_to_spare(l->topology, n, l->disk_type, volume_layout_role(l)) > 0;
 }
 
 static bool includes_disk(struct disk_range disks, uint32_t disk_id)

@@ -10,6 +10,7 @@
 
 #include "master/growth/replica_calls.h"
 #include "master/growth/reserve_placement.h"
+#include "master/growth/usable_slots.h"
 #include "master/topology/room.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -377,10 +378,11 @@ static uint32_t step_by_demand(const struct volume_growth *g, bool writers_wait)
 
 static bool has_spare_slots(const struct grower *g, const struct volume_layout *l)
 {
+    enum collection_role role = volume_layout_role(l);
     uint64_t spare = 0;
 
     TOPOLOGY_FOREACH_NODE(n, g->topology) {
-        spare += data_node_free_slots_on(n, l->disk_type) - data_node_kept_slots(n, l->disk_type);
+        spare += usable_slots_to_spare(g->topology, n, l->disk_type, role);
         if (spare >= replica_placement_copies(l->placement))
             return true;
     }

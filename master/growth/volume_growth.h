@@ -84,6 +84,8 @@ void volume_growth_explain(struct grower *g, struct replica_placement rp, uint8_
  * server.  A dry run.
  * DFS_EAGAIN: only with a server whose last allocation failed; DFS_ENOSPC: not even then. */
 int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type);
+/* The same, but a volume of blobs cannot have the slots that are kept for the gateways (usable_slots.h). */
+int volume_growth_check_for(struct grower *g, struct replica_placement rp, uint8_t disk_type, bool is_for_blobs);
 /* The reason for a failure of that check. */
 void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap);
 /* After DFS_EAGAIN: whether the backoff of enough of those servers is over. */

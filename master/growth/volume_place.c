@@ -6,6 +6,7 @@
 #include "master/growth/needed_domains.h"
 #include "master/growth/node_fill.h"
 #include "master/growth/reserve_placement.h"
+#include "master/growth/usable_slots.h"
 #include "master/growth/volume_growth.h"
 #include "master/raft/fsm_origin.h"
 #include "master/topology/disk_report.h"
@@ -27,6 +28,7 @@ struct placing {
     uint64_t now_ms;
     bool prompt; /* without servers that are silent */
     bool uses_reserve; /* full disks count too */
+    bool uses_gateway_slots; /* even if the filter has the role of blobs */
     enum dry_run dry_run;
     struct data_node **chosen;
     uint32_t count;
@@ -54,7 +56,9 @@ static bool has_slot(const struct placing *p, const struct data_node *n)
         if (d->state == DISK_REPORT_FULL && !d->draining && disk_type_suits(d->disk_type, p->disk_type))
             return data_node_takes_data_on(n, p->disk_type);
     }
-    return data_node_free_slots_on(n, p->disk_type) > 0;
+    if (p->uses_gateway_slots)
+        return data_node_free_slots_on(n, p->disk_type) > 0;
+    return usable_slots(p->grower->topology, n, p->disk_type, p->filter->role) > 0;
 }
 
 /* Whether the placement may be degraded, and the server is down, stopping, unresponsive or out of reach, or a failed or full
@@ -350,6 +354,7 @@ static void count_location(struct distinct_count *c, const struct data_node *n, 
 /* How many servers were excluded for each reason, with examples where those help. */
 struct tally {
     uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type, unsupported;
+    uint32_t kept; /* those of `full` that keep slots for the gateways */
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
     struct distinct_count centers, racks; /* of those that are left */
@@ -375,8 +380,9 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         if (t->no_room < NO_ROOM_SHOWN)
             t->no_room_at[t->no_room] = n;
         t->no_room++;
-    } else if (data_node_free_slots_on(n, p->disk_type) == 0) {
+    } else if (!has_slot(p, n)) {
         t->full++;
+        t->kept += data_node_free_slots_on(n, p->disk_type) > 0;
     } else if (!placement_filter_match(p->filter, n)) {
         t->elsewhere++;
     } else if (has_failed(p, n)) {
@@ -431,6 +437,8 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
         add(out, ", %u had no usable disk of type '%s'", t->other_type, disk_type);
     if (t->full > 0)
         add(out, ", %u " PLACEMENT_ERROR_SLOTS, t->full);
+    if (t->kept > 0)
+        add(out, " (the last ones are kept for S3, file systems and virtual disks)");
     if (t->no_room > 0)
         add(out, ", %u " PLACEMENT_ERROR_SPACE " (", t->no_room);
     for (uint32_t i = 0; i < t->no_room && i < NO_ROOM_SHOWN; i++)
@@ -527,29 +535,36 @@ int volume_growth_place(struct grower *g, struct replica_placement rp, uint8_t d
 
 static const struct placement_filter anywhere;
 
-static bool could_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, enum dry_run dry_run)
+static bool could_place(struct grower *g, struct replica_placement rp, uint8_t disk_type, enum dry_run dry_run, bool is_for_blobs)
 {
     struct data_node *chosen[GROWTH_REPLICAS_MAX];
     struct placing p = {.grower = g, .filter = &anywhere, .disk_type = disk_type, .now_ms = loop_now_ms(g->loop),
-                        .dry_run = dry_run, .chosen = chosen};
+                        .uses_gateway_slots = !is_for_blobs, .dry_run = dry_run, .chosen = chosen};
 
     return replica_placement_copies(rp) <= GROWTH_REPLICAS_MAX && (choose_all(&p, rp) || choose_degraded(&p, rp));
 }
 
+int volume_growth_check_for(struct grower *g, struct replica_placement rp, uint8_t disk_type, bool is_for_blobs)
+{
+    if (could_place(g, rp, disk_type, WITHOUT_FAILED, is_for_blobs))
+        return 0;
+    return could_place(g, rp, disk_type, WITH_FAILED, is_for_blobs) ? DFS_EAGAIN : DFS_ENOSPC;
+}
+
 int volume_growth_check(struct grower *g, struct replica_placement rp, uint8_t disk_type)
 {
-    return could_place(g, rp, disk_type, WITHOUT_FAILED) ? 0 : could_place(g, rp, disk_type, WITH_FAILED) ? DFS_EAGAIN : DFS_ENOSPC;
+    return volume_growth_check_for(g, rp, disk_type, false);
 }
 
 void volume_growth_explain_check(struct grower *g, const struct volume_layout *l, char *reason, size_t cap)
 {
     struct placing p = {.grower = g, .filter = &anywhere, .disk_type = l->disk_type, .now_ms = loop_now_ms(g->loop),
-                        .dry_run = WITHOUT_FAILED};
+                        .uses_gateway_slots = volume_layout_role(l) != COLLECTION_USER, .dry_run = WITHOUT_FAILED};
 
     explain(&p, l->placement, reason, cap);
 }
 
 bool volume_growth_may_retry(struct grower *g, const struct volume_layout *l)
 {
-    return could_place(g, l->placement, l->disk_type, WITHOUT_BACKED_OFF);
+    return could_place(g, l->placement, l->disk_type, WITHOUT_BACKED_OFF, volume_layout_role(l) == COLLECTION_USER);
 }

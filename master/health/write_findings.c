@@ -19,20 +19,22 @@ struct dry_run {
     struct monitor *monitor;
     struct volume_layout *default_layout;
     bool allocations_doubtful; /* a server that has failed is asked for a volume now */
-    /* Placement is expensive and does not depend on collection or ttl.  The last disk type stands for DISK_TYPE_ANY. */
+    /* Placement is expensive and depends on the collection only by whether it holds blobs.  The last disk type stands for
+     * DISK_TYPE_ANY. */
     struct {
         bool known;
         int16_t rc;
-    } verdicts[UINT8_MAX + 1][DISK_TYPES_MAX + 1];
+    } verdicts[UINT8_MAX + 1][DISK_TYPES_MAX + 1][2];
     struct write_dry_run *out;
 };
 
-static int check_placement(struct dry_run *d, struct replica_placement rp, uint8_t disk_type)
+static int check_placement(struct dry_run *d, const struct volume_layout *l, uint8_t disk_type)
 {
-    __auto_type v = &d->verdicts[replica_placement_to_byte(rp)][min_u64(disk_type, DISK_TYPES_MAX)];
+    bool is_for_blobs = volume_layout_role(l) == COLLECTION_USER;
+    __auto_type v = &d->verdicts[replica_placement_to_byte(l->placement)][min_u64(disk_type, DISK_TYPES_MAX)][is_for_blobs];
 
     if (!v->known)
-        v->rc = (int16_t)volume_growth_check(d->monitor->grower, rp, disk_type);
+        v->rc = (int16_t)volume_growth_check_for(d->monitor->grower, l->placement, disk_type, is_for_blobs);
     v->known = true;
     return v->rc;
 }
@@ -42,7 +44,7 @@ static int check_growth(struct dry_run *d, const struct volume_layout *l)
 {
     static const struct placement_filter anywhere;
     uint64_t now_ms = loop_now_ms(d->monitor->loop);
-    int rc = check_placement(d, l->placement, l->disk_type);
+    int rc = check_placement(d, l, l->disk_type);
 
     if (volume_growth_is_stuck(l, now_ms))
         return rc == 0 || volume_growth_active(l) ? DFS_EBUSY : rc;
@@ -56,7 +58,7 @@ static bool takes_writes_on(struct dry_run *d, const struct volume_layout *l, ui
 {
     const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, disk_type);
 
-    return (other != NULL && other->writable_count > 0) || check_placement(d, l->placement, disk_type) == 0;
+    return (other != NULL && other->writable_count > 0) || check_placement(d, l, disk_type) == 0;
 }
 
 /* Whether the layout is on the hot type of its policy, and its assigns now succeed on the cold one. */

@@ -229,6 +229,8 @@ static int volume_copy(struct rpc *c)
     if (rc == 0)
         rc = check_no_member(&k);
     if (rc == 0)
+        rc = keyless_check_slot(c, deps_of(c)->store);
+    if (rc == 0)
         rc = copy_from_source(&k);
     if (rc != 0 && c->error[0] != '\0')
         log_warning("%s", c->error);

@@ -1,0 +1,13 @@
+/* Counts the free slots of a server that a collection may use.  Under an enforced key, those of blobs leave the last ones to the
+ * gateways (net/cluster/gateway_slots.h).  Runs on the master's loop. */
+#ifndef DFS_MASTER_GROWTH_USABLE_SLOTS_H
+#define DFS_MASTER_GROWTH_USABLE_SLOTS_H
+
+#include "master/topology/topology.h"
+
+/* For a collection with that role that has no volume to write to. */
+uint64_t usable_slots(const struct topology *t, const struct data_node *n, uint8_t disk_type, enum collection_role role);
+/* For a growth that can wait, which also leaves data_node_kept_slots() free. */
+uint64_t usable_slots_to_spare(const struct topology *t, const struct data_node *n, uint8_t disk_type, enum collection_role role);
+
+#endif
