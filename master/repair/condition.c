@@ -270,8 +270,7 @@ bool condition_is_unlisted(const struct condition *v, const struct replica_view 
            (replica_serves(c) || replica_is_stray(c)) && !topo_volume_names(s->volume, c->node);
 }
 
-/* Across a vacuum only the live files compare. */
-static bool has_more_files(const struct replica *a, const struct replica *b)
+bool replica_has_more_files(const struct replica *a, const struct replica *b)
 {
     if (a->compact_revision == b->compact_revision)
         return a->file_count > b->file_count;
@@ -295,7 +294,7 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
             continue;
         later &= c->report->agreed_ns > other->report->agreed_ns;
         healthier &= c->report->corrupt < other->report->corrupt;
-        larger = larger && has_more_files(c->replica, other->replica);
+        larger = larger && replica_has_more_files(c->replica, other->replica);
     }
     if (later)
         return "it was compared later than the others, which may come from a backup";

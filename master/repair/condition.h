@@ -67,6 +67,8 @@ bool replica_is_absent(const struct replica_view *c);
 bool condition_awaits_dir(const struct condition *v, const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */
 bool replica_is_lost(const struct replica_view *c);
+/* Across a vacuum only the live files compare. */
+bool replica_has_more_files(const struct replica *a, const struct replica *b);
 
 /* Whether every member that serves has reported that replication (replica_placement_to_byte()). */
 bool condition_members_have(const struct condition *v, uint8_t replication);

@@ -127,16 +127,10 @@ bool drain_look(struct repair *r, uint32_t volume_id, double dead_share, struct 
 
 bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
 {
-    struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true};
+    struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true,
+                            .by_volume_copy = v->legacy};
     struct placement goal;
 
-    if (v->legacy) {
-        reportf(
-            s,
-            "Volume %u has a replica on a server that runs SeaweedFS: use volumeServer.evacuate of `weed shell`.",
-            v->set_view.set.volume_id);
-        return false;
-    }
     choice_target(r, &choice, &goal);
     if (goal.count < v->set_view.wanted) {
         choice_say_missing(r, &choice, &goal, s);

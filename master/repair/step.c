@@ -431,7 +431,7 @@ static struct data_node *search(const struct step *s, struct choice *choice, str
     s->repair->round.searches++;
     if (v->converting != CONVERTING_NOTHING && goal->count < v->set_view.wanted) /* a conversion begins only if it can end */
         return NULL;
-    if (target != NULL || !unmanaged_repair_is_safe(s->repair, v))
+    if (target != NULL || !unmanaged_accepts_copy(s->repair, v))
         return target;
     choice->by_volume_copy = true;
     return choice_target(s->repair, choice, goal);
@@ -441,7 +441,7 @@ static const char *why_no_replica(const struct step *s)
 {
     if ((s->volume->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
         return "the Raft log was lost, and an offline server may have newer state. Start it, or use `dfs volume accept`";
-    if (s->volume->legacy && !unmanaged_repair_is_safe(s->repair, s->volume))
+    if (s->volume->legacy && !unmanaged_accepts_copy(s->repair, s->volume))
         return "it has a replica on a server that runs SeaweedFS. Use volume.fix.replication or volume.move of "
                "`weed shell`";
     return NULL;
@@ -539,6 +539,28 @@ static bool stay_on_server(const struct step *s, unsigned *outcome)
             c->url, c->move == MOVE_FAILED && c->report->move_why != NULL ? c->report->move_why : "that server's log says why");
     *outcome = TRAIT(BLOCKED);
     return true;
+}
+
+/* The second task of a move out of a set with a legacy replica.  The heartbeats may still list a leaver that was just deleted. */
+static unsigned hand_over(const struct step *s, const struct replica_view *successor)
+{
+    const struct replica_view *leaver = unmanaged_leaver(s->volume);
+    struct work_item *c = s->work_item;
+
+    /* The successor has taken over while the leaver was offline, so the two may differ, and the leaver's files stay. */
+    if (leaver->legacy && !topo_volume_names(s->volume->set_view.volume, leaver->node) &&
+        !replica_has_more_files(leaver->replica, successor->replica)) {
+        if (unmanaged_unmount(s->repair, c, leaver->node) == 0)
+            planner_note(s->repair, (struct event){EVENT_QUARANTINED, leaver->url, s->id, 1, UNMOUNTED});
+        return TRAIT(CHANGING);
+    }
+    if (c->retry_ms <= planner_now_ms(s->repair) || (c->failures == 0 && c->retired_location != leaver->location))
+        return unmanaged_repair_begin(s->repair, s->volume, successor->node) == 0 ? TRAIT(CHANGING) : 0;
+    if (c->failures < FAILURES_TOLD)
+        return TRAIT(CHANGING);
+    reportf(&s->blocked, "Volume %u repeatedly fails to move from %s to %s. The leader's log says why.", s->id, leaver->url,
+            successor->url);
+    return TRAIT(BLOCKED);
 }
 
 /* ---- choosing the step ---- */
@@ -679,7 +701,10 @@ static unsigned decide(const struct step *s)
         return report_waiting_for_space(s);
     if (v->unmanaged && v->full < set_record_count(&v->set_view.set, ROLE_FULL))
         return forget_absent_member(s);
-    held = (v->brought && waits(s, s->work_item->held_ms, BROUGHT_MS)) || (!is_being_moved(v) && is_held(s));
+    if (unmanaged_successor(v) != NULL)
+        return hand_over(s, unmanaged_successor(v));
+    held = (v->brought && unmanaged_leaver(v) == NULL && waits(s, s->work_item->held_ms, BROUGHT_MS)) ||
+           (!is_being_moved(v) && is_held(s));
     stale = find_unlisted(s, held);
     if (stale != NULL)
         return retire(s, stale, "the others are enough");

@@ -1,7 +1,15 @@
 /* Rebuilds a missing replica of an unmanaged set with VolumeCopy, which SeaweedFS's servers support too.
  *
  * The new replica misses any write that arrives meanwhile.  But an under-replicated unmanaged set accepts neither writes nor
- * deletes, so the call is made only then, and is cancelled if the set becomes complete without it.  Runs on the master's loop. */
+ * deletes, so the call is made only then, and is cancelled if the set becomes complete without it.
+ *
+ * A complete set accepts none either while one member is read-only.  So a drain moves a member of a set with a legacy replica in
+ * two tasks, each of which begins by making that member read-only until its server restarts:
+ *
+ *   1. It is copied to its successor, which joins the set as an extra replica.
+ *   2. The two are compared by the sizes of their files.  If they are equal, the member is deleted; otherwise it is copied again.
+ *
+ * Which task is due follows from the set alone, so a new leader continues the move.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_UNMANAGED_REPAIR_H
 #define DFS_MASTER_REPAIR_UNMANAGED_REPAIR_H
 
@@ -9,11 +17,15 @@
 
 /* Whether that member has no Attend stream but is still listed, so that it gets writes and its set is complete. */
 bool unmanaged_member_is_listed(const struct condition *v, const struct replica_view *c);
-/* Whether the set is unmanaged and under-replicated, and has a member, even an offline one, on a server that supports sets. */
-bool unmanaged_repair_is_safe(const struct repair *r, const struct condition *v);
-/* Errors as with data_node_leader_channel() and grpc_call_start(). */
+/* The member that a drain moves next out of a complete set with a legacy replica, or NULL. */
+const struct replica_view *unmanaged_leaver(const struct condition *v);
+/* Whether the set can get a replica by VolumeCopy, for a repair or because it has a leaver and no extra replica. */
+bool unmanaged_accepts_copy(const struct repair *r, const struct condition *v);
+/* The replica that is to take the place of the leaver, or NULL unless the set has exactly one extra replica. */
+const struct replica_view *unmanaged_successor(const struct condition *v);
+/* Begins a repair, or the next task of a move.  Errors as with data_node_leader_channel() and grpc_call_start(). */
 int unmanaged_repair_begin(struct repair *r, const struct condition *v, struct data_node *target);
-/* Whether a VolumeCopy of that volume is running.  Cancels it if it is no longer safe. */
+/* Whether a repair or a task of a move is running for that volume.  Cancels it if it is no longer safe. */
 bool unmanaged_repair_watch(struct repair *r, const struct condition *v);
 /* This master is no longer the leader. */
 void unmanaged_repairs_cancel(struct repair *r);
