@@ -13,6 +13,7 @@
 #include "net/grpc/grpc_wire.h"
 #include "net/grpc/h2.h"
 #include "net/http/cluster_key.h"
+#include "net/http/forwarded.h"
 #include "net/http/http_parse.h"
 
 #define GRPC_TOLD_KEY_HEADER "x-dfs-cluster-key"
@@ -95,6 +96,7 @@ struct grpc_call {
     uint8_t fencing_token_n, issued_key_n; /* server */
     uint16_t proof_n;
     char fencing_token[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], issued_key[CLUSTER_KEY_BYTES];
+    struct forwarded forwarded; /* server */
     uint32_t node_id; /* server: of its challenge; 0 = none */
 
     /* client, with a cluster key */

@@ -49,6 +49,7 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
 {
     if (call->headers_seen) /* trailers of a request mean nothing to gRPC */
         return;
+    forwarded_add(&call->forwarded, name, value);
     switch (name.n) {
     case 5:
         if (bytes_eq(name, BYTES_LIT(":path")))
@@ -104,6 +105,11 @@ struct bytes grpc_call_proof(const struct grpc_call *call)
 struct bytes grpc_call_issued_key(const struct grpc_call *call)
 {
     return bytes_of(call->issued_key, call->issued_key_n);
+}
+
+const struct forwarded *grpc_call_forwarded(const struct grpc_call *call)
+{
+    return &call->forwarded;
 }
 
 static bool is_admitted(struct grpc_call *call)

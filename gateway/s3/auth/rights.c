@@ -107,12 +107,16 @@ static enum policy_effect effect_on_all(const struct policy *policy, const struc
                                         struct policy_request q)
 {
     enum policy_effect effect = POLICY_ALLOW;
-    union addr_socket sources[SENDER_ADDRESSES_MAX + SENDER_CLAIMS_MAX];
+    union addr_socket sources[SENDER_ADDRESSES_MAX + FORWARDED_MAX];
     uint32_t count = r->sender.address_count;
 
     memcpy(sources, r->sender.addresses, sizeof r->sender.addresses);
-    if ((policy_keys(policy) & KEY(SOURCE_IP)) != 0)
-        count += sender_claims(&r->sender, &r->http->head, &sources[count]);
+    if ((policy_keys(policy) & KEY(SOURCE_IP)) != 0) {
+        struct forwarded claims = sender_claims(&r->sender, &r->http->head);
+
+        memcpy(&sources[count], claims.clients, claims.count * sizeof *sources);
+        count += claims.count;
+    }
     for (uint32_t k = 0; k < count; k++) {
         q.source = &sources[k].any;
         for (size_t i = 0; i < actions->count; i++) {

@@ -50,9 +50,7 @@ static const char *resource_type(const struct s3_request *r)
 /* It depends only on the request, and so reveals nothing about a policy. */
 static void write_proxy_advice(const struct s3_request *r, struct xml_writer *w)
 {
-    union addr_socket claims[SENDER_CLAIMS_MAX];
-
-    if (sender_claims(&r->sender, &r->http->head, claims) != 0)
+    if (sender_claims(&r->sender, &r->http->head).count != 0)
         xml_text(w, "Advice",
                  "The request has come through a proxy that is not in -s3.trustedProxies. A policy with aws:SourceIp must allow "
                  "both that proxy and its clients.");

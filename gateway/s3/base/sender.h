@@ -9,12 +9,11 @@
 
 #include "net/addr.h"
 #include "net/auth/whitelist.h"
+#include "net/http/forwarded.h"
 #include "net/http/http_parse.h"
 
-#define SENDER_ADDRESSES_MAX 3u
+#define SENDER_ADDRESSES_MAX FORWARDED_HEADERS
 #define SENDER_TEXT_MAX      (SENDER_ADDRESSES_MAX * INET6_ADDRSTRLEN)
-#define SENDER_CLAIMED_HOPS  4u
-#define SENDER_CLAIMS_MAX    (SENDER_ADDRESSES_MAX * (SENDER_CLAIMED_HOPS + 1))
 
 struct sender {
     union addr_socket addresses[SENDER_ADDRESSES_MAX]; /* distinct, without ports; an IPv4 address is never mapped to IPv6 */
@@ -29,9 +28,8 @@ struct sender {
 /* is_tls: the connection has TLS.  An empty list of proxies trusts nobody. */
 void sender_read(struct sender *s, const struct http_head *head, const struct sockaddr *peer, bool is_tls,
                  const struct whitelist *proxies);
-/* The clients that the headers of an untrusted peer name, which may be forged.  Those beyond the last SENDER_CLAIMED_HOPS of a
- * header count as one that has no address.  Returns their number, which is 0 for a trusted proxy. */
-uint32_t sender_claims(const struct sender *s, const struct http_head *head, union addr_socket out[SENDER_CLAIMS_MAX]);
+/* The clients that the headers of an untrusted peer name, which may be forged.  A trusted proxy has none. */
+struct forwarded sender_claims(const struct sender *s, const struct http_head *head);
 /* The end of the host, such as ":8443".  Empty if the host has no port. */
 struct bytes sender_port_suffix(const struct sender *s);
 /* The addresses with commas between them; AF_UNSPEC is "unknown". */
