@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "cli/found_dirs.h"
-#include "conf/security.h"
+#include "conf/security/own_allowlists.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -21,25 +21,39 @@
 #define RECORD_NAME      "dfs.protection"
 #define RECORD_BYTES_MAX 256u
 
-enum protection { CLUSTER_KEY, WRITE_TOKENS, READ_TOKENS, GRPC_VOLUME, HTTPS_VOLUME, GRPC_MASTER, HTTPS_MASTER, GUARD, DAMAGED };
+enum protection {
+    CLUSTER_KEY,
+    WRITE_TOKENS,
+    READ_TOKENS,
+    GRPC_VOLUME,
+    HTTPS_VOLUME,
+    GRPC_MASTER,
+    HTTPS_MASTER,
+    GUARD,
+    VOLUME_GUARD,
+    DAMAGED
+};
 
 #define BIT(protection) (1u << (protection))
 #define OF_VOLUME       (BIT(CLUSTER_KEY) | BIT(WRITE_TOKENS) | BIT(READ_TOKENS) | BIT(GRPC_VOLUME) | BIT(HTTPS_VOLUME))
+#define ALLOWLISTS      (BIT(GUARD) | BIT(VOLUME_GUARD))
 #define OF_MASTER       (BIT(CLUSTER_KEY) | BIT(GRPC_MASTER) | BIT(HTTPS_MASTER))
 
-/* These names are stored. */
-static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume",
-                                           "https.volume",     "grpc.master",     "https.master",         "guard.white_list"};
+/* These names are stored.  GUARD stands for any allowlist of the process, and VOLUME_GUARD for one that only its volume server has.
+ */
+static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key",  "jwt.signing.read.key",
+                                           "grpc.volume",      "https.volume",     "grpc.master",
+                                           "https.master",     "guard.white_list", "volume.whiteList"};
 
 static unsigned concerning(enum command_id part)
 {
     if (command_is_gateway(part))
         return BIT(CLUSTER_KEY);
-    return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER : OF_VOLUME);
+    return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER : OF_VOLUME | BIT(VOLUME_GUARD));
 }
 
 /* An optional key is not recorded, so that its introduction can be abandoned.  It satisfies a record, because no damage of a file
- * makes a key optional.  The same holds for the option -whiteList, which is no part of the security file. */
+ * makes a key optional. */
 static unsigned present(bool counts_optional)
 {
     bool (*has_tokens)(enum token_use) = counts_optional ? tokens_needed : tokens_enforced;
@@ -51,7 +65,8 @@ static unsigned present(bool counts_optional)
         [HTTPS_VOLUME] = tls_is_on(TLS_HTTP_VOLUME),
         [GRPC_MASTER] = tls_is_on(TLS_GRPC_MASTER),
         [HTTPS_MASTER] = tls_is_on(TLS_HTTP_MASTER),
-        [GUARD] = counts_optional ? security_has_allowlist() : security_has_guard_list(),
+        [GUARD] = own_allowlists_have(CMD_MASTER) || own_allowlists_have(CMD_VOLUME),
+        [VOLUME_GUARD] = counts_optional ? own_allowlists_have(CMD_VOLUME) : own_allowlists_are_apart(),
     };
     unsigned all = 0;
 
@@ -106,7 +121,7 @@ static size_t list_names(unsigned all, const char *separator, char out[RECORD_BY
 /* An allowlist replaces no key. */
 bool protection_is_configured(void)
 {
-    return (present(true) & ~BIT(GUARD)) != 0;
+    return (present(true) & ~ALLOWLISTS) != 0;
 }
 
 enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part)
@@ -130,6 +145,13 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
     /* A damaged record may have named the key of dfs.key, which is lost independently of the other settings. */
     if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || keyring_count() != 0))
         return false;
+    if (lacking != 0 && (lacking & ~ALLOWLISTS) == 0) {
+        snprintf(why, PROTECTION_WHY_MAX,
+                 "directory '%.400s' has been protected by an allowlist in -whiteList or guard.white_list, which is now missing. "
+                 "Give it again. To use the cluster's list instead, start once with -acceptWeakerSecurity",
+                 dir);
+        return true;
+    }
     list_names(lacking, ", ", list);
     if (lacking == BIT(CLUSTER_KEY))
         snprintf(list, sizeof list, "cluster.key_file or dfs.key");

@@ -1,6 +1,6 @@
-/* Each directory of a master or a volume server records the keys and the TLS that have protected it, so that a lost or damaged
- * security file cannot open it.  That of a gateway that runs by itself records a generated key.  The file has the name of a setting
- * on each line.  Blocks on the disk; main thread. */
+/* Each directory of a master or a volume server records the keys, the TLS and the allowlist that have protected it, so that a lost
+ * option or a damaged security file cannot open it.  That of a gateway that runs by itself records a generated key.  The file has
+ * the name of a setting on each line.  Blocks on the disk; main thread. */
 #ifndef DFS_CLI_PROTECTION_RECORD_H
 #define DFS_CLI_PROTECTION_RECORD_H
 

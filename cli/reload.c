@@ -78,20 +78,28 @@ static bool has_changed(const struct reload *r, struct reload_keeps kept, const 
     return !is_of_absent_gateway(r->started, o) && differs(is_live(r, o) ? reload_current(r) : r->started, c, o);
 }
 
+static bool is_allowlist(const struct option *o)
+{
+    return (o->scope & LIVE) != 0 && strstr(o->name, "whiteList") != NULL;
+}
+
 /* A reload never turns a protection off: see security_reload(). */
 static bool is_empty_allowlist(const struct config *c, const struct option *o)
 {
-    return strcmp(o->name, "whiteList") == 0 && option_value(c, o)[0] == '\0';
+    return is_allowlist(o) && option_value(c, o)[0] == '\0';
 }
 
 static int check_allowlist(const struct reload *r)
 {
-    const char *had = config_origin(reload_current(r), "whiteList", IN_DAEMONS)->value;
-    const struct option_origin *now = config_origin(&r->next, "whiteList", IN_DAEMONS);
+    for (size_t i = 0; i < option_count; i++) {
+        const char *had = reload_current(r)->given[i].value;
+        const struct option_origin *now = &r->next.given[i];
 
-    if (now->value == NULL || (had != NULL && strcmp(now->value, had) == 0))
-        return 0;
-    return security_check_allowlist(now->value, now->where);
+        if (is_allowlist(&option_table[i]) && now->value != NULL && (had == NULL || strcmp(now->value, had) != 0) &&
+            security_check_allowlist(now->value, now->where) != 0)
+            return -1;
+    }
+    return 0;
 }
 
 /* Lists the changed options that need a restart.  Unless it is a dry run, it also logs all changes. */

@@ -320,7 +320,6 @@ static int finish_volume(struct config *c, int cmd)
     v->id = keep_label(c, v->id);
     if (v->data_center == NULL || v->rack == NULL || v->id == NULL)
         return config_error(NULL, NULL, "out of memory");
-    v->white_list = c->common.white_list;
     v->idle_timeout_s = c->common.idle_timeout_s;
     v->pulse_s = c->common.pulse_s;
     v->max_connections = c->common.max_connections;
@@ -382,7 +381,6 @@ static int finish_master(struct config *c, int cmd)
     m->ip = c->common.ip;
     m->ip_bind = c->common.ip_bind;
     m->ip_bind_cluster = c->common.ip_bind_cluster;
-    m->white_list = c->common.white_list;
     m->idle_timeout_s = c->common.idle_timeout_s;
     m->pulse_s = c->common.pulse_s;
     m->max_connections = c->common.max_connections;

@@ -34,7 +34,7 @@ struct common_options {
     const char *data_center, *rack;
     uint32_t idle_timeout_s;
     uint32_t max_connections, client_connections;
-    const char *white_list;
+    const char *white_list, *master_white_list, *volume_white_list; /* as given; see conf/security/own_allowlists.h */
     uint32_t pulse_s;
     const char *cpuprofile;
     const char *key_file; /* of `dfs key` */

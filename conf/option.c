@@ -516,6 +516,10 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     if ((o->scope & SHARED) != 0 && section != CMD_SERVER && section != cmd &&
         (command_is_gateway(section) || command_is_gateway(cmd)))
         return 0;
+    if (cmd == CMD_SERVER && (o->scope & SHARED) != 0 && (section == CMD_MASTER || section == CMD_VOLUME)) {
+        snprintf(bare, sizeof bare, "%s.%s", command_table[section].name, o->name); /* a daemon may have its own value */
+        o = find(cmd, bare, &twice) ?: o;
+    }
     if (option_applies(o, cmd))
         return set_row(c, cmd, o, name, value, where, true);
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */

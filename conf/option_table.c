@@ -209,9 +209,13 @@ const struct option option_table[] = {
     {"rack", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
      "Rack of this node, for replica placement.", NULL},
     {"whiteList", NULL, IN_DAEMONS | LIVE, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
-     "Allowlist of clients that may write, delete and administer. The cluster's own servers are always allowed. If empty, "
-     "everyone is.",
+     "Allowlist of clients that may write, delete and list blobs without the cluster key; `private` stands for the private "
+     "networks. The masters' list becomes the cluster's. If empty, the cluster's applies, which begins as `private`.",
      NULL},
+    {"master.whiteList", NULL, IN(SERVER) | LIVE, OPTION_TEXT, COMMON(master_white_list), 0, 0, 0, NULL, "", "address[,network]",
+     "Replaces -whiteList for the master.", NULL},
+    {"volume.whiteList", NULL, IN(SERVER) | LIVE, OPTION_TEXT, COMMON(volume_white_list), 0, 0, 0, NULL, "", "address[,network]",
+     "Replaces -whiteList for the volume server. It also guards a master that has no list.", NULL},
     {"idleTimeout", NULL, IN_DAEMONS, OPTION_U32, COMMON(idle_timeout_s), 0, 1, 86400, NULL, "30", "s",
      "Time after which a connection that makes no progress is closed.", NULL},
     {"pulseSeconds", NULL, IN_DAEMONS, OPTION_U32, COMMON(pulse_s), 0, 1, 60, NULL, "5", "s",

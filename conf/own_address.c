@@ -201,7 +201,8 @@ static int is_not_loopback(struct bytes entry, void *arg)
  * lose that right by connecting to any other address. */
 static bool depends_on_loopback(const struct config *c, enum command_id cmd, const struct detection *d)
 {
-    struct bytes allowed = bytes_str(c->common.white_list);
+    struct bytes allowed = bytes_str(c->common.volume_white_list[0] != '\0'   ? c->common.volume_white_list
+ : c->common.master_white_list[0] != '\0' ? c->common.master_white_list : c->common.white_list);
 
     return !d->has_remote && ((runs_master(c, cmd) && d->has_loopback) ||
                               (cmd != CMD_MASTER && allowed.n != 0 && addr_list_each(allowed, is_not_loopback, NULL) == 0));

@@ -11,10 +11,12 @@
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/security/gate_setup.h"
+#include "conf/security/own_allowlists.h"
 #include "conf/security/security_files.h"
 #include "conf/security/security_watch.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/auth/allowlist.h"
 #include "net/auth/gate.h"
 #include "net/auth/tokens.h"
 #include "net/auth/watchers.h"
@@ -26,15 +28,11 @@
 #include "net/tls/setup.h"
 #include "net/tls/tls.h"
 
-#define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
-
 static struct {
     enum command_id cmd;
     bool has_relative_path;
 } started;
 
-static bool has_guard_list;
-static char *white_list;            /* in effect, from join_allowlists() */
 static struct security_files files; /* as last read */
 
 /* Everything that holds secrets while settings are read.  Its memory is excluded from core dumps, and wiped afterwards. */
@@ -100,103 +98,11 @@ static int read_all(struct reading *r, const struct config *c)
 
 /* ---- handing on ---- */
 
-struct address_list {
-    FILE *out; /* with a comma before each */
-    unsigned valid, invalid;
-};
-
-static int sort_address(struct bytes entry, void *arg)
-{
-    struct address_list *list = arg;
-    struct whitelist one;
-
-    whitelist_init(&one);
-    if (whitelist_add(&one, entry, NULL) == 0) {
-        fprintf(list->out, ",%.*s", (int)entry.n, entry.p);
-        list->valid++;
-    } else {
-        list->invalid++;
-    }
-    whitelist_release(&one);
-    return 0;
-}
-
-/* As in SeaweedFS, an entry that is not an address matches no client. */
-static int add_addresses(struct security_settings *s, const struct setting *setting, bool strict, FILE *out)
-{
-    struct address_list list = {.out = out};
-
-    if (setting->text[0] == '\0')
-        return 0;
-    addr_list_each(bytes_str(setting->text), sort_address, &list);
-    if (list.valid == 0)
-        fputs("," NO_CLIENT, out);
-    if (list.valid != 0 && list.invalid == 0)
-        return 0;
-    return (strict ? security_settings_fail : security_settings_warn)(
-        s, "%s: %s is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16: invalid entries match no client",
-        setting->where, setting->name);
-}
-
 int security_check_allowlist(const char *text, const char *where)
 {
-    struct whitelist list;
-
-    whitelist_init(&list);
-    bool valid = whitelist_add(&list, bytes_str(text), NULL) == 0 && (list.n > 0 || text[0] == '\0');
-    whitelist_release(&list);
-    return valid ? 0
-                 : config_error(NULL, where, "whiteList is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16");
-}
-
-static const char *allowlist_option(const struct config *c)
-{
-    const char *value = config_origin(c, "whiteList", IN_DAEMONS)->value;
-
-    return value != NULL ? value : "";
-}
-
-/* Checks -whiteList and guard.white_list.  *out is their union, with a comma before each entry; the caller frees it in any case. */
-static int join_allowlists(struct security_settings *s, const struct config *c, char **out)
-{
-    const char *where = config_origin(c, "whiteList", IN_DAEMONS)->where;
-    const struct setting option = {"-whiteList", allowlist_option(c), where != NULL ? where : "command line", 0};
-    bool from_ini = c->ini_path != NULL && strncmp(option.where, c->ini_path, strlen(c->ini_path)) == 0;
-    size_t n;
-    FILE *f = open_memstream(out, &n);
-
-    if (f == NULL)
-        return security_settings_fail(s, "out of memory");
-    int rc = add_addresses(s, &option, from_ini, f) != 0 ? -1 : add_addresses(s, &s->options.white_list, false, f);
-    return fclose(f) == 0 ? rc : security_settings_fail(s, "out of memory");
-}
-
-static int init_allowlist(struct security_settings *s, struct config *c)
-{
-    if (!is_server())
-        return 0;
-    free(white_list);
-    white_list = NULL;
-    if (join_allowlists(s, c, &white_list) != 0)
-        return -1;
-    const char *entries = white_list + (white_list[0] == ',');
-    c->common.white_list = c->master.white_list = c->volume.white_list = config_keep(c, entries, strlen(entries));
-    return c->common.white_list != NULL ? 0 : security_settings_fail(s, "out of memory");
-}
-
-/* Takes *next if it differs from the list in effect.  A client has none. */
-static void reload_allowlist(char **next)
-{
-    if (!is_server() || strcmp(*next, white_list) == 0)
-        return;
-    int rc = (*next)[0] != '\0' ? gate_replace_allowlist(*next) : DFS_EINVAL;
-    if (rc != 0) {
-        log_warning("the allowlist is unchanged: %s", (*next)[0] != '\0' ? dfs_err_text(rc) : "emptying it requires a restart");
-        return;
-    }
-    free(white_list);
-    white_list = *next;
-    *next = NULL;
+    return text[0] == '\0' || allowlist_check(bytes_str(text)) > 0
+               ? 0
+               : config_error(NULL, where, "whiteList is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16");
 }
 
 typedef const char *tls_step(const struct security_options *o, const char *master_host, const char *volume_host, bool strict);
@@ -225,19 +131,8 @@ static int apply(struct security_settings *s, const struct config *c, bool again
         return security_settings_fail(s, "out of memory");
     if (is_server())
         security_watch_settings_file(files.used != NULL ? files.used : "");
-    has_guard_list |= o->white_list.text[0] != '\0';
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;
-}
-
-bool security_has_allowlist(void)
-{
-    return has_guard_list || (white_list != NULL && white_list[0] != '\0');
-}
-
-bool security_has_guard_list(void)
-{
-    return has_guard_list;
 }
 
 /* ---- reporting ---- */
@@ -381,7 +276,7 @@ int security_start(struct config *c, enum command_id cmd)
     if (config_runs_gateway(c, cmd, CMD_S3))
         cluster_ca_set_names(c->s3.ip, c->s3.ip_bind, c->s3.service.domain);
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && init_allowlist(&r->settings, c) == 0 && apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 && (!is_server() || own_allowlists_start(&r->settings, c) == 0) && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
         config_error(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     if (fine && !is_server())
@@ -405,20 +300,18 @@ void security_show(const struct config *c, setting_show_fn *show)
 void security_check_reload(const struct config *c, const struct config *current, char *why, size_t cap)
 {
     struct reading *r = sodium_malloc(sizeof *r);
-    char *list = NULL;
 
     snprintf(why, cap, "%s", r != NULL ? "they cannot be read" : "out of memory");
     if (r == NULL)
         return;
     struct security_settings *s = &r->settings;
     config_errors_to_text(why, cap);
-    if (read_all(r, c) == 0 && join_allowlists(s, current, &list) == 0 && gate_check_reload(s) == 0 &&
+    if (read_all(r, c) == 0 && own_allowlists_check(s, current) == 0 && gate_check_reload(s) == 0 &&
         apply_tls(s, c, tls_check_reload) == 0)
         why[0] = '\0';
     else if (s->error[0] != '\0')
         snprintf(why, cap, "%s", s->error);
     config_errors_to_log();
-    free(list);
     sodium_free(r);
 }
 
@@ -444,16 +337,15 @@ void security_check_start(const struct config *c)
 void security_reload(const struct config *c, const struct config *current)
 {
     struct reading *r = sodium_malloc(sizeof *r);
-    char *list = NULL;
 
-    if (r != NULL && read_all(r, c) == 0 && join_allowlists(&r->settings, current, &list) == 0 &&
+    if (r != NULL && read_all(r, c) == 0 && own_allowlists_check(&r->settings, current) == 0 &&
         apply(&r->settings, c, true) == 0) {
-        reload_allowlist(&list);
+        if (is_server())
+            own_allowlists_reload(&r->settings, current);
         security_log();
         log_info("security settings reloaded");
     } else {
         log_error("security settings not reloaded: %s", r != NULL ? r->settings.error : "out of memory");
     }
-    free(list);
     sodium_free(r);
 }

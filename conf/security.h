@@ -21,10 +21,6 @@ void security_log(void);
 /* After security_start(): whether a reload, or the renewal of a certificate, needs the present working directory. */
 bool security_path_is_relative(void);
 
-/* After security_start(): whether a server has an allowlist, and whether guard.white_list has ever contributed to it. */
-bool security_has_allowlist(void);
-bool security_has_guard_list(void);
-
 /* After security_start(): see security_settings_show().  Also prints what security_log() would log. */
 void security_show(const struct config *c, setting_show_fn *show);
 

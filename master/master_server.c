@@ -276,6 +276,10 @@ static int parse_options(struct master_server *m)
     struct gate_options gate = {
         .of_master = true,
         .white_list = o->white_list,
+        .borrows_list = o->borrows_white_list,
+        .bound_to = {[PORT_MAIN] = o->ip_bind,
+                     [PORT_METRICS] = o->metrics_ip[0] != '\0' ? o->metrics_ip : o->ip_bind,
+                     [PORT_ADMIN] = o->ip_admin[0] != '\0' ? o->ip_admin : o->ip_bind},
         .http_exposed = !addr_text_is_loopback(o->ip_bind),
         .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
         .has_admin_port = o->port_admin != 0,
@@ -557,6 +561,7 @@ void master_server_free(struct master_server *m)
     http_server_free(m->api.http_admin);
     http_server_free(m->http_metrics);
     announcement_release(&m->heartbeats.announcement);
+    allowlist_spread_release(&m->heartbeats.allowlist);
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */

@@ -252,7 +252,7 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         q.file = BYTES_NONE;
         q.is_for_gateway = keyring_count() != 0;
     }
-    if (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(vs_port_of(r)->gate)->n != 0))
+    if (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && !keyring_enforced()))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
     if (gate_admits(vs_port_of(r)->gate, r, &q))
         return true;
@@ -261,13 +261,9 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
 }
 
 /* Without a cluster key, only the allowlist tells a gateway from a client. */
-static bool may_be_gateway(const struct http_req *r)
+static bool may_be_gateway(struct http_req *r)
 {
-    const struct whitelist *list = gate_allowlist(vs_port_of(r)->gate);
-
-    if (vs_port_of(r)->kind != PORT_MAIN)
-        return false;
-    return keyring_count() != 0 || list->n == 0 || whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r));
+    return vs_port_of(r)->kind == PORT_MAIN && (keyring_count() != 0 || gate_lists_sender(vs_port_of(r)->gate, r));
 }
 
 static void take_tenant(struct http_req *r, const struct route *route, struct bytes path)

@@ -192,6 +192,8 @@ static int check_options(struct volume_server *s)
         o->ip_bind_cluster = o->ip_bind;
     struct gate_options gate = {
         .white_list = o->white_list,
+        .bound_to = {o->ip_bind, o->ip_bind, [PORT_METRICS] = o->metrics_ip[0] != '\0' ? o->metrics_ip : o->ip_bind},
+        .public_url = o->public_url,
         .http_exposed = !addr_text_is_loopback(o->ip_bind),
         .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
         .identity = {.host = o->ip, .port = o->port, .grpc_port = o->port_grpc},

@@ -79,7 +79,7 @@ static void put_setting(struct text_buffer *out, const char *name, const char *v
         text_printf(out, "%s = %s\n", name, value);
 }
 
-/* The role of the node and its masters are in dfs.key, so all nodes get the same text. */
+/* The role of the node and its masters are in dfs.key.  Only the founder gets an allowlist, which the others inherit. */
 static void format_settings(const struct config *options, const char *ip, struct text_buffer *out)
 {
     const char *dirs = options->tool.dir[0] != '\0' ? options->tool.dir : SERVICE_DATA;
@@ -90,8 +90,10 @@ static void format_settings(const struct config *options, const char *ip, struct
     text_printf(out, "[common]\nip = %s\ndir = %s\n", ip, dirs);
     put_setting(out, "dataCenter", options->common.data_center);
     put_setting(out, "rack", options->common.rack);
-    text_printf(out, "; Addresses that may use blobs and SeaweedFS's calls without the cluster key.\nwhiteList = 127.0.0.1\n");
     text_printf(out, "s3 = true\nfs = true\nnbd = true\n\n[master]\n");
+    if (options->cmd == CMD_INIT)
+        text_printf(out, "; Addresses that may use blobs and SeaweedFS's calls without the cluster key, on all nodes.\n"
+                         "whiteList = 127.0.0.1\n");
     /* Elections should not wait for the data disks, but a master that has run before stays where its state is. */
     put_setting(out, "dir", holds(dirs, strcspn(dirs, ","), "state") ? "" : SERVICE_STATE);
     text_printf(out, "\n[volume]\n");

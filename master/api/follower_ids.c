@@ -6,6 +6,7 @@
 #include "master/api/master_api.h"
 #include "master/api/relay_grpc.h"
 #include "needle/check.h"
+#include "net/auth/gate.h"
 #include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
 
@@ -56,6 +57,7 @@ static void on_response(struct grpc_call *call, struct bytes message)
         return;
     /* A server may have reported a higher key while the response was in flight. */
     c->is_granted = id_grant_parse(r, &c->grant) && !sequencer_key_overtaken(c->api->sequencer, c->grant.first.key);
+    c->grant.for_any_client &= !gate_has_own_list(c->api->gate); /* which may be wider than the leader's */
     const struct data_node *n = c->is_granted ? topology_node_at(c->api->topology, bytes_str(r->location->url)) : NULL;
     c->grant.server = n != NULL ? n->number : 0;
     protobuf_c_message_free_unpacked(&r->base, NULL);

@@ -81,7 +81,7 @@ static void answer_assign(struct grpc_assign *g, int rc)
     if (lookup_issue_token(api_of_call(g->call)->topology, &grant, token) != 0)
         resp.auth = token;
     resp.count = g->assign.count;
-    resp.for_any_client = g->request->http_client[0] != '\0' && gate_allowlist(api_of_call(g->call)->gate)->n == 0;
+    resp.for_any_client = g->request->http_client[0] != '\0' && !gate_has_own_list(api_of_call(g->call)->gate);
     resp.n_replicas = describe_all(storage, list, g->assign.volume);
     if (g->assign.at < resp.n_replicas) {
         MasterPb__Location *first = list[0];

@@ -9,6 +9,7 @@
 #include "master/api/relay_http.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/gate.h"
 #include "net/cluster/id_blocks.h"
 #include "net/keyring.h"
 #include "net/pb/master.pb-c.h"
@@ -31,7 +32,7 @@ static void on_response(struct grpc_call *call, struct bytes message)
     if (r->location != NULL) {
         grpc_call_set_user(call, NULL);
         relay_task_end(&s->relay_task);
-        id_blocks_share(s->req->api->id_blocks, r->for_any_client);
+        id_blocks_share(s->req->api->id_blocks, r->for_any_client && !gate_has_own_list(s->req->api->gate));
         master_reply_assigned(s->req, bytes_str(r->fid), r->location->url, r->location->public_url, r->count);
         http_req_drop(s->req->http);
     }

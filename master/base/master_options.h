@@ -51,6 +51,7 @@ struct master_options {
     bool disable_http;           /* -disableHttp */
     uint32_t connections_per_ip; /* net/ip_quota.h */
     const char *white_list;
+    bool borrows_white_list;     /* it was given only for the volume server of this process */
     const char *ip_bind_cluster; /* of the gRPC and Raft ports; "" = ip_bind */
     const char *ip_admin;
     uint16_t port_admin; /* 0 = none */

@@ -7,7 +7,9 @@
 #include "master/health/holder_wait.h"
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
+#include "master/raft/members.h"
 #include "master/sets/node_health.h"
+#include "net/auth/allowlist.h"
 #include "net/auth/gate.h"
 #include "net/cluster/index_limits.h"
 #include "net/health/advice.h"
@@ -213,9 +215,10 @@ static void check_keyless(const struct cluster_check *e)
     const struct data_node *first = NULL;
     uint32_t count = 0;
 
-    if (is_exposed(e->monitor) && gate_allowlist(e->monitor->gate)->n == 0) {
-        finding_say(f.what, "Blobs and SeaweedFS's calls are open to every address, as in SeaweedFS.");
-        finding_say(f.advice, "To restrict them, set -whiteList.");
+    if (is_exposed(e->monitor) && !gate_is_restricted(e->monitor->gate)) {
+        finding_say(f.what, "Blobs and SeaweedFS's calls are open to %s.",
+                    allowlist_reach(ALLOWLIST_OF_MASTER) == ALLOWLIST_EVERYBODY ? "every address" : "the private networks");
+        finding_say(f.advice, "To restrict them, set -whiteList on the masters.");
     }
     TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
         if (n->up && n->claim.is_keyless && n->version.release[0] != '\0' && count++ == 0)
@@ -251,8 +254,25 @@ static void check_optional_key(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static void check_allowlists(const struct cluster_check *e)
+{
+    const struct raft_view *view = raft_view(e->monitor->raft);
+    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
+
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
+        if (m->has_other_allowlist)
+            finding_say(f.what, "The master %s has an allowlist of its own, which is not the cluster's.",
+                        master_name(m->address).text);
+    if (f.what[0] == '\0')
+        return;
+    finding_say(f.doing, "The cluster takes the list that most masters have, or, while all are up, the only one that any has.");
+    finding_say(f.advice, "Give all masters the same whiteList in dfs.ini, and send them SIGHUP.");
+    findings_add(e->out, &f);
+}
+
 void check_open_ports(const struct cluster_check *e)
 {
+    check_allowlists(e);
     if (gate_admits_keyless()) {
         check_keyless(e);
         return;
@@ -262,7 +282,7 @@ void check_open_ports(const struct cluster_check *e)
         return;
     }
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
-    bool gives_anyone_tokens = e->monitor->gate->o.http_exposed && gate_allowlist(e->monitor->gate)->n == 0;
+    bool gives_anyone_tokens = e->monitor->gate->o.http_exposed && !gate_is_restricted(e->monitor->gate);
     const char *harm = harm_of_open_ports(e->out);
 
     if (harm == NULL || !is_exposed(e->monitor) || (gate_enforces_all_keys() && !gives_anyone_tokens))

@@ -133,7 +133,7 @@ bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, cons
     if (gate_call_has_key(heartbeats->gate, call))
         return true;
     bool has_lost_key = gate_admits_keyless() && grpc_call_proof(call).n != 0; /* a rotation has ended since the call began */
-    bool is_new = gate_allowlist(heartbeats->gate)->n != 0 && !has_known_directory(raft_cluster_fsm(heartbeats->raft), hb);
+    bool is_new = !has_known_directory(raft_cluster_fsm(heartbeats->raft), hb);
 
     if ((has_lost_key || is_new) && !gate_admits_call(heartbeats->gate, call, false, is_from_member))
         return false;

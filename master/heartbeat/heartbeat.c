@@ -111,6 +111,7 @@ static void node_down(struct heartbeats *heartbeats, struct data_node *n, const 
     log_warning("volume server %s is down: %s", n->url, why);
     grpc_call_set_user(n->stream, NULL);
     n->stream = NULL;
+    heartbeats->allowlist.server_changes++;
     shrunken_volumes_remember(n);
     topology_node_down(heartbeats->topology, n);
     controller_server_changed(heartbeats->controller, n);
@@ -248,13 +249,15 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     heartbeats->journals->registry.were_enabled |= hb->knows_journals && !n->claim.is_keyless;
     n->named_all = false;
     n->can_encrypt = can_encrypt;
+    n->ignores_allowlist = hb->keeps_sets && !hb->inherits_allowlist;
+    heartbeats->allowlist.server_changes++;
     controller_server_changed(heartbeats->controller, n);
     heartbeats->on_change(heartbeats->arg);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
     heartbeat_response_send(heartbeats, n);
     count_servers(heartbeats);
-    if (changes_announcement)
+    if (changes_announcement || !n->keeps_sets) /* the others may admit such a server only by its address */
         heartbeat_tell_news(heartbeats); /* before any volume is placed there */
     return n->up ? n : NULL;
 }
@@ -604,6 +607,7 @@ static void discount_own_pause(struct heartbeats *heartbeats, uint64_t now_ms)
 void heartbeat_tell_news(struct heartbeats *heartbeats)
 {
     announcement_update(heartbeats);
+    allowlist_spread_update(heartbeats);
     uint32_t digest = heartbeat_response_digest(heartbeats);
 
     for (struct data_node *n = heartbeats->topology->nodes; digest != heartbeats->greeted && n != NULL; n = n->next)
@@ -614,6 +618,7 @@ void heartbeat_tell_news(struct heartbeats *heartbeats)
 
 void heartbeat_take_over(struct heartbeats *heartbeats)
 {
+    allowlist_spread_update(heartbeats);
     TOPOLOGY_FOREACH_NODE(n, heartbeats->topology)
         if (n->stream != NULL && review(heartbeats, n, NULL))
             data_node_allocation_worked(n); /* it may have refused us when we were deposed */

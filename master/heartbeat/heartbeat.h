@@ -3,6 +3,7 @@
 #define DFS_MASTER_HEARTBEAT_HEARTBEAT_H
 
 #include "master/base/master_node.h"
+#include "master/heartbeat/allowlist_spread.h"
 #include "master/heartbeat/announcement.h"
 #include "net/grpc/grpc.h"
 
@@ -44,6 +45,7 @@ struct heartbeats {
     uint32_t greeted;        /* heartbeat_response_digest() of what they were told */
     uint64_t led_ms;         /* when the sweep last found this master leading */
     struct announcement announcement;
+    struct allowlist_spread allowlist;
 };
 
 /* Of SendHeartbeat. */

@@ -65,6 +65,13 @@ void heartbeat_response_send(struct heartbeats *heartbeats, struct data_node *n)
     resp.n_collection_limits = heartbeats->policies->limits.count;
     if (n->can_encrypt && master_leads(heartbeats->self) && heartbeats->announcement.text.len != 0)
         resp.encryption = heartbeats->announcement.text.data;
+    resp.shares_allowlist = heartbeats->allowlist.is_shared;
+    if (resp.shares_allowlist) {
+        const struct allowlist_texts *t = &heartbeats->allowlist.texts;
+
+        resp.allowlist = t->list.data ?: resp.allowlist;
+        resp.member_addresses = (n->claim.is_keyless ? t->for_keyless.data : t->members.data) ?: resp.member_addresses;
+    }
     grpc_call_send(n->stream, &resp.base);
 }
 
@@ -88,7 +95,7 @@ uint32_t heartbeat_response_digest(const struct heartbeats *heartbeats)
 {
     const struct raft_view *view = raft_view(heartbeats->raft);
     uint64_t numbers[] = {view->role, master_leads(heartbeats->self) ? sequencer_term(heartbeats->sequencer) : 0,
-                          heartbeats->policies->limits.digest};
+                          heartbeats->policies->limits.digest, heartbeats->allowlist.digest};
     uint32_t crc = crc32c(0, numbers, sizeof numbers);
 
     crc = add_text(crc, view->leader);

@@ -8,6 +8,7 @@
 #include "master/raft/policy_file.h"
 #include "master/raft/safety_margin.h"
 #include "needle/err.h"
+#include "net/auth/allowlist.h"
 #include "net/health/file_error.h"
 #include "net/keyring.h"
 #include "net/sys/backoff.h"
@@ -217,6 +218,8 @@ int bootstrap_open(struct node *n)
 
     if (rc == 0)
         rc = state_dir_read_log(&n->state_dir, &n->raftlog, &state, in_file == STATE_IDS, &n->next.quarantine);
+    if (rc == 0 && state.allowlist != NULL) /* its entry is applied only once there is a leader */
+        rc = allowlist_inherit(ALLOWLIST_OF_MASTER, bytes_str(state.allowlist));
     if (rc == 0 && node_has_log(n))
         rc = open_log(n, &state, in_file, &from_file.ids);
     else if (rc == 0 && in_file == STATE_IDS)

@@ -155,6 +155,10 @@ static void code_body(struct codec *c, struct entry *e)
     case ENTRY_MACHINES:
         machines_change_code(c, &e->machines_change);
         break;
+    case ENTRY_ALLOWLIST:
+        codec_bytes(c, &e->allowlist);
+        codec_require(c, e->allowlist.n != 0 && memchr(e->allowlist.p, '\0', e->allowlist.n) == NULL);
+        break;
     }
 }
 
@@ -185,7 +189,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_MACHINES || version != ENTRY_VERSION)
+    if (op > ENTRY_ALLOWLIST || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -358,6 +362,14 @@ static int apply_to_journals(struct fsm *a, const struct entry *e)
     return 0;
 }
 
+static int put_allowlist(struct fsm *a, struct bytes text)
+{
+    free(a->allowlist);
+    a->allowlist = strndup(text.p, text.n);
+    a->feature_version = (uint32_t)max_u64(a->feature_version, FEATURE_ALLOWLIST);
+    return a->allowlist != NULL ? 0 : DFS_ENOMEM;
+}
+
 int fsm_apply(struct fsm *a, const struct entry *e)
 {
     switch (e->op) {
@@ -431,6 +443,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_MACHINES:
         a->feature_version = (uint32_t)max_u64(a->feature_version, FEATURE_MACHINES);
         return a->brief ? 0 : fsm_machines_apply(&a->machines, &e->machines_change);
+    case ENTRY_ALLOWLIST:
+        return put_allowlist(a, e->allowlist);
     }
     return 0;
 }
@@ -473,6 +487,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
     for (uint32_t i = 0; i < a->disk_keys.count; i++)
         entry_encode(&(struct entry){.op = ENTRY_ADD_DISK_KEY, .disk_key = a->disk_keys.all[i]}, out);
     encode_machines(&a->machines, out);
+    if (a->allowlist != NULL)
+        entry_encode(&(struct entry){.op = ENTRY_ALLOWLIST, .allowlist = bytes_str(a->allowlist)}, out);
 }
 
 static void encode_balance(const struct fsm_balance *b, struct codec *out)
@@ -588,6 +604,7 @@ void fsm_release(struct fsm *a)
     free(a->locations);
     free(a->plans);
     free(a->locks);
+    free(a->allowlist);
     fsm_sets_release(&a->sets);
     fsm_shards_release(&a->shards);
     id_table_release(&a->superseded);

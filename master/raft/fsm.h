@@ -45,8 +45,9 @@ enum feature_version {
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
     FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, the keys of disks, and snapshot plans */
     FEATURE_MACHINES,     /* a generated cluster key; the first ENTRY_MACHINES raises the log to it */
+    FEATURE_ALLOWLIST,    /* a stored allowlist; the first ENTRY_ALLOWLIST raises the log to it */
     FEATURE_REQUIRED = FEATURE_DISK_CLIENTS,
-    FEATURE_LATEST = FEATURE_MACHINES,
+    FEATURE_LATEST = FEATURE_ALLOWLIST,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -163,6 +164,7 @@ struct fsm {
     struct fsm_machines machines;
     struct fsm_balance balance;
     struct fsm_replication replication;
+    char *allowlist; /* the text of net/auth/allowlist.h; NULL until one is stored */
     bool brief; /* stores no locations, plans, sets, shard sets, journals, policies, keys or machines */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
@@ -190,6 +192,7 @@ enum entry_op {
     ENTRY_ADD_DISK_KEY,     /* disk_key: from FEATURE_DISK_CLIENTS on, as is the next */
     ENTRY_REMOVE_DISK_KEY,  /* disk_key.id */
     ENTRY_MACHINES,         /* machines_change: only when all members support FEATURE_MACHINES */
+    ENTRY_ALLOWLIST,        /* allowlist: only when all members support FEATURE_ALLOWLIST */
 };
 
 /* These set and clear fsm.is_new.  They have the form that earlier releases have stored, which those without the flag
@@ -227,6 +230,7 @@ struct entry {
         struct fsm_superseded superseded;
         struct disk_key disk_key;
         struct machines_change machines_change;
+        struct bytes allowlist; /* borrowed */
     };
 };
 

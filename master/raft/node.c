@@ -416,6 +416,7 @@ void node_release(struct node *n)
     work_pool_free(n->writer);
     peers_release(&n->peers); /* runs what was posted: the end of a write, too */
     node_end_log(n);
+    master_allowlists_release(&n->allowlists);
     state_dir_close(&n->state_dir);
     disk_monitor_free(n->monitor);
 }

@@ -57,6 +57,8 @@ struct node {
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to rejoin with an empty log */
 
+    struct master_allowlists allowlists; /* allowlist_vote.h */
+
     /* Who should lead. */
     struct raft_observations observed;
     struct succession succession;

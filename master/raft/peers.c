@@ -9,6 +9,7 @@
 #include "master/raft/member_list.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/allowlist.h"
 #include "net/clock/cluster_clock.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
@@ -19,7 +20,7 @@
 #define UP_MS_MIN 1000u
 #define LOOK_UP_MS 1000u /* between lookups of a name, while there is no link to it */
 
-enum frame_type { FRAME_STATUS = 1, FRAME_RAFT };
+enum frame_type { FRAME_STATUS = 1, FRAME_RAFT, FRAME_ALLOWLISTS };
 
 /* ---- the table ---- */
 
@@ -57,6 +58,7 @@ static void forget(struct peers *ps, struct peer *p)
     ps->count--;
     link_free(p->out);
     link_free(p->in);
+    master_allowlists_release(&p->allowlists);
     free(p);
 }
 
@@ -94,7 +96,7 @@ static void on_dialled_ended(void *arg, struct link *l, int rc)
     /* Stay with an address that worked.  A master that is not the one we meant completes the handshake, too, and then hangs up. */
     p->dials -= link_ready(l) && loop_now_ms(p->peers->loop) > p->dialled_ms + LINK_TIMEOUT_MS;
     p->out = NULL;
-    p->told_ms = 0;
+    p->told_ms = p->told_allowlists = 0;
     note_failure(p, rc);
 }
 
@@ -197,6 +199,46 @@ void peer_send_status(struct peer *p, struct peer_status *s)
     send_frame(p, &frame);
 }
 
+void master_allowlists_release(struct master_allowlists *a)
+{
+    free(a->own);
+    free(a->cluster);
+    *a = (struct master_allowlists){0};
+}
+
+/* A reader allocates the text. */
+static void code_allowlist(struct codec *c, char **text)
+{
+    struct bytes list = c->reads ? BYTES_NONE : bytes_str(*text);
+
+    codec_bytes(c, &list);
+    if (!c->reads)
+        return;
+    codec_require(c, allowlist_check(list) >= 0);
+    *text = c->rc == 0 ? strndup(list.n != 0 ? list.p : "", list.n) : NULL;
+    codec_require(c, *text != NULL);
+}
+
+static void code_allowlists(struct codec *c, struct master_allowlists *a)
+{
+    code_allowlist(c, &a->own);
+    code_allowlist(c, &a->cluster);
+    codec_bool(c, &a->is_vote);
+}
+
+void peer_send_allowlists(struct peer *p, const struct master_allowlists *own)
+{
+    struct master_allowlists copy = *own;
+    struct codec frame = {0};
+
+    if (p->told_ms == 0 || !link_ready(p->out) || own->own == NULL || p->told_allowlists == own->revision)
+        return;
+    codec_u8(&frame, &(uint8_t){FRAME_ALLOWLISTS});
+    code_allowlists(&frame, &copy);
+    p->told_allowlists = frame.rc == 0 ? own->revision : 0;
+    send_frame(p, &frame);
+}
+
 void peer_send(struct peer *p, uint64_t to_id, struct bytes message)
 {
     struct codec frame = {0};
@@ -260,6 +302,7 @@ static struct peer *introduce(struct peers *ps, struct link *l, const struct pee
     p->in_number = number;
     link_free(p->in);
     p->in = l;
+    master_allowlists_release(&p->allowlists);
     p->called_ms = loop_now_ms(ps->loop);
     p->tried = true;
     p->dial_ms = 0;
@@ -283,6 +326,12 @@ static bool on_frame(void *arg, struct link *l, struct bytes frame)
         if (in.rc == 0 && p == NULL)
             p = introduce(ps, l, &status);
         codec_require(&in, p != NULL && master_addr_equal(&status.from, &p->addr));
+    }
+    if (type == FRAME_ALLOWLISTS && p != NULL) {
+        master_allowlists_release(&p->allowlists);
+        code_allowlists(&in, &p->allowlists);
+        if (in.rc != 0)
+            master_allowlists_release(&p->allowlists);
     }
     if (in.rc != 0 || p == NULL)
         return false;

@@ -16,11 +16,19 @@
 #define PEERS_UNKNOWN_MAX 128u
 #define PEERS_STATUS_MS   200u
 
+/* A master's own allowlist and the cluster's, as far as it knows (allowlist_vote.h).  An absent list is "". */
+struct master_allowlists {
+    char *own, *cluster; /* malloc'd; NULL until they are known, and for a master of 0.9.0 */
+    bool is_vote;        /* `own` is not borrowed from its volume server */
+    uint64_t revision;   /* of this process: allowlist_revision() when they were read */
+};
+
 struct peer {
     struct addr addr;
     char name[ADDR_TEXT_MAX]; /* "host:port" */
     struct addr numeric;      /* host "" until it was looked up */
     struct peer_status status;
+    struct master_allowlists allowlists; /* as it last said */
     uint64_t heard_ms, heard_s; /* heard_s is wall clock time; 0 = never */
     uint64_t called_ms;         /* when its current link was accepted */
     int rc;                     /* how the last link to it ended (link.h), or DFS_ENOTFOUND for its name; 0 while one is ready */
@@ -33,6 +41,7 @@ struct peer {
     uint64_t wanted_ms, told_ms;
     uint64_t dial_ms, look_up_ms; /* the earliest time for the next one */
     uint64_t dialled_ms;
+    uint64_t told_allowlists; /* their revision */
     uint32_t told_digest, dials;
     bool looking_up;
     struct work look_up;
@@ -82,6 +91,10 @@ bool peer_gone(const struct peer *p);
 bool peer_reached(const struct peer *p);
 /* Sends the status if it has changed or is due. */
 void peer_send_status(struct peer *p, struct peer_status *s);
+/* Sends them after the status, once for each link and revision. */
+void peer_send_allowlists(struct peer *p, const struct master_allowlists *own);
+/* Frees the texts, and zeroes it. */
+void master_allowlists_release(struct master_allowlists *a);
 /* May drop the message. */
 void peer_send(struct peer *p, uint64_t to_id, struct bytes message);
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/raft/allowlist_vote.h"
 #include "master/raft/bootstrap.h"
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
@@ -357,6 +358,7 @@ static void after_step(void *arg)
 
     act(g);
     node_step(&g->node);
+    allowlist_vote_step(&g->node);
     update = make_update(g);
     g->confirmed_leader_epoch = g->leader_epoch;
     g->confirmed_ms = still_serves(g) ? node_confirmed_ms(&g->node) : 0;
@@ -538,6 +540,7 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
     if (rc == 0) {
         if (g->node.peers.listener == NULL) /* nobody to ask: it leads before the first request comes */
             act(g);
+        allowlist_vote_step(&g->node);
         update = make_update(g);
     }
     if (update == NULL) {

@@ -122,6 +122,7 @@ struct raft_member {
     uint8_t leader_preference;       /* likewise */
     uint64_t incarnation;            /* likewise; random, and new at each start of its process */
     bool leaving;                    /* likewise; it is about to stop */
+    bool has_other_allowlist;        /* it is up, and its own list is not the cluster's */
     char numeric_host[ADDR_HOST_MAX + 1]; /* of another master, as in struct addr; "" until its name is resolved */
     struct port_states ports;             /* they count as working unless it is up and fails the checks of most voters */
 };

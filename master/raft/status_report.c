@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "master/raft/bootstrap.h"
+#include "master/raft/allowlist_vote.h"
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
 #include "needle/err.h"
@@ -48,6 +49,7 @@ void status_report_send(struct node *n, const struct status_report *t)
         s.progress.you_have =
             s.you_were_removed && s.your_id == n->rejoin_id ? UINT64_MAX : consensus_matched(&n->consensus, s.your_id);
         peer_send_status(p, &s);
+        peer_send_allowlists(p, &n->allowlists);
     }
 }
 
@@ -270,6 +272,7 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->voter = m->role == MEMBER_VOTER;
     out->self = s == self;
     out->up = out->self || node_peer(n, m) != NULL;
+    out->has_other_allowlist = allowlist_vote_differs(n, m);
     out->only_listens = !out->up && p != NULL && p->in == NULL && peer_reached(p);
     if (!out->up)
         out->down_since_s = down_since_s(t, m, p);

@@ -125,6 +125,7 @@ struct data_node {
     bool attends; /* it has reported on its open Attend stream, which only the leader serves */
     bool keeps_sets;               /* it runs dfs, and is not keyless (master/heartbeat/admission.h) */
     bool has_key;                  /* its last stream has proved the cluster key */
+    bool ignores_allowlist;        /* it runs 0.9.0 or earlier, and so admits everybody unless it has a list of its own */
     bool can_encrypt;              /* it has the cluster key, and a release that uses it for TLS */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */

@@ -6,7 +6,9 @@
 #include "net/auth/browser.h"
 
 #include <string.h>
+#include <unistd.h>
 
+#include "net/addr.h"
 #include "net/text/ascii.h"
 
 static bool has_header(const struct http_head *head, const char *name)
@@ -31,4 +33,35 @@ enum initiator initiator_of(const struct http_head *head)
         is_browser(http_header_get(head, "User-Agent")))
         return INITIATOR_ANY_PAGE;
     return INITIATOR_USER;
+}
+
+/* The host of "host", "host:port" or a URL, without a final dot.  Of an IPv6 address only the part before its first colon. */
+static struct bytes host_of(struct bytes text)
+{
+    const char *scheme_end = text.n != 0 ? memmem(text.p, text.n, "://", 3) : NULL;
+    struct bytes rest = scheme_end != NULL ? bytes_of(scheme_end + 3, (size_t)(text.p + text.n - scheme_end - 3)) : text;
+    struct bytes authority = BYTES_NONE, host = BYTES_NONE;
+
+    bytes_split(&rest, '/', &authority);
+    bytes_split(&authority, ':', &host);
+    return host.n != 0 && host.p[host.n - 1] == '.' ? bytes_of(host.p, host.n - 1) : host;
+}
+
+/* No top-level domain is a number, so such a host is an IPv4 address. */
+bool host_may_be_rebound(const struct http_head *head, const char *const *own_names, size_t count)
+{
+    struct bytes host = host_of(http_header_get(head, "Host"));
+    const char *dot = host.n != 0 ? memrchr(host.p, '.', host.n) : NULL;
+    char machine[ADDR_HOST_MAX + 1] = "";
+
+    if (dot == NULL)
+        return false;
+    struct bytes domain = bytes_of(dot + 1, (size_t)(host.p + host.n - dot - 1));
+
+    if (bytes_u64(domain, &(uint64_t){0}) || bytes_ieq(domain, BYTES_LIT("localhost")))
+        return false;
+    for (size_t i = 0; i < count; i++)
+        if (own_names[i] != NULL && bytes_ieq(host, host_of(bytes_str(own_names[i]))))
+            return false;
+    return gethostname(machine, sizeof machine - 1) != 0 || !bytes_ieq(host, bytes_str(machine));
 }

@@ -5,15 +5,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/auth/allowlist.h"
 #include "net/auth/browser.h"
 #include "net/auth/gate_bugs.h"
 #include "net/auth/tokens.h"
 #include "net/auth/tolerated_callers.h"
 #include "net/auth/watchers.h"
 #include "net/grpc/grpc.h"
+#include "net/http/forwarded.h"
 #include "net/http/http_server.h"
 #include "net/keyring.h"
+#include "net/local_peer.h"
 #include "net/metrics.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
@@ -29,6 +33,7 @@
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
 #define CLIENT_WITH_KEY "holder-of-the-key"
+#define CLIENT_WITH_TOKEN "holder-of-a-token"
 #define CLIENT_WATCHER "watcher"
 #define CHALLENGE_TEXT "the proof of the cluster key was made for another address; it must name this node"
 
@@ -39,18 +44,52 @@ static const char *const rejection_names[GATE_REJECTIONS] = {
 
 static struct gate_settings settings;
 
-/* Other threads read the lists without a lock, so no list is freed.  Each edit by an operator adds one. */
-struct reloaded_list {
-    struct whitelist list;
-    struct reloaded_list *before;
-};
-static _Atomic(struct reloaded_list *) reloaded;
-
-const struct whitelist *gate_allowlist(const struct gate *g)
+static enum allowlist_daemon daemon_of(const struct gate *g)
 {
-    const struct reloaded_list *r = atomic_load(&reloaded);
+    return g->o.of_master ? ALLOWLIST_OF_MASTER : ALLOWLIST_OF_VOLUME;
+}
 
-    return r != NULL ? &r->list : &g->white_list;
+/* Any text but a numeric address counts as a client that has none. */
+static enum allowlist_match match_host(const struct gate *g, const char *host)
+{
+    struct sockaddr_storage address;
+
+    if (addr_numeric(host, 1, &address, &(socklen_t){0}) != 0)
+        address.ss_family = AF_UNSPEC;
+    return allowlist_match(daemon_of(g), (const struct sockaddr *)&address);
+}
+
+bool gate_lists_host(const struct gate *g, const char *host)
+{
+    return match_host(g, host) >= ALLOWLIST_ADMITS;
+}
+
+bool gate_names_host(const struct gate *g, const char *host)
+{
+    return match_host(g, host) == ALLOWLIST_NAMES;
+}
+
+bool gate_has_own_list(const struct gate *g)
+{
+    return allowlist_source(daemon_of(g)) == ALLOWLIST_OWN;
+}
+
+bool gate_is_restricted(const struct gate *g)
+{
+    enum allowlist_source source = allowlist_source(daemon_of(g));
+
+    return (source == ALLOWLIST_OWN || source == ALLOWLIST_CLUSTER) && allowlist_reach(daemon_of(g)) != ALLOWLIST_EVERYBODY;
+}
+
+/* A stranger is not told what the list has. */
+const char *gate_allowlist_step(const struct gate *g, const char *host, char out[GATE_STEP_MAX])
+{
+    if (allowlist_source(daemon_of(g)) == ALLOWLIST_DEFAULT)
+        snprintf(out, GATE_STEP_MAX, "set whiteList = " ALLOWLIST_PRIVATE ",%.64s on the masters", host);
+    else
+        snprintf(out, GATE_STEP_MAX, "add %.64s to whiteList on %s", host,
+                 !gate_has_own_list(g) || (g->o.of_master && !allowlist_is_borrowed(ALLOWLIST_OF_MASTER)) ? "the masters" : "this server");
+    return out;
 }
 
 /* The check of one request.  Functions that take it return whether the request may proceed, and record the reason if not. */
@@ -60,6 +99,7 @@ struct access_check {
     enum proof_verdict proof;
     bool misdirected; /* the proof is good, but does not name this node */
     bool asks_for_watch_token;
+    bool is_for_status; /* which the private networks may read while the allowlist is awaited */
     enum gate_rejection rejection;
     char why[256];
 };
@@ -93,8 +133,23 @@ static bool reject_for_key(struct access_check *v)
 
 static bool reject_address(struct access_check *v, const char *address)
 {
-    return reject(v, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s", address,
-                  v->gate->o.of_master ? "master" : "server");
+    char step[GATE_STEP_MAX];
+
+    if (allowlist_source(daemon_of(v->gate)) == ALLOWLIST_AWAITED)
+        return reject(v, REJECTED_ALLOWLIST, "this server has not yet learned the cluster's allowlist from the leader: try again");
+    const char *whose = !gate_has_own_list(v->gate) ? "cluster" : v->gate->o.of_master ? "master" : "server";
+
+    if (strpbrk(address, ".:") == NULL)
+        return reject(v, REJECTED_ALLOWLIST, "a client without an address is not on the -whiteList of this %s: let each proxy "
+                      "name its client by an address, and use at most %u proxies", whose, FORWARDED_HOPS);
+    return reject(v, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s: %s", address, whose,
+                  gate_allowlist_step(v->gate, address, step));
+}
+
+/* Whether the rejection ends by itself, so that the caller should try again. */
+static bool is_temporary(const struct access_check *v)
+{
+    return v->rejection == REJECTED_ALLOWLIST && allowlist_source(daemon_of(v->gate)) == ALLOWLIST_AWAITED;
 }
 
 static bool reject_unset(struct access_check *v)
@@ -122,7 +177,30 @@ static bool address_is_listed(struct access_check *v, struct bytes address)
     char text[INET6_ADDRSTRLEN];
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
-    return whitelist_allows_host(gate_allowlist(v->gate), text) || reject_address(v, text);
+    return gate_lists_host(v->gate, text) || reject_address(v, text);
+}
+
+static bool passes(const struct access_check *v, const struct sockaddr *address)
+{
+    return allowlist_match(daemon_of(v->gate), address) >= (v->is_for_status ? ALLOWLIST_WATCHES : ALLOWLIST_ADMITS);
+}
+
+/* `private` includes the machine itself, also before the cluster knows its public address. */
+static bool peer_passes(const struct access_check *v, const struct sockaddr_storage *peer, int fd)
+{
+    return passes(v, (const struct sockaddr *)peer) ||
+           (allowlist_reach(daemon_of(v->gate)) != ALLOWLIST_ONLY_NAMED && peer_is_local(fd, peer));
+}
+
+/* A request through proxies has only the rights that they and all clients that they name have. */
+static bool forwarded_are_listed(struct access_check *v, const struct forwarded *f)
+{
+    char text[INET6_ADDRSTRLEN];
+
+    for (const union addr_socket *client = f->clients; client < f->clients + f->count; client++)
+        if (!passes(v, &client->any))
+            return reject_address(v, forwarded_format(client, text));
+    return true;
 }
 
 static bool has_key_file(void)
@@ -232,13 +310,29 @@ static bool client_is_listed(struct access_check *v, const struct gate_request *
 
 static bool is_listed(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    const struct whitelist *list = gate_allowlist(v->gate);
+    const struct forwarded forwarded = forwarded_of(&r->head);
 
-    if (list->n == 0)
-        return true;
-    if (!issued_key_counts(v, q->has_issued_key) && !whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r)))
+    if (!issued_key_counts(v, q->has_issued_key) && !peer_passes(v, http_req_peer_addr(r), http_req_fd(r)))
         return reject_address(v, http_req_peer(r));
-    return client_is_listed(v, q);
+    return forwarded_are_listed(v, &forwarded) && client_is_listed(v, q);
+}
+
+bool gate_lists_sender(struct gate *g, struct http_req *r)
+{
+    return is_listed(&(struct access_check){.gate = g}, r, &(struct gate_request){0});
+}
+
+/* Whether the daemon's own list names the sender and each of its clients.  An inherited list gives no right that its absence
+ * would not give, or an upgrade would open the daemon. */
+static bool is_named_here(const struct access_check *v, struct http_req *r)
+{
+    const struct forwarded forwarded = forwarded_of(&r->head);
+    enum allowlist_daemon d = daemon_of(v->gate);
+    bool is_named = gate_has_own_list(v->gate) && allowlist_match(d, (const struct sockaddr *)http_req_peer_addr(r)) == ALLOWLIST_NAMES;
+
+    for (uint32_t i = 0; i < forwarded.count; i++)
+        is_named = is_named && allowlist_match(d, &forwarded.clients[i].any) == ALLOWLIST_NAMES;
+    return is_named;
 }
 
 static bool has_token(struct access_check *v, struct http_req *r, const struct gate_request *q, enum token_use use)
@@ -273,28 +367,45 @@ static bool may_write(struct access_check *v, struct http_req *r, const struct g
     return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
 }
 
+/* Whoever has a token was given it by a client of the masters, so the cluster's list has been applied.  A replica write is left out,
+ * because it would change only one replica. */
+static bool may_write_as_visitor(struct access_check *v, struct http_req *r, const struct gate_request *q)
+{
+    return demands_token(v, TOKEN_WRITE) && !gate_has_own_list(v->gate) ? has_token(v, r, q, TOKEN_WRITE) : may_write(v, r, q);
+}
+
 static bool is_for_watchers(const struct gate_request *q)
 {
     return (q->permission == PERM_STATUS || q->permission == PERM_UI) && q->port != PORT_PUBLIC && q->client.p == NULL;
 }
 
-static bool is_watcher(struct http_req *r)
+/* A token is the client's own, whereas an address may be that of a proxy, whose clients must then be allowed too. */
+static bool is_watcher(const struct access_check *v, struct http_req *r)
 {
-    return watchers_admit((const struct sockaddr *)http_req_peer_addr(r), http_header_get(&r->head, "Authorization"));
+    const struct forwarded forwarded = forwarded_of(&r->head);
+    struct bytes authorization = http_header_get(&r->head, "Authorization");
+    const struct sockaddr *peer = (const struct sockaddr *)http_req_peer_addr(r);
+    bool are_allowed = watchers_admit(peer, authorization) || passes(v, peer);
+
+    for (const union addr_socket *client = forwarded.clients; client < forwarded.clients + forwarded.count; client++)
+        are_allowed = are_allowed && (watchers_admit(&client->any, authorization) || passes(v, &client->any));
+    return are_allowed;
 }
 
 static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    if (!demands_any_configured_key(v) && (!demands_generated_key(v) || gate_allowlist(v->gate)->n == 0))
+    if (!demands_any_configured_key(v) && (!demands_generated_key(v) || allowlist_reach(daemon_of(v->gate)) == ALLOWLIST_EVERYBODY))
         return true;
     if (q->port == PORT_PUBLIC)
-        return reject(v, REJECTED_CLOSED, "this port is read-only");
+        return reject(v, REJECTED_CLOSED, "this port is read-only: ask the server's main port");
+    v->is_for_status = true;
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
-    return (is_listed(v, r, q) || (is_for_watchers(q) && is_watcher(r))) &&
+    return (is_listed(v, r, q) || (is_for_watchers(q) && is_watcher(v, r))) &&
            (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
-/* In a cluster with configured keys, an empty allowlist does not make everyone an administrator. */
+/* In a cluster with configured keys, only an address that the operator has named is an administrator.  A certificate and the
+ * admin port are those of a proxy, and say nothing of its client. */
 static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
@@ -305,16 +416,33 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
         return reject(v, REJECTED_ADMIN, "this request is served only on -master.port.admin");
     if (!demands_any_configured_key(v))
         return true;
-    return gate_allowlist(v->gate)->n != 0 || http_req_certified(r) ||
-           (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r))) ||
+    bool is_trusted = http_req_certified(r) || (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r)));
+
+    return is_named_here(v, r) || (is_trusted && forwarded_of(&r->head).count == 0) ||
            reject(v, REJECTED_ADMIN,
                   v->gate->o.of_master
                       ? "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback"
                       : "this request requires the cluster key, an entry in -whiteList, or a client certificate");
 }
 
+/* A page can let its own name resolve to loopback, and then looks like a program.  So a listener there serves the daemon's own routes
+ * only under names that no such page has.  Blobs need their ids, and TLS has checked the name. */
+static bool is_under_own_name(struct access_check *v, struct http_req *r, const struct gate_request *q)
+{
+    const struct gate_options *o = &v->gate->o;
+    const char *const names[] = {o->identity.host, o->public_url};
+
+    if (q->permission == PERM_PUBLIC || q->permission == PERM_READ || q->permission == PERM_WRITE || q->permission == PERM_REPLICA)
+        return true;
+    return !v->gate->is_on_loopback[q->port] || !host_may_be_rebound(&r->head, names, ARRAY_LEN(names)) || http_req_is_tls(r) ||
+           reject(v, REJECTED_BROWSER, "this port listens on loopback, and serves this route under no other name: send 127.0.0.1 "
+                                       "or localhost in the header Host");
+}
+
 static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
+    if (!is_under_own_name(v, r, q))
+        return false;
     if (q->is_for_gateway && demands_key(v))
         return reject(v, REJECTED_KEY, GATE_GATEWAYS_NEED_KEY);
     switch (q->permission) {
@@ -336,7 +464,7 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
     case PERM_READ:
         return has_token(v, r, q, TOKEN_READ);
     case PERM_WRITE:
-        return may_write(v, r, q);
+        return may_write_as_visitor(v, r, q);
     case PERM_BATCH:
         if (demands_token(v, TOKEN_WRITE))
             return reject(v, REJECTED_TOKEN, "wrong jwt: a token covers only one file; use DELETE, or /delete on a master");
@@ -421,7 +549,7 @@ bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
     struct gate_request q = {.file = file};
     struct proof_destination to;
 
-    if (gate_allowlist(g)->n != 0 ? is_listed(&v, r, &q) : has_token(&v, r, &q, TOKEN_WRITE))
+    if (gate_has_own_list(g) && gate_is_restricted(g) ? is_listed(&v, r, &q) : may_write_as_visitor(&v, r, &q))
         return true;
     return has_key_file() && proof_of_request(r, &to) == PROOF_GOOD;
 }
@@ -429,11 +557,13 @@ bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
 static bool reject_request(struct access_check *v, struct http_req *r)
 {
     count_rejection(v, http_req_peer(r));
-    http_reply_begin(r, 401);
+    int status = is_temporary(v) ? 503 : 401;
+
+    http_reply_begin(r, status);
     if (v->asks_for_watch_token) /* a browser then shows its dialog */
         http_reply_header(r, "WWW-Authenticate", BYTES_LIT("Basic realm=\"dfs status\""));
     http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
-    http_reply_error_body(r, 401, bytes_str(v->why));
+    http_reply_error_body(r, status, bytes_str(v->why));
     return false;
 }
 
@@ -463,7 +593,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     struct access_check v;
 
     v.gate = g;
-    v.lenient = v.misdirected = false;
+    v.lenient = v.misdirected = v.is_for_status = false;
     v.proof = PROOF_MISSING;
     if (request_meets(&v, r, q))
         return true;
@@ -487,13 +617,15 @@ const char *gate_client_name(struct gate *g, struct http_req *r, enum permission
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
-    if (gate_admits_keyless() && permission != PERM_ADMIN && !gate_lacks_key(r))
+    if (g->o.of_master && gate_admits_keyless() && permission != PERM_ADMIN && !gate_lacks_key(r))
         return CLIENT_WITH_KEY;
-    if (is_listed(&v, r, &(struct gate_request){0}))
+    if (gate_lists_sender(g, r))
         return http_req_peer(r);
     if (request_proves_key(&v, r))
         return CLIENT_WITH_KEY;
-    return is_watcher(r) ? CLIENT_WATCHER : http_req_peer(r);
+    if (permission == PERM_WRITE)
+        return CLIENT_WITH_TOKEN;
+    return is_watcher(&v, r) ? CLIENT_WATCHER : http_req_peer(r);
 }
 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
@@ -509,9 +641,12 @@ bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
 
 static bool caller_is_listed(struct access_check *v, struct grpc_call *call)
 {
-    struct addr peer;
+    struct sockaddr_storage address = {0};
+    struct addr peer = {0};
 
-    return address_is_listed(v, bytes_str(addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0 ? peer.host : "the caller"));
+    if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0)
+        (void)addr_numeric(peer.host, 1, &address, &(socklen_t){0});
+    return peer_passes(v, &address, grpc_call_fd(call)) || reject_address(v, peer.host);
 }
 
 static bool call_proves_key(struct access_check *v, struct grpc_call *call)
@@ -547,7 +682,9 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
         return true;
     if (demands_key(v) && !is_left_open(v, permission))
         return reject_for_key(v);
-    if (gate_allowlist(v->gate)->n == 0 || caller_is_listed(v, call) || issued_key_counts(v, from_server))
+    if (!forwarded_are_listed(v, grpc_call_forwarded(call)))
+        return false;
+    if (caller_is_listed(v, call) || issued_key_counts(v, from_server))
         return true;
     return !demands_configured_key(v) && permission != PERM_ADMIN && is_member != NULL && is_member(call);
 }
@@ -561,7 +698,9 @@ static bool reject_call(struct access_check *v, struct grpc_call *call)
     if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
         note_stale_proof(from.host, grpc_call_proof(call));
     count_rejection(v, grpc_call_peer(call));
-    grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
+    enum grpc_status denied = v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED;
+
+    grpc_call_finish(call, is_temporary(v) ? GRPC_UNAVAILABLE : denied, "%s", v->why);
     return false;
 }
 
@@ -589,7 +728,8 @@ bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *c
     return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || reject_call(&v, call);
 }
 
-/* The volume server knows neither this master's allowlist nor whether this master would accept the client's certificate. */
+/* The volume server knows neither this master's own allowlist nor whether this master would accept the client's certificate.  It is
+ * believed about a token, and about a key if it has the key itself. */
 bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *client, bool serves_http)
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
@@ -598,7 +738,8 @@ bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *cl
         reject(&v, REJECTED_CLOSED, "the masters run with -disableHttp: get an id by gRPC");
     else if (settings.master_http_certified)
         reject(&v, REJECTED_CLOSED, "the masters require a client certificate: get an id from /dir/assign");
-    else if (address_is_listed(&v, bytes_str(client)))
+    else if ((strcmp(client, CLIENT_WITH_TOKEN) == 0 && tokens_needed(TOKEN_WRITE)) ||
+             (strcmp(client, CLIENT_WITH_KEY) == 0 && gate_call_has_key(g, call)) || address_is_listed(&v, bytes_str(client)))
         return true;
     return reject_call(&v, call);
 }
@@ -619,7 +760,7 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
         out[n++] = "no cluster key: anyone who can reach the gRPC port can delete volumes; `dfs key new` generates one";
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
         out[n++] = "no cluster key: anyone who may write a file can send it as a replica write; `dfs key new` generates one";
-    if (gate_allowlist(g)->n != 0)
+    if (gate_is_restricted(g))
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
         out[n++] = "anyone who can reach this master gets tokens: list its clients in -whiteList";
@@ -628,6 +769,23 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     else if (!g->o.of_master && g->o.http_exposed && has_key_file() && !keyring_is_generated() && !tokens_needed(TOKEN_WRITE))
         out[n++] = "anyone who can reach this server can write files: set jwt.signing.key or -whiteList";
     return n;
+}
+
+/* Without a key the status is open to everybody, who should not learn which addresses to borrow. */
+static void put_allowlist(const struct gate *g, struct jsonw *w)
+{
+    static const char *const sources[] = {
+        [ALLOWLIST_DEFAULT] = "default", [ALLOWLIST_CLUSTER] = "cluster", [ALLOWLIST_AWAITED] = "awaited",
+        [ALLOWLIST_UNHEARD] = "none",    [ALLOWLIST_UNTOLD] = "none",     [ALLOWLIST_OWN] = "own",
+    };
+    enum allowlist_source source = allowlist_source(daemon_of(g));
+    struct text_buffer list = {0};
+
+    jsonw_put_str(w, "AllowlistSource", sources[source]);
+    allowlist_write(daemon_of(g), source == ALLOWLIST_OWN ? ALLOWLIST_PART_OWN : ALLOWLIST_PART_CLUSTER, &list);
+    if (keyring_enforced() && !list.failed)
+        jsonw_put_str(w, "Allowlist", list.data ?: source == ALLOWLIST_DEFAULT ? ALLOWLIST_PRIVATE : "");
+    text_release(&list);
 }
 
 void gate_status(const struct gate *g, struct jsonw *w)
@@ -639,7 +797,8 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_u64(w, "ClusterKeys", keyring_count());
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
-    jsonw_put_bool(w, "WhiteList", gate_allowlist(g)->n != 0);
+    jsonw_put_bool(w, "WhiteList", gate_has_own_list(g) || allowlist_source(daemon_of(g)) == ALLOWLIST_CLUSTER);
+    put_allowlist(g, w);
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
@@ -681,31 +840,20 @@ void gate_configure(const struct gate_settings *s)
     settings = *s;
 }
 
-int gate_replace_allowlist(const char *text)
-{
-    struct reloaded_list *r = calloc(1, sizeof *r);
-    int rc = r != NULL ? whitelist_add(&r->list, bytes_str(text), NULL) : DFS_ENOMEM;
-
-    if (rc != 0) {
-        free(r);
-        return rc;
-    }
-    r->before = atomic_load(&reloaded);
-    atomic_store(&reloaded, r);
-    return 0;
-}
-
+/* A volume server awaits the cluster's list until it has read its directories. */
 int gate_init(struct gate *g, const struct gate_options *o)
 {
     const char *texts[WARNINGS_MAX];
-    struct bytes bad = BYTES_LIT("");
 
-    *g = (struct gate){.o = *o};
+    *g = (struct gate){.o = *o, .is_open = true};
     g->o.identity.node_id = rand_u32() | 1;
-    whitelist_init(&g->white_list);
-    int rc = whitelist_add(&g->white_list, bytes_str(o->white_list), &bad);
+    for (enum gate_port port = PORT_MAIN; port < GATE_PORTS; port++)
+        g->is_on_loopback[port] = o->bound_to[port] != NULL && addr_text_is_loopback(o->bound_to[port]);
+    if (!o->of_master)
+        allowlist_do_without(ALLOWLIST_OF_VOLUME, ALLOWLIST_AWAITED);
+    int rc = allowlist_set_own(daemon_of(g), bytes_str(o->white_list), o->borrows_list);
     if (rc != 0) {
-        log_error("-whiteList: '%.*s' is not an address or a network", (int)bad.n, bad.p);
+        log_error("cannot use -whiteList: %s", dfs_err_text(rc));
         return rc;
     }
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
@@ -715,5 +863,7 @@ int gate_init(struct gate *g, const struct gate_options *o)
 
 void gate_release(struct gate *g)
 {
-    whitelist_release(&g->white_list);
+    if (g->is_open)
+        allowlist_release(daemon_of(g));
+    g->is_open = false;
 }

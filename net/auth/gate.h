@@ -15,7 +15,6 @@
 
 #include "needle/bytes.h"
 #include "net/auth/node_identity.h"
-#include "net/auth/whitelist.h"
 #include "net/permission.h"
 
 struct grpc_call;
@@ -24,7 +23,7 @@ struct http_req;
 struct jsonw;
 struct text_buffer;
 
-enum gate_port { PORT_MAIN, PORT_PUBLIC, PORT_METRICS, PORT_ADMIN };
+enum gate_port { PORT_MAIN, PORT_PUBLIC, PORT_METRICS, PORT_ADMIN, GATE_PORTS };
 enum gate_rejection {
     REJECTED_ALLOWLIST,
     REJECTED_TOKEN,
@@ -37,7 +36,10 @@ enum gate_rejection {
 
 struct gate_options {
     bool of_master;
-    const char *white_list;
+    const char *white_list; /* the daemon's own (net/auth/allowlist.h) */
+    bool borrows_list;
+    const char *bound_to[GATE_PORTS]; /* the addresses of the HTTP listeners; borrowed, and each may be NULL */
+    const char *public_url;           /* likewise */
     bool http_exposed, grpc_exposed; /* other machines can reach that port */
     bool has_admin_port;
     struct node_identity identity; /* the host is borrowed; gate_init() chooses the node id */
@@ -46,7 +48,8 @@ struct gate_options {
 /* One for each daemon. */
 struct gate {
     struct gate_options o;
-    struct whitelist white_list; /* as of startup: see gate_allowlist() */
+    bool is_on_loopback[GATE_PORTS];
+    bool is_open; /* between gate_init() and gate_release() */
     _Atomic uint64_t rejected[GATE_REJECTIONS];
     _Atomic uint64_t tolerated; /* requests admitted only because a key is optional */
 };
@@ -59,12 +62,22 @@ struct gate_settings {
 };
 /* Main thread, before the first gate_init(). */
 void gate_configure(const struct gate_settings *s);
-/* Replaces the allowlist of all gates.  Fails as whitelist_add() does, and then changes nothing.  Main thread. */
-int gate_replace_allowlist(const char *text);
-/* The list in effect; valid until gate_release(). */
-const struct whitelist *gate_allowlist(const struct gate *g);
 
-/* Logs what is left unprotected.  Fails as whitelist_add() does, after logging the error. */
+#define GATE_STEP_MAX 160u
+/* Whether a numeric address passes the daemon's allowlist. */
+bool gate_lists_host(const struct gate *g, const char *host);
+/* Whether an entry names it, which neither `private` nor a network of length 0 does. */
+bool gate_names_host(const struct gate *g, const char *host);
+/* The step after which the list names that address, such as "add 192.0.2.7 to whiteList on the masters".  Returns `out`. */
+const char *gate_allowlist_step(const struct gate *g, const char *host, char out[GATE_STEP_MAX]);
+/* Whether the sender of a request passes the allowlist, and so do the clients that a proxy has named in it. */
+bool gate_lists_sender(struct gate *g, struct http_req *r);
+/* Whether the daemon has an allowlist of its own. */
+bool gate_has_own_list(const struct gate *g);
+/* Whether an operator has chosen the allowlist, and it does not admit everybody. */
+bool gate_is_restricted(const struct gate *g);
+
+/* Logs what is left unprotected.  Fails as allowlist_check() does, after logging the error. */
 int gate_init(struct gate *g, const struct gate_options *o);
 /* Accepts a zeroed gate. */
 void gate_release(struct gate *g);
@@ -87,8 +100,8 @@ struct gate_request {
 };
 /* False: the request was rejected and counted, and its response was sent.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q);
-/* How a master names the client of an admitted request that it forwards: by its address, or as a holder of the cluster key or a
- * watcher if the allowlist lacks that address.  Valid as long as the request. */
+/* How a daemon names the client of an admitted request to the leader: by its address, or as a holder of the cluster key or of a
+ * token, or as a watcher, if the allowlist lacks that address.  Valid as long as the request. */
 const char *gate_client_name(struct gate *g, struct http_req *r, enum permission permission);
 /* Whether a generated key is enforced, so that there can be keyless requests. */
 bool gate_admits_keyless(void);
@@ -97,8 +110,8 @@ bool gate_is_keyless(const struct http_req *r, struct bytes client);
 /* Whether this process has a cluster key, and an admitted request does not speak for a holder of it.  A request that is made on
  * its behalf then needs GATE_FOR_CLIENT. */
 bool gate_lacks_key(const struct http_req *r);
-/* Whether an admitted read comes from a client that may also write that file: one that the allowlist names, or without an allowlist
- * one that has or needs no write token, or a holder of the cluster key. */
+/* Whether an admitted read comes from a client that may also write that file: one on the server's own list, one that
+ * could write it here, or a holder of the cluster key. */
 bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file);
 /* The second check, once the form of an admitted request is complete.  `form` is empty if there is none. */
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);

@@ -22,6 +22,7 @@
 #include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/heartbeat/known_masters.h"
+#include "volume/heartbeat/saved_allowlist.h"
 #include "volume/sets/sets.h"
 
 #define EVERY_MS 1000u
@@ -64,13 +65,13 @@ static void check_given_masters(const struct health_sources *s, struct findings 
     const struct known_masters *known = heartbeat_known_masters(s->heartbeat);
     char list[MASTER_LIST_MAX];
 
-    if (!heartbeat_has_leader(s->heartbeat) || (!known->is_unstored && !master_map_is_given_outdated(&known->map)))
+    if (!heartbeat_has_leader(s->heartbeat) || (!known->file.is_unstored && !master_map_is_given_outdated(&known->map)))
         return;
     struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, s->node->self_url);
 
     finding_say(f.what, "%s is configured with an outdated list of masters, %s.", s->node->self_url, known->map.given);
     finding_say(f.what, "%s",
-                known->is_unstored ? "It cannot store the current list, so it may not find them after a restart."
+                known->file.is_unstored ? "It cannot store the current list, so it may not find them after a restart."
                                    : "It follows the current ones, but commands on that node do not.");
     finding_say(f.advice, "On that node, set the masters to %s in %s.", master_map_list(&known->map, list),
                 master_list_origin(known->map.given));
@@ -206,6 +207,7 @@ static void on_timer(void *arg)
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
     security_check(s->node->self_url, &c->next);
+    saved_allowlist_check(heartbeat_allowlist(s->heartbeat), s->node->self_url, &c->next);
     own_name_check(&c->next);
     findings_date(&c->next, &c->shown, now_s);
     summarize(&totals, &c->next);

@@ -18,6 +18,7 @@
 #include "volume/heartbeat/heartbeat_message.h"
 #include "volume/heartbeat/known_masters.h"
 #include "volume/heartbeat/master_link.h"
+#include "volume/heartbeat/saved_allowlist.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/sets_read.h"
@@ -56,6 +57,7 @@ struct heartbeat {
     uint32_t count, given_count;
     uint32_t stored_count; /* they follow the given ones */
     struct known_masters known;
+    struct saved_allowlist allowlist;
 
     bool to_all; /* false: there is a single stream, and these fields say where it goes next: */
     uint32_t next_turn, untried, backoff_ms;
@@ -372,12 +374,19 @@ static void check_addresses(struct heartbeat *h)
             master_link_check_address(&h->masters[i]->link);
 }
 
+static void store_allowlist(struct heartbeat *h)
+{
+    if (!atomic_load(&h->deps.node->stopping))
+        saved_allowlist_store(&h->allowlist, fence_known(h->deps.fence).cluster_id);
+}
+
 static void on_pulse(void *arg)
 {
     struct heartbeat *h = arg;
     check_addresses(h);
     take_stock(h); /* a call may have brought a new term */
     send_heartbeats(h, true);
+    store_allowlist(h);
     if (h->to_all && h->leader != NULL) {
         note_routes(h);
         known_masters_update(&h->known, !atomic_load(&h->deps.node->stopping));
@@ -537,6 +546,8 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
             h->deps.store, (struct gateway_collections){r->log_collection, r->data_collection, r->s3_collection, r->fs_collection});
     if (m == h->leader)
         collection_limits_set(h->deps.limits, r->collection_limits, r->n_collection_limits);
+    saved_allowlist_take(&h->allowlist, r, m == h->leader);
+    store_allowlist(h);
     if (r->raft_cluster != NULL)
         dial_group(m, r->raft_cluster);
 }
@@ -609,7 +620,8 @@ bool heartbeat_connected(const struct heartbeat *h)
 
 void heartbeat_directories_changed(struct heartbeat *h)
 {
-    known_masters_rewrite(&h->known);
+    directory_file_rewrite(&h->known.file);
+    directory_file_rewrite(&h->allowlist.file);
     for (uint32_t i = 0; !h->stopped && i < h->count; i++) {
         struct master *m = h->masters[i];
         m->stream.needs_full = true;
@@ -627,6 +639,11 @@ bool heartbeat_has_leader(const struct heartbeat *h)
 const struct known_masters *heartbeat_known_masters(const struct heartbeat *h)
 {
     return &h->known;
+}
+
+const struct saved_allowlist *heartbeat_allowlist(const struct heartbeat *h)
+{
+    return &h->allowlist;
 }
 
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
@@ -764,6 +781,8 @@ int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out)
     }
     struct fencing_token own = fence_known(deps->fence);
     known_masters_init(&h->known, deps->node->o.masters, own.cluster_id, deps->store, deps->fence_writer, deps->control);
+    directory_file_init(&h->allowlist.file, SAVED_ALLOWLIST_NAME, deps->store, deps->fence_writer, deps->control);
+    saved_allowlist_load(&h->allowlist, own.cluster_id);
     add_stored(h);
     h->untried = h->count;
     *out = h;
@@ -804,7 +823,8 @@ void heartbeat_free(struct heartbeat *h)
     }
     loop_timer_release(&h->pulse_timer);
     heartbeat_report_free(h->last);
-    known_masters_release(&h->known);
+    directory_file_release(&h->known.file);
+    directory_file_release(&h->allowlist.file);
     pthread_mutex_destroy(&h->lock);
     free(h);
 }

@@ -30,6 +30,7 @@
 struct collection_limits;
 struct heartbeat;
 struct known_masters;
+struct saved_allowlist;
 
 /* All of it is borrowed until heartbeat_free(). */
 struct heartbeat_deps {
@@ -70,6 +71,8 @@ bool heartbeat_connected(const struct heartbeat *h);
 bool heartbeat_has_leader(const struct heartbeat *h);
 /* What the server has learned of the masters' addresses; valid as long as h. Control loop. */
 const struct known_masters *heartbeat_known_masters(const struct heartbeat *h);
+/* Likewise for the cluster's allowlist. */
+const struct saved_allowlist *heartbeat_allowlist(const struct heartbeat *h);
 /* Sends the server's findings to the dfs masters that have none yet, or to all dfs masters if `again`. peer_list identifies the
  * list of peers whose probes the findings cover. Control loop. */
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);

@@ -265,7 +265,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.n_ec_shards = now->legacy_shards.count;
     m.has_no_ec_shards = m.n_ec_shards == 0 && !now->legacy_shards.loading;
     m.adopts_shards = now->legacy_shards.complete;
-    m.keeps_sets = true;
+    m.keeps_sets = m.inherits_allowlist = true;
     m.vacuums_itself = true;
     PREVIOUS_RELEASE_FILL_HEARTBEAT(&m);
     m.knows_journals = store_knows_gateway_collections(deps->store);

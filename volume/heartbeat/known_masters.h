@@ -4,23 +4,12 @@
 #define DFS_VOLUME_HEARTBEAT_KNOWN_MASTERS_H
 
 #include "net/client/master_map.h"
-#include "net/sys/work.h"
-
-struct store;
+#include "volume/heartbeat/directory_file.h"
 
 /* Embedded. */
 struct known_masters {
     struct master_map map; /* the owner changes it, and then calls known_masters_update() */
-    bool is_unstored;      /* no directory has accepted the last write */
-
-    /* private */
-    struct store *store;
-    struct work_pool *pool;
-    struct work work;
-    struct text_buffer contents; /* of the last write; the worker's while is_writing, as is has_succeeded */
-    bool is_writing, has_succeeded;
-    bool must_write; /* the directories may have something else than `contents` */
-    uint64_t retry_ms;
+    struct directory_file file;
 };
 
 /* Reads the files that were written for this list and this cluster, which may be "".  The arguments are borrowed.  Blocks; before
@@ -29,9 +18,5 @@ void known_masters_init(struct known_masters *k, const char *given, const char *
                         struct work_pool *pool, struct loop *loop);
 /* Publishes the map.  With may_write, it also has the pool store the map if that has changed. */
 void known_masters_update(struct known_masters *k, bool may_write);
-/* Makes the next update write the files again, because there may be a new directory. */
-void known_masters_rewrite(struct known_masters *k);
-/* After the loop and the pool have ended. */
-void known_masters_release(struct known_masters *k);
 
 #endif

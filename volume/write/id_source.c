@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "net/auth/allowlist.h"
 #include "net/cluster/id_blocks.h"
 #include "net/health/quota_error.h"
 #include "net/site.h"
@@ -146,6 +147,7 @@ static void on_call_ended(struct loop_msg *msg)
 
     LIST_REMOVE(c, entry);
     s->call_count--;
+    c->grant.for_any_client &= allowlist_source(ALLOWLIST_OF_VOLUME) != ALLOWLIST_OWN; /* which may be wider than the leader's */
     if (c->order.stock != NULL)
         id_order_settle(s->blocks, &c->order, is_local ? &c->grant : NULL, loop_now_ms(s->l->loop));
     else if (c->status == GRPC_OK)
@@ -243,7 +245,7 @@ static int parse_terms(struct http_req *r, struct id_terms *out)
         [ID_DATA_CENTER] = "dataCenter", [ID_RACK] = "rack",               [ID_DATA_NODE] = "dataNode",
         [ID_SITE] = SITE_PARAMETER,
     };
-    struct bytes values[ID_TERMS] = {[ID_CLIENT] = bytes_str(http_req_peer(r))};
+    struct bytes values[ID_TERMS] = {[ID_CLIENT] = bytes_str(gate_client_name(vs_port_of(r)->gate, r, PERM_WRITE))};
     struct http_params *p;
     int rc = vs_params(r, &p);
 
