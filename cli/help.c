@@ -59,7 +59,7 @@ static const char *const usual_options[CMD_COUNT] = {
     [CMD_RECORDS] = "master rw bs numjobs size runtime",
     [CMD_BENCHMARK_S3] = "t endpoint bucket size n runtime",
     [CMD_BACKUP] = "master verify keep every list",
-    [CMD_RESTORE] = "master dryRun at list to dir mdir",
+    [CMD_RESTORE] = "master dryRun at list collection to dir mdir",
 };
 static const char general_options[] = "security strictSecurity options master timeout";
 

@@ -617,6 +617,7 @@ const struct command command_table[CMD_COUNT] = {
                      .example = "dfs restore /backup/dfs -list -depth 1 fs://team    # shows one directory\n"
                                 "  dfs restore /backup/dfs fs://team/docs              # into the running cluster\n"
                                 "  dfs restore /backup/dfs s3://photos -to s3://old    # under another name\n"
+                                "  dfs restore /backup/dfs -collection videos          # blobs, with their ids\n"
                                 "  dfs restore /backup/dfs -dir ./data                 # a whole cluster",
                      .group = GROUP_RECOVERY,
                      .mixed = true,

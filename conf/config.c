@@ -721,7 +721,6 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_S3_BUCKET, "collection", c->tool.collection},
         {CMD_S3_BUCKET, "storageClass", c->tool.storage_class},
         {CMD_S3_BUCKET, "fs", c->tool.file_system},
-        {CMD_RESTORE, "collection", c->tool.collection},
         {CMD_FS_SET, "snapshotPlan", c->tool.snapshot_plan},
         {CMD_NBD_SET, "snapshotPlan", c->tool.snapshot_plan},
     };

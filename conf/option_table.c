@@ -1240,7 +1240,9 @@ const struct option option_table[] = {
     {"list", NULL, IN(BACKUP), OPTION_BOOL, FILES(list), 0, 0, 0, NULL, "false", NULL,
      "List the recovery points, and do nothing else.", NULL},
     {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
-     "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it.", NULL},
+     "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it. With "
+     "-collection, also restore the volumes that left the cluster because all their blobs were deleted.",
+     NULL},
     {"acceptLoss", NULL, IN(RESTORE), OPTION_TEXT, FILES(accept_loss), 0, 0, 0, NULL, "", "name[,name]",
      "Finish although these volumes, disks or partitions are missing or damaged. A failed restore prints the names.", NULL},
     {"accept", NULL, IN(BACKUP), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
@@ -1266,7 +1268,8 @@ const struct option option_table[] = {
     {"replication", NULL, IN(RESTORE), OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz",
      "Replica placement of a disk, or of blobs with new ids. If empty, that in the backup is used.", check_replication},
     {"collection", NULL, IN(RESTORE), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
-     "Collection for the restored objects, files or disk, such as s3@archive. If omitted, the target's or the saved one is used.",
+     "Without an address, restore this collection of blobs with its ids. With one, the collection for the restored objects, files "
+     "or disk, such as s3@archive; if omitted, the target's or the saved one is used.",
      NULL},
     {"inPlace", NULL, IN(RESTORE), OPTION_BOOL, FILES(in_place), 0, 0, 0, NULL, "false", NULL,
      "Turn the backup itself into a data directory, without copying. This removes all older recovery points.", NULL},

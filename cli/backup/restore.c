@@ -370,8 +370,8 @@ static const char *check_options(struct file_tool_options *o, int argc)
     if (o->in_place && (argc != 1 || o->dirs[0] != '\0' || o->volumes[0] != '\0'))
         return "with -inPlace, specify the backup directory, and neither -dir nor -volumes";
     if (!o->in_place && (argc != 1 || o->dirs[strspn(o->dirs, ",")] == '\0'))
-        return "specify the backup directory, and the new data directories with -dir, or addresses such as s3://photos to "
-               "restore into the running cluster; -list shows what the backup has";
+        return "specify the backup directory, and the new data directories with -dir, or -collection or addresses such as "
+               "s3://photos to restore into the running cluster; -list shows what the backup has";
     o->at_s = o->at[0] != '\0' ? max_u64((uint64_t)at, 1) : 0;
     return NULL;
 }

@@ -12,6 +12,7 @@
 #include "net/client/manifest.h"
 #include "net/client/object_form.h"
 #include "net/gzip.h"
+#include "net/health/advice.h"
 #include "net/text/ascii.h"
 #include "net/text/json_print.h"
 
@@ -83,6 +84,19 @@ static int compare_piece(struct object_op *op, uint64_t at, struct bytes in)
     return 0;
 }
 
+static int reject_missing_volume(struct worker *w, const struct fid *fid, const struct backup_record *r)
+{
+    const char *dir = backup_reader_summary(w->run->reader).dir, *masters = w->run->options->server, *at = w->run->files->at;
+    struct advice_command advice =
+        at[0] != '\0' ? advice_command("dfs restore -master %s -at %s -collection=%s %s", masters, at, r->collection, dir)
+                      : advice_command("dfs restore -master %s -collection=%s %s", masters, r->collection, dir);
+
+    return worker_reject(w,
+                         "the cluster does not have volume %" PRIu32 ". `-to " NEW_IDS "` restores the file under a new id, "
+                         "and this restores its whole collection with the old ids: %s",
+                         fid->volume_id, advice.text);
+}
+
 static int find_state(struct worker *w, const struct fid *fid, const struct backup_record *r, enum blob_state *out)
 {
     struct comparison c = {.expected = r->data};
@@ -101,12 +115,22 @@ static int find_state(struct worker *w, const struct fid *fid, const struct back
     if (rc == DFS_ENOTFOUND)
         return 0;
     if (rc == DFS_ENOVOLUME)
-        return worker_reject(w, "the cluster does not have volume %" PRIu32 "; `-to " NEW_IDS "` restores the file under a new id",
-                             fid->volume_id);
+        return reject_missing_volume(w, fid, r);
     if (rc != 0 && !w->run->options->overwrite) /* otherwise a corrupt file is replaced like any other */
         return worker_reject(w, "%s", op.error);
     *out = rc == 0 && !c.differs && op.got_bytes == c.expected.n ? BLOB_SAME : BLOB_DIFFERS;
     return 0;
+}
+
+bool restore_blob_is_same(struct worker *w, const struct fid *fid)
+{
+    enum blob_state state = BLOB_ABSENT;
+    struct backup_record r;
+
+    if (read_blob(w, fid, &r) == 0)
+        (void)find_state(w, fid, &r, &state);
+    free(r.memory);
+    return state == BLOB_SAME;
 }
 
 /* ---- writing ---- */
@@ -252,14 +276,18 @@ static int restore_chunked(struct worker *w, struct fid *fid, struct backup_reco
     return rc;
 }
 
+bool restore_needle_is_of_gateway(const struct needle *n)
+{
+    return n->last_modified_s == S3_CHUNK_DATE_S || n->last_modified_s == FS_NEEDLE_DATE_S;
+}
+
 static int restore_blob(struct worker *w, struct fid *fid, const struct backup_record *r, struct outcome *out)
 {
     struct journal_header header;
     struct bytes payload;
     enum blob_state state;
 
-    if (r->needle.last_modified_s == S3_CHUNK_DATE_S || r->needle.last_modified_s == FS_NEEDLE_DATE_S ||
-        journal_header_decode(r->data, &header, &payload) == 0)
+    if (restore_needle_is_of_gateway(&r->needle) || journal_header_decode(r->data, &header, &payload) == 0)
         return worker_reject(w, "it is a part of a bucket, a file system or a disk: restore that by its address");
     int rc = find_state(w, fid, r, &state);
     if (rc != 0)

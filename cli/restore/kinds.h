@@ -18,5 +18,12 @@ struct restore_kind {
 };
 
 extern const struct restore_kind restore_objects, restore_files, restore_disks, restore_blobs;
+/* Its address is the name of the collection.  It has no scheme, no check and no listings. */
+extern const struct restore_kind restore_collection;
+
+/* Whether the cluster has the blob with the content that the backup has. */
+bool restore_blob_is_same(struct worker *w, const struct fid *fid);
+/* Whether the needle holds content of an object or of a file system. */
+bool restore_needle_is_of_gateway(const struct needle *n);
 
 #endif

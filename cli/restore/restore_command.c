@@ -30,15 +30,29 @@ static bool has_write_options(const struct tool_options *o)
     return o->restore_to[0] != '\0' || o->replication[0] != '\0' || o->collection[0] != '\0' || o->overwrite || o->dry_run;
 }
 
+/* An unset variable in a script must not select the original, or the newest point. */
+static bool is_given_empty(const struct config *c, const char *option)
+{
+    const char *value = config_origin(c, option, IN(RESTORE))->value;
+
+    return value != NULL && value[0] == '\0';
+}
+
+/* An empty name is that of the default collection. */
+static bool is_of_collection(const struct config *c, int argc)
+{
+    return argc == 1 && !c->tool.lists_backup && config_origin(c, "collection", IN(RESTORE))->value != NULL;
+}
+
 bool restore_is_partial(const struct config *c, int argc)
 {
-    return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || c->tool.takes_newest ||
-           has_write_options(&c->tool) || config_origin(c, "master", IN(RESTORE))->value != NULL;
+    return argc > 1 || is_given_empty(c, "collection") || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix ||
+           c->tool.takes_newest || has_write_options(&c->tool) || config_origin(c, "master", IN(RESTORE))->value != NULL;
 }
 
 bool restore_calls_cluster(const struct config *c, int argc)
 {
-    return argc > 1 && !c->tool.lists_backup;
+    return (argc > 1 && !c->tool.lists_backup) || is_of_collection(c, argc);
 }
 
 static const char *check_address(const char *address, const struct tool_options *o)
@@ -53,16 +67,21 @@ static const char *check_address(const char *address, const struct tool_options 
     if (o->replication[0] != '\0' && kind != &restore_disks && !assigns_ids)
         return "-replication is only for nbd:// addresses, and for `-to new`";
     if (o->collection[0] != '\0' && kind == &restore_blobs)
-        return "-collection is only for s3://, fs:// and nbd:// addresses";
+        return "a blob returns to its own collection, so give either its id or -collection";
     return kind->check(address, o);
 }
 
-/* An unset variable in a script must not select the original, or the newest point. */
-static bool is_given_empty(const struct config *c, const char *option)
+/* Returns the exit status. */
+static int check_collection_options(const struct config *c)
 {
-    const char *value = config_origin(c, option, IN(RESTORE))->value;
+    const struct file_tool_options *f = &c->files;
+    const struct tool_options *o = &c->tool;
 
-    return value != NULL && value[0] == '\0';
+    if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || o->restore_to[0] != '\0' ||
+        o->replication[0] != '\0' || o->overwrite || o->is_prefix || o->takes_newest || o->list_depth != 0)
+        return tool_usage(RESTORE_TOOL, "without an address, -collection restores the missing volumes of that collection into the "
+                                        "running cluster: its options are -at, -dryRun, -accept and -acceptLoss");
+    return is_given_empty(c, "at") ? tool_usage(RESTORE_TOOL, "-at cannot be empty") : 0;
 }
 
 /* Returns the exit status. */
@@ -71,6 +90,8 @@ static int check_command_line(const struct config *c, int argc, char **argv)
     const struct file_tool_options *f = &c->files;
     const struct tool_options *o = &c->tool;
 
+    if (is_of_collection(c, argc))
+        return check_collection_options(c);
     if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || f->accept ||
         f->accept_loss[0] != '\0')
         return tool_usage(RESTORE_TOOL,
@@ -78,9 +99,12 @@ static int check_command_line(const struct config *c, int argc, char **argv)
                           "they take no address, and none of the options for addresses");
     if (argc == 0 || (argc == 1 && !o->lists_backup))
         return tool_usage(RESTORE_TOOL,
-                          "specify the backup directory, and then what to restore, such as s3://photos or fs://team/docs");
+                          "specify the backup directory, and then what to restore, such as s3://photos, fs://team/docs or "
+                          "-collection videos");
     if (is_given_empty(c, "to") || is_given_empty(c, "at"))
         return tool_usage(RESTORE_TOOL, "-to and -at cannot be empty");
+    if (is_given_empty(c, "collection"))
+        return tool_usage(RESTORE_TOOL, "option '-collection' needs a value");
     if (o->lists_backup && o->collection[0] != '\0')
         return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes no -collection");
     if (o->lists_backup && has_write_options(o))
@@ -117,7 +141,7 @@ static void print_summary(const struct restore_run *run, const struct restore_ki
         printf(" from an incomplete backup");
     if (run->present != 0)
         printf("; %s already there", phrase_count(run->present, "was", "were").text);
-    if (run->present != 0 && kind != &restore_blobs && !run->options->overwrite)
+    if (run->present != 0 && kind != &restore_blobs && kind != &restore_collection && !run->options->overwrite)
         printf(" (only -overwrite looks for lost content)");
     if (run->kept != 0)
         printf("; %s", phrase_count(run->kept, "differs and was kept", "differ and were kept").text);
@@ -223,12 +247,14 @@ static bool needs_journals(int argc, char **argv)
     return argc == 1;
 }
 
-static int run_all(const struct tool_options *o, struct backup_reader *reader, int argc, char **argv)
+static int run_all(const struct config *c, struct backup_reader *reader, int argc, char **argv)
 {
     struct saved_journals journals = {0};
-    const struct restore_run shared = {.options = o, .reader = reader, .journals = &journals};
+    const struct restore_run shared = {.options = &c->tool, .files = &c->files, .reader = reader, .journals = &journals};
     int status = 0;
 
+    if (is_of_collection(c, argc))
+        return run_address(&shared, &restore_collection, c->tool.collection);
     if (needs_journals(argc, argv)) {
         int rc = saved_journals_of_reader(reader, &journals);
 
@@ -261,7 +287,7 @@ int restore_partial(const struct config *c, int argc, char **argv)
     log_threshold = LOG_ERROR; /* a write that is repeated is no concern of the operator */
     if (backup_reader_open(RESTORE_TOOL, argv[0], at_s, &reader) != 0)
         return 1;
-    status = run_all(&c->tool, reader, argc, argv);
+    status = run_all(c, reader, argc, argv);
     backup_reader_close(reader);
     return status;
 }

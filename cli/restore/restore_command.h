@@ -1,4 +1,4 @@
-/* `dfs restore BACKUP ADDRESS ...` and `dfs restore BACKUP -list`.  Main thread. */
+/* `dfs restore BACKUP ADDRESS ...`, `dfs restore BACKUP -collection NAME` and `dfs restore BACKUP -list`.  Main thread. */
 #ifndef DFS_CLI_RESTORE_RESTORE_COMMAND_H
 #define DFS_CLI_RESTORE_RESTORE_COMMAND_H
 

@@ -16,6 +16,7 @@ struct worker;
 /* The restore or the listing of one address, or the copy of a clone. */
 struct restore_run {
     const struct tool_options *options;
+    const struct file_tool_options *files; /* NULL for a clone */
     struct backup_reader *reader;
     const struct saved_journals *journals;
     const char *address;

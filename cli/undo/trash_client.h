@@ -1,5 +1,5 @@
-/* The client side of the trash, for `dfs undo` and `dfs purge`: which volume servers there are, and which versions and dropped
- * volumes they keep (net/pb/trash.proto).  One thread; all calls block. */
+/* The client side of the trash, for `dfs undo`, `dfs purge` and `dfs restore`: which volume servers there are, and which versions
+ * and dropped volumes they keep (net/pb/trash.proto).  One thread; all calls block. */
 #ifndef DFS_CLI_UNDO_TRASH_CLIENT_H
 #define DFS_CLI_UNDO_TRASH_CLIENT_H
 
@@ -53,9 +53,9 @@ struct trash_client {
     struct found_master master;
     struct trash_server *servers; /* the online ones */
     bool misses_servers;          /* trash_client_open() has reported a server or a directory as missing */
+    struct grpc_caller *caller;
 
     /* private */
-    struct grpc_caller *caller;
     struct holding *v;
     size_t count, cap;
 };

@@ -516,6 +516,7 @@ static const struct master_route routes[] = {
     {"/vol/move", PERM_ADMIN, 0, BY_LEADER, master_move},
     {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
+    {"/vol/restore", PERM_ADMIN, 0, BY_LEADER, master_restore},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
     {"/journal/flush", PERM_UPLOAD, 0, BY_LEADER, master_journal_flush},
     {"/backup/report", PERM_ADMIN, 0, BY_LEADER, run_mirror_report},

@@ -85,6 +85,10 @@ void master_vacuum_run(struct master_req *q);
 void master_seal(struct master_req *q);
 void master_collection_remove(struct master_req *q);
 
+/* ---- restore_http.c ---- */
+/* /vol/restore, on the leader. */
+void master_restore(struct master_req *q);
+
 /* ---- stop_http.c ---- */
 /* /node/ok-to-stop, on the leader. */
 void master_ok_to_stop(struct master_req *q);

@@ -194,7 +194,7 @@ DIRECTORY_MAY_INCLUDE = {
                 'cli/fs/fs_key_file.h', 'cli/journal/plan_option.h', 'cli/journal/disk_removal.h', 'cli/undo/wipe.h'},
     'cli/nbd/attach': {'cli/admin', 'cli/fs/fs_key_file.h', 'cli/fs/known_gateways.h', 'cli/fs/mount_process.h', 'cli/nbd/disk_undo.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
-                    'cli/backup/backup_pins.h', 'cli/backup/tenants.h', 'cli/undo/since.h'},
+                    'cli/backup/backup_pins.h', 'cli/backup/tenants.h', 'cli/undo/since.h', 'cli/undo/trash_client.h'},
     'cli/restore/offline': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/pin_check.h', 'cli/journal', 'cli/restore',
                             'cli/backup/point_holds.h', 'cli/backup/tenants.h', 'cli/s3/audit.h', 'cli/s3/withheld.h'},
     'cli/s3': {'cli/admin', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',

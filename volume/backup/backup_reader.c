@@ -10,6 +10,7 @@
 #include "net/sys/disk.h"
 #include "volume/backup/backup_dir.h"
 #include "volume/backup/lazy_index.h"
+#include "volume/backup/live_records.h"
 #include "volume/engine/volume_vif.h"
 
 #define HEAD_BYTES (NEEDLE_HEADER_BYTES + 4u)
@@ -134,6 +135,29 @@ void backup_reader_close(struct backup_reader *r)
         backup_dir_close(&r->dir);
     pthread_mutex_destroy(&r->lock);
     free(r);
+}
+
+struct backup_summary backup_reader_summary(const struct backup_reader *r)
+{
+    const struct backup_dir *d = &r->dir;
+    struct backup_info last;
+
+    if (backup_dir_read_info(d->dir, &last) != 0)
+        last = d->info;
+    return (struct backup_summary){.dir = d->dir,
+                                   .cluster_id = d->info.cluster_id,
+                                   .key_ceiling = max_u64(last.key_ceiling, d->info.key_ceiling),
+                                   .max_volume_id = max_u64(last.max_volume_id, d->count > 0 ? d->volumes[d->count - 1].id : 0),
+                                   .lost_volumes = d->info.volumes - min_u64(d->info.volumes, d->count)};
+}
+
+size_t backup_reader_count_unused(const struct backup_reader *r, const char *collection)
+{
+    size_t count = 0;
+
+    for (size_t i = r->dir.count; i < r->dir.count + r->dir.unused_count; i++)
+        count += collection_name_is(bytes_str(collection), r->dir.volumes[i].collection);
+    return count;
 }
 
 struct backup_times backup_reader_times(const struct backup_reader *r)
@@ -277,6 +301,18 @@ static void update_placement(const struct backup_reader *r, struct open_volume *
         v->superblock.placement = volume_vif_placement(&vif, v->superblock.placement);
 }
 
+int backup_reader_superblock(struct backup_reader *r, uint32_t volume_id, struct superblock *out)
+{
+    struct open_volume v;
+    int rc = open_volume(r, volume_id, &v);
+
+    if (rc == 0) {
+        update_placement(r, &v);
+        *out = v.superblock;
+    }
+    return close_volume(&v, rc);
+}
+
 /* A repair appends an intact record after a corrupt one, so a failure is final only for the newest. */
 int backup_reader_read(struct backup_reader *r, const struct fid *fid, enum backup_search lookup, struct backup_record *out)
 {
@@ -369,4 +405,44 @@ int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
     }
     free(rows);
     return close_volume(&v, rc);
+}
+
+/* ---- whole volumes ---- */
+
+static int append_piece(void *arg, enum arrival_file file, struct bytes piece)
+{
+    struct backup_copy *copy = arg;
+
+    return copy->append(copy->arg, file, piece);
+}
+
+/* A volume opens without its .vif, but may then have an earlier replication. */
+static int copy_vif(const struct backup_reader *r, const struct backup_volume *n, struct backup_copy *copy)
+{
+    char path[PATH_MAX], *text = NULL;
+    size_t bytes = 0;
+    int rc = disk_read_file(backup_dir_path(&r->dir, n, backup_suffixes[ARRIVAL_VIF], path), VOLUME_VIF_BYTES_MAX, &text, &bytes);
+
+    copy->is_damaged |= rc != 0;
+    rc = rc == 0 ? append_piece(copy, ARRIVAL_VIF, bytes_of(text, bytes)) : 0;
+    free(text);
+    return rc;
+}
+
+int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id, struct backup_copy *copy)
+{
+    const struct backup_volume *n = bsearch(&volume_id, r->dir.volumes, r->dir.count, sizeof *n, order_by_u32);
+    struct live_records live;
+
+    if (n == NULL)
+        return DFS_ENOVOLUME;
+    int rc = live_records_open(&live, &r->dir, n);
+    if (rc == 0)
+        rc = live_records_mark(&live, &(struct volume_state){.rows = live.count}, 1);
+    if (rc == 0)
+        rc = copy->begin(copy->arg, live.needed_bytes + live.needed_rows * idx_row_bytes(live.offset_width));
+    if (rc == 0)
+        rc = live_records_copy(&live, append_piece, copy, &copy->is_damaged);
+    live_records_close(&live);
+    return rc == 0 ? copy_vif(r, n, copy) : rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }

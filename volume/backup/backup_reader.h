@@ -23,6 +23,15 @@ int backup_reader_of_time(const struct restore_source *source, uint64_t at_s, st
 /* NULL is allowed. */
 void backup_reader_close(struct backup_reader *r);
 
+struct backup_summary {
+    const char *dir, *cluster_id;        /* valid until the close */
+    uint64_t key_ceiling, max_volume_id; /* of the last run, whichever point is selected */
+    uint64_t lost_volumes;               /* that the point lists, and whose files are gone */
+};
+struct backup_summary backup_reader_summary(const struct backup_reader *r);
+/* The number of the collection's volumes that only other points have. */
+size_t backup_reader_count_unused(const struct backup_reader *r, const char *collection);
+
 /* In Unix seconds. */
 struct backup_times {
     uint64_t point_s;    /* 0: the backup has no recovery points */
@@ -51,6 +60,9 @@ enum backup_search {
 /* DFS_ENOTFOUND, DFS_ENOVOLUME, DFS_ECORRUPT, DFS_ENOMEM, or an error of the disk; there is nothing to free then. */
 int backup_reader_read(struct backup_reader *r, const struct fid *fid, enum backup_search lookup, struct backup_record *out);
 
+/* The superblock of a volume, with its latest placement.  The errors are the same. */
+int backup_reader_superblock(struct backup_reader *r, uint32_t volume_id, struct superblock *out);
+
 /* Returns 0 if the backup has a needle that was written once, without reading its data.  The errors are the same. */
 int backup_reader_find(struct backup_reader *r, const struct fid *fid);
 
@@ -72,5 +84,15 @@ void backup_reader_each_volume(const struct backup_reader *r,
  * reader meanwhile.  It goes on after a record that is unreadable, and then fails as backup_reader_read() does. */
 int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
                               void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg);
+
+/* Receives the files of a volume.  An error of a callback ends the copy, and is returned. */
+struct backup_copy {
+    int (*begin)(void *arg, uint64_t bytes);                     /* of the .dat and the .idx */
+    int (*append)(void *arg, unsigned file, struct bytes piece); /* 0 = .dat, 1 = .idx, 2 = .vif */
+    void *arg;
+    bool is_damaged; /* out: a file is not as the backup wrote it */
+};
+/* Copies the live records of a volume.  The errors are those of backup_reader_read(). */
+int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id, struct backup_copy *copy);
 
 #endif

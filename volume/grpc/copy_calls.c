@@ -1,8 +1,10 @@
-/* Serves VolumeCopy, in which this server fetches the files of a volume from another dfs or SeaweedFS server. */
+/* Serves the calls by which this server gets the files of a volume.  In VolumeCopy it fetches them from another dfs or SeaweedFS
+ * server, and in Receive a restore sends them. */
 #include <inttypes.h>
 
 #include "needle/err.h"
 #include "net/grpc/grpc_caller.h"
+#include "net/pb/files.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/base/budget.h"
@@ -237,7 +239,59 @@ static int volume_copy(struct rpc *c)
     return rc;
 }
 
+/* ---- Receive ---- */
+
+static int receive_pieces(struct rpc *c, struct arrival *a, uint64_t bytes_left)
+{
+    for (;;) {
+        const void *message;
+        int rc = rpc_receive(c, &message);
+        const DfsPb__ReceiveRequest *q = message;
+
+        if (q == NULL)
+            return rc != 0 ? rc : DFS_ESHORT;
+        if (q->is_last)
+            return 0;
+        if (q->file >= ARRIVAL_FILES || q->content.len > bytes_left)
+            return DFS_EPROTO;
+        bytes_left -= q->content.len;
+        rc = arrival_append(a, (enum arrival_file)q->file, bytes_in(q->content));
+        if (rc == 0)
+            rc = budget_spend(deps_of(c)->budget, a->dir_index, BUDGET_REPAIR, q->content.len);
+        if (rc != 0)
+            return rc;
+    }
+}
+
+/* The mount fails if the volume has appeared here meanwhile, so this never replaces a replica. */
+static int receive_volume(struct rpc *c)
+{
+    const DfsPb__ReceiveRequest *q = c->request;
+    char collection[COLLECTION_NAME_MAX + 1];
+    struct arrival a = {.store = deps_of(c)->store, .volume_id = q->volume_id, .collection = collection,
+                        .expected_bytes = q->expected_bytes, .cancelled = is_cancelled, .arg = c};
+    bool accepts_damage = q->accepts_damage;
+
+    if (a.volume_id == 0 || collection_name_text(bytes_str(q->collection), collection) != 0)
+        return rpc_fail(c, DFS_EINVAL, "the request needs a volume id and a valid collection");
+    if (store_collection_role(a.store, collection) != COLLECTION_USER)
+        return rpc_fail(c, DFS_EINVAL, "collection '%.100s' " COLLECTION_OF_GATEWAYS, collection);
+    int rc = arrival_begin(&a);
+    if (rc == 0)
+        rc = receive_pieces(c, &a, a.expected_bytes + VIF_BYTES_MAX);
+    if (rc == 0)
+        rc = arrival_verify(&a);
+    if (rc == 0 || (rc == DFS_ECORRUPT && accepts_damage))
+        rc = rpc_gone(c) ? DFS_ECANCELLED : arrival_mount(&a);
+    arrival_release(&a);
+    if (rc != 0)
+        return rpc_fail(c, rc, "%s", a.why[0] != '\0' ? a.why : dfs_err_text(rc));
+    log_info("volume %u was restored from a backup: %" PRIu64 " bytes", a.volume_id, a.bytes[ARRIVAL_DAT]);
+    return rpc_send(c, NULL);
+}
+
 const struct rpc_method copy_calls[] = {
+    {"/dfs_pb.Files/Receive", PERM_ADMIN, RPC_WRITES, RPC_ON_RECEIVER, &dfs_pb__receive_request__descriptor, receive_volume, 0},
     {SERVICE "VolumeCopy", PERM_LEGACY, RPC_WRITES, RPC_ON_THREAD, REQUEST(volume_copy), volume_copy, 0},
     {0},
 };
