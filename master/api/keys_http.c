@@ -5,9 +5,12 @@
 
 #include "master/api/master_req.h"
 #include "master/health/health.h"
+#include "master/heartbeat/admission.h"
 #include "master/inventory/node_state.h"
 #include "master/machines/machines.h"
+#include "master/machines/removed_directories.h"
 #include "master/raft/members.h"
+#include "master/repair/drain.h"
 #include "master/topology/volume_layout.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -238,6 +241,8 @@ static void put_machines(const struct machines *m, struct jsonw *w)
 
     jsonw_put_array(w, "Machines");
     for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
+        if (machine_is_removed_directory(record))
+            continue;
         jsonw_object(w);
         jsonw_put_str(w, "Id", id_text(machine_id(record->public_key)).text);
         jsonw_put_str(w, "Name", record->name);
@@ -365,6 +370,21 @@ static bool is_same(const char *server, const char *daemon)
     return strcmp(server, daemon) == 0;
 }
 
+static bool may_hold_data(const struct master_req *q, const struct fsm_location *l)
+{
+    const struct data_node *n = topology_find_node(q->api->topology, bytes_str(l->server));
+
+    if (n == NULL || !n->up)
+        return !fsm_location_server_drains(l);
+    return (state_of_server(q->api->inventory, health_findings(q->api->monitor), n).states & STATE_BIT(NODE_DRAINED)) == 0;
+}
+
+static void reject_undrained(struct master_req *q, const char *server)
+{
+    http_reply_error(q->http, 409, "%s may still hold data: run `dfs volume drain %s` first, or add -force if it is lost", server,
+                     server);
+}
+
 /* Returns a volume server of the machine that may still hold data, or NULL. */
 static const char *find_undrained(const struct master_req *q, const struct fsm_machine *record)
 {
@@ -378,8 +398,7 @@ static const char *find_undrained(const struct master_req *q, const struct fsm_m
         if (l->use == LOCATION_REPLACED || record->role > MACHINE_STORAGE ||
             !has_daemon(q->api->machines, record, l->server, runs || is_up ? is_same : is_on_host_of))
             continue;
-        if (is_up ? (state_of_server(q->api->inventory, health_findings(q->api->monitor), n).states & STATE_BIT(NODE_DRAINED)) == 0
-                  : !fsm_location_server_drains(l))
+        if (may_hold_data(q, l))
             return l->server;
     }
     return NULL;
@@ -434,18 +453,63 @@ static bool check_targets(struct master_req *q, uint32_t *count)
         const char *server = is_due && !asks(q, "force") ? find_undrained(q, record) : NULL;
 
         if (server != NULL) {
-            http_reply_error(q->http, 409, "%s may still hold data: run `dfs volume drain %s` first, or add -force if it is lost",
-                             server, server);
+            reject_undrained(q, server);
             return false;
         }
         is_known |= is_target(q, record);
         *count += is_due;
     }
     if (!is_known)
-        http_reply_error(q->http, 404, "no machine has that name or id; `dfs key status` lists them");
+        http_reply_error(q->http, 404, "no machine has that name or id; `dfs key status` and `dfs node ls` list them");
     else if (!keeps_a_master(q))
         http_reply_error(q->http, 409, "that would remove every master; `dfs key status` shows the id of each machine");
     return is_known && keeps_a_master(q);
+}
+
+/* Whether the request names that directory's server, which lacks the key.  A removed machine has left such directories too. */
+static bool is_keyless_target(const struct master_req *q, const struct fsm_location *l)
+{
+    const struct fsm *state = raft_cluster_fsm(q->api->raft);
+    const struct data_node *n = topology_node_at(q->api->topology, bytes_str(l->server));
+
+    if (l->use == LOCATION_REPLACED || !names_address(text_of(q, "node"), l->server) ||
+        directory_is_removed(&state->machines, l->uuid, l->server))
+        return false;
+    return !admission_address_has_key(q->api->topology, state, l->server) &&
+           ((n != NULL && n->claim.is_keyless) || !fsm_machines_have_removed(&state->machines, l->server));
+}
+
+/* Returns whether the request names volume servers without the key instead of a machine, and so has been served.  They know no
+ * secret, so no rotation follows.  The drain makes repair stop waiting for one that is lost. */
+static bool removes_keyless_servers(struct master_req *q)
+{
+    const struct fsm *state = raft_cluster_fsm(q->api->raft);
+    const struct fsm_location *end = state->locations + state->location_count;
+    bool has_target = false;
+
+    for (const struct fsm_machine *record = state->machines.all; record < state->machines.all + state->machines.count; record++)
+        if (record->removed_s == 0 && is_target(q, record))
+            return false;
+    for (const struct fsm_location *l = state->locations; l < end; l++) {
+        if (is_keyless_target(q, l) && !asks(q, "force") && may_hold_data(q, l)) {
+            reject_undrained(q, l->server);
+            return true;
+        }
+    }
+    for (const struct fsm_location *l = state->locations; l < end; l++) {
+        if (!is_keyless_target(q, l))
+            continue;
+        struct fsm_machine record = removed_directory_record(l, loop_wall_s(q->api->loop));
+
+        log_warning("removing the volume server %s (directory %s) from the cluster", l->server, l->uuid);
+        if (!fsm_location_server_drains(l))
+            (void)drain_set(q->api->repair, l->server, true, NULL, NULL); /* otherwise repair begins after its delay */
+        machines_put(q->api->machines, &record);
+        has_target = true;
+    }
+    if (has_target)
+        master_req_commit_machines(q, reply_status);
+    return has_target;
 }
 
 void master_node_remove(struct master_req *q)
@@ -463,7 +527,9 @@ void master_node_remove(struct master_req *q)
         master_reply_rejected(q, 503, "starting", UNKNOWN_PROCESSES_TEXT);
         return;
     }
-    if (!master_req_has_begun(q, machines_begin(m, why), why) || !check_targets(q, &count))
+    if (!master_req_has_begun(q, machines_begin(m, why), why))
+        return;
+    if ((gate_admits_keyless() && removes_keyless_servers(q)) || !check_targets(q, &count))
         return;
     for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
         if (is_target(q, record) && removes_master_first(q, record))

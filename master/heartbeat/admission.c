@@ -1,17 +1,24 @@
 /* Compares a caller with the masters, the registered servers and the directories in the Raft log. */
 #include "master/heartbeat/admission.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "master/base/grpc_receivers.h"
 #include "master/base/sequencer.h"
+#include "master/machines/removed_directories.h"
 #include "master/raft/raft_cluster.h"
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
+#include "net/address_forms.h"
 #include "net/auth/gate.h"
 #include "net/local_peer.h"
+#include "net/sys/log.h"
 
 /* A server that was started before a master on its machine finds that one's dfs.key within this time. */
-#define LOCAL_KEY_MS 3000u
+#define LOCAL_KEY_MS     3000u
+#define REJECTION_LOG_MS 60000u
 
 static bool has_host(const char *address, const char *host)
 {
@@ -72,10 +79,50 @@ static bool names_directory(const MasterPb__Heartbeat *hb, const char *uuid)
     return false;
 }
 
-static bool has_known_directory(const struct fsm *fsm, const MasterPb__Heartbeat *hb)
+/* A server that reports no directories is one location, which its address identifies. */
+static bool has_location(const MasterPb__Heartbeat *hb, const char *url, const struct fsm_location *l)
 {
-    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
-        if (names_directory(hb, l->uuid) && is_of_member(fsm, l))
+    return l->uuid[0] != '\0' ? names_directory(hb, l->uuid) : hb->n_location_uuids == 0 && strcmp(l->server, url) == 0;
+}
+
+/* The first heartbeat of dfs may precede the opening of its volumes.  That of SeaweedFS lists no shards, but the versions that
+ * report the size of their disks say whether there are any. */
+static bool brings_volumes(const MasterPb__Heartbeat *hb)
+{
+    bool has_shards = hb->n_ec_shards > 0 || (!hb->keeps_sets && hb->n_disk_total_bytes > 0 && !hb->has_no_ec_shards);
+
+    return hb->n_volumes > 0 || hb->max_volume_id != 0 || has_shards;
+}
+
+/* A drained directory counts until it is empty, and after that only for a caller that passes the allowlist. */
+static bool has_known_directory(const struct fsm *fsm, const char *url, const MasterPb__Heartbeat *hb, bool is_listed)
+{
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++) {
+        bool counts = l->use == LOCATION_IN_USE || (l->use != LOCATION_REPLACED && (is_listed || brings_volumes(hb)));
+
+        if (counts && has_location(hb, url, l) && !fsm_machines_have_removed(&fsm->machines, l->server))
+            return true;
+    }
+    return false;
+}
+
+static bool has_removed_directory(const struct fsm *fsm, const char *url, const MasterPb__Heartbeat *hb)
+{
+    for (size_t i = 0; i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++)
+        if (directory_is_removed(&fsm->machines, hb->location_uuids[i], url))
+            return true;
+    return hb->n_location_uuids == 0 && directory_is_removed(&fsm->machines, "", url);
+}
+
+/* After the Raft log was lost, only the server's own record shows that it was a member. */
+static bool names_this_cluster(const struct heartbeats *heartbeats, const char *url, const MasterPb__Heartbeat *hb)
+{
+    const char *ours = sequencer_cluster_id(heartbeats->sequencer);
+
+    if (fsm_machines_have_removed(&raft_cluster_fsm(heartbeats->raft)->machines, url))
+        return false;
+    for (size_t i = 0; i < hb->n_cluster_ids && i < DATA_NODE_UUIDS_MAX; i++)
+        if (ours[0] != '\0' && (strcmp(ours, hb->cluster_ids[i]) == 0 || uuid_succeeds(ours, hb->cluster_ids[i])))
             return true;
     return false;
 }
@@ -126,34 +173,117 @@ static bool claims_running_server(struct topology *t, const char *url, const Mas
     return claims;
 }
 
+bool admission_address_has_key(struct topology *t, const struct fsm *fsm, const char *url)
+{
+    const struct data_node *n = topology_node_at(t, bytes_str(url));
+    char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];
+    uint16_t port;
+
+    if (fsm_machines_have_removed(&fsm->machines, url) || !address_split(bytes_str(url), host, &port))
+        return false;
+    if (n != NULL && (n->up || n->away))
+        return n->has_key;
+    for (const struct fsm_machine *m = fsm->machines.all; m < fsm->machines.all + fsm->machines.count; m++)
+        if (m->role <= MACHINE_STORAGE && m->removed_s == 0 && address_split(bytes_str(m->name), other, &port) &&
+            strcmp(host, other) == 0)
+            return true;
+    return false;
+}
+
+/* The node's directories would count as lost.  With one of them, the caller is that node, which has lost its key or has been
+ * migrated back to SeaweedFS. */
+static bool claims_offline_server(const struct heartbeats *heartbeats, const char *url, const MasterPb__Heartbeat *hb)
+{
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
+    bool is_in_use = false;
+
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++) {
+        if (strcmp(l->server, url) != 0)
+            continue;
+        if (has_location(hb, url, l))
+            return false;
+        is_in_use |= l->use != LOCATION_REPLACED && !fsm_location_server_drains(l);
+    }
+    return is_in_use && admission_address_has_key(heartbeats->topology, fsm, url);
+}
+
+static void reject_removed(struct grpc_call *call, const char *url)
+{
+    grpc_call_finish(call, GRPC_PERMISSION_DENIED,
+                     "%s was removed with `dfs node rm`: join it with `dfs token new`, or give it new data directories", url);
+}
+
+static void reject_new(const struct heartbeats *heartbeats, struct grpc_call *call, const char *url, const char *host,
+                       bool runs_dfs)
+{
+    static struct log_gate rate;
+    char step[GATE_STEP_MAX], why[GATE_STEP_MAX + ADDR_TEXT_MAX + 200];
+    uint64_t more;
+
+    snprintf(why, sizeof why, "%s is a new volume server without the cluster key: %s%s", url,
+             runs_dfs ? "run `dfs token new storage` on a node, and start this server with -join TOKEN; or, for blobs only, " : "",
+             gate_allowlist_step(heartbeats->gate, host, step));
+    if (log_every(&rate, REJECTION_LOG_MS, &more))
+        log_warning("%s (%" PRIu64 " more were rejected since the last such message)", why, more);
+    grpc_call_finish(call, GRPC_PERMISSION_DENIED, "%s", why);
+}
+
+/* Under an enforced generated key.  False: the call was finished with the reason. */
+static bool admit_keyless(struct heartbeats *heartbeats, struct grpc_call *call, const char *url, const char *host,
+                          const MasterPb__Heartbeat *hb)
+{
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
+    bool is_listed = gate_lists_host(heartbeats->gate, host);
+    bool is_expected = addr_text_is_loopback(host) || brings_volumes(hb) || names_this_cluster(heartbeats, url, hb);
+
+    if (hb->keeps_sets && loop_now_ms(heartbeats->loop) < heartbeats->self->start_ms + LOCAL_KEY_MS)
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "this master has just started, and its key may still reach this server");
+    else if (has_removed_directory(fsm, url, hb))
+        reject_removed(call, url);
+    else if (claims_running_server(heartbeats->topology, url, hb) || claims_offline_server(heartbeats, url, hb) ||
+             claims_gateway_volume(heartbeats, url, hb))
+        grpc_call_finish(call, GRPC_UNAUTHENTICATED,
+                         "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`",
+                         url);
+    else if (gate_names_host(heartbeats->gate, host) || (is_listed && is_expected) || has_known_directory(fsm, url, hb, is_listed))
+        return true;
+    else
+        reject_new(heartbeats, call, url, host, hb->keeps_sets);
+    return false;
+}
+
 bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb)
 {
     char url[ADDR_TEXT_MAX];
+    struct addr peer;
 
     if (gate_call_has_key(heartbeats->gate, call))
         return true;
-    bool has_lost_key = gate_admits_keyless() && grpc_call_proof(call).n != 0; /* a rotation has ended since the call began */
-    bool is_new = !has_known_directory(raft_cluster_fsm(heartbeats->raft), hb);
+    const char *host = addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0 ? peer.host : "the caller";
 
-    if ((has_lost_key || is_new) && !gate_admits_call(heartbeats->gate, call, false, is_from_member))
-        return false;
-    if (gate_admits_keyless() && hb->keeps_sets && loop_now_ms(heartbeats->loop) < heartbeats->self->start_ms + LOCAL_KEY_MS) {
-        grpc_call_finish(call, GRPC_UNAVAILABLE, "this master has just started, and its key may still reach this server");
-        return false;
-    }
     addr_format(addr, url);
-    if (!gate_admits_keyless() ||
-        (!claims_running_server(heartbeats->topology, url, hb) && !claims_gateway_volume(heartbeats, url, hb)))
-        return true;
-    grpc_call_finish(call, GRPC_UNAUTHENTICATED,
-                     "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`", url);
-    return false;
+    if (!gate_admits_keyless())
+        return gate_lists_host(heartbeats->gate, host) || has_known_directory(raft_cluster_fsm(heartbeats->raft), url, hb, false) ||
+               gate_admits_call(heartbeats->gate, call, false, is_from_member);
+    bool has_lost_key = grpc_call_proof(call).n != 0; /* a rotation has ended since the call began */
+
+    return (!has_lost_key || gate_admits_call(heartbeats->gate, call, false, is_from_member)) &&
+           admit_keyless(heartbeats, call, url, host, hb);
 }
 
 bool admission_keeps(struct heartbeats *heartbeats, const struct data_node *n)
 {
-    return !n->claim.is_keyless || !fsm_machines_have_removed(&raft_cluster_fsm(heartbeats->raft)->machines, n->url) ||
-           gate_admits_call(heartbeats->gate, n->stream, false, is_from_member);
+    const struct fsm_machines *machines = &raft_cluster_fsm(heartbeats->raft)->machines;
+
+    if (!n->claim.is_keyless)
+        return true;
+    for (uint32_t i = 0; i < max_u64(n->uuid_count, 1); i++) {
+        if (directory_is_removed(machines, i < n->uuid_count ? n->uuids[i].text : "", n->url)) {
+            reject_removed(n->stream, n->url);
+            return false;
+        }
+    }
+    return !fsm_machines_have_removed(machines, n->url) || gate_admits_call(heartbeats->gate, n->stream, false, is_from_member);
 }
 
 /* While a gateway's volume is offline, only the log knows its id. */

@@ -2,7 +2,8 @@
  *
  * A server that the allowlist lacks stays admitted if the cluster already knows it, and has not removed its machine.  A keyless
  * server (net/auth/gate.h) counts as one of SeaweedFS, whatever it runs, so it stores only blobs.  It can take neither the address
- * nor a directory of a server that has the key.  Runs on the master's loop. */
+ * nor a directory of a server that has the key.  A new one must be named by the allowlist, or else pass it and be on loopback or
+ * bring volumes, because a mistaken empty server would get most new volumes.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEARTBEAT_ADMISSION_H
 #define DFS_MASTER_HEARTBEAT_ADMISSION_H
 
@@ -12,12 +13,17 @@
 /* A keyless server cannot raise the volume ids beyond this, or it could use them all up. */
 #define KEYLESS_VOLUME_ID_MAX (1u << 31)
 
+struct fsm;
+
 /* For gate_admits_call(): whether the call comes from the address of a member.  A heartbeat passes until admission_admit(). */
 bool admission_may_be_member(struct grpc_call *call);
 /* Checks a heartbeat with the directories of the server at that address.  False: the call was finished with the reason. */
 bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb);
-/* Checks a registered server again: no rotation ends the stream of a keyless one whose machine is removed.  False as above. */
+/* Checks a registered server again: no rotation ends the stream of a keyless one that is removed.  False as above. */
 bool admission_keeps(struct heartbeats *heartbeats, const struct data_node *n);
+/* Whether the volume server at that address has the key, and has not been removed.  Of one that this master has not seen, the log
+ * tells only whether a node with the key is on its host. */
+bool admission_address_has_key(struct topology *t, const struct fsm *fsm, const char *url);
 /* Whether a keyless server may report that volume. */
 bool admission_takes_volume(const struct heartbeats *heartbeats, uint32_t volume_id, const char *collection);
 /* The same for all of SeaweedFS's shards in the heartbeat. */

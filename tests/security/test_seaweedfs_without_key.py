@@ -15,8 +15,8 @@ from kit.dat import volume_of
 from kit.node import VolumeServer
 from kit.process import Process
 from kit.s3.servers import S3Cluster
-from kit.security.machines import give_key
-from kit.system import free_port, temp_dir, weed_binary
+from kit.security.machines import give_key, key_path
+from kit.system import free_port, run, temp_dir, weed_binary
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -74,7 +74,15 @@ def volume_server(c):
         data = str(writer).encode()
         c.equal(f'{writer} replicates', (ask(writer.volume, '/' + fid, 'POST', *form(data))[0], reader.read(fid)), (201, data))
     c.equal('and deletes', (server.delete(fid), peer.read(fid)), (202, 404))
+    blobs = [put(f'collection=drained&replication={x}&dataNode={server.volume}') for x in ('000', '001', '002')]
+    for words in ('volume', 'drain'), ('node', 'rm'):
+        c.equal(f'dfs {words[0]} {words[1]}', (said := run([o.dfs, *words, '-master=' + s.masters, server.volume],
+                                                          env={'DFS_KEY_PATH': key_path(s[0])}))[0] and said, 0)
+    c.equal('it has no volume left', server.dats(), {})
+    s.wait('the end of its registration', lambda: server.volume not in s.leader().nodes())
     server.kill()
+    c.equal('the replicas of its blobs', [[n.read(x) for n in s.nodes if volume_of(x) in n.dats()] for x in blobs],
+            [[b'a blob'] * count for count in (1, 2, 3)])
 
 
 def filer(c):

@@ -1,0 +1,180 @@
+#!/usr/bin/env python3
+"""Which volume servers a cluster with a generated key admits without that key, how they leave it again, and which slots the clients
+of blobs cannot take.
+sim: yes
+tier: full"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.dat import volume_of
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.network import Simulated
+from kit.s3.servers import S3Gateway
+from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, give_key, key_of, key_path
+
+o = arguments(__doc__)
+network = Simulated()
+GUEST = '10.0.0.9'
+TESTER = Simulated.NET + '1'  # not private, so every allowlist names it
+RETRIES_S = 10  # a rejected server tries several times meanwhile
+NEW = 'is a new volume server without the cluster key'
+
+
+def add(s, host):
+    node = s.add_server(host=host)
+    network.connect(node)
+    return node
+
+
+def allow(entries):
+    return f'-whiteList={entries},{TESTER}'
+
+
+def private_cluster(servers, entries='private'):
+    """A master and servers with the key, each at a private address of its own."""
+    s = KeyedCluster(o.dfs, masters=0, servers=0, master_options=[allow(entries)])
+    network.connect(s.add('10.0.0.1'))
+    give_key(s.nodes, [add(s, f'10.0.0.{2 + i}') for i in range(servers)])
+    return s.up()
+
+
+def tool(s, *words):
+    return s.dfs_on(s[0], *words)
+
+
+def is_registered(s, node):
+    return node.volume in s[0].nodes()
+
+
+def registers(s, node):
+    return s.wait(f'the registration of {node}', lambda: is_registered(s, node))
+
+
+def is_rejected(s, node, reason):
+    s.wait('its port', lambda: ask(node.volume, '/healthz')[0])
+    return s.holds(lambda: not is_registered(s, node), RETRIES_S) and reason in node.last_log_text()
+
+
+def a_new_server_must_be_named(c):
+    with private_cluster(1) as s:
+        guest = add(s, GUEST).start()
+        c.ok('on a private network', is_rejected(s, guest, NEW))
+        c.ok('its log has both steps', all(x in guest.log_text() for x in ('dfs token new', f'add {GUEST} to whiteList')), guest.log_text())
+        s[0].restart(allow('0.0.0.0/0,::/0'))
+        c.ok('if the list admits everybody', is_rejected(s, guest.restart(), NEW))
+        s[0].restart(allow(f'private,{GUEST}'))
+        registers(s, guest)
+        s.wait('its directory in the log', lambda: guest.volume in s[0].get('/vol/sets?volumeId=1').get('Drained', {}))
+        s.wait('the cluster id', lambda: os.path.exists(guest.data + '/dfs.cluster'))
+        s[0].restart(allow('10.0.0.2'))
+        c.ok('once it is known, it needs no entry', registers(s, guest.restart()))
+        s[0].kill()
+        for name in os.listdir(s[0].mdir):
+            if name != 'dfs.key':
+                os.rename(f'{s[0].mdir}/{name}', f'{s[0].directory}/lost-{name}')
+        s[0].start()
+        c.ok('nor after a lost log, although it is empty', registers(s, guest))
+
+
+def a_server_with_volumes_needs_only_the_allowlist(c):
+    with private_cluster(1) as s:
+        keyed = s.volume_nodes[0]
+        fid = s.put(b'x', '000')
+        keyed.end()
+        for host, is_admitted in ('192.0.2.9', False), (GUEST, True):
+            guest = add(s, host)
+            for suffix in '.dat', '.idx':
+                os.link(f'{keyed.data}/{volume_of(fid)}{suffix}', f'{guest.data}/77{suffix}')
+            guest.start()
+            c.ok(host, registers(s, guest) if is_admitted else is_rejected(s, guest, NEW))
+            guest.kill()
+
+
+def the_address_of_a_keyed_node_stays_its_own(c):
+    with private_cluster(1, '10.0.0.0/24') as s:
+        keyed, guest = s.volume_nodes[0], add(s, '10.0.0.2')
+        s.put(b'x', '000')
+        guest.use_ports(keyed.kill().ports)
+        s.wait('the loss', lambda: not is_registered(s, keyed))
+        c.ok('while it is down', is_rejected(s, guest.start(), 'needs the cluster key'))
+        s[0].restart()
+        c.ok('also for a master that has never seen it', is_rejected(s, guest.restart(), 'needs the cluster key'))
+        s.wait('its removal', lambda: tool(s, 'node', 'rm', keyed.volume, '-force')[0] == 0)
+        c.ok('until it is removed', registers(s, guest))
+
+
+def a_keyless_server_is_drained_and_removed(c):
+    with private_cluster(3, 'private,10.0.0.8/31') as s:
+        guest, other = add(s, GUEST).start(), add(s, '10.0.0.8').start()
+        s.settled()
+        counts = {'000': 1, '001': 2, '002': 3}
+        blobs = {s.put(x.encode(), x, f'collection=c{i}&dataNode={guest.volume}'): x for i in range(2) for x in counts}
+        status, said = tool(s, 'node', 'rm', GUEST)
+        c.ok('it is not removed with its data', status == 1 and 'dfs volume drain' in said, said)
+        s.converge()
+        holders = {fid: s.listed(volume_of(fid))[0] for fid in blobs}
+        contents = {fid: {x.encode()} for fid, x in blobs.items()}
+        drain, round_, has_restarted = s.start_dfs(s[0], 'volume', 'drain', guest.volume), 0, False
+
+        def overwrite():
+            nonlocal round_, has_restarted
+            round_ += 1
+            for fid, holder in holders.items():
+                data = str(round_).encode()
+                contents[fid] = {data} if holder.write(fid, data) == 201 else contents[fid] | {data}
+            if not has_restarted and 'was copied from' in ''.join(n.log_text() for n in s.volume_nodes):
+                has_restarted = s[0].restart()
+            return has_restarted and f'{guest.volume} is drained' in str(s.replica_status().get('Story'))
+        s.wait('the drain, beside overwrites and a restart of the master', overwrite)
+        drain.kill(), drain.communicate()
+        key = key_of(s[0]).keys
+        for node in guest, other:
+            c.equal(f'the drain of {node}', (said := tool(s, 'volume', 'drain', node.volume))[0] and said, 0)
+            for _ in range(2):
+                s.wait('its removal', lambda node=node: tool(s, 'node', 'rm', node.volume)[0] == 0)
+            s.wait('the end of its registration', lambda node=node: not is_registered(s, node))
+        c.ok('it stays out, although the allowlist names it', is_rejected(s, guest.restart(), 'was removed'))
+        c.equal('the key is the same', key_of(s[0]).keys, key)
+        guest.kill(), other.kill()
+        s.converge()
+        for fid, x in blobs.items():
+            found = [n.read(fid) for n in s.listed(volume_of(fid))]
+            c.ok(f'the replicas of {x}', len(found) == counts[x] and set(found) <= contents[fid], (found, contents[fid]))
+            c.equal('it can be deleted', s.wait('a delete', lambda fid=fid: s.listed(volume_of(fid))[0].delete(fid) == 202), True)
+        s.wait('a healthy status', lambda: tool(s, 'status')[0] == 0, explain=lambda: tool(s, 'status')[1])
+        c.ok('a new directory at its address is admitted', registers(s, guest.wipe().start()))
+        s.put(b'x', '001', f'collection=late&dataNode={guest.volume}')
+        s.wait('the removal of a lost server', lambda: tool(s, 'node', 'rm', guest.kill().volume, '-force')[0] == 0)
+        c.ok('its replicas are rebuilt at once', s.converge(60))
+
+
+def blobs_leave_slots_to_the_gateways(c, slots, for_blobs):
+    with KeyedCluster(o.dfs, servers=2, server_options=[f'-max={slots}']).up() as s:
+        server, source = s.volume_nodes
+        extra = s.put(b'x', '000', f'collection=extra&dataNode={source.volume}')
+        for i in range(2 * slots):
+            ask(s[0].master, f'/{"dir/assign" if i % 2 else "vol/grow"}?count=1&collection=day{i}')
+        c.equal('the volumes of blobs', len(server.dats()), for_blobs)
+        said = s[0].assign('collection=more').get('error', '')
+        c.ok('an assign fails', 'had no free slot' in said and ('kept for S3' in said) == (for_blobs < slots), said)
+        with Peer(f'{s[0].host}:{s[0].grpc}') as peer:
+            c.ok('VolumeGrow', peer.code(MASTER + 'VolumeGrow', message({1: 1, 3: 'more'})) != Code.OK)
+        with Peer(f'{server.host}:{server.grpc}') as peer:
+            c.ok('VolumeCopy', peer.code(VOLUME + 'VolumeCopy', message({1: volume_of(extra), 5: source.full})) != Code.OK)
+        c.equal('no call has added one', len(server.dats()), for_blobs)
+        if for_blobs == slots:
+            return
+        with S3Gateway(o.dfs, s.masters, env={**NO_LOCAL_KEY, 'DFS_KEY_PATH': key_path(s[0])}).start() as gateway:
+            gateway.wait_serving()
+            gateway.client().create_bucket('late')
+            c.equal('a gateway that starts later stores an object', gateway.client().put('late', 'x', bytes(1 << 20)).status, 200)
+
+
+checks = Checks()
+run_cases(checks, [a_new_server_must_be_named, a_server_with_volumes_needs_only_the_allowlist, the_address_of_a_keyed_node_stays_its_own,
+                   a_keyless_server_is_drained_and_removed, (blobs_leave_slots_to_the_gateways, 20, 16),
+                   (blobs_leave_slots_to_the_gateways, 8, 8)])
+checks.done()
