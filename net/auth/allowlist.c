@@ -68,11 +68,20 @@ static int compare_entries(const void *a, const void *b)
     return order != 0 ? order : memcmp(a, b, sizeof(struct whitelist_entry));
 }
 
+/* Clears the bits after the prefix, so that all spellings of a network are equal. */
+static void clear_host_bits(struct whitelist_entry *e)
+{
+    for (unsigned i = e->bits / 8; i < sizeof e->ip; i++)
+        e->ip[i] &= i == e->bits / 8 ? (uint8_t)(0xff00 >> e->bits % 8) : 0;
+}
+
 static void sort_entries(struct list *l)
 {
     struct whitelist *w = &l->entries;
     uint32_t kept = 0;
 
+    for (uint32_t i = 0; i < w->n; i++)
+        clear_host_bits(&w->v[i]);
     if (w->n != 0)
         qsort(w->v, w->n, sizeof *w->v, compare_entries);
     for (uint32_t i = 0; i < w->n; i++)
