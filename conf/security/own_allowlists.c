@@ -12,12 +12,17 @@
 #define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
 #define DAEMONS   (ALLOWLIST_OF_MASTER + 1)
 
+/* The options whose removal could put another, wider list in their place. */
+enum { MASTER_SECTION = 1, VOLUME_SECTION = 2, ANY_FOR_MASTER = 4 };
+
 struct lists {
     char *texts[DAEMONS]; /* malloc'd, with a comma before each entry */
+    unsigned options;     /* those of them that are given */
     bool master_borrows;
 };
 
 static bool has_list[DAEMONS], are_apart;
+static unsigned options_in_effect;
 
 struct address_list {
     FILE *out; /* with a comma before each */
@@ -95,6 +100,8 @@ static int read_lists(struct security_settings *s, const struct config *c, struc
     bool borrows = !is_given(master) && is_given(volume);
 
     *out = (struct lists){.master_borrows = borrows};
+    out->options = is_given(config_origin(c, "master.whiteList", IN(SERVER))) * MASTER_SECTION |
+                   is_given(config_origin(c, "volume.whiteList", IN(SERVER))) * VOLUME_SECTION | is_given(master) * ANY_FOR_MASTER;
     if (join(s, c, volume, &out->texts[ALLOWLIST_OF_VOLUME]) != 0)
         return -1;
     return join(s, c, borrows ? volume : master, &out->texts[ALLOWLIST_OF_MASTER]);
@@ -110,6 +117,7 @@ static void note_lists(const struct lists *l)
 {
     for (enum allowlist_daemon d = 0; d < DAEMONS; d++)
         has_list[d] |= l->texts[d][0] != '\0';
+    options_in_effect = l->options;
     are_apart = has_list[ALLOWLIST_OF_VOLUME] &&
                 (l->master_borrows || strcmp(l->texts[ALLOWLIST_OF_VOLUME], l->texts[ALLOWLIST_OF_MASTER]) != 0);
 }
@@ -149,9 +157,10 @@ void own_allowlists_reload(struct security_settings *s, const struct config *c)
 {
     struct lists l;
     const char *why = read_lists(s, c, &l) != 0 ? s->error : NULL;
+    unsigned removed = options_in_effect & ~l.options & (MASTER_SECTION | VOLUME_SECTION | l.master_borrows * ANY_FOR_MASTER);
 
     for (enum allowlist_daemon d = 0; why == NULL && d < DAEMONS; d++)
-        if (has_list[d] && l.texts[d][0] == '\0')
+        if (removed != 0 || (has_list[d] && l.texts[d][0] == '\0'))
             why = "emptying it requires a restart";
     for (enum allowlist_daemon d = 0; why == NULL && d < DAEMONS; d++) {
         int rc = allowlist_set_own(d, bytes_str(l.texts[d]), d == ALLOWLIST_OF_MASTER && l.master_borrows);
