@@ -248,6 +248,31 @@ static void the_end_of_a_raise_removes_only_the_temporary_replications(void **st
     assert_int_equal(fields_of("own") & fields_of("confirmed"), POLICY_REPLICATION);
 }
 
+static void the_last_allowlist_survives_a_snapshot(void **state)
+{
+    uint32_t digest = fsm_digest(&a);
+    struct codec snapshot = {0};
+    struct entry e;
+
+    (void)state;
+    assert_int_equal(fsm_apply_bytes(&a, BYTES_LIT("\0\26\0\1\0\0\0\13\0\0\0\7private")), 0);
+    assert_string_equal(a.allowlist, "private");
+    assert_int_equal(a.feature_version, FEATURE_ALLOWLIST);
+    assert_int_not_equal(fsm_digest(&a), digest);
+    digest = fsm_digest(&a);
+    APPLY(ENTRY_ALLOWLIST, .allowlist = BYTES_LIT("192.0.2.7"));
+    assert_int_not_equal(fsm_digest(&a), digest);
+    fsm_encode(&a, &snapshot);
+    fsm_release(&a);
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&snapshot)), 0);
+    codec_release(&snapshot);
+    assert_string_equal(a.allowlist, "192.0.2.7");
+    /* An empty list, one with a zero byte, and one that is longer than its entry. */
+    assert_int_equal(entry_decode(BYTES_LIT("\0\26\0\1\0\0\0\4\0\0\0\0"), &e), DFS_ECORRUPT);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\26\0\1\0\0\0\7\0\0\0\3::\0"), &e), DFS_ECORRUPT);
+    assert_int_equal(entry_decode(BYTES_LIT("\0\26\0\1\0\0\0\7\0\0\0\4::1"), &e), DFS_ECORRUPT);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 
 int main(void)
@@ -259,7 +284,7 @@ int main(void)
         TEST(min_replicas_needs_its_feature_version), TEST(a_cluster_is_new_until_it_meets_older_data),
         TEST(the_log_records_that_it_may_lack_sets),
         TEST(the_state_of_balancing_is_bounded_and_invisible_to_older_masters),
-        TEST(the_end_of_a_raise_removes_only_the_temporary_replications),
+        TEST(the_end_of_a_raise_removes_only_the_temporary_replications), TEST(the_last_allowlist_survives_a_snapshot),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
