@@ -23,7 +23,7 @@ from kit.system import free_port, run, temp_dir
 o = arguments(__doc__)
 KIB, MIB = 1 << 10, 1 << 20
 SETTLE_S = 2
-MOUNT_HOST, SERVER_HOST = '192.0.2.2', '192.0.2.1'
+MOUNT_HOST, SERVER_HOST = '10.92.2.2', '10.92.2.1'
 
 
 def new_key(source):

@@ -80,7 +80,7 @@ class Network(contextlib.ExitStack):
 class Namespaces(Network):
     """A network namespace for each node, on a bridge.  This process first moves into a network and a mount namespace of its own, so
     nothing of the machine's is touched and nothing outlives it."""
-    NET = '192.0.2.'
+    NET = '10.92.2.'
 
     def __init__(self):
         super().__init__()
@@ -144,7 +144,7 @@ class Preload(Network):
 
 class Simulated(Network):
     """The network of the simulation, in which a link can also be slow.  All instances have the same addresses, so use one at a time."""
-    NET = '192.0.2.'
+    NET = '10.92.2.'
 
     def __init__(self):
         super().__init__()

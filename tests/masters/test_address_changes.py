@@ -31,7 +31,7 @@ if not Namespaces.possible():
 network, lock, records = Namespaces(), threading.Lock(), {}
 etc = pathlib.Path(temp_dir())
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'wildcards')
-HUB, HUB_V6 = network.NET + '1', '2001:db8::1'
+HUB, HUB_V6 = network.NET + '1', 'fd92::1'
 
 
 def dns(changes):
@@ -57,7 +57,7 @@ def new_host():
 def machine(ipv4=True):
     """A namespace on the bridge with an IPv6 address, and usually an IPv4 address."""
     m = types.SimpleNamespace(host=new_host())
-    m.v6 = '2001:db8::' + m.host.removeprefix(network.NET)
+    m.v6 = 'fd92::' + m.host.removeprefix(network.NET)
     network.connect(m)
     sh(*m.wrap, 'ip', 'address', 'add', m.v6 + '/64', 'dev', 'eth0', 'nodad')
     if not ipv4:

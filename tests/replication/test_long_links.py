@@ -22,7 +22,7 @@ from kit.system import run, temp_dir
 o = arguments(__doc__)
 checks = Checks()
 MIB, ROUND_TRIP_MS = 1 << 20, 30
-SCRIPT_HOST = '192.0.2.1'
+SCRIPT_HOST = '10.92.2.1'
 DATA = os.urandom(9 * MIB)
 
 
@@ -98,7 +98,7 @@ def an_upload(c):
 def a_disk(c):
     with two_sites('100').up() as s:
         nbd.Disks(o.dfs, s.masters).create('vm', '64m')
-        disk = s.gateway(nbd.Gateway, 'a', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+        disk = s.gateway(nbd.Gateway, 'a', '-whiteList=10.92.2.0/24,127.0.0.1').start().connect('vm')
         disk.write(0, DATA[:MIB])
         separate_servers(s)
         check_transfer(c, s, 'a disk', 32 * MIB, 0.8, timed(lambda: disk.write_many(0, DATA[:MIB], 32)))

@@ -49,7 +49,7 @@ def gateways_and_mounts_use_their_site(c):
         at_most(c, s, 'S3 reads', NEARLY_NONE, each(lambda n: must_be(s3.get('photos', str(n)).body)))
 
         nbd.Disks(o.dfs, s.masters).create('vm', '64m')
-        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=10.92.2.0/24,127.0.0.1').start().connect('vm')
         at_most(c, s, 'disk writes', 2.2, each(lambda n: disk.write(n << 20, DATA)))
         at_most(c, s, 'disk reads', NEARLY_NONE, each(lambda n: must_be(disk.read(n << 20, len(DATA)))))
 
@@ -90,7 +90,7 @@ def writes_return_to_the_site_after_a_timeout(c):
     with Sites(o.dfs, 'a b c', '200').up() as s:
         s3, near = s3_client(s, 'b'), s.volume_nodes[1]
         nbd.Disks(o.dfs, s.masters).create('vm', '64m')
-        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=10.92.2.0/24,127.0.0.1').start().connect('vm')
         writes = {'S3': each(lambda n: s3.put('photos', str(n), DATA).must()), 'disk': each(lambda n: disk.write(n << 20, DATA))}
         for gateway, (what, write) in zip(s.extras, writes.items()):
             write()

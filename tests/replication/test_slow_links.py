@@ -23,7 +23,7 @@ DATA = os.urandom(2 << 20)
 ALONE_S = len(DATA) * 8 / (MBIT * 1e6)
 FILE_BYTES = 512 << 10  # the most that a simulated mount takes
 CLIENT_TIMEOUT_S = 30  # that docs/operating.md asks for
-SCRIPT_HOST = '192.0.2.1'
+SCRIPT_HOST = '10.92.2.1'
 FAILURES = 'SeaweedFS_volumeServer_replication_failures_total'
 
 o = arguments(__doc__)

@@ -128,7 +128,7 @@ def far_gateways(c):
         gateway = s.gateway(S3Gateway, 'b').up()
         gateway.client().create_bucket('photos')
         nbd.Disks(o.dfs, s.masters).create('vm', '64m')
-        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=10.92.2.0/24,127.0.0.1').start().connect('vm')
         fs = s.gateway(FsGateway, 'a').up()
         fs.create('home')
         key_file = os.path.join(temp_dir(), 'key')

@@ -86,7 +86,7 @@ def write_objects(s3, count):
 
 def open_disk(s):
     nbd.Disks(o.dfs, s.masters).create('vm', '256m')
-    return s.gateway(nbd.Gateway, 'a', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+    return s.gateway(nbd.Gateway, 'a', '-whiteList=10.92.2.0/24,127.0.0.1').start().connect('vm')
 
 
 def write_disk(disk, offsets_mib):

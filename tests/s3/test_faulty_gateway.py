@@ -115,7 +115,7 @@ def it_stores_nothing(c):
 
 
 def one_without_partitions_that_cannot_read_is_not_ready(c):
-    with add_gateway('idle', '-ip=192.0.2.250').up() as g, g.client(timeout=60) as s3:  # with this address it gets no offers
+    with add_gateway('idle', '-ip=10.92.2.250').up() as g, g.client(timeout=60) as s3:  # with this address it gets no offers
         s3.put(BUCKETS[0], 'large', bytes(1 << 20)).must()
         no_volume_server(g, None)
         with contextlib.suppress(NoResponse):

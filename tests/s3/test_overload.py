@@ -24,7 +24,7 @@ from kit.system import free_port
 o = arguments(__doc__)
 UNHASHED = {'x-amz-content-sha256': UNSIGNED}
 CONTENT = bytes(MIB // 2)
-SCRIPT_HOST = '192.0.2.1'
+SCRIPT_HOST = '10.92.2.1'
 
 
 @contextlib.contextmanager

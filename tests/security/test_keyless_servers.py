@@ -18,7 +18,7 @@ from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, give_key, key_of, 
 o = arguments(__doc__)
 network = Simulated()
 GUEST = '10.0.0.9'
-TESTER = Simulated.NET + '1'  # not private, so every allowlist names it
+TESTER = Simulated.NET + '1'  # every allowlist names it
 RETRIES_S = 10  # a rejected server tries several times meanwhile
 NEW = 'is a new volume server without the cluster key'
 

@@ -12,7 +12,8 @@
 
 #define NET (&world->network)
 
-#define SCRIPT_IP           0xc0000201u /* 192.0.2.1 */
+#define SCRIPT_IP           0x0a5c0201u /* 10.92.2.1 */
+#define SCRIPT_PUBLIC_IP    0xc0000201u /* 192.0.2.1, from which a script may call too */
 #define EPHEMERAL_FIRST     32768
 #define EPHEMERAL_COUNT     28000
 #define RETRANSMIT_FIRST_NS (200 * MS)
@@ -343,7 +344,9 @@ int tcp_bind(struct tcp_socket *s, struct address local)
 {
     if (s->state != SOCKET_NEW || s->local.port != 0)
         return -EINVAL;
-    if (local.ip != INADDR_ANY && !is_loopback(local.ip) && local.ip != own_ip(s))
+    bool is_own = local.ip == own_ip(s) || (local.ip == SCRIPT_PUBLIC_IP && s->owner->host == NULL);
+
+    if (local.ip != INADDR_ANY && !is_loopback(local.ip) && !is_own)
         return -EADDRNOTAVAIL;
     if (local.port == 0) {
         do

@@ -31,7 +31,7 @@ if not simulation.ACTIVE:
     checks.skip_all('SIM=0 prevents the simulation')
 
 PYTHON = [sys.executable, '-S', '-c']
-SCRIPT_HOST, HOST = '192.0.2.1', '192.0.2.2'
+SCRIPT_HOST, HOST = '10.92.2.1', '10.92.2.2'
 CUTS = 30
 KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
 OLD, NEW = b'o' * 2048, b'n' * 1024

@@ -43,7 +43,7 @@ THINK_S, CALM_THINK_S, READY_POLL_S, STATUS_POLL_S, STATUS_TIMEOUT_S, VERIFY_S =
 FAILOVER_S, STATUS_LAG_S, SECOND_FAULT_S = 60, 25, 25
 OFF_SHARE, FIVE_NODES_SHARE = 0.3, 0.3
 USUAL_FAULTS = '(?!(burst|certificate)$).*'  # the gate's seed varies, so it draws only what has passed a soak
-ADDRESS = r'192\.0\.2\.\d+'
+ADDRESS = r'10\.92\.2\.\d+'
 
 
 @dataclasses.dataclass

@@ -1,6 +1,6 @@
 """Gives simulated nodes an allowlist, and finds out whom they admit.
 
-The simulation gives a script one address besides loopback, which is PUBLIC.  The other clients call through a proxy on loopback."""
+The simulation gives a script one public address, which is PUBLIC.  The other clients call through a proxy on loopback."""
 import contextlib
 import http.client
 import pathlib
