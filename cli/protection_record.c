@@ -31,25 +31,26 @@ enum protection {
     HTTPS_MASTER,
     GUARD,
     VOLUME_GUARD,
+    MASTER_GUARD,
     DAMAGED
 };
 
 #define BIT(protection) (1u << (protection))
 #define OF_VOLUME       (BIT(CLUSTER_KEY) | BIT(WRITE_TOKENS) | BIT(READ_TOKENS) | BIT(GRPC_VOLUME) | BIT(HTTPS_VOLUME))
-#define ALLOWLISTS      (BIT(GUARD) | BIT(VOLUME_GUARD))
+#define ALLOWLISTS      (BIT(GUARD) | BIT(VOLUME_GUARD) | BIT(MASTER_GUARD))
 #define OF_MASTER       (BIT(CLUSTER_KEY) | BIT(GRPC_MASTER) | BIT(HTTPS_MASTER))
 
-/* These names are stored.  GUARD stands for any allowlist of the process, and VOLUME_GUARD for one that only its volume server has.
- */
-static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key",  "jwt.signing.read.key",
-                                           "grpc.volume",      "https.volume",     "grpc.master",
-                                           "https.master",     "guard.white_list", "volume.whiteList"};
+/* These names are stored.  GUARD stands for any allowlist of the process.  The next two are added if its daemons have different
+ * ones, so that neither list can take the place of the other. */
+static const char *const names[DAMAGED] = {"cluster.key_file", "jwt.signing.key", "jwt.signing.read.key", "grpc.volume",
+                                           "https.volume",     "grpc.master",     "https.master",         "guard.white_list",
+                                           "volume.whiteList", "master.whiteList"};
 
 static unsigned concerning(enum command_id part)
 {
     if (command_is_gateway(part))
         return BIT(CLUSTER_KEY);
-    return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER : OF_VOLUME | BIT(VOLUME_GUARD));
+    return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER | BIT(MASTER_GUARD) : OF_VOLUME | BIT(VOLUME_GUARD));
 }
 
 /* An optional key is not recorded, so that its introduction can be abandoned.  It satisfies a record, because no damage of a file
@@ -67,6 +68,8 @@ static unsigned present(bool counts_optional)
         [HTTPS_MASTER] = tls_is_on(TLS_HTTP_MASTER),
         [GUARD] = own_allowlists_have(CMD_MASTER) || own_allowlists_have(CMD_VOLUME),
         [VOLUME_GUARD] = counts_optional ? own_allowlists_have(CMD_VOLUME) : own_allowlists_are_apart(),
+        [MASTER_GUARD] =
+            own_allowlists_have(CMD_MASTER) && !own_allowlists_is_borrowed() && (counts_optional || own_allowlists_are_apart()),
     };
     unsigned all = 0;
 
@@ -183,7 +186,8 @@ void protection_record_update(const char *dir, enum command_id part, bool forget
 {
     char path[PATH_MAX], marker[PATH_MAX], text[RECORD_BYTES_MAX];
     unsigned recorded = read_record(dir, path), lacking = forgets ? concerning(part) & ~present(true) : 0;
-    unsigned wanted = (recorded & ~lacking & ~BIT(DAMAGED)) | (concerning(part) & present(false));
+    unsigned own = present(false) & ~(own_allowlists_have(part) ? 0 : ALLOWLISTS); /* a daemon that inherits may move elsewhere */
+    unsigned wanted = (recorded & ~lacking & ~BIT(DAMAGED)) | (concerning(part) & own);
     size_t n = list_names(wanted, "\n", text);
 
     if (wanted == recorded || (wanted == 0 && !forgets))

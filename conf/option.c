@@ -516,9 +516,9 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     if ((o->scope & SHARED) != 0 && section != CMD_SERVER && section != cmd &&
         (command_is_gateway(section) || command_is_gateway(cmd)))
         return 0;
-    if (cmd == CMD_SERVER && (o->scope & SHARED) != 0 && (section == CMD_MASTER || section == CMD_VOLUME)) {
+    if ((o->scope & SHARED) != 0 && option_applies(o, cmd) && (section == CMD_MASTER || section == CMD_VOLUME)) {
         snprintf(bare, sizeof bare, "%s.%s", command_table[section].name, o->name); /* a daemon may have its own value */
-        o = find(cmd, bare, &twice) ?: o;
+        return set_row(c, cmd, find(CMD_SERVER, bare, &twice) ?: o, name, value, where, true);
     }
     if (option_applies(o, cmd))
         return set_row(c, cmd, o, name, value, where, true);

@@ -276,7 +276,8 @@ int security_start(struct config *c, enum command_id cmd)
     if (config_runs_gateway(c, cmd, CMD_S3))
         cluster_ca_set_names(c->s3.ip, c->s3.ip_bind, c->s3.service.domain);
     r = sodium_init() != -1 ? sodium_malloc(sizeof *r) : NULL;
-    fine = r != NULL && read_all(r, c) == 0 && (!is_server() || own_allowlists_start(&r->settings, c) == 0) && apply(&r->settings, c, false) == 0;
+    fine = r != NULL && read_all(r, c) == 0 &&
+           (!is_server() || own_allowlists_start(&r->settings, c) == 0) && apply(&r->settings, c, false) == 0;
     if (!fine && (r == NULL || r->settings.error[0] != '\0'))
         config_error(NULL, NULL, "%s", r != NULL ? r->settings.error : "out of memory");
     if (fine && !is_server())

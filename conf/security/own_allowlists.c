@@ -21,7 +21,7 @@ struct lists {
     bool master_borrows;
 };
 
-static bool has_list[DAEMONS], are_apart;
+static bool has_list[DAEMONS], are_apart, is_borrowed;
 static unsigned options_in_effect;
 
 struct address_list {
@@ -99,6 +99,8 @@ static int read_lists(struct security_settings *s, const struct config *c, struc
     const struct option_origin *master = option_of(c, "master.whiteList"), *volume = option_of(c, "volume.whiteList");
     bool borrows = !is_given(master) && is_given(volume);
 
+    if (c->cmd == CMD_VOLUME && !is_given(volume)) /* no master in this process would stand in for the cluster */
+        volume = master;
     *out = (struct lists){.master_borrows = borrows};
     out->options = is_given(config_origin(c, "master.whiteList", IN(SERVER))) * MASTER_SECTION |
                    is_given(config_origin(c, "volume.whiteList", IN(SERVER))) * VOLUME_SECTION | is_given(master) * ANY_FOR_MASTER;
@@ -118,6 +120,7 @@ static void note_lists(const struct lists *l)
     for (enum allowlist_daemon d = 0; d < DAEMONS; d++)
         has_list[d] |= l->texts[d][0] != '\0';
     options_in_effect = l->options;
+    is_borrowed = l->master_borrows;
     are_apart = has_list[ALLOWLIST_OF_VOLUME] &&
                 (l->master_borrows || strcmp(l->texts[ALLOWLIST_OF_VOLUME], l->texts[ALLOWLIST_OF_MASTER]) != 0);
 }
@@ -182,4 +185,9 @@ bool own_allowlists_have(enum command_id daemon)
 bool own_allowlists_are_apart(void)
 {
     return are_apart;
+}
+
+bool own_allowlists_is_borrowed(void)
+{
+    return is_borrowed;
 }

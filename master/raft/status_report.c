@@ -5,8 +5,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "master/raft/bootstrap.h"
 #include "master/raft/allowlist_vote.h"
+#include "master/raft/bootstrap.h"
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
 #include "needle/err.h"

@@ -251,9 +251,20 @@ static const struct list *cluster_list(const struct daemon_lists *lists)
     return is_present(&lists->cluster) ? &lists->cluster : &default_list;
 }
 
+/* Until the cluster has a list, that of the master in this process stands for it, as it has always guarded both daemons. */
+static bool follows_master(const struct daemon_lists *lists)
+{
+    return lists->inherited != ALLOWLIST_CLUSTER && is_present(&daemons[ALLOWLIST_OF_MASTER].own);
+}
+
 static enum allowlist_source source_of(const struct daemon_lists *lists)
 {
-    return is_present(&lists->own) ? ALLOWLIST_OWN : lists->inherited;
+    return is_present(&lists->own) ? ALLOWLIST_OWN : follows_master(lists) ? ALLOWLIST_CLUSTER : lists->inherited;
+}
+
+static const struct list *list_in_effect(const struct daemon_lists *lists)
+{
+    return is_present(&lists->own) ? &lists->own : follows_master(lists) ? &daemons[ALLOWLIST_OF_MASTER].own : cluster_list(lists);
 }
 
 /* The daemon's lists, which stay as they are until end_reading(). */
@@ -278,8 +289,14 @@ uint64_t allowlist_revision(void)
 void allowlist_write(enum allowlist_daemon d, enum allowlist_part part, struct text_buffer *out)
 {
     const struct daemon_lists *lists = begin_reading(d);
+    const struct list *parts[] = {
+        [ALLOWLIST_PART_OWN] = &lists->own,
+        [ALLOWLIST_PART_CLUSTER] = &lists->cluster,
+        [ALLOWLIST_PART_MEMBERS] = &lists->members,
+        [ALLOWLIST_PART_IN_EFFECT] = list_in_effect(lists),
+    };
 
-    write_list(part == ALLOWLIST_PART_OWN ? &lists->own : part == ALLOWLIST_PART_CLUSTER ? &lists->cluster : &lists->members, out);
+    write_list(parts[part], out);
     end_reading(0);
 }
 
@@ -304,7 +321,7 @@ static enum allowlist_match match_daemon(const struct daemon_lists *lists, const
 
     if (source == ALLOWLIST_UNHEARD || source == ALLOWLIST_UNTOLD)
         return ALLOWLIST_ADMITS;
-    const struct list *l = source == ALLOWLIST_OWN ? &lists->own : cluster_list(lists);
+    const struct list *l = list_in_effect(lists);
     enum allowlist_match match = match_list(l, address);
 
     if (source == ALLOWLIST_AWAITED)
@@ -331,7 +348,7 @@ enum allowlist_reach allowlist_reach(enum allowlist_daemon d)
 
     if (source == ALLOWLIST_UNHEARD || source == ALLOWLIST_UNTOLD)
         return end_reading(ALLOWLIST_EVERYBODY);
-    return end_reading(reach_of(source == ALLOWLIST_OWN ? &lists->own : cluster_list(lists)));
+    return end_reading(reach_of(list_in_effect(lists)));
 }
 
 enum allowlist_reach allowlist_cluster_reach(enum allowlist_daemon d)

@@ -40,7 +40,7 @@ enum allowlist_match {
     ALLOWLIST_NAMES,   /* by any other entry */
 };
 
-enum allowlist_part { ALLOWLIST_PART_OWN, ALLOWLIST_PART_CLUSTER, ALLOWLIST_PART_MEMBERS };
+enum allowlist_part { ALLOWLIST_PART_OWN, ALLOWLIST_PART_CLUSTER, ALLOWLIST_PART_MEMBERS, ALLOWLIST_PART_IN_EFFECT };
 
 /* Returns the number of entries, or DFS_EINVAL, DFS_ETOOBIG or DFS_ENOMEM.  The setters fail likewise, and then change nothing. */
 int allowlist_check(struct bytes text);

@@ -13,8 +13,9 @@ enum initiator {
 
 /* Who has caused the request, as far as its headers show. */
 enum initiator initiator_of(const struct http_head *head);
-/* Whether the header Host has a name that a page from the internet could have made resolve to this server (DNS rebinding).  That is
- * any name with a dot, except those below `localhost`, this machine's, and the hosts of the given names or URLs, which may be NULL. */
+/* Whether the header Host has a name that a page from the internet could have made resolve to this server (DNS rebinding).  That
+ * is any name with a dot, except those below `localhost`, this machine's, and the hosts of the given names or URLs, which may be
+ * NULL. */
 bool host_may_be_rebound(const struct http_head *head, const char *const *own_names, size_t count);
 
 #endif

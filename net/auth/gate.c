@@ -74,21 +74,29 @@ bool gate_has_own_list(const struct gate *g)
     return allowlist_source(daemon_of(g)) == ALLOWLIST_OWN;
 }
 
-bool gate_is_restricted(const struct gate *g)
+/* Whether an operator has chosen the list in effect. */
+static bool is_chosen(const struct gate *g)
 {
     enum allowlist_source source = allowlist_source(daemon_of(g));
 
-    return (source == ALLOWLIST_OWN || source == ALLOWLIST_CLUSTER) && allowlist_reach(daemon_of(g)) != ALLOWLIST_EVERYBODY;
+    return source == ALLOWLIST_OWN || source == ALLOWLIST_CLUSTER;
+}
+
+bool gate_is_restricted(const struct gate *g)
+{
+    return is_chosen(g) && allowlist_reach(daemon_of(g)) != ALLOWLIST_EVERYBODY;
 }
 
 /* A stranger is not told what the list has. */
 const char *gate_allowlist_step(const struct gate *g, const char *host, char out[GATE_STEP_MAX])
 {
+    bool is_of_masters = !gate_has_own_list(g) || (g->o.of_master && !allowlist_is_borrowed(ALLOWLIST_OF_MASTER));
+
     if (allowlist_source(daemon_of(g)) == ALLOWLIST_DEFAULT)
         snprintf(out, GATE_STEP_MAX, "set whiteList = " ALLOWLIST_PRIVATE ",%.64s on the masters", host);
     else
         snprintf(out, GATE_STEP_MAX, "add %.64s to whiteList on %s", host,
-                 !gate_has_own_list(g) || (g->o.of_master && !allowlist_is_borrowed(ALLOWLIST_OF_MASTER)) ? "the masters" : "this server");
+                 is_of_masters ? "the masters" : "this server");
     return out;
 }
 
@@ -141,7 +149,7 @@ static bool reject_address(struct access_check *v, const char *address)
 
     if (strpbrk(address, ".:") == NULL)
         return reject(v, REJECTED_ALLOWLIST, "a client without an address is not on the -whiteList of this %s: let each proxy "
-                      "name its client by an address, and use at most %u proxies", whose, FORWARDED_HOPS);
+                      "send its client's in X-Forwarded-For, and use at most %u proxies", whose, FORWARDED_HOPS);
     return reject(v, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s: %s", address, whose,
                   gate_allowlist_step(v->gate, address, step));
 }
@@ -308,9 +316,21 @@ static bool client_is_listed(struct access_check *v, const struct gate_request *
     return address_is_listed(v, q->client);
 }
 
+/* The clients behind the sender.  A proxy that reports only the scheme or the host has one that may be anywhere. */
+static struct forwarded clients_of(const struct http_req *r)
+{
+    const struct http_head *h = &r->head;
+    struct forwarded f = forwarded_of(h);
+
+    if (f.count == 0 && (http_header_get(h, "Forwarded").p != NULL || http_header_get(h, "X-Forwarded-Proto").p != NULL ||
+                         http_header_get(h, "X-Forwarded-Host").p != NULL))
+        f.clients[f.count++] = (union addr_socket){.v6.sin6_family = AF_UNSPEC};
+    return f;
+}
+
 static bool is_listed(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    const struct forwarded forwarded = forwarded_of(&r->head);
+    const struct forwarded forwarded = clients_of(r);
 
     if (!issued_key_counts(v, q->has_issued_key) && !peer_passes(v, http_req_peer_addr(r), http_req_fd(r)))
         return reject_address(v, http_req_peer(r));
@@ -326,9 +346,9 @@ bool gate_lists_sender(struct gate *g, struct http_req *r)
  * would not give, or an upgrade would open the daemon. */
 static bool is_named_here(const struct access_check *v, struct http_req *r)
 {
-    const struct forwarded forwarded = forwarded_of(&r->head);
+    const struct forwarded forwarded = clients_of(r);
     enum allowlist_daemon d = daemon_of(v->gate);
-    bool is_named = gate_has_own_list(v->gate) && allowlist_match(d, (const struct sockaddr *)http_req_peer_addr(r)) == ALLOWLIST_NAMES;
+    bool is_named = gate_has_own_list(v->gate) && gate_names_host(v->gate, http_req_peer(r));
 
     for (uint32_t i = 0; i < forwarded.count; i++)
         is_named = is_named && allowlist_match(d, &forwarded.clients[i].any) == ALLOWLIST_NAMES;
@@ -367,8 +387,8 @@ static bool may_write(struct access_check *v, struct http_req *r, const struct g
     return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
 }
 
-/* Whoever has a token was given it by a client of the masters, so the cluster's list has been applied.  A replica write is left out,
- * because it would change only one replica. */
+/* Whoever has a token was given it by a client of the masters, so the cluster's list has been applied.  This does not hold for a
+ * replica write, which would change only one replica. */
 static bool may_write_as_visitor(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     return demands_token(v, TOKEN_WRITE) && !gate_has_own_list(v->gate) ? has_token(v, r, q, TOKEN_WRITE) : may_write(v, r, q);
@@ -382,7 +402,7 @@ static bool is_for_watchers(const struct gate_request *q)
 /* A token is the client's own, whereas an address may be that of a proxy, whose clients must then be allowed too. */
 static bool is_watcher(const struct access_check *v, struct http_req *r)
 {
-    const struct forwarded forwarded = forwarded_of(&r->head);
+    const struct forwarded forwarded = clients_of(r);
     struct bytes authorization = http_header_get(&r->head, "Authorization");
     const struct sockaddr *peer = (const struct sockaddr *)http_req_peer_addr(r);
     bool are_allowed = watchers_admit(peer, authorization) || passes(v, peer);
@@ -404,8 +424,8 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
            (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
-/* In a cluster with configured keys, only an address that the operator has named is an administrator.  A certificate and the
- * admin port are those of a proxy, and say nothing of its client. */
+/* In a cluster with configured keys, only an address that the operator has named is an administrator.  A proxy's
+ * certificate, or its use of the admin port, says nothing of its client. */
 static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!is_listed(v, r, q) || !is_not_from_page(v, r))
@@ -418,7 +438,7 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
         return true;
     bool is_trusted = http_req_certified(r) || (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r)));
 
-    return is_named_here(v, r) || (is_trusted && forwarded_of(&r->head).count == 0) ||
+    return is_named_here(v, r) || (is_trusted && clients_of(r).count == 0) ||
            reject(v, REJECTED_ADMIN,
                   v->gate->o.of_master
                       ? "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback"
@@ -492,7 +512,9 @@ static bool request_meets(struct access_check *v, struct http_req *r, const stru
 /* A probe comes from the orchestrator's address and needs only the status code.  A caller that sent a key is not a probe. */
 static bool respond_to_probe(const struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
-    if (q->permission != PERM_PROBE || v->rejection != REJECTED_ALLOWLIST || v->proof != PROOF_MISSING)
+    bool is_for_address = v->rejection == REJECTED_ALLOWLIST || (v->rejection == REJECTED_CLOSED && keyring_is_generated());
+
+    if (q->permission != PERM_PROBE || !is_for_address || v->proof != PROOF_MISSING)
         return false;
     http_reply_begin(r, 200);
     http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
@@ -549,7 +571,7 @@ bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
     struct gate_request q = {.file = file};
     struct proof_destination to;
 
-    if (gate_has_own_list(g) && gate_is_restricted(g) ? is_listed(&v, r, &q) : may_write_as_visitor(&v, r, &q))
+    if (gate_is_restricted(g) ? is_listed(&v, r, &q) : may_write(&v, r, &q))
         return true;
     return has_key_file() && proof_of_request(r, &to) == PROOF_GOOD;
 }
@@ -782,9 +804,9 @@ static void put_allowlist(const struct gate *g, struct jsonw *w)
     struct text_buffer list = {0};
 
     jsonw_put_str(w, "AllowlistSource", sources[source]);
-    allowlist_write(daemon_of(g), source == ALLOWLIST_OWN ? ALLOWLIST_PART_OWN : ALLOWLIST_PART_CLUSTER, &list);
+    allowlist_write(daemon_of(g), ALLOWLIST_PART_IN_EFFECT, &list);
     if (keyring_enforced() && !list.failed)
-        jsonw_put_str(w, "Allowlist", list.data ?: source == ALLOWLIST_DEFAULT ? ALLOWLIST_PRIVATE : "");
+        jsonw_put_str(w, "Allowlist", source == ALLOWLIST_DEFAULT || is_chosen(g) ? list.data : "");
     text_release(&list);
 }
 
@@ -797,8 +819,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_u64(w, "ClusterKeys", keyring_count());
     jsonw_put_bool(w, "WriteTokens", tokens_needed(TOKEN_WRITE));
     jsonw_put_bool(w, "ReadTokens", tokens_needed(TOKEN_READ));
-    jsonw_put_bool(w, "WhiteList", gate_has_own_list(g) || allowlist_source(daemon_of(g)) == ALLOWLIST_CLUSTER);
-    put_allowlist(g, w);
+    jsonw_put_bool(w, "WhiteList", is_chosen(g));
     jsonw_put_array(w, "Warnings");
     for (uint32_t i = 0, n = warnings(g, texts); i < n; i++)
         jsonw_string(w, bytes_str(texts[i]));
@@ -816,6 +837,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
     jsonw_put_array(w, "ToleratedHosts");
     tolerated_callers_json(w);
     jsonw_array_end(w);
+    put_allowlist(g, w);
     jsonw_object_end(w);
 }
 

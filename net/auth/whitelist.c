@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/addr.h"
 #include "net/text/ascii.h"
 
 static const uint8_t mapped_prefix[12] = {[10] = 0xff, [11] = 0xff};
@@ -118,11 +117,4 @@ bool whitelist_allows(const struct whitelist *w, const struct sockaddr *peer)
         if (entry_matches(&w->v[i], ip))
             return true;
     return false;
-}
-
-bool whitelist_allows_host(const struct whitelist *w, const char *host)
-{
-    struct sockaddr_storage at;
-    socklen_t len;
-    return w->n == 0 || (addr_numeric(host, 1, &at, &len) == 0 && whitelist_allows(w, (const struct sockaddr *)&at));
 }

@@ -29,7 +29,5 @@ void whitelist_release(struct whitelist *w);
 /* Whether the address is on the list.  An empty list lets everyone in.  A v4 address that comes in through a v6 socket
  * (::ffff:a.b.c.d) is its v4 address.  Other address families (unix sockets) are never on a list that is not empty. */
 bool whitelist_allows(const struct whitelist *w, const struct sockaddr *peer);
-/* The same for an address in numbers; any other text is on no list. */
-bool whitelist_allows_host(const struct whitelist *w, const char *host);
 
 #endif

@@ -21,7 +21,7 @@ from kit.wait import wait_for
 o = arguments(__doc__)
 c = Checks()
 PAGE = b'<!DOCTYPE html><meta name="referrer" content="no-referrer"><body>a page'
-NAMES = '--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
+NAMES = '--host-resolver-rules=MAP *.test 127.0.0.1, MAP store 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
 # Each way in which a page can send a request to `url`.
 WAYS = {
     'an image': 'new Image().src = url',
@@ -71,8 +71,8 @@ def is_rejected(s, page, url, script):
 
 def pages_of(s, fid):
     """(address of a page, the name by which it calls the store)"""
-    return [(at('other.test', site), 'store.test'), (at('other.test', site), '127.0.0.1'),
-            (f'{at("store.test", s.volume)}/{fid}', 'store.test'), (f'{at("127.0.0.1", s.volume)}/{fid}', '127.0.0.1')]
+    return [(at('other.test', site), 'store'), (at('other.test', site), '127.0.0.1'),
+            (f'{at("store", s.volume)}/{fid}', 'store'), (f'{at("127.0.0.1", s.volume)}/{fid}', '127.0.0.1')]
 
 
 def with_keys(c):
@@ -92,12 +92,12 @@ def with_keys(c):
                for addr in (s.master, admin) for target in ('/dir/assign', '/dir/lookup?fileId=' + fid, '/dir/lookup?read=yes&fileId=' + fid)]
         c.equal('it gets locations, and no token', got, 2 * [[401, None, False], [200, None, False], [200, None, False]])
     b.open(at('other.test', site))
-    c.equal('another site reads no status', awaited(f'fetch("{at("store.test", s.volume)}/status").then(r => r.status)'), 401)
+    c.equal('another site reads no status', awaited(f'fetch("{at("store", s.volume)}/status").then(r => r.status)'), 401)
     a = s.assign()
     c.equal('but uploads with a token that it was given', awaited(
-        f'fetch("{at("store.test", s.volume)}/{a["fid"]}", {{method: "PUT", body: "x", headers: {{Authorization: "Bearer {a["auth"]}"}}}})'
+        f'fetch("{at("store", s.volume)}/{a["fid"]}", {{method: "PUT", body: "x", headers: {{Authorization: "Bearer {a["auth"]}"}}}})'
         '.then(r => r.status)'), 201)
-    for url in (at('store.test', s.master), at('store.test', s.volume) + '/ui/index.html'):
+    for url in (at('store', s.master), at('store', s.volume) + '/ui/index.html'):
         c.equal(f'our page at {url} refreshes itself', b.open(url) and awaited('fetch(location.href).then(r => r.status)'), 200)
     c.ok('a typed address, which may be a redirect, does not administrate',
          'curl' in b.open(f'http://{admin}/vol/grow?count=1').text('body'))
@@ -120,6 +120,8 @@ def without_keys(c):
             body.append("file", new Blob(["x"]), "x.txt");
             return Promise.all(["{at(host, s.volume)}/" + a.fid, "{at(host, s.master)}/submit"].map(
                 async url => (await fetch(url, {{method: "POST", body}})).status))}})()'''), [201, 201])
+    c.equal('a page that has rebound its name lists nothing',
+            b.open(at('rebound.test', s.master) + '/healthz') and awaited('fetch("/col/ls").then(r => r.status)'), 401)
     for addr, target, method in ((s.master, '/dir/assign', 'GET'), (s.master, '/dir/lookup', 'GET'), (s.volume, '/status', 'GET'),
                                  (s.volume, '/' + fid, 'PUT'), (s.volume, '/' + fid, 'DELETE'), (s.volume, '/nothing', 'DELETE')):
         c.equal(f'nosniff with {method} {target}', ask(addr, target, method, b'x')[1].get('x-content-type-options'), 'nosniff')

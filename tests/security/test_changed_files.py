@@ -18,7 +18,7 @@ from kit.tls import TlsDirectory
 from kit.wait import wait_for
 
 o = arguments(__doc__)
-OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1', '-whiteList=127.0.0.1']
+OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1']
 NO_FILE = '-security=/dev/null'
 ACCEPT = '-acceptWeakerSecurity'
 RELOAD_S = 4
@@ -159,19 +159,19 @@ def a_key_is_recorded_once_it_is_enforced(c):
         c.equal('after the signal that has enforced it', exit_status(s[0], [NO_FILE]), 2)
 
 
-def the_allowlist_of_the_file_is_recorded(c):
-    keys, no_list = Keys(o.dfs), '-whiteList='
+def the_allowlist_is_recorded(c):
+    keys, option = Keys(o.dfs), '-whiteList=127.0.0.1'
     write_private(keys.toml, '[guard]\nwhite_list = "127.0.0.1"\n')
-    with Cluster(o.dfs, 1, 'server') as s:
-        serve_once(s, [NO_FILE])
-        serve_once(s, [NO_FILE, no_list])  # the option is not recorded, because no lost file removes it
-        serve_once(s, [keys.option, no_list])
-        c.equal('without the file', exit_status(s[0], [NO_FILE, no_list]), 2)
-        serve_once(s, [NO_FILE])
+    for first, other in ([keys.option], [NO_FILE, option]), ([NO_FILE, option], [keys.option]):
+        with Cluster(o.dfs, 1, 'server') as s:
+            serve_once(s, [NO_FILE])
+            serve_once(s, first)
+            c.equal('without any list', exit_status(s[0], [NO_FILE]), 2)
+            serve_once(s, other)
 
 
 checks = Checks()
 run_cases(checks, [a_rotation_needs_no_signal, (a_rejected_key_file_is_reported, 'junk'), (a_rejected_key_file_is_reported, 'ab' * 32),
                    a_rejected_certificate_is_reported, a_protected_directory_does_not_open, a_key_is_recorded_once_it_is_enforced,
-                   the_allowlist_of_the_file_is_recorded, a_damaged_security_file_is_reported], at_once=3)
+                   the_allowlist_is_recorded, a_damaged_security_file_is_reported], at_once=3)
 checks.done()

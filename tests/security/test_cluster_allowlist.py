@@ -164,7 +164,8 @@ def start_with(node, ini, *options):
 def a_restart_without_the_list_is_refused(c):
     own, others = f'whiteList = {list_of(PUBLIC)}\n', f'whiteList = {list_of(OTHER)}\n'
     for kind, before, after in (('server', own, ''), ('master', own, ''), ('volume', own, ''), ('server', '[master]\n' + own, ''),
-                                ('server', '[volume]\n' + own, ''), ('server', f'[master]\n{others}[volume]\n{own}', '[master]\n' + others)):
+                                ('server', '[volume]\n' + own, ''), ('server', f'[master]\n{others}[volume]\n{own}', '[master]\n' + others),
+                                ('server', f'[master]\n{own}[volume]\n{others}', '[volume]\n' + others)):
         with Cluster(o.dfs, 1) as s:
             n = s.up().add_server() if kind == 'volume' else Node(o.dfs, 'node', kind, env=NO_LOCAL_KEY)
             n.supervised = False
@@ -219,7 +220,7 @@ def members_without_a_key_pass(c):
         first, second = (s.add_server(host=network.new_host()) for _ in range(2))
         for n in first, second:
             network.connect(n)
-        set_list(s.up()[0], PUBLIC)
+        set_list(s.up()[0], network.NET + '1')  # this script
         s.wait('the list', lambda: admitted(first, 'volume', [network.NET + '99']) == set())
         fid = s.put(b'twice')
         c.equal('a blob is replicated', [n.read(fid) for n in (first, second)], [b'twice'] * 2)

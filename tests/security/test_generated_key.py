@@ -274,7 +274,7 @@ def nobody_uses_the_ids_up(c):
 
 def the_status_says_what_is_open(c):
     def has_note(node):
-        return 'open to every address' in json.dumps(node.get('/cluster/health'))
+        return 'open to the private networks' in json.dumps(node.get('/cluster/health'))
     c.ok('nothing on loopback', not has_note(s.leader()))
     with KeyedCluster(o.dfs, master_options=['-ip.bind=0.0.0.0']).start() as exposed:
         c.ok('a note if others can reach a port', eventually(lambda: has_note(exposed[0])))

@@ -264,12 +264,13 @@ def all_removes_the_absent(c):
 def a_configured_key_is_adopted(c):
     keys = Keys(o.dfs)
     options = [keys.option, '-whiteList=127.0.0.1']
+    with ReplicaCluster(o.dfs, 1, 1, [keys.option], [keys.option], keys.env).up() as s:  # an allowlist would be stored
+        c.equal('its log stays readable for the previous release', s.leader().group()['Level'], 10)
     with ReplicaCluster(o.dfs, 3, 2, options, options, keys.env).up() as s:
         def dfs(*words):
             return run([o.dfs, *words, keys.option, '-master=' + s.masters])
         c.equal('it has no tokens or rotations', [dfs('token', 'new')[0], dfs('key', 'rotate')[0]], [1, 1])
         c.equal('the allowlist does not suffice', ask(s[0].master, '/cluster/key?action=rotate&adopt=true', 'POST')[0], 401)
-        c.equal('its log stays readable for the previous release', s.leader().group()['Level'], 10)
         status, said = dfs('key', 'rotate', '-adopt')
         new = key_of(s[0]).keys
         c.equal('the adoption', (status, [key_of(n).keys for n in s.everybody()]), (0, [new] * 5))

@@ -108,6 +108,7 @@ void saved_allowlist_check(const struct saved_allowlist *s, const char *server, 
         finding_say(f.what, "The volume server %s has an allowlist of its own, which is not the cluster's.", server);
         finding_say(f.advice, "Unless that is meant, give it the same whiteList as the masters, or none.");
     } else if (s->leader_has_none && own.len == 0 && inherited.len != 0) {
+        f.severity = SEVERITY_AT_RISK;
         finding_say(f.what, "The masters have lost the cluster's allowlist and admit the private networks, but %s has kept it.",
                     server);
         finding_say(f.advice,

@@ -8,8 +8,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/auth/tokens.h"
 #include "net/auth/allowlist.h"
+#include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
 #include "net/health/quota_error.h"
 #include "net/site.h"
