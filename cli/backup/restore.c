@@ -16,8 +16,10 @@
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/auth/allowlist.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
+#include "volume/backup/backup_reader.h"
 
 #define TOOL     "restore"
 #define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/policy/collection_names.h) */
@@ -308,6 +310,22 @@ static void take_settings(const struct restore_source *saved, struct fsm *state)
         state->replication.stage = REPLICATION_PENDING;
 }
 
+/* A list that the backup could not save admits only loopback, so that a restore opens nothing. */
+static int take_allowlist(const struct restore_source *source, struct fsm *state)
+{
+    const char *saved = backup_saved_allowlist(source);
+
+    if (saved[0] == '\0')
+        return 0;
+    if (allowlist_check(bytes_str(saved)) <= 0) {
+        tool_complain(TOOL, "warning: the cluster's allowlist was too long for the backup, or was withheld from it, so only "
+                            "loopback is admitted. Set whiteList under [master] again");
+        saved = "127.0.0.1";
+    }
+    state->allowlist = strdup(saved);
+    return state->allowlist != NULL ? 0 : DFS_ENOMEM;
+}
+
 static int on_seed(void *restore, const struct restore_source *source, const char *master_dir)
 {
     struct journal_restore *r = restore;
@@ -327,6 +345,8 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
     for (size_t i = 0; i < source->missing_count && rc == 0; i++)
         rc = seed_add_volume(state, source->missing[i], "", 0);
     if (rc == 0)
+        rc = take_allowlist(source, state);
+    if (rc == 0)
         rc = seed_write(master_dir, state);
     if (rc == 0)
         rc = machine_keep_authority(master_dir);
@@ -334,6 +354,8 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
         puts("Unless keys are configured, the restored master generates a new cluster key when it starts. Start the other nodes "
              "with "
              "the same -master.peers, or join them with a token from `dfs token new`.");
+    if (rc == 0 && state->allowlist != NULL)
+        printf("The restored cluster has the allowlist %s, unless its masters set whiteList.\n", state->allowlist);
     if (rc == 0 && journal_counts_sum(r->counts) > 0)
         printf("The restored master has %s.\n", journal_phrase(r->counts).text);
     if (rc == 0 && r->counts.s3_partitions > 0)

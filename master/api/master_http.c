@@ -121,7 +121,7 @@ static void run_cluster_status(struct master_req *q)
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
-    cluster_status_json(q->api->monitor, &w);
+    cluster_status_json(q->api->monitor, gate_lists_sender(q->api->gate, q->http), &w);
     master_reply_json(q, 200, &w);
 }
 

@@ -11,12 +11,15 @@
 #include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
+#include "net/auth/allowlist.h"
 #include "net/auth/gate.h"
 #include "net/clock/cluster_clock.h"
 #include "net/keyring.h"
 #include "net/page/html.h"
 #include "net/text/reporter.h"
 #include "net/tls/setup.h"
+
+#define ALLOWLIST_SHOWN_MAX 4096u /* the commands read a status of at most 64 KiB */
 
 /* ---- /cluster/status ---- */
 
@@ -39,7 +42,18 @@ static void put_member(struct jsonw *w, const struct raft_view *v, const struct 
     jsonw_object_end(w);
 }
 
-static void put_group(const struct monitor *monitor, struct jsonw *w)
+/* Writes the cluster's list for backups.  During an upgrade it is in effect before the log has it. */
+static void put_allowlist(bool is_shown, struct jsonw *w)
+{
+    struct text_buffer list = {0};
+
+    allowlist_write(ALLOWLIST_OF_MASTER, ALLOWLIST_PART_CLUSTER, &list);
+    if (list.len != 0 || list.failed)
+        jsonw_put_str(w, "Allowlist", is_shown && !list.failed && list.len <= ALLOWLIST_SHOWN_MAX ? list.data : "withheld");
+    text_release(&list);
+}
+
+static void put_group(const struct monitor *monitor, bool shows_allowlist, struct jsonw *w)
 {
     static const char *const roles[] = {[MASTER_SEEKING] = "seeking",
                                         [MASTER_FOLLOWER] = "follower",
@@ -70,6 +84,7 @@ static void put_group(const struct monitor *monitor, struct jsonw *w)
     jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, a->ids.key_high_water);
     jsonw_put_u64(w, "Level", a->feature_version);
     jsonw_put_str(w, "MinReplicas", min_replicas_name(a->min_replicas));
+    put_allowlist(shows_allowlist, w);
     jsonw_put_u64(w, "BalanceMode", a->balance.mode);
     jsonw_put_bool(w, "AutoReplication", a->replication.stage != REPLICATION_UNMANAGED);
     jsonw_put_u64(w, "OpenPlans", a->plan_count);
@@ -111,7 +126,7 @@ static void put_admin_address(const struct master_options *o, struct jsonw *w)
     jsonw_put_str(w, "AdminAddress", address);
 }
 
-void cluster_status_json(const struct monitor *monitor, struct jsonw *w)
+void cluster_status_json(const struct monitor *monitor, bool is_caller_listed, struct jsonw *w)
 {
     const struct raft_view *v = raft_view(monitor->raft);
 
@@ -125,7 +140,7 @@ void cluster_status_json(const struct monitor *monitor, struct jsonw *w)
     tls_status(w);
     jsonw_put_u64(w, "MaxVolumeId", sequencer_max_volume_id(monitor->sequencer));
     jsonw_put_str(w, "TopologyId", sequencer_cluster_id(monitor->sequencer));
-    put_group(monitor, w);
+    put_group(monitor, is_caller_listed || keyring_enforced(), w);
     replica_status_json(monitor, w);
     coding_status_json(monitor->coding, w);
     gate_status(monitor->gate, w);

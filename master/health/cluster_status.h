@@ -8,7 +8,7 @@ struct monitor;
 struct text_buffer;
 
 /* Writes the whole of /cluster/status. */
-void cluster_status_json(const struct monitor *monitor, struct jsonw *w);
+void cluster_status_json(const struct monitor *monitor, bool is_caller_listed, struct jsonw *w);
 /* Appends paragraphs and a table in HTML. */
 void cluster_status_page(const struct monitor *monitor, struct text_buffer *out);
 /* Appends the metrics of the Raft cluster. */

@@ -29,7 +29,7 @@ int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collectio
 
 static int write_state(struct state_dir *f, struct fsm *state)
 {
-    state->feature_version = FEATURE_REQUIRED;
+    state->feature_version = state->allowlist != NULL ? FEATURE_ALLOWLIST : FEATURE_REQUIRED;
     cluster_key_generate(state->ids.cluster_key);
     safety_margin_apply(&state->ids);
     state->ids.servers = 0; /* new volumes need not wait: no server can have a greater id */

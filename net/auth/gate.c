@@ -793,6 +793,8 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     return n;
 }
 
+#define ALLOWLIST_SHOWN_MAX (16u << 10) /* the commands read a status of at most 64 KiB */
+
 /* Without a key the status is open to everybody, who should not learn which addresses to borrow. */
 static void put_allowlist(const struct gate *g, struct jsonw *w)
 {
@@ -805,7 +807,7 @@ static void put_allowlist(const struct gate *g, struct jsonw *w)
 
     jsonw_put_str(w, "AllowlistSource", sources[source]);
     allowlist_write(daemon_of(g), ALLOWLIST_PART_IN_EFFECT, &list);
-    if (keyring_enforced() && !list.failed)
+    if (keyring_enforced() && !list.failed && list.len <= ALLOWLIST_SHOWN_MAX)
         jsonw_put_str(w, "Allowlist", source == ALLOWLIST_DEFAULT || is_chosen(g) ? list.data : "");
     text_release(&list);
 }

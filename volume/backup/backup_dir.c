@@ -58,6 +58,7 @@ static const struct field info_fields[] = {
     NEW_FIELD("MinReplicas", backup_info, min_replicas),
     NEW_FIELD("BalanceMode", backup_info, balance_mode),
     NEW_FIELD("AutoReplication", backup_info, has_auto_replication),
+    {"Allowlist", offsetof(struct backup_info, allowlist), SAVED_ALLOWLIST_BYTES, true, true},
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
     NEW_FIELD("Promotion", backup_info, promotion),
@@ -212,6 +213,8 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     info->min_replicas = cluster->min_replicas;
     info->balance_mode = cluster->balance_mode;
     info->has_auto_replication = cluster->has_auto_replication;
+    if (cluster->allowlist[0] != '\0') /* a cluster loses its list only with its log */
+        memcpy(info->allowlist, cluster->allowlist, sizeof info->allowlist);
     return 0;
 }
 

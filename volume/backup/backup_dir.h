@@ -1,6 +1,6 @@
 /* A backup directory.  It is laid out like a data directory, so that check, export and show can read it.
  *
- *   dfs.backup           the cluster that was backed up, its highest ids, its -minReplicas, and whether it balances
+ *   dfs.backup           the cluster that was backed up, its highest ids, its -minReplicas, its allowlist, and whether it balances
  *   dfs.points/          the recovery points (point_file.h); each has its own journals and policies
  *   dfs.journals         the saved journals of a backup without points, which the next run converts
  *   dfs.policies         the collections' policies of such a backup
@@ -28,7 +28,9 @@
 #define POINT_OFFSET_WIDTH 5u
 #define POINT_ROW_BYTES    IDX_ROW_BYTES_5
 
-#define OUTDATED_VOLUMES_BYTES 2048u /* dfs.backup has at most 4 KiB */
+/* dfs.backup has at most 4 KiB. */
+#define OUTDATED_VOLUMES_BYTES 2048u
+#define SAVED_ALLOWLIST_BYTES  1024u
 
 /* The values are stored. */
 enum promotion_stage { PROMOTION_NONE, PROMOTION_CUTTING, PROMOTION_CLEANING };
@@ -39,8 +41,10 @@ struct backup_info {
     uint64_t key_ceiling, max_volume_id;
     uint64_t min_replicas, balance_mode; /* the cluster's at the last run, as its Raft log stores them */
     uint64_t has_auto_replication;       /* likewise: it chooses its default replication, or has done so */
-    uint64_t complete_s;                 /* start time of the last complete run; 0 = none */
-    uint64_t volumes;                    /* without points: the backup holds at least this many */
+    /* The last one that the cluster has reported, or "".  A text that is no list stands for one that could not be saved. */
+    char allowlist[SAVED_ALLOWLIST_BYTES];
+    uint64_t complete_s; /* start time of the last complete run; 0 = none */
+    uint64_t volumes;    /* without points: the backup holds at least this many */
     uint64_t has_points; /* 0: release 0.8.0 or an earlier one has written it without -keep, and no run has converted it */
     uint64_t keep_s;
     uint64_t promotion;

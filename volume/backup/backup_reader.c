@@ -137,6 +137,11 @@ void backup_reader_close(struct backup_reader *r)
     free(r);
 }
 
+const char *backup_saved_allowlist(const struct restore_source *source)
+{
+    return source->backup_dir->info.allowlist;
+}
+
 struct backup_summary backup_reader_summary(const struct backup_reader *r)
 {
     const struct backup_dir *d = &r->dir;

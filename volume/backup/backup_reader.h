@@ -23,6 +23,9 @@ int backup_reader_of_time(const struct restore_source *source, uint64_t at_s, st
 /* NULL is allowed. */
 void backup_reader_close(struct backup_reader *r);
 
+/* The cluster's allowlist at the last run, or "".  A text that is no list stands for one that could not be saved. */
+const char *backup_saved_allowlist(const struct restore_source *source);
+
 struct backup_summary {
     const char *dir, *cluster_id;        /* valid until the close */
     uint64_t key_ceiling, max_volume_id; /* of the last run, whichever point is selected */

@@ -232,6 +232,9 @@ void catalog_recheck_loss(struct catalog *k)
 /* The masters of SeaweedFS report none of these settings. */
 static void take_settings(const json_t *group, struct backup_info *out)
 {
+    const char *allowlist = survey_text(group, "Allowlist");
+
+    snprintf(out->allowlist, sizeof out->allowlist, "%s", strlen(allowlist) < sizeof out->allowlist ? allowlist : "withheld");
     for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
         if (strcmp(survey_text(group, "MinReplicas"), min_replicas_name(value)) == 0)
             out->min_replicas = value;

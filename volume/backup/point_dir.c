@@ -523,7 +523,7 @@ int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, uint
     d->is_info_unsaved |= before.has_points == 0 || before.keep_s != d->keep_s || before.max_volume_id != s->info.max_volume_id ||
                           before.min_replicas != s->info.min_replicas || before.balance_mode != s->info.balance_mode ||
                           before.has_auto_replication != s->info.has_auto_replication ||
-                          strcmp(before.cluster_id, s->info.cluster_id) != 0;
+                          strcmp(before.allowlist, s->info.allowlist) != 0 || strcmp(before.cluster_id, s->info.cluster_id) != 0;
     int rc = save_claim(d);
     if (rc != 0 && (rc != DFS_ENOSPC || before.has_points == 0)) {
         s->info = before;
