@@ -66,6 +66,17 @@ static int read_blob(struct worker *w, const struct fid *fid, struct backup_reco
     return 0;
 }
 
+int restore_read_manifest(struct worker *w, const struct fid *fid, struct manifest *out)
+{
+    struct backup_record r;
+    int rc = read_blob(w, fid, &r);
+
+    if (rc == 0 && (rc = manifest_parse_stored(r.data, is_compressed(&r), out)) != 0)
+        worker_blame_needle(w, fid, rc);
+    free(r.memory);
+    return rc;
+}
+
 /* ---- comparing ---- */
 
 struct comparison {

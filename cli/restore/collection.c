@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cli/admin/admin_call.h"
+#include "cli/backup/saved.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/volume_send.h"
 #include "cli/undo/trash_client.h"
@@ -12,9 +13,11 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/order.h"
+#include "net/client/manifest.h"
 #include "net/health/advice.h"
 #include "net/pb/files.pb-c.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/tools/choice.h"
 
@@ -27,6 +30,7 @@ struct saved_blob {
     uint64_t key, written_ns;
     uint32_t cookie, bytes;
     enum { MISSING, EXPIRING, REWRITTEN, DIFFERENT, SAME } state; /* in the cluster; one that is EXPIRING may be missing */
+    bool is_manifest;
 };
 
 struct saved_volume {
@@ -34,6 +38,7 @@ struct saved_volume {
     const char *collection;
     char replication[4];
     bool is_served, is_in_trash, has_other_in_trash; /* on some server, at the start */
+    bool is_damaged;                                 /* in the backup, as far as that is known yet */
     bool is_sent, lacks_replicas;
 };
 
@@ -82,6 +87,21 @@ static int reject_loss(struct collection_restore *r, const char *what)
     return worker_reject(r->w, "%s", what);
 }
 
+/* Returns 0 if the operator has accepted the damage. */
+static int note_damage(struct collection_restore *r)
+{
+    r->volume->is_damaged = true;
+    return accepts_loss(r) ? 0 : reject_loss(r, "it is damaged in the backup, and can only be restored as it is");
+}
+
+/* Reads the whole volume in the backup. */
+static bool finds_damage(const struct collection_restore *r)
+{
+    struct backup_copy copy = {0};
+
+    return backup_reader_copy_volume(r->w->run->reader, r->volume->id, &copy) != 0 || copy.is_damaged;
+}
+
 /* ---- the leader ---- */
 
 static bool says(const struct collection_restore *r, const char *state)
@@ -121,6 +141,20 @@ static int ask_leader(struct collection_restore *r)
     return says(r, "gateways") ? reject_gateways(r->w) : 0;
 }
 
+/* The needles of S3 had no mark before release 0.3.0, but the journals name their collection. */
+static bool is_content_of_saved_journals(const struct restore_run *run)
+{
+    struct saved_journals saved;
+    bool result = false;
+
+    if (saved_journals_of_reader(run->reader, &saved) != 0)
+        return false;
+    for (uint32_t i = 0; i < saved.count; i++)
+        result |= collection_has_base(run->address, saved.roots[i].content_collection);
+    saved_journals_release(&saved);
+    return result;
+}
+
 /* The lost cluster may have assigned more ids than its backup knows, so another one skips them as after a lost log. */
 static int reserve_ids(struct collection_restore *r)
 {
@@ -128,6 +162,8 @@ static int reserve_ids(struct collection_restore *r)
 
     r->ids = (struct fsm_ids){.key_high_water = r->backup.key_ceiling, .max_volume_id = (uint32_t)r->backup.max_volume_id};
     r->is_foreign = strcmp(cluster_id, r->backup.cluster_id) != 0 && !uuid_succeeds(cluster_id, r->backup.cluster_id);
+    if (r->is_foreign && is_content_of_saved_journals(r->w->run))
+        return reject_gateways(r->w);
     if (r->is_foreign)
         safety_margin_skip(&r->ids);
     return ask_leader(r);
@@ -155,8 +191,11 @@ static int take_page(void *arg, const ProtobufCMessage *message)
         const DfsPb__ListedFile *f = page->files[i];
         struct saved_blob *b = bsearch(&f->key, r->blobs, r->blob_count, sizeof *b, order_by_u64);
 
-        if (b != NULL && b->cookie == f->cookie)
-            b->state = f->size != b->bytes ? DIFFERENT : f->written_ns == b->written_ns ? SAME : REWRITTEN;
+        if (b == NULL || b->cookie != f->cookie)
+            continue;
+        bool is_same_write = b->written_ns != 0 && f->written_ns == b->written_ns; /* needles of version 2 have no time */
+
+        b->state = f->size != b->bytes ? DIFFERENT : is_same_write ? SAME : REWRITTEN;
     }
     r->is_list_complete = page->end == DFS_PB__FILE_LIST_PAGE__END__COMPLETE;
     return 0;
@@ -202,6 +241,7 @@ static int compare_volume(struct collection_restore *r)
         return reject_taken(r);
     for (size_t i = 0; i < r->blob_count; i++)
         count_blob(r, &r->blobs[i]);
+    r->volume->is_damaged |= finds_damage(r); /* an earlier restore may have brought it as it is, which no listing shows */
     return 0;
 }
 
@@ -219,7 +259,7 @@ static int send_volume(struct collection_restore *r)
                             .volume_id = r->volume->id,
                             .collection = r->volume->collection,
                             .timeout_ms = r->w->run->options->timeout_ms,
-                            .accepts_damage = accepts_loss(r),
+                            .accepts_damage = r->volume->is_damaged,
                             .may_mount = is_still_absent,
                             .arg = r};
     char url[ADDR_TEXT_MAX];
@@ -229,12 +269,10 @@ static int send_volume(struct collection_restore *r)
         return rc;
     rc = volume_send(&s);
     r->volume->is_sent = rc == 0;
-    if (rc == 0 && s.is_damaged)
-        worker_report(r->w, worker_reject(r->w, "it is damaged in the backup, and was restored as it is: run `dfs scrub`"));
     if (rc == 0)
         return DFS_EAGAIN;
     if (rc == DFS_ECORRUPT && !s.accepts_damage)
-        return reject_loss(r, "it is damaged in the backup, and can only be restored as it is");
+        return rc;
     addr_format(&s.to, url);
     worker_set_cause(r->w, "cannot send it to %s: %s", url,
                      rc == DFS_EUNSUPPORTED ? "that runs an older version of dfs, or SeaweedFS: upgrade it" : s.why);
@@ -252,6 +290,17 @@ static int count_restored(struct collection_restore *r)
     return 0;
 }
 
+/* A dry run only reads the volume.  Damage may show only at the server, so an accepted one takes a second attempt. */
+static int bring_back(struct collection_restore *r)
+{
+    bool is_dry_run = r->w->run->options->dry_run;
+    int rc = !is_dry_run ? send_volume(r) : finds_damage(r) ? DFS_ECORRUPT : 0;
+
+    if (rc == DFS_ECORRUPT && (rc = note_damage(r)) == 0 && !is_dry_run)
+        rc = send_volume(r);
+    return rc == 0 ? count_restored(r) : rc;
+}
+
 /* Takes the step that the leader's response calls for.  DFS_EAGAIN: it must be asked again. */
 static int take_step(struct collection_restore *r)
 {
@@ -266,7 +315,7 @@ static int take_step(struct collection_restore *r)
     }
     if (says(r, "taken") || v->has_other_in_trash)
         return reject_taken(r);
-    if (says(r, "changing") || v->is_sent || (v->is_served && says(r, "absent")))
+    if (v->is_sent || !(says(r, "lost") || says(r, "emptied") || (says(r, "absent") && !v->is_served)))
         return worker_set_cause(r->w, "the masters do not list it yet: see `dfs status`"), DFS_EAGAIN;
     if (says(r, "lost"))
         return reject_loss(r, "the cluster has it, but no server serves it. If its disk may return, mount that first");
@@ -275,7 +324,7 @@ static int take_step(struct collection_restore *r)
     if (v->is_in_trash)
         return worker_reject(r->w, "it is in the trash, which may have a newer state. Purge it, or restore it from there: %s",
                              advice_command("dfs undo -master %s -collection %s", o->server, v->collection).text);
-    return o->dry_run ? count_restored(r) : send_volume(r);
+    return bring_back(r);
 }
 
 static void add_blob(void *arg, uint32_t, const struct needle *n)
@@ -290,8 +339,12 @@ static void add_blob(void *arg, uint32_t, const struct needle *n)
     r->lacks_memory |= !ARRAY_RESERVE(r->blobs, r->blob_cap, r->blob_count + 1);
     if (r->lacks_memory)
         return;
-    r->blobs[r->blob_count++] = (struct saved_blob){n->key, n->append_at_ns, n->cookie, n->data_bytes,
-                                                    needle_expired(version, n, now_s + EXPIRES_IN_S) ? EXPIRING : MISSING};
+    r->blobs[r->blob_count++] = (struct saved_blob){n->key,
+                                                    n->append_at_ns,
+                                                    n->cookie,
+                                                    n->data_bytes,
+                                                    needle_expired(version, n, now_s + EXPIRES_IN_S) ? EXPIRING : MISSING,
+                                                    (n->flags & NEEDLE_CHUNK_MANIFEST) != 0};
     r->blob_bytes += n->data_bytes;
 }
 
@@ -323,27 +376,20 @@ static int read_blobs(struct collection_restore *r)
         return worker_fail(r->w, "out of memory");
     if ((r->is_foreign && r->has_gateway_data) || (r->blob_count > 0 && holds_journal(r)))
         return reject_gateways(r->w);
-    if (rc != 0 && r->blob_count == 0)
-        return worker_reject(r->w, "cannot read it in the backup: %s", dfs_err_text(rc));
-    if (rc != 0 && !accepts_loss(r))
-        return reject_loss(r, "it is damaged in the backup, and can only be restored as it is");
+    if (r->blob_count == 0 && (rc != 0 || finds_damage(r)))
+        return worker_reject(r->w, "cannot read it in the backup: %s", dfs_err_text(rc ?: DFS_ECORRUPT));
     if (r->blob_count > 0)
         qsort(r->blobs, r->blob_count, sizeof *r->blobs, order_by_u64);
-    return 0;
+    return rc != 0 ? note_damage(r) : 0;
 }
 
-static int restore_volume(struct collection_restore *r)
+static int take_steps(struct collection_restore *r)
 {
-    uint64_t waited_ms = 0;
-    int rc = read_blobs(r);
-
-    if (rc != 0 || r->blob_count == 0)
-        return rc;
-    for (;;) {
+    for (uint64_t waited_ms = 0;;) {
         uint64_t began_ms = clock_mono_ms();
         bool was_sent = r->volume->is_sent;
+        int rc = ask_leader(r);
 
-        rc = ask_leader(r);
         if (rc == 0)
             rc = take_step(r);
         if (rc != DFS_EAGAIN || (waited_ms >= r->w->run->options->timeout_ms && was_sent == r->volume->is_sent))
@@ -351,6 +397,48 @@ static int restore_volume(struct collection_restore *r)
         clock_sleep_ms(POLL_MS);
         waited_ms = was_sent == r->volume->is_sent ? waited_ms + clock_mono_ms() - began_ms : 0;
     }
+}
+
+/* A client may have put the chunks of a blob into other collections, which are not restored with it. */
+static int check_chunks(struct collection_restore *r, const struct saved_blob *b)
+{
+    struct fid fid = {r->volume->id, b->cookie, b->key};
+    char text[FID_TEXT_MAX], chunk_text[FID_TEXT_MAX];
+    struct manifest m;
+    int rc = restore_read_manifest(r->w, &fid, &m);
+
+    if (rc != 0)
+        return rc;
+    for (const struct manifest_chunk *c = m.chunks; c < m.chunks + m.count && rc == 0; c++) {
+        if (c->bytes == 0 || bsearch(&c->fid.volume_id, r->volumes, r->count, sizeof *r->volumes, order_by_u32) != NULL ||
+            worker_can_read(r->w, &c->fid))
+            continue;
+        fid_format(&fid, text);
+        fid_format(&c->fid, chunk_text);
+        rc = worker_reject(r->w, "%s lacks its chunk %s, which is outside this collection: restore that too", text, chunk_text);
+    }
+    manifest_release(&m);
+    return rc;
+}
+
+/* The lock keeps a second restore from mounting the volume on another server.  A file system without locks is no obstacle. */
+static int restore_volume(struct collection_restore *r)
+{
+    const struct restore_run *run = r->w->run;
+    int lock_fd = -1, rc = read_blobs(r);
+
+    if (rc != 0 || r->blob_count == 0)
+        return rc;
+    if (!run->options->dry_run && backup_reader_lock_volume(run->reader, r->volume->id, &lock_fd) == DFS_EBUSY)
+        return worker_reject(r->w, "another restore is working on it: run the command again when that has ended");
+    rc = take_steps(r);
+    disk_close(&lock_fd);
+    for (const struct saved_blob *b = r->blobs; b < r->blobs + r->blob_count && rc == 0; b++)
+        worker_report(r->w, b->is_manifest && b->state != EXPIRING ? check_chunks(r, b) : 0);
+    if (rc == 0 && r->volume->is_damaged)
+        return worker_reject(r->w, "it is damaged in the backup, so if it is restored as it is, blobs are missing or corrupt. "
+                                   "`dfs scrub` names the corrupt ones");
+    return rc;
 }
 
 /* ---- the collection ---- */

@@ -4,6 +4,8 @@
 
 #include "cli/restore/run.h"
 
+struct manifest;
+
 struct restore_kind {
     const char *scheme;
     const char *service;    /* for worker_open() */
@@ -23,6 +25,8 @@ extern const struct restore_kind restore_collection;
 
 /* Whether the cluster has the blob with the content that the backup has. */
 bool restore_blob_is_same(struct worker *w, const struct fid *fid);
+/* Parses the chunk manifest that the backup has under that id.  The caller releases it after a success.  Sets the cause. */
+int restore_read_manifest(struct worker *w, const struct fid *fid, struct manifest *out);
 /* Whether the needle holds content of an object or of a file system. */
 bool restore_needle_is_of_gateway(const struct needle *n);
 

@@ -91,9 +91,8 @@ int volume_send(struct volume_send *s)
         rc = grpc_call_start(channel, "/dfs_pb.Files/Receive", &ops, s, 0, &s->call);
     if (rc == 0)
         rc = backup_reader_copy_volume(s->reader, s->volume_id, &copy);
-    s->is_damaged = copy.is_damaged;
     if (rc == 0)
-        rc = s->is_damaged && !s->accepts_damage ? DFS_ECORRUPT : commit(s);
+        rc = copy.is_damaged && !s->accepts_damage ? DFS_ECORRUPT : commit(s);
     if (s->why[0] == '\0')
         snprintf(s->why, sizeof s->why, "%s", dfs_err_text(rc));
     grpc_channel_free(channel);

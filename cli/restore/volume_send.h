@@ -20,7 +20,6 @@ struct volume_send {
     void *arg;
 
     /* out */
-    bool is_damaged; /* in the backup */
     char why[GRPC_WHY_MAX];
 
     /* private */

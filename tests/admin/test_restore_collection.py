@@ -4,12 +4,14 @@ it names leads on.
 key: generated
 sim: yes
 tier: slow"""
+import fcntl
 import json
 import os
 import pathlib
 import random
 import shlex
 import sys
+import tarfile
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -19,7 +21,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, vacuum
 from kit.dat import key_of, volume_of
 from kit.s3.servers import S3Server
-from kit.system import temp_dir
+from kit.system import FIXTURES, temp_dir
 
 
 def advice(text, command):
@@ -151,11 +153,42 @@ def a_damaged_volume_needs_consent(c):
         s.erase()
         path = pathlib.Path(s.backup, f'{NAME}_{volume_of(intact)}.dat')
         path.write_bytes(path.read_bytes().replace(b'corrupt', b'CORRUPT', 1))
+        is_refused(c, 'a dry run', s.restore('-dryRun'), f'-acceptLoss {volume_of(intact)}')
         is_refused(c, 'a damaged volume', s.restore(), f'-acceptLoss {volume_of(intact)}')
         s.wait('the server to discard it', lambda: not any('.arriving' in x for x in s.file_names()))
         c.equal('leaves no file', [x for x in s.file_names() if x.startswith(NAME)], [])
         is_refused(c, 'its restore is no success', s.restore('-acceptLoss', volume_of(intact)), 'restored as it is')
         c.equal('but saves the rest', [s.get(intact), isinstance(s[0].read(corrupt), bytes)], [b'intact' * 20, False])
+        is_refused(c, 'nor is its repetition', s.restore('-acceptLoss', volume_of(intact)), 'damaged in the backup')
+
+
+def a_second_restore_stands_back(c):
+    with Site(o.dfs, 1).up() as s:
+        fid, other = s.store(b'x'), s.store(b'other', name='other')
+        s.save()
+        s.erase()
+        s.erase('other')
+        with open(f'{s.backup}/{NAME}_{volume_of(fid)}.dat') as held:
+            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)  # as the first one does
+            is_refused(c, 'the same volume', s.restore(), 'another restore')
+            succeeds(c, 'another collection', s.restore(name='other'))
+            c.equal('only that is back', [s.get(fid), s.get(other)], [404, b'other'])
+        succeeds(c, 'afterwards', s.restore())
+
+
+def chunks_in_another_collection_are_missed(c):
+    with Site(o.dfs, 1).up() as s:
+        chunk, (fid, _) = s.store(b'chunk', name='parts'), s.assign('', f'collection={NAME}')
+        manifest = json.dumps({'size': 5, 'chunks': [{'fid': chunk, 'offset': 0, 'size': 5}]}).encode()
+        c.equal('a manifest', ask(s[0].volume, f'/{fid}?cm=true', 'POST', *form(manifest, 'a', 'application/json'))[0], 201)
+        s.save()
+        s.erase()
+        succeeds(c, 'a chunk that is still there', s.restore())
+        s.erase('parts')
+        is_refused(c, 'one that is gone', s.restore(), f'lacks its chunk {chunk}')
+        succeeds(c, 'its collection', s.restore(name='parts'))
+        succeeds(c, 'completes the blob', s.restore())
+        c.equal('its content', s.get(fid), b'chunk')
 
 
 def the_collections_of_gateways_are_refused(c):
@@ -169,6 +202,10 @@ def the_collections_of_gateways_are_refused(c):
     with Site(o.dfs, 1, backup=backup).up() as s:
         for name in names:
             is_refused(c, f'{name} of another cluster', s.restore(name=name), 'by their addresses')
+        with tarfile.open(f'{FIXTURES}/released/0961982d/cluster.tar.xz') as fixture:
+            fixture.extractall(root := temp_dir(), [x for x in fixture if x.name.startswith('./backup')], filter='data')
+        s.backup = root + '/backup'
+        is_refused(c, 'the unmarked objects of an early release', s.restore(name='s3'), 'by their addresses')
         c.equal('nothing is restored', s[0].dats(), {})
         s.backup, own = temp_dir() + '/backup', s.store(b'own', name='s3')
         s.save()
@@ -226,5 +263,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [a_purged_collection_returns_beside_a_load, blobs_keep_their_properties, a_volume_that_exists_is_left_alone,
                    another_cluster_skips_the_ids, a_damaged_volume_needs_consent, the_collections_of_gateways_are_refused,
-                   a_lost_server_is_waited_for, a_coded_volume_returns])
+                   a_lost_server_is_waited_for, a_coded_volume_returns, a_second_restore_stands_back,
+                   chunks_in_another_collection_are_missed])
 checks.done()

@@ -414,11 +414,19 @@ int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
 
 /* ---- whole volumes ---- */
 
+int backup_reader_lock_volume(const struct backup_reader *r, uint32_t volume_id, int *fd)
+{
+    const struct backup_volume *n = bsearch(&volume_id, r->dir.volumes, r->dir.count, sizeof *n, order_by_u32);
+    char path[PATH_MAX];
+
+    return n != NULL ? disk_lock_existing(backup_dir_path(&r->dir, n, backup_suffixes[ARRIVAL_DAT], path), fd) : DFS_ENOVOLUME;
+}
+
 static int append_piece(void *arg, enum arrival_file file, struct bytes piece)
 {
     struct backup_copy *copy = arg;
 
-    return copy->append(copy->arg, file, piece);
+    return copy->append != NULL ? copy->append(copy->arg, file, piece) : 0;
 }
 
 /* A volume opens without its .vif, but may then have an earlier replication. */
@@ -444,10 +452,11 @@ int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id,
     int rc = live_records_open(&live, &r->dir, n);
     if (rc == 0)
         rc = live_records_mark(&live, &(struct volume_state){.rows = live.count}, 1);
-    if (rc == 0)
+    if (rc == 0 && copy->begin != NULL)
         rc = copy->begin(copy->arg, live.needed_bytes + live.needed_rows * idx_row_bytes(live.offset_width));
     if (rc == 0)
         rc = live_records_copy(&live, append_piece, copy, &copy->is_damaged);
     live_records_close(&live);
+    copy->is_damaged |= n->corrupt != 0;
     return rc == 0 ? copy_vif(r, n, copy) : rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }

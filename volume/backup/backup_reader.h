@@ -88,12 +88,16 @@ void backup_reader_each_volume(const struct backup_reader *r,
 int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
                               void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg);
 
-/* Receives the files of a volume.  An error of a callback ends the copy, and is returned. */
+/* Keeps other restores from a volume of this backup until *fd is closed.  DFS_EBUSY: one has it.  Also the errors of the disk. */
+int backup_reader_lock_volume(const struct backup_reader *r, uint32_t volume_id, int *fd);
+
+/* Receives the files of a volume.  An error of a callback ends the copy, and is returned.  Without callbacks it is only verified.
+ */
 struct backup_copy {
     int (*begin)(void *arg, uint64_t bytes);                     /* of the .dat and the .idx */
     int (*append)(void *arg, unsigned file, struct bytes piece); /* 0 = .dat, 1 = .idx, 2 = .vif */
     void *arg;
-    bool is_damaged; /* out: a file is not as the backup wrote it */
+    bool is_damaged; /* out: a file is not as the backup wrote it, or a blob was intact on no replica */
 };
 /* Copies the live records of a volume.  The errors are those of backup_reader_read(). */
 int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id, struct backup_copy *copy);
