@@ -10,6 +10,7 @@ import pathlib
 import random
 import re
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -109,9 +110,13 @@ def a_ttl_limits_it(c):
                                 ({'Seaweed-Expires': far, 'Seaweed-CDN-Cache-Control': 'max-age=7200'}, '', None),
                                 ({}, f'response-cache-control=max-age=7200&response-expires={far.replace(" ", "%20")}', 'max-age=LEFT')):
         got = {(re.sub(r'=3([0-5]\d\d|600)\b', '=LEFT', h.get('cache-control', '')), 'cdn-cache-control' in h,
-                3590 < seconds(h.get('expires', far)) - seconds(h['last-modified']) < 4000)
+                round((seconds(h.get('expires', far)) - seconds(h['last-modified'])) / 3600))
                for h in responses(put(headers=stored, assign='ttl=1h'), query)}
-        c.equal(f'{stored} {query}', got, {(want or '', False, True)})
+        c.equal(f'{stored} {query}', got, {(want or '', False, int('Seaweed-Expires' in stored or 'expires' in query))})
+    for age_h, fresh_h in (20, 2), (1000, 24):
+        fid = put(headers={'Cache-Control': 'public'}, assign='ttl=1d', query=f'?ts={int(time.time()) - age_h * 3600}')
+        c.equal(f'a blob of {age_h} hours is fresh for a tenth of that, within its TTL',
+                {round((seconds(h['expires']) - seconds(h['date'])) / 3600) for h in responses(fid)}, {fresh_h})
     early = 'Thu, 01 Jan 2015 00:00:00 GMT'
     c.equal('an earlier Expires stays', {h['expires'] for h in responses(put(headers={'Seaweed-Expires': early}, assign='ttl=1h'))}, {early})
 

@@ -289,7 +289,8 @@ def a_killed_restore_is_finished(c, mode):
 
 def blob_of(server, fid):
     status, headers, body = ask(server.volume, '/' + fid)
-    return status, {n: v for n, v in headers.items() if n not in ('date', 'expires', 'x-amz-request-id')}, hashlib.md5(body).hexdigest()
+    varying = ('date', 'expires', 'x-amz-request-id')  # only their presence is compared
+    return status, {n: n in varying or v for n, v in headers.items()}, hashlib.md5(body).hexdigest()
 
 
 def put_blob(server, data, headers, query=''):

@@ -10,6 +10,7 @@
 
 #define DIRECTIVE_TEXT_MAX 24u          /* with its separator and its number */
 #define AGE_MAX_S          (1ull << 31) /* RFC 9111, 1.2.2 */
+#define HEURISTIC_DIVISOR  10u          /* RFC 9111, 4.2.2 */
 
 /* stale-while-revalidate and stale-if-error are missing, because they prolong the use of a response. */
 static const struct directive {
@@ -72,13 +73,15 @@ static struct bytes limit_control(struct control *c, struct bytes asked, struct 
     return bytes_of(c->text, c->n);
 }
 
-/* An invalid date means that the response has expired already. */
-static struct bytes limit_expires(struct bytes asked, uint64_t expiry_s, char out[HTTP_DATE_BYTES + 1])
+/* An invalid date means that the response has expired already.  If none was asked for, it is the one that a cache would estimate
+ * from the blob's age, because a later one would keep a deleted blob in caches for longer.  max-age takes precedence over it. */
+static struct bytes limit_expires(struct bytes asked, struct cache_limits limits, uint64_t now_s, char out[HTTP_DATE_BYTES + 1])
 {
-    uint64_t asked_s = expiry_s;
+    uint64_t age_s = limits.modified_s != 0 ? now_s - min_u64(now_s, limits.modified_s) : 0;
+    uint64_t asked_s = now_s + age_s / HEURISTIC_DIVISOR;
     if (asked.n > 0 && http_date_parse(asked, &asked_s) != 0)
         asked_s = 0;
-    http_date_format(min_u64(asked_s, expiry_s), out);
+    http_date_format(min_u64(asked_s, limits.expiry_s), out);
     return bytes_of(out, HTTP_DATE_BYTES);
 }
 
@@ -89,7 +92,7 @@ void cache_add_headers(struct http_req *r, struct cache_limits limits, struct by
     if (cache_is_limited(limits))
         control = limit_control(&limited, control, limits, loop_wall_s(r->loop));
     if (limits.expiry_s != 0)
-        expires = limit_expires(expires, limits.expiry_s, date);
+        expires = limit_expires(expires, limits, loop_wall_s(r->loop), date);
     if (control.n > 0)
         http_reply_header(r, "Cache-Control", control);
     if (expires.n > 0)

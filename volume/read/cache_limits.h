@@ -11,13 +11,14 @@
 
 struct cache_limits {
     bool is_private;
-    uint64_t expiry_s; /* since 1970; 0: never */
+    uint64_t expiry_s;   /* since 1970; 0: never */
+    uint64_t modified_s; /* as in Last-Modified; 0: unknown */
 };
 
 /* A response is private if its request needed a token, or may see deleted blobs. */
 static inline struct cache_limits cache_limits_of(bool reads_deleted, uint64_t expiry_s)
 {
-    return (struct cache_limits){reads_deleted || tokens_enforced(TOKEN_READ), expiry_s};
+    return (struct cache_limits){.is_private = reads_deleted || tokens_enforced(TOKEN_READ), .expiry_s = expiry_s};
 }
 
 static inline bool cache_is_limited(struct cache_limits limits)

@@ -58,7 +58,9 @@ static void add_said(struct read_op *op, json_t *pairs, enum said what)
 
 static struct cache_limits limits_of(const struct read_op *op)
 {
-    return cache_limits_of(op->nr.read_deleted, needle_expiry_s(op->nr.version, &op->nr.needle));
+    struct cache_limits limits = cache_limits_of(op->nr.read_deleted, needle_expiry_s(op->nr.version, &op->nr.needle));
+    limits.modified_s = op->nr.needle.last_modified_s;
+    return limits;
 }
 
 static void add_caching(struct read_op *op, json_t *pairs, struct cache_limits limits)
