@@ -35,7 +35,7 @@ struct overview {
     struct journal_register *registers;
     uint32_t register_count;
     struct du_stored stored;
-    struct du_row all_files; /* the total of the data directories */
+    struct du_row all_files; /* the total of the data directories; it has no name if it is unknown */
 };
 
 static void add_row(struct overview *s, enum part part, struct du_row row, const char *scheme, const char *name)
@@ -270,11 +270,18 @@ static void add_collections(struct overview *s)
     }
     du_stored_collect(&s->stored, &admin, &s->report);
     if (list_walk_run(&admin, &walk) == 0) { /* or else every collection would seem to be deleted */
+        struct du_row *total = &s->totals[COLLECTIONS], listed = *total;
+
         s->all_files = row_of_sums("total", NULL);
         add_other_files(s);
-        du_row_add(&s->all_files, &s->totals[COLLECTIONS]);
-        s->all_files.name = (char *)"data-directories";
+        du_row_add(&s->all_files, total);
         s->all_files.values[LIVE] = s->all_files.values[TRASH] = DU_UNKNOWN;
+        if (s->stored.is_complete)
+            s->all_files.name = (char *)"data-directories";
+        else /* only the masters' figures cover every server */
+            *total = (struct du_row){.kind = listed.kind,
+                                     .name = listed.name,
+                                     .values = {listed.values[LIVE], DU_UNKNOWN, DU_UNKNOWN, listed.values[STORED]}};
     } else {
         s->report.status = 1;
     }
@@ -290,7 +297,7 @@ int du_cluster(const struct tool_options *o, const char *scheme)
 {
     static const char *const schemes[PARTS] = {S3_SCHEME, FS_SCHEME, DISK_SCHEME, ""};
     static void (*const adders[PARTS])(struct overview * s) = {add_buckets, add_file_systems, add_disks, add_collections};
-    struct overview s = {.o = o, .report = {.columns = columns, .shows_garbage = scheme[0] == '\0'}};
+    struct overview s = {.o = o, .report.columns = columns};
     struct du_row totals[PARTS + 1];
     size_t count = 0;
 

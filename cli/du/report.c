@@ -117,15 +117,13 @@ static void print_json(const struct du_report *r, const struct du_row *totals, s
     jsonw_put_array(&w, "Totals");
     put_rows(&w, r->columns, totals, total_count);
     jsonw_array_end(&w);
-    jsonw_put_bool(&w, "IsComplete", r->status == 0);
+    jsonw_put_bool(&w, "IsComplete", r->status == 0 && !r->is_partial);
     jsonw_object_end(&w);
     json_print(&w);
 }
 
-static void add_rows(struct table *t, const struct du_report *r, const struct du_row *rows, size_t count)
+static void add_rows(struct table *t, const struct du_column *columns, const struct du_row *rows, size_t count)
 {
-    const struct du_column *columns = r->columns;
-
     for (size_t n = 0; n < count; n++) {
         for (size_t i = 0; columns[i].heading != NULL; i++) {
             if (rows[n].values[i] == DU_UNKNOWN)
@@ -140,19 +138,12 @@ static void add_rows(struct table *t, const struct du_report *r, const struct du
             table_name(t, bytes_str(rows[n].name));
         else
             table_text(t, "");
-        if (!r->shows_garbage)
-            continue;
-        if (rows[n].garbage_bytes != 0)
-            table_bytes(t, rows[n].garbage_bytes);
-        else
-            table_text(t, "");
-        table_time(t, rows[n].expires_s);
     }
 }
 
 static void print_table(struct du_report *r, const struct du_row *totals, size_t total_count)
 {
-    struct table_column columns[DU_VALUES_MAX + 4];
+    struct table_column columns[DU_VALUES_MAX + 2];
     struct table t;
     uint32_t count = 0;
 
@@ -160,14 +151,10 @@ static void print_table(struct du_report *r, const struct du_row *totals, size_t
         columns[count] = (struct table_column){r->columns[count].heading, TABLE_RIGHT};
     columns[count++] = (struct table_column){"KIND", TABLE_LEFT};
     columns[count++] = (struct table_column){"NAME", TABLE_LEFT};
-    if (r->shows_garbage) {
-        columns[count++] = (struct table_column){"GARBAGE", TABLE_RIGHT};
-        columns[count++] = (struct table_column){"EXPIRES", TABLE_LEFT};
-    }
     table_begin(&t, stdout, columns, count);
-    add_rows(&t, r, r->rows, r->count);
-    add_rows(&t, r, &r->others, r->others.kind != NULL);
-    add_rows(&t, r, totals, total_count);
+    add_rows(&t, r->columns, r->rows, r->count);
+    add_rows(&t, r->columns, &r->others, r->others.kind != NULL);
+    add_rows(&t, r->columns, totals, total_count);
     if (table_end(&t) != 0)
         du_report_fail(r, "rows are missing", dfs_err_text(DFS_ENOMEM));
 }

@@ -17,17 +17,17 @@ struct du_row {
     const char *kind; /* static */
     char *name;
     uint64_t values[DU_VALUES_MAX];
-    uint64_t garbage_bytes, expires_s; /* 0 is an empty cell */
+    uint64_t garbage_bytes, expires_s; /* only in JSON, unless 0 */
     uint64_t rank;                     /* private */
 };
 
-/* Set the first three members, and zero the rest. */
+/* Set the first two members, and zero the rest. */
 struct du_report {
     const struct du_column *columns;
     bool is_scan;        /* only the largest rows stay, and the others become one */
-    bool shows_garbage;  /* the table has the columns GARBAGE and EXPIRES after the name */
     struct du_row total; /* of the rows so far */
     int status;          /* the exit status; the caller sets it to 1 if it has left something out */
+    bool is_partial;     /* something is left out, but that is no failure */
 
     /* private */
     struct du_row *rows, others;

@@ -2,19 +2,24 @@
 #include "cli/du/stored.h"
 
 #include "cli/admin/list_walk.h"
+#include "cli/admin/tool_run.h"
+#include "cli/du/du.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
 #include "net/text/text_buffer.h"
 
-/* Each call that gets no response may take a whole timeout, and a firewall may hide all servers. */
-#define SILENT_SERVERS_MAX 3u
+#define PROBE_MS 5000u
 
 struct collector {
     struct du_stored *stored;
+    struct du_report *report;
     struct admin *admin;
-    json_t *largest; /* for each volume or shard, the most trash that one server has of it */
-    uint32_t left_out, silent;
-    char why[1200]; /* about the first server that was left out */
+    struct admin probe; /* has a short timeout, whereas a scan needs a long one */
+    json_t *largest;    /* for each volume or shard, the most trash that one server has of it */
+    uint32_t left_out;
+    uint64_t silent_ms; /* spent on calls without a response */
+    char why[1200];     /* about the first server that was left out */
 };
 
 static json_t *member_of(json_t *object, const char *name)
@@ -81,26 +86,43 @@ static int keep_body(void *arg, struct bytes in)
     return body->failed ? DFS_ETOOBIG : 0;
 }
 
+/* Returns whether the call has succeeded.  If not, the server is left out. */
+static bool call(struct collector *c, struct admin *admin, const char *server, const char *path, struct text_buffer *body)
+{
+    struct admin_target target = admin_target(path);
+    struct admin_request request = {.server = server, .method = HTTP_GET, .target = &target, .sink = keep_body, .arg = body};
+    uint64_t began_ms = clock_mono_ms();
+
+    text_release(body);
+    admin->is_quiet = true;
+    json_t *response = admin_call(admin, &request);
+
+    admin->is_quiet = false;
+    if (admin->http_status == 0)
+        c->silent_ms += clock_mono_ms() - began_ms;
+    if (response == NULL && !admin->is_too_old) {
+        leave_out(c, server, admin->error);
+        return false;
+    }
+    json_decref(response);
+    return true;
+}
+
 static void ask_server(struct collector *c, const char *server)
 {
-    struct admin_target target = admin_target("/stats/disk?usage=true");
     struct text_buffer body = {0};
-    struct admin_request request = {.server = server, .method = HTTP_GET, .target = &target, .sink = keep_body, .arg = &body};
+    bool has_responded =
+        call(c, &c->probe, server, "/stats/health", &body) && call(c, c->admin, server, "/stats/disk?usage=true", &body);
+    json_t *document = has_responded ? json_loadb(body.data, body.len, 0, NULL) : NULL;
 
-    c->admin->is_quiet = true;
-    json_t *response = admin_call(c->admin, &request), *document = json_loadb(body.data, body.len, 0, NULL);
-
-    c->admin->is_quiet = false;
-    c->silent += c->admin->http_status == 0;
-    if (response == NULL && !c->admin->is_too_old)
-        leave_out(c, server, c->admin->error);
-    else if (json_object_get(document, "Usage") == NULL)
+    if (has_responded && json_object_get(document, "Usage") == NULL)
         leave_out(c, server, "it runs an older version of dfs, or SeaweedFS, so only its volumes are counted");
-    else if (json_object_get(document, "UsageError") != NULL)
-        leave_out(c, server, survey_text(document, "UsageError"));
+    if (json_object_get(document, "UsageError") != NULL) {
+        c->stored->is_complete = false;
+        du_report_fail(c->report, server, survey_text(document, "UsageError"));
+    }
     add_usage(c, json_object_get(document, "Usage"));
     json_decref(document);
-    json_decref(response);
     text_release(&body);
 }
 
@@ -111,8 +133,10 @@ static bool take_node(void *arg, const json_t *node)
 
     if (strcmp(survey_text(node, "Role"), "volume") != 0 || strcmp(state, "rejected") == 0)
         return true;
-    if (strcmp(state, "down") == 0 || strcmp(state, "unresponsive") == 0 || c->silent >= SILENT_SERVERS_MAX)
+    if (strcmp(state, "down") == 0 || strcmp(state, "unresponsive") == 0)
         leave_out(c, server, "it is down or does not respond");
+    else if (c->silent_ms >= c->probe.options->timeout_ms / 2) /* a firewall may hide all servers */
+        leave_out(c, server, "others do not respond");
     else
         ask_server(c, server);
     return true;
@@ -120,15 +144,18 @@ static bool take_node(void *arg, const json_t *node)
 
 void du_stored_collect(struct du_stored *out, struct admin *admin, struct du_report *report)
 {
-    struct collector c = {.stored = out, .admin = admin, .largest = json_object()};
+    struct collector c = {.stored = out, .report = report, .admin = admin, .largest = json_object()};
     struct list_walk walk = {.target = admin_target("/node/ls"), .array = "Nodes", .take = take_node, .arg = &c};
-    char subject[128];
+    struct tool_options brief = *admin->options;
 
-    out->kinds = json_object();
-    out->is_complete = list_walk_run(admin, &walk) == 0 && c.left_out == 0;
-    report->status |= !out->is_complete;
-    snprintf(subject, sizeof subject, "the total lacks files of %s", phrase_count(c.left_out, "server", "servers").text);
+    brief.timeout_ms = min_u64(brief.timeout_ms, PROBE_MS);
+    *out = (struct du_stored){.kinds = json_object(), .is_complete = true};
+    if (admin_open_for_servers(&c.probe, DU_TOOL, &brief) != 0 || list_walk_run(admin, &walk) != 0 || c.left_out > 0)
+        out->is_complete = false;
+    report->is_partial = !out->is_complete;
     if (c.left_out > 0)
-        du_report_fail(report, subject, c.why);
+        (void)tool_complain(DU_TOOL, "the data directories have no total, because %s cannot be scanned: %s",
+                            phrase_count(c.left_out, "server", "servers").text, c.why);
+    admin_close(&c.probe);
     json_decref(c.largest);
 }

@@ -12,7 +12,8 @@ struct du_stored {
     bool is_complete; /* every data directory of the cluster has been scanned */
 };
 
-/* Asks every volume server in turn, and tells the report if one is left out.  The caller releases out->kinds. */
+/* Asks every volume server in turn, and warns if one is left out.  Only a failed scan sets the status.
+ * The caller releases out->kinds. */
 void du_stored_collect(struct du_stored *out, struct admin *admin, struct du_report *report);
 /* Returns the sums, which are empty if there are no such files, or NULL if memory is exhausted.  They belong to `stored`. */
 json_t *du_stored_sums(struct du_stored *stored, const char *kind, const char *collection);
