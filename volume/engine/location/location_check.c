@@ -44,7 +44,8 @@ static int trim(struct volume *v, void *freed_bytes)
     return 0;
 }
 
-/* A directory must not reject writes while its own volumes hold blocks that they do not use. Returns the bytes released. */
+/* A directory must not reject writes while its own volumes, or preallocated ones in the same space, hold blocks that they do not
+ * use. Returns the bytes released. */
 static uint64_t trim_volumes(struct disk_location *loc, uint64_t wanted_bytes)
 {
     struct volume **list;
@@ -54,15 +55,28 @@ static uint64_t trim_volumes(struct disk_location *loc, uint64_t wanted_bytes)
     if (store_volumes(loc->store, &list, &count) != 0)
         return 0;
     for (uint32_t i = 0; i < count && freed_bytes < wanted_bytes; i++) {
-        if (list[i]->location != loc)
+        bool is_preallocated = list[i]->preallocated_bytes > list[i]->dat_bytes;
+
+        if (list[i]->location != loc && !(is_preallocated && location_shares_space(list[i]->location, loc)))
             continue;
         if (atomic_load(&loc->low_space)) /* a file can also gain blocks without an append */
             atomic_store(&list[i]->appends.trimmed_pos, 0);
         if (volume_needs_trim(list[i]))
-            (void)volume_on_writer(list[i], trim, &freed_bytes);
+            (void)volume_try_on_writer(list[i], trim, &freed_bytes);
     }
     store_volumes_free(list, count);
     return freed_bytes;
+}
+
+void location_release_preallocated(struct disk_location *loc, uint64_t free_bytes)
+{
+    bool may_have_any = atomic_load(&loc->shared->preallocates) || atomic_load(&loc->share.unwritten_bytes) > 0;
+    struct disk_space space;
+
+    if (!may_have_any || writer_is_current(loc->inbox) || writer_is_foreign(loc->inbox))
+        return;
+    if (disk_space(loc->dir, &space) == 0 && space.free_bytes < free_bytes && trim_volumes(loc, free_bytes - space.free_bytes) > 0)
+        (void)disk_location_ask_space(loc, &space); /* which counts the rest */
 }
 
 static void set_low(struct disk_location *loc, const struct disk_space *space, bool low)

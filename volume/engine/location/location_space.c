@@ -171,12 +171,16 @@ uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index)
     return atomic_load(&s->locations[dir_index]->share.unwritten_bytes);
 }
 
+uint64_t location_unallocated_bytes(const struct disk_location *loc, const struct disk_space *space)
+{
+    return space->free_bytes - min_u64(space->free_bytes, atomic_load(&loc->share.overcommitted_bytes));
+}
+
 uint64_t location_free_bytes(const struct disk_location *loc, const struct disk_space *space)
 {
     uint64_t used_bytes = space->total_bytes - min_u64(space->total_bytes, space->free_bytes);
-    uint64_t free_bytes = space->free_bytes - min_u64(space->free_bytes, atomic_load(&loc->share.overcommitted_bytes));
 
-    return free_bytes + min_u64(atomic_load(&loc->share.unwritten_bytes), used_bytes);
+    return location_unallocated_bytes(loc, space) + min_u64(atomic_load(&loc->share.unwritten_bytes), used_bytes);
 }
 
 /* ---- capacity ---- */

@@ -20,8 +20,12 @@ void location_space_measure(struct disk_location *loc, struct volume *const *vol
 /* Counts the preallocated space again if the free space has changed so much that a volume may have got or released its blocks.
  * Call it with each new figure of the file system.  Never on a loop. */
 void location_space_follow(struct disk_location *loc, const struct disk_space *space);
-/* The free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Preallocated space
- * that is still unwritten is added, because writes either use it or have it released.  Any thread. */
+/* Releases preallocated space until the file system has free_bytes free, or none is left.  Work that needs the space outside those
+ * volumes calls this first.  It waits for the writers, so it does nothing on one.  Never on a loop. */
+void location_release_preallocated(struct disk_location *loc, uint64_t free_bytes);
+/* The free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Any thread. */
+uint64_t location_unallocated_bytes(const struct disk_location *loc, const struct disk_space *space);
+/* The same plus preallocated space that is still unwritten, because writes either use it or have it released. */
 uint64_t location_free_bytes(const struct disk_location *loc, const struct disk_space *space);
 /* The capacity as of the last maintenance, given the present `space`; 0 if that is unknown.  It errs on the low side, for instance
  * while volumes are loading, because a high figure makes space seem short.  Any thread. */

@@ -135,7 +135,7 @@ static int check_target(struct move *m)
 {
     struct disk_location *to = m->target->location;
     uint64_t punched = atomic_load(&m->copy.view.gen->punch.punched_bytes);
-    uint64_t bytes = m->copy.dat_end - min_u64(punched, m->copy.dat_end) + m->copy.idx_end, room = trash_dir_capacity(to);
+    uint64_t bytes = m->copy.dat_end - min_u64(punched, m->copy.dat_end) + m->copy.idx_end, room = trash_dir_prepare(to, bytes);
     int rc = store_dir_writable(to->store, to->index);
 
     if (rc != 0)

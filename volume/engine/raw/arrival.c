@@ -8,6 +8,7 @@
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/volume_vif.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
@@ -73,6 +74,7 @@ int arrival_begin(struct arrival *a)
     struct disk_location *loc = choose_location(a);
     if (loc == NULL)
         return reject(a, DFS_ENOSPC, "no space left: no data directory has a free slot and enough space for it");
+    (void)trash_dir_prepare(loc, a->expected_bytes);
     a->dir_index = loc->index;
     rc = volume_new(loc, a->volume_id, bytes_str(a->collection), &a->volume);
     if (rc == 0)

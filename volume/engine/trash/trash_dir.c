@@ -300,6 +300,15 @@ uint64_t trash_dir_capacity(struct disk_location *loc)
     return room_with(loc, atomic_load(&loc->trash_bytes));
 }
 
+uint64_t trash_dir_prepare(struct disk_location *loc, uint64_t bytes)
+{
+    struct disk_space space;
+
+    if (disk_space(loc->dir, &space) == 0)
+        location_release_preallocated(loc, bytes + kept_free(loc, &space));
+    return trash_dir_capacity(loc);
+}
+
 uint64_t trash_dir_spare_bytes(struct disk_location *loc)
 {
     return room_with(loc, 0);

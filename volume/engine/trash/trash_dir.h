@@ -55,6 +55,8 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
 bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
 /* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);
+/* Releases preallocated space until `bytes` can be written without an eviction. Returns trash_dir_capacity(). Never on a loop. */
+uint64_t trash_dir_prepare(struct disk_location *loc, uint64_t bytes);
 /* Returns how many bytes can be written before the trash loses a file. */
 uint64_t trash_dir_spare_bytes(struct disk_location *loc);
 

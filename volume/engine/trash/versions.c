@@ -237,7 +237,8 @@ static int put(struct volume *v, struct version_list *list, trash_source_fn *sou
     size_t wanted = list->count;
     if (wanted == 0)
         return 0;
-    trash_dir_evict(v->location, keep_what_fits(list, name_fits(v) ? trash_dir_capacity(v->location) : 0));
+    uint64_t room = name_fits(v) ? trash_dir_prepare(v->location, keep_what_fits(list, UINT64_MAX)) : 0;
+    trash_dir_evict(v->location, keep_what_fits(list, room));
     int rc = list->count > 0 ? segment_write(v, list, source, arg) : 0;
     bool lasts = rc == DFS_ENOSPC || dfs_err_is_unwritable(rc); /* waiting for these to clear would stop every vacuum and repair */
     size_t lost = lasts ? wanted : wanted - list->count;

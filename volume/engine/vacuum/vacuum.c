@@ -388,6 +388,8 @@ static int check_room(struct vacuum *r, uint64_t need, struct vacuum_outcome *ou
     struct disk_location *loc = r->volume->location;
     struct disk_space space;
     uint64_t reserve = location_ballast_bytes(loc);
+
+    (void)trash_dir_prepare(loc, need);
     int rc = disk_space(loc->dir, &space);
 
     if (rc == 0 && space.free_bytes < need && space.free_bytes + reserve + atomic_load(&loc->trash_bytes) >= need) {
