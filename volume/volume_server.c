@@ -378,8 +378,10 @@ static int new_health(struct volume_server *s)
 {
     s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
                                         s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL,
-                                        s->disks,    s->holder};
-    int rc = health_check_new(&s->health, &s->health.health_check);
+                                        s->disks,    s->holder,    NULL};
+    int rc = work_pool_new("vs-scan", 1, &s->health.scanner);
+    if (rc == 0)
+        rc = health_check_new(&s->health, &s->health.health_check);
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
 
@@ -822,8 +824,9 @@ static void free_ports(struct volume_server *s)
     legacy_shards_end_reads(s->legacy_shards);
     work_pool_free(s->data.inflaters);
     work_pool_free(s->fence_writer);
+    work_pool_free(s->health.scanner);
     holder_stop(s->holder);
-    s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = NULL;
+    s->data.images = s->data.pool = s->data.inflaters = s->fence_writer = s->health.scanner = NULL;
     for (uint32_t i = 0; i < s->data.loop_count; i++)
         id_source_stop(s->data.loops[i].ids);
     if (s->store != NULL)

@@ -3,17 +3,20 @@
 tier: slow
 sim: yes
 key: generated"""
+import contextlib
 import json
 import os
 import pathlib
 import random
+import shutil
+import socket
 import subprocess
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
+from kit.client import ask, json_of, metric
 from kit.erasure.cluster import CodedCluster
 from kit.release import released_program
 from kit.s3.servers import S3Server
@@ -54,7 +57,7 @@ def agreeing(c, site, directories, state, has_arrived=bool):
         r = Report(site)
         found = int(subprocess.run(['du', '-scB1', *directories], capture_output=True, check=False).stdout.split()[-2])
         seen[:] = found, r.error, r.json
-        return r.status == 0 and has_arrived(r) and abs(r.total.get('StoredBytes', 0) - found) <= 32768 and r
+        return r.status == 0 and r.json['IsComplete'] and has_arrived(r) and abs(r.total.get('StoredBytes', 0) - found) <= 32768 and r
     r = wait_for(f'the total of du {state}', test, explain=lambda: str(seen))
     c.equal(f'the rows add up to the total {state}', sum(x.get('StoredBytes', 0) for x in r.json['Rows']), r.total['StoredBytes'])
     return r
@@ -95,7 +98,7 @@ def one_node(c):
         c.ok('both expire in a week', all(abs(x['ExpiresAt'] - time.time() - WEEK_S) < 3600 for x in (row, gone, r.row('trash'))), r.json)
         node.wait('the same trash in the status', lambda: '7.0 MiB in the trash of blobs' in capacity(node)['Words'])
         lines = [x.split() for x in node.must('du').splitlines()]
-        c.equal('the new columns are the last', lines[0], 'LIVE TRASH SNAPSHOTS STORED KIND NAME GARBAGE EXPIRES'.split())
+        c.equal('the name is the last column', lines[0], 'LIVE TRASH SNAPSHOTS STORED KIND NAME'.split())
         c.equal('the text has the same rows', [x[4:6] for x in lines[1:]],
                 [[x['Kind'], x['Name'] or '""'] for x in r.json['Rows'] + r.json['Totals']])
 
@@ -142,12 +145,55 @@ def preallocated(c):
         c.ok('the status and its page name it', 'preallocated' in after['Words'] and b'are preallocated' in ask(node.master, '/')[2], after)
         c.ok('it counts as room', all(abs(after[x] - before[x]) < 12 * MIB for x in ('RoomBytes', 'FreeBytes')), (before, after))
         node.wait('the same in the list of disks', lambda: abs(node.get('/disk/ls')['Disks'][0]['AvailableBytes'] - after['FreeBytes']) < MIB)
+        node.wait('the figure of df in the pages and metrics of the server', lambda: all(abs(x - shutil.disk_usage(disk).free) < MIB for x in (
+            json_of(ask(node.volume, '/status')[2])['DiskStatuses'][0]['free'],
+            json_of(ask(node.volume, '/stats/disk')[2])['DiskStatuses'][0]['Free'],
+            metric(node.volume, 'SeaweedFS_volumeServer_resource', {'name': disk, 'type': 'avail'}))))
         upload(node, 'c0', [5 * MIB])
         c.equal('writes use the room', mib(after['FreeBytes'] - shown(held_mib - 5)['FreeBytes']), 5)
         node.must('collection', 'rm', 'c1')
         c.equal('a removal adds none', mib(after['FreeBytes'] - shown(held_mib - 15)['FreeBytes']), 5)
         upload(node, 'c2', [4 * MIB] * (after['FreeBytes'] * 9 // 10 // (4 * MIB)))
         agreeing(c, node, [disk], 'when that room has been written', lambda r: r.stored('collection', 'c2') > after['FreeBytes'] * 0.85)
+
+
+def work_gets_preallocated_space(c):
+    """Two empty volumes leave less free than a move needs, and after the release of one, less than the trash needs."""
+    rng = random.Random(1)
+    options = ['-volumePreallocate', '-volumeSizeLimitMB=44', '-growth=1', '-garbageThreshold=1']
+    with small_disk('128m') as disk, CodedCluster(o.dfs, servers=1, master_options=options) as s:
+        [server], other = s.volume_nodes, os.path.realpath(temp_dir())
+        server.use_disks({disk: 'hdd'})
+        s.up()
+        for name in 'a', 'b':
+            s.put(b'x', '000', 'collection=' + name)
+        server.use_disks({disk: 'hdd', other: 'hdd'})
+        server.hang_up()
+        s.wait('the second directory', lambda: len(json_of(ask(server.volume, '/status')[2])['DiskStatuses']) == 2)
+        moved, files = s.fill(rng, [4 * MIB] * 10, replication='000', collection='photos')
+        c.ok('too little is free', shutil.disk_usage(disk).free < 44 * MIB and str(server.dats()[moved].parent) == other)
+        s.must('volume', 'move', moved, f'{server.volume}:{other}', f'{server.volume}:{disk}')
+        for fid in files:
+            s.delete(fid)
+        s.must('vacuum', '-collection=photos', '-garbageThreshold=0.01')
+        c.equal('the trash has every deleted blob', mib(s.wait('a scan', lambda: Report(s).stored('trash'))), 40)
+
+
+def scans_wait_in_their_own_queue(c):
+    def burst():
+        host, _, port = node.volume.rpartition(':')
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(socket.create_connection((host, int(port)))) for _ in range(20)]
+            for client, path in zip(clients, ['/stats/disk?usage=true'] * 19 + ['/status'], strict=True):
+                client.sendall(f'GET {path} HTTP/1.1\r\nHost: {node.volume}\r\n\r\n'.encode())
+            statuses = [int(client.recv(12, socket.MSG_WAITALL)[9:]) for client in clients]
+        return 503 in statuses and statuses
+
+    with S3Server(o.dfs).up() as node:
+        for n in range(500):
+            pathlib.Path(node.data, f'note{n}').touch()
+        statuses = node.wait('a scan that is rejected', burst)
+        c.equal('other scans and the status are served', (set(statuses[:-1]), statuses[-1]), ({200, 503}, 200))
 
 
 def three_nodes(c):
@@ -168,9 +214,20 @@ def three_nodes(c):
         r = agreeing(c, s, directories, 'after a move and removals',
                      lambda r: r.stored('quarantine') >= 4 * MIB and mib(r.stored('deleted-collection', 'coded')) >= 6)
         c.equal('so does a removed collection', [mib(r.row('deleted-collection', 'gone')[x]) for x in ('TrashBytes', 'StoredBytes')], [2, 6])
+        deep = pathlib.Path(target.data, *'d' * 100)
+        deep.mkdir(parents=True)
+        r = Report(s)
+        c.equal('a scan that fails', (r.status, r.json['IsComplete'], target.volume in r.error, r.total), (1, False, True, {}))
+        shutil.rmtree(pathlib.Path(target.data, 'd'))
         source.kill()
         r = Report(s)
-        c.equal('a server that is down is named', (r.status, r.json['IsComplete'], source.volume in r.error), (1, False, True))
+        c.equal('a server that is down is named', (r.status, r.json['IsComplete'], source.volume in r.error, r.total), (0, False, True, {}))
+        for server in set(s.volume_nodes) - {source}:
+            server.freeze()
+        began, r = time.monotonic(), Report(s)
+        c.ok('silent servers cost no whole timeout', r.status == 0 and time.monotonic() - began < 55, r.error)
+        for server in set(s.volume_nodes) - {source}:
+            server.thaw()
 
 
 def beside_an_older_server(c):
@@ -179,10 +236,11 @@ def beside_an_older_server(c):
         s.volume_nodes[0].dfs = old
         s.up().fill(random.Random(1), [MIB] * 2, collection='photos')
         r = s.wait('both replicas', lambda: mib((r := Report(s)).stored('collection', 'photos')) == 4 and r)
-        c.equal('it is named', (r.status, r.json['IsComplete'], s.volume_nodes[0].volume in r.error), (1, False, True))
+        c.equal('it is named', (r.status, r.json['IsComplete'], s.volume_nodes[0].volume in r.error, r.total), (0, False, True, {}))
         c.ok('its trash is unknown, and not 0', 'TrashBytes' not in r.row('collection', 'photos'), r.json)
 
 
 checks = Checks()
-run_cases(checks, [one_node, without_undo, preallocated, three_nodes, beside_an_older_server], at_once=2)
+run_cases(checks, [one_node, without_undo, preallocated, work_gets_preallocated_space, scans_wait_in_their_own_queue, three_nodes,
+                   beside_an_older_server], at_once=2)
 checks.done()

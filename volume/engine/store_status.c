@@ -9,6 +9,7 @@
 #include "volume/engine/location/location_space.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_usage.h"
 
 int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count)
 {
@@ -216,6 +217,19 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
     };
 }
 
+void store_location_df(struct store *s, uint32_t dir_index, struct location_info *out)
+{
+    struct disk_location *loc = s->locations[dir_index];
+
+    store_location_info(s, dir_index, out);
+    if (out->state >= DIR_CLOSING)
+        return;
+    pthread_mutex_lock(&loc->lock);
+    out->total_bytes = loc->space.total_bytes;
+    out->free_bytes = location_unallocated_bytes(loc, &loc->space);
+    pthread_mutex_unlock(&loc->lock);
+}
+
 /* ---- metrics ---- */
 
 static int by_collection(const void *a, const void *b)
@@ -365,7 +379,7 @@ void store_metrics(struct store *s, struct text_buffer *out)
     free(sums);
     free(infos);
     for (uint32_t i = 0; i < s->location_count; i++) {
-        store_location_info(s, i, &locations[dirs]);
+        store_location_df(s, i, &locations[dirs]);
         dirs += location_is_listed(&locations[dirs]);
     }
     location_metrics(out, locations, dirs);

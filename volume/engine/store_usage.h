@@ -1,4 +1,4 @@
-/* What each file of a data directory takes on its disk, and what for.  `dfs du` asks for this; no routine work does. */
+/* The space of a data directory as du(1) and df(1) see it.  Only `dfs du` asks what each file takes; no routine work does. */
 #ifndef DFS_VOLUME_ENGINE_STORE_USAGE_H
 #define DFS_VOLUME_ENGINE_STORE_USAGE_H
 
@@ -7,6 +7,7 @@
 
 #include "needle/collection.h"
 
+struct location_info;
 struct store;
 
 /* A data file, a shard or a file of the trash.  With volume_id 0, it is the sum of all files of another kind. */
@@ -29,5 +30,7 @@ struct usage_list {
 /* Lists every block below the directory once, except in other data directories and file systems.  The caller frees out->entries,
  * which after an error has what could be counted.  DFS_ETIMEOUT, DFS_EUNAVAILABLE, DFS_ENOMEM, or a disk error.  Blocks. */
 int store_scan_usage(struct store *s, uint32_t dir_index, struct usage_list *out);
+/* Like store_location_info(), but unwritten preallocated space is not free, as for df(1), since other programs cannot use it. */
+void store_location_df(struct store *s, uint32_t dir_index, struct location_info *out);
 
 #endif

@@ -8,6 +8,7 @@
 #include "net/sys/log.h"
 #include "net/version.h"
 #include "volume/base/keyless.h"
+#include "volume/engine/store_usage.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
 #include "volume/health/volume_status.h"
@@ -19,7 +20,7 @@ static int server_status(struct rpc *c)
     struct location_info locations[STORE_LOCATIONS_MAX];
     uint32_t location_count = 0;
     for (uint32_t i = 0; i < store_location_count(deps_of(c)->store); i++) {
-        store_location_info(deps_of(c)->store, i, &locations[location_count]);
+        store_location_df(deps_of(c)->store, i, &locations[location_count]);
         location_count += location_is_listed(&locations[location_count]);
     }
     VolumeServerPb__VolumeServerStatusResponse m = VOLUME_SERVER_PB__VOLUME_SERVER_STATUS_RESPONSE__INIT;

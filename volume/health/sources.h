@@ -19,6 +19,7 @@ struct health_sources {
     struct timeline *timeline;
     struct disks *disks;
     struct holder *holder;
+    struct work_pool *scanner; /* one thread, for the scans of the data directories */
 };
 
 #endif

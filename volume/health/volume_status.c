@@ -31,6 +31,8 @@
 #include "volume/repair/repairer.h"
 #include "volume/sets/sets_lifecycle.h"
 
+#define WAITING_SCANS_MAX 4u
+
 /* A page that is rendered on the work pool: a thousand volumes take longer than a step of a loop may. */
 struct page {
     struct vs_request q;
@@ -137,7 +139,7 @@ static void put_disks(struct jsonw *w, const struct health_sources *s, bool old_
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
-        store_location_info(s->store, i, &loc);
+        store_location_df(s->store, i, &loc);
         if (!location_is_listed(&loc))
             continue;
         uint64_t used = loc.total_bytes > loc.free_bytes ? loc.total_bytes - loc.free_bytes : 0;
@@ -425,9 +427,14 @@ static void page_start(struct http_req *r, const struct health_sources *s, const
     if (vs_params(r, &params) != 0)
         return;
     bool pretty = params != NULL && http_params_get(params, "pretty").n > 0;
-    bool scans = params != NULL && http_params_bool(params, "usage", false) && vs_port_of(r)->kind == PORT_MAIN;
+    bool scans = render == render_disk && params != NULL && http_params_bool(params, "usage", false) &&
+                 vs_port_of(r)->kind == PORT_MAIN;
     if (params != NULL)
         http_params_release(params);
+    if (scans && work_pending(s->scanner) >= WAITING_SCANS_MAX) {
+        vs_reply_error(r, 503, "too many scans of the data directories are waiting");
+        return;
+    }
     p = http_req_alloc(r, sizeof *p);
     if (p == NULL) {
         vs_reply_error(r, 503, "out of memory");
@@ -443,7 +450,7 @@ static void page_start(struct http_req *r, const struct health_sources *s, const
     p->work = (struct work){.loop = r->loop, .run = run_page, .done = done_page};
     r->user = p;
     http_req_hold(r);
-    work_submit(vs_of(r)->pool, &p->work);
+    work_submit(scans ? s->scanner : vs_of(r)->pool, &p->work);
 }
 
 void vs_page_status(struct http_req *r, const struct health_sources *s)
