@@ -220,12 +220,12 @@ def three_nodes(c):
         c.equal('a scan that fails', (r.status, r.json['IsComplete'], target.volume in r.error, r.total), (1, False, True, {}))
         shutil.rmtree(pathlib.Path(target.data, 'd'))
         source.kill()
-        r = Report(s)
+        r = s.wait('the complete list of collections', lambda: 'may be missing' not in (r := Report(s)).error and r)
         c.equal('a server that is down is named', (r.status, r.json['IsComplete'], source.volume in r.error, r.total), (0, False, True, {}))
         for server in set(s.volume_nodes) - {source}:
             server.freeze()
         began, r = time.monotonic(), Report(s)
-        c.ok('silent servers cost no whole timeout', r.status == 0 and time.monotonic() - began < 55, r.error)
+        c.ok('silent servers cost no whole timeout', not r.total and time.monotonic() - began < 55, r.error)
         for server in set(s.volume_nodes) - {source}:
             server.thaw()
 
