@@ -17,7 +17,6 @@
 #include "net/health/advice.h"
 #include "net/pb/files.pb-c.h"
 #include "net/sys/clock.h"
-#include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/tools/choice.h"
 
@@ -421,18 +420,12 @@ static int check_chunks(struct collection_restore *r, const struct saved_blob *b
     return rc;
 }
 
-/* The lock keeps a second restore from mounting the volume on another server.  A file system without locks is no obstacle. */
 static int restore_volume(struct collection_restore *r)
 {
-    const struct restore_run *run = r->w->run;
-    int lock_fd = -1, rc = read_blobs(r);
+    int rc = read_blobs(r);
 
-    if (rc != 0 || r->blob_count == 0)
-        return rc;
-    if (!run->options->dry_run && backup_reader_lock_volume(run->reader, r->volume->id, &lock_fd) == DFS_EBUSY)
-        return worker_reject(r->w, "another restore is working on it: run the command again when that has ended");
-    rc = take_steps(r);
-    disk_close(&lock_fd);
+    if (rc == 0 && r->blob_count > 0)
+        rc = take_steps(r);
     for (const struct saved_blob *b = r->blobs; b < r->blobs + r->blob_count && rc == 0; b++)
         worker_report(r->w, b->is_manifest && b->state != EXPIRING ? check_chunks(r, b) : 0);
     if (rc == 0 && r->volume->is_damaged)

@@ -4,7 +4,7 @@ it names leads on.
 key: generated
 sim: yes
 tier: slow"""
-import fcntl
+import concurrent.futures
 import json
 import os
 import pathlib
@@ -162,18 +162,16 @@ def a_damaged_volume_needs_consent(c):
         is_refused(c, 'nor is its repetition', s.restore('-acceptLoss', volume_of(intact)), 'damaged in the backup')
 
 
-def a_second_restore_stands_back(c):
-    with Site(o.dfs, 1).up() as s:
-        fid, other = s.store(b'x'), s.store(b'other', name='other')
+def two_restores_take_turns(c):
+    with Site(o.dfs, 3).up() as s:
+        fid = s.put(b'x', '000', f'collection={NAME}')
         s.save()
         s.erase()
-        s.erase('other')
-        with open(f'{s.backup}/{NAME}_{volume_of(fid)}.dat') as held:
-            fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)  # as the first one does
-            is_refused(c, 'the same volume', s.restore(), 'another restore')
-            succeeds(c, 'another collection', s.restore(name='other'))
-            c.equal('only that is back', [s.get(fid), s.get(other)], [404, b'other'])
-        succeeds(c, 'afterwards', s.restore())
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            results = list(pool.map(lambda _: s.restore(), range(2)))
+        c.equal('both succeed', [status for status, _ in results], [0, 0])
+        c.equal('one has sent the volume', sum('restored volume' in text for _, text in results), 1)
+        c.equal('which is on one server', [s.file_names().count(f'{NAME}_{volume_of(fid)}.dat'), s.get(fid)], [1, b'x'])
 
 
 def chunks_in_another_collection_are_missed(c):
@@ -263,6 +261,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [a_purged_collection_returns_beside_a_load, blobs_keep_their_properties, a_volume_that_exists_is_left_alone,
                    another_cluster_skips_the_ids, a_damaged_volume_needs_consent, the_collections_of_gateways_are_refused,
-                   a_lost_server_is_waited_for, a_coded_volume_returns, a_second_restore_stands_back,
+                   a_lost_server_is_waited_for, a_coded_volume_returns, two_restores_take_turns,
                    chunks_in_another_collection_are_missed])
 checks.done()

@@ -414,14 +414,6 @@ int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
 
 /* ---- whole volumes ---- */
 
-int backup_reader_lock_volume(const struct backup_reader *r, uint32_t volume_id, int *fd)
-{
-    const struct backup_volume *n = bsearch(&volume_id, r->dir.volumes, r->dir.count, sizeof *n, order_by_u32);
-    char path[PATH_MAX];
-
-    return n != NULL ? disk_lock_existing(backup_dir_path(&r->dir, n, backup_suffixes[ARRIVAL_DAT], path), fd) : DFS_ENOVOLUME;
-}
-
 static int append_piece(void *arg, enum arrival_file file, struct bytes piece)
 {
     struct backup_copy *copy = arg;

@@ -88,9 +88,6 @@ void backup_reader_each_volume(const struct backup_reader *r,
 int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
                               void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg);
 
-/* Keeps other restores from a volume of this backup until *fd is closed.  DFS_EBUSY: one has it.  Also the errors of the disk. */
-int backup_reader_lock_volume(const struct backup_reader *r, uint32_t volume_id, int *fd);
-
 /* Receives the files of a volume.  An error of a callback ends the copy, and is returned.  Without callbacks it is only verified.
  */
 struct backup_copy {
