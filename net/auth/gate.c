@@ -445,8 +445,8 @@ static bool may_administrate(struct access_check *v, struct http_req *r, const s
                       : "this request requires the cluster key, an entry in -whiteList, or a client certificate");
 }
 
-/* A page can let its own name resolve to loopback, and then looks like a program.  So a listener there serves the daemon's own routes
- * only under names that no such page has.  Blobs need their ids, and TLS has checked the name. */
+/* A page can let its own name resolve to loopback, and then looks like a program.  So a listener there serves the daemon's own
+ * routes only under names that no such page has.  Blobs need their ids, and TLS has checked the name. */
 static bool is_under_own_name(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     const struct gate_options *o = &v->gate->o;

@@ -15,6 +15,7 @@ from kit import simulation
 from kit.system import ROOT, LeftOut, run
 
 LAST_RELEASE = 'b7796552c'
+RELEASE_0_9_0 = '5be93346e'  # for the cases about what has changed since
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
 # Releases up to 0.8.0 need that option too, but their Makefiles lack it.
@@ -83,7 +84,7 @@ def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
 
 @simulation.paused()
 def released_program(commit=LAST_RELEASE, measured=False):
-    """Its path; a variable of the environment names one that is there already.  Only benchmarks choose another commit.  A release that is
+    """Its path; a variable of the environment names one that is there already.  Few cases choose another commit.  A release that is
     to be measured is optimised as this program is; any other is built quickly.  The gate builds no releases, so there this call ends the
     case."""
     if os.environ.get('DFS_TEST_RELEASES') == '0':
