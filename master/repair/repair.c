@@ -237,6 +237,10 @@ static void measure_rate(struct repair *r)
 
 static void end_round(struct repair *r)
 {
+    struct reporter blocked = planner_speaker(r, &r->round.repair_stats.blocked);
+
+    for (uint32_t n = unmanaged_report_frozen(r, &blocked); n > 0; n--)
+        count_traits(&r->round.repair_stats, TRAIT(BLOCKED));
     measure_rate(r);
     conversions_end_round(r);
     r->repair_stats = r->round.repair_stats;
@@ -358,6 +362,7 @@ void repair_free(struct repair *r)
 {
     if (r == NULL)
         return;
+    unmanaged_repairs_cancel(r);
     loop_timer_release(&r->timer);
     id_table_release(&r->work_items);
     conversions_release(&r->conversions);

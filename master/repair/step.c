@@ -547,9 +547,19 @@ static unsigned hand_over(const struct step *s, const struct replica_view *succe
     const struct replica_view *leaver = unmanaged_leaver(s->volume);
     struct work_item *c = s->work_item;
 
+    /* Each may have acknowledged changes that the other lacks, and neither sizes nor counts would show that. */
+    if (s->volume->set_view.wanted == 1 && unmanaged_accepts_changes(leaver->replica)) {
+        if (c->failures == 0 && c->retry_ms > planner_now_ms(s->repair)) /* a heartbeat may yet show the freeze */
+            return TRAIT(CHANGING);
+        reportf(&s->blocked,
+                "Volume %u has replicas on %s and %s, which may both have changed. Remove the worse with volume.delete of "
+                "`weed shell`.",
+                s->id, leaver->url, successor->url);
+        return TRAIT(BLOCKED);
+    }
     /* The successor has taken over while the leaver was offline, so the two may differ, and the leaver's files stay. */
     if (leaver->legacy && !topo_volume_names(s->volume->set_view.volume, leaver->node) &&
-        !replica_has_more_files(leaver->replica, successor->replica)) {
+        !unmanaged_has_more_changes(leaver->replica, successor->replica)) {
         if (unmanaged_unmount(s->repair, c, leaver->node) == 0)
             planner_note(s->repair, (struct event){EVENT_QUARANTINED, leaver->url, s->id, 1, UNMOUNTED});
         return TRAIT(CHANGING);

@@ -17,10 +17,13 @@
 /* By then a heartbeat has listed the new replica. */
 #define REPORTED_MS 10000u
 #define CALL_MS     60000u
+/* A leaver stays frozen for this long between two tasks, so that its successor can join the set. */
+#define FROZEN_MS   (3 * REPORTED_MS)
+#define REVIEW_MS   1000u
 #define SERVICE     "/volume_server_pb.VolumeServer/"
 
-/* The call that is in flight.  A repair has only COPYING. */
-enum stage { FREEZING, MEASURING_SOURCE, MEASURING_TARGET, COPYING, DELETING, THAWING };
+/* The call that is in flight.  A repair has only COPYING.  A move is RESTING between its tasks, and remembers what to thaw. */
+enum stage { FREEZING, MEASURING_SOURCE, MEASURING_TARGET, COPYING, PERSISTING, DELETING, RESTING, THAWING };
 
 struct file_sizes {
     uint64_t dat_bytes, idx_bytes;
@@ -29,6 +32,7 @@ struct file_sizes {
 
 struct unmanaged_repair {
     struct repair *repair;
+    uint64_t leader_epoch;
     uint32_t volume_id;
     char collection[COLLECTION_NAME_MAX + 1];
     struct data_node *source, *target;
@@ -40,11 +44,18 @@ struct unmanaged_repair {
     char why[200]; /* it has failed; or "" */
     LIST_ENTRY(unmanaged_repair) entry;
 
-    /* Only of a move, whose source is the leaver. */
-    uint32_t leaver_location; /* 0: it is a repair */
-    bool took_writes, took_deletes; /* the source, before this task */
+    /* Only of a move.  Its source is the leaver, or after a failure another listed member. */
+    struct data_node *leaver; /* NULL: it is a repair */
+    uint32_t leaver_location;
+    bool took_writes, took_deletes; /* the leaver, before it was frozen */
+    bool is_frozen, is_persisted;
+    bool awaits_unseal; /* it should be thawed, but its former mark is not known */
+    bool is_single; /* the volume wants one replica */
     bool has_successor, may_overwrite;
+    bool has_recopied; /* the last task has overwritten the successor, and the leaver has been frozen since */
     struct file_sizes sizes; /* of the source */
+    uint64_t rests_since_ms;
+    struct loop_timer timer; /* while it rests */
 };
 
 bool unmanaged_member_is_listed(const struct condition *v, const struct replica_view *c)
@@ -102,38 +113,66 @@ const struct replica_view *unmanaged_successor(const struct condition *v)
     return found;
 }
 
+bool unmanaged_has_more_changes(const struct replica *a, const struct replica *b)
+{
+    return replica_has_more_files(a, b) || (a->compact_revision == b->compact_revision && a->delete_count > b->delete_count);
+}
+
+bool unmanaged_accepts_changes(const struct replica *r)
+{
+    return !r->read_only || r->can_delete;
+}
+
 /* ---- the calls ---- */
 
 static void run_stage(struct unmanaged_repair *f, enum stage stage);
 
-static void finish(struct unmanaged_repair *f)
+static void forget(struct unmanaged_repair *f)
+{
+    loop_timer_release(&f->timer);
+    LIST_REMOVE(f, entry);
+    free(f);
+}
+
+static void note_outcome(struct unmanaged_repair *f)
 {
     struct repair *r = f->repair;
-    struct work_item *c = f->is_cancelled ? NULL : planner_touch(r, f->volume_id);
+    struct work_item *c = planner_touch(r, f->volume_id);
 
     if (c != NULL && f->why[0] != '\0') {
         planner_failed(r, c, f->target, f->why);
     } else if (c != NULL) {
         c->retry_ms = planner_now_ms(r) + REPORTED_MS;
-        c->failures = 0;
+        if (!f->has_recopied)
+            c->failures = 0;
         if (f->stage == DELETING)
             c->retired_location = f->leaver_location;
         else
             planner_note(r, (struct event){EVENT_MADE, f->target->url, f->volume_id, 1, NULL});
     }
-    LIST_REMOVE(f, entry);
-    free(f);
 }
 
-/* A failed move lets its member accept what it accepted before, unless the request to delete it may still arrive. */
+static void finish(struct unmanaged_repair *f)
+{
+    bool has_failed = f->why[0] != '\0';
+
+    if (!f->is_cancelled && f->stage != THAWING)
+        note_outcome(f);
+    if (f->leaver == NULL || f->leader_epoch != f->repair->leader_epoch || (f->stage == DELETING && !has_failed)) {
+        forget(f);
+        return;
+    }
+    if (f->stage == DELETING) /* the request may still arrive, so the leaver must not be thawed */
+        f->took_writes = f->took_deletes = false;
+    loop_timer_set(&f->timer, has_failed && f->stage != THAWING ? 0 : REVIEW_MS);
+    f->stage = RESTING;
+    f->rests_since_ms = planner_now_ms(f->repair);
+}
+
 static void fail(struct unmanaged_repair *f, struct bytes why)
 {
-    if (f->stage != THAWING)
-        snprintf(f->why, sizeof f->why, "%.*s", BYTES_SHOWN(why.n > 0 ? why : BYTES_LIT("a call failed"), sizeof f->why - 1));
-    if (f->stage != THAWING && f->stage != DELETING && f->leaver_location != 0 && f->took_deletes)
-        run_stage(f, THAWING);
-    else
-        finish(f);
+    snprintf(f->why, sizeof f->why, "%.*s", BYTES_SHOWN(why.n > 0 ? why : BYTES_LIT("a call failed"), sizeof f->why - 1));
+    finish(f);
 }
 
 static void on_progress(struct grpc_call *call, struct bytes message)
@@ -142,15 +181,27 @@ static void on_progress(struct grpc_call *call, struct bytes message)
     (void)message;
 }
 
+/* A leaver that has accepted changes since the copy began must go on showing that. */
+static bool is_still_frozen(const struct unmanaged_repair *f)
+{
+    struct topo_volume *volume = topology_find(f->repair->deps.topology, f->volume_id);
+    const struct replica *replica = volume != NULL ? topo_volume_replica(volume, f->leaver) : NULL;
+
+    return replica != NULL && !unmanaged_accepts_changes(replica);
+}
+
 static void on_copied(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct unmanaged_repair *f = grpc_call_user(call);
 
     f->call = NULL;
-    if (status == GRPC_OK)
-        finish(f);
-    else
+    f->has_recopied = status == GRPC_OK && f->has_successor;
+    if (status != GRPC_OK)
         fail(f, message);
+    else if (f->is_single && !f->is_cancelled && is_still_frozen(f)) /* only now, because the copy includes the .vif with the mark */
+        run_stage(f, PERSISTING);
+    else
+        finish(f);
 }
 
 static struct file_sizes sizes_in(const ProtobufCMessage *response)
@@ -164,6 +215,8 @@ static void compare(struct unmanaged_repair *f, struct file_sizes target)
 {
     if (target.dat_bytes == f->sizes.dat_bytes && target.idx_bytes == f->sizes.idx_bytes && target.revision == f->sizes.revision)
         run_stage(f, DELETING);
+    else if (f->has_recopied)
+        fail(f, BYTES_LIT("its replica differs from its source again, although it was just copied"));
     else if (f->may_overwrite)
         run_stage(f, COPYING);
     else
@@ -174,7 +227,9 @@ static void on_response(void *arg, enum grpc_status status, struct bytes message
 {
     struct unmanaged_repair *f = arg;
 
-    if (status == GRPC_OK && (f->stage == DELETING || f->stage == THAWING)) {
+    if (status == GRPC_OK && f->stage == THAWING)
+        f->is_frozen = f->is_persisted = false;
+    if (status == GRPC_OK && (f->stage == PERSISTING || f->stage == DELETING || f->stage == THAWING)) {
         finish(f);
     } else if (status != GRPC_OK || f->is_cancelled) {
         fail(f, message);
@@ -217,17 +272,21 @@ static int send_stage(struct unmanaged_repair *f, enum stage stage)
 
     f->stage = stage;
     mark.volume_id = unmark.volume_id = measure.volume_id = delete.volume_id = f->volume_id;
+    f->is_frozen |= stage == FREEZING;
+    f->is_persisted |= stage == PERSISTING || (stage == FREEZING && f->is_single && f->has_successor);
+    f->has_recopied &= stage != THAWING;
     mark.can_delete = stage == THAWING;
+    mark.persist = f->is_persisted;
     if (stage == COPYING)
         return send_copy(f);
     if (stage == DELETING)
-        return data_node_call(f->source, loop, SERVICE "VolumeDelete", &delete.base,
+        return data_node_call(f->leaver, loop, SERVICE "VolumeDelete", &delete.base,
                               &volume_server_pb__volume_delete_response__descriptor, CALL_MS, on_response, f);
     if (stage == THAWING && f->took_writes)
-        return data_node_call(f->source, loop, SERVICE "VolumeMarkWritable", &unmark.base,
+        return data_node_call(f->leaver, loop, SERVICE "VolumeMarkWritable", &unmark.base,
                               &volume_server_pb__volume_mark_writable_response__descriptor, CALL_MS, on_response, f);
-    if (stage == THAWING || stage == FREEZING)
-        return data_node_call(f->source, loop, SERVICE "VolumeMarkReadonly", &mark.base,
+    if (stage == THAWING || stage == FREEZING || stage == PERSISTING)
+        return data_node_call(f->leaver, loop, SERVICE "VolumeMarkReadonly", &mark.base,
                               &volume_server_pb__volume_mark_readonly_response__descriptor, CALL_MS, on_response, f);
     return data_node_call(stage == MEASURING_SOURCE ? f->source : f->target, loop, SERVICE "ReadVolumeFileStatus", &measure.base,
                           &volume_server_pb__read_volume_file_status_response__descriptor, CALL_MS, on_response, f);
@@ -239,6 +298,70 @@ static void run_stage(struct unmanaged_repair *f, enum stage stage)
 
     if (rc != 0)
         fail(f, bytes_str(dfs_err_text(rc)));
+}
+
+/* ---- between the tasks of a move ---- */
+
+static bool is_leaving(const struct unmanaged_repair *f, const struct condition *v)
+{
+    const struct replica_view *leaver = unmanaged_leaver(v);
+
+    return leaver != NULL && leaver->node == f->leaver;
+}
+
+/* Of two replicas of a volume that wants one, nothing keeps both from getting writes.  So the leaver stays frozen beside its
+ * successor, unless the drain is cancelled while both are online and it is the listed one. */
+static bool may_thaw(const struct unmanaged_repair *f, const struct condition *v, const struct replica_view *c)
+{
+    bool is_due = f->why[0] != '\0' || planner_now_ms(f->repair) >= f->rests_since_ms + FROZEN_MS || !is_leaving(f, v);
+
+    if (!replica_serves(c) || !f->is_single)
+        return replica_serves(c) && is_due;
+    return is_due && (v->full == 1 || !c->draining) && v->full == set_record_count(&v->set_view.set, ROLE_FULL) &&
+           topo_volume_names(v->set_view.volume, c->node);
+}
+
+/* If the leaver was read-only before this leader froze it, only the other members suggest that an earlier leader had done that. */
+static bool is_frozen_alone(const struct condition *v, const struct replica_view *leaver)
+{
+    FOREACH_REPLICA (c, &v->set_view)
+        if (replica_serves(c) && unmanaged_accepts_changes(c->replica))
+            return !unmanaged_accepts_changes(leaver->replica);
+    return false;
+}
+
+/* A thawed leaver is remembered until the heartbeats show its mark again. */
+static void review_rest(void *arg)
+{
+    struct unmanaged_repair *f = arg;
+    struct condition v;
+    const struct replica_view *c =
+        planner_look(f->repair, f->volume_id, &v) ? set_view_replica(&v.set_view, f->leaver_location) : NULL;
+
+    loop_timer_set(&f->timer, REVIEW_MS);
+    if (c == NULL || c->role != ROLE_FULL || (!f->is_frozen && planner_now_ms(f->repair) >= f->rests_since_ms + REPORTED_MS)) {
+        forget(f);
+    } else if (!f->is_frozen || !may_thaw(f, &v, c)) {
+        f->awaits_unseal = false;
+    } else if (f->took_deletes) {
+        run_stage(f, THAWING);
+    } else {
+        f->is_frozen = f->awaits_unseal = is_frozen_alone(&v, c);
+    }
+}
+
+uint32_t unmanaged_report_frozen(const struct repair *r, const struct reporter *s)
+{
+    uint32_t count = 0;
+
+    for (const struct unmanaged_repair *f = LIST_FIRST(&r->unmanaged_repairs); f != NULL; f = LIST_NEXT(f, entry)) {
+        if (!f->awaits_unseal)
+            continue;
+        reportf(s, "Volume %u is still read-only on %s after a drain. Run `dfs volume unseal %u`.", f->volume_id, f->leaver->url,
+                f->volume_id);
+        count++;
+    }
+    return count;
 }
 
 /* ---- beginning and cancelling ---- */
@@ -256,52 +379,99 @@ static struct data_node *best_source(const struct condition *v)
     return best->node;
 }
 
-/* A successor may be overwritten only if it gets no writes, and has no more records than the leaver. */
-static void plan_move(struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
+/* The leaver may have a corrupt record, so with each failure the next listed member that lacks nothing takes its turn.  A successor
+ * is compared with the member from which it was copied. */
+static struct data_node *source_of_move(const struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
+{
+    const struct work_item *item = id_table_find(&f->repair->work_items, f->volume_id);
+    const struct topo_volume *volume = v->set_view.volume;
+    struct data_node *members[VIEW_REPLICAS_MAX] = {leaver->node};
+    uint32_t count = 1;
+
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (c == leaver || !replica_serves(c) || c->node == f->target || !topo_volume_names(volume, c->node) ||
+            !topo_volume_names(volume, leaver->node) || unmanaged_has_more_changes(leaver->replica, c->replica))
+            continue;
+        if (c->node == f->source && f->why[0] == '\0')
+            return c->node;
+        members[count++] = c->node;
+    }
+    return members[item == NULL || (f->source == leaver->node && f->why[0] == '\0') ? 0 : item->failures % count];
+}
+
+/* A successor may be overwritten only if it has never had writes of its own, which is not known of a single replica, and has no more
+ * records than the leaver.  Returns the first stage. */
+static enum stage plan_move(struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
 {
     const struct replica_view *there = condition_replica_at(v, f->target);
     const struct topo_volume *volume = v->set_view.volume;
 
-    f->source = leaver->node;
+    f->source = source_of_move(f, v, leaver);
+    f->leaver = leaver->node;
     f->leaver_location = leaver->location;
-    f->took_writes = !leaver->replica->read_only;
-    f->took_deletes = f->took_writes || leaver->replica->can_delete;
+    if (unmanaged_accepts_changes(leaver->replica)) {
+        f->took_writes = !leaver->replica->read_only;
+        f->took_deletes = true;
+    }
+    f->awaits_unseal = false;
+    f->is_single = v->set_view.wanted == 1;
     f->has_successor = there != NULL && replica_serves(there);
-    f->may_overwrite = f->has_successor && topo_volume_names(volume, f->source) && !topo_volume_names(volume, f->target) &&
-                       !replica_has_more_files(there->replica, leaver->replica);
+    f->may_overwrite = f->has_successor && !f->is_single && topo_volume_names(volume, f->leaver) &&
+                       !topo_volume_names(volume, f->target) && !unmanaged_has_more_changes(there->replica, leaver->replica);
+    f->has_recopied &= f->has_successor && f->why[0] == '\0';
+    return f->is_persisted && f->took_deletes && !f->has_successor ? THAWING : FREEZING; /* or the copy would have our mark */
+}
+
+/* The resting move of that leaver, or else a new entry.  NULL if out of memory. */
+static struct unmanaged_repair *entry_for(struct repair *r, uint32_t volume_id, const struct replica_view *leaver)
+{
+    struct unmanaged_repair *f;
+
+    LIST_FOREACH(f, &r->unmanaged_repairs, entry)
+    {
+        if (leaver != NULL && f->volume_id == volume_id && f->leaver_location == leaver->location && f->stage == RESTING)
+            return f;
+    }
+    f = malloc(sizeof *f);
+    if (f == NULL)
+        return NULL;
+    *f = (struct unmanaged_repair){.repair = r, .leader_epoch = r->leader_epoch, .volume_id = volume_id};
+    loop_timer_init(&f->timer, r->deps.loop, review_rest, f);
+    LIST_INSERT_HEAD(&r->unmanaged_repairs, f, entry);
+    return f;
 }
 
 int unmanaged_repair_begin(struct repair *r, const struct condition *v, struct data_node *target)
 {
     const struct replica_view *leaver = unmanaged_leaver(v);
-    struct unmanaged_repair *f = malloc(sizeof *f);
+    struct unmanaged_repair *f = entry_for(r, v->set_view.set.volume_id, leaver);
 
     CHECK(leaver != NULL || unmanaged_repair_is_safe(r, v));
     if (f == NULL)
         return DFS_ENOMEM;
-    *f = (struct unmanaged_repair){.repair = r,
-                                   .volume_id = v->set_view.set.volume_id,
-                                   .source = best_source(v),
-                                   .target = target,
-                                   .disk_type = data_node_pick_disk_type(target, choice_disk_type(v, target->repair_node)),
-                                   .copy_ms = (uint32_t)min_u64(COPY_MS + v->file_bytes / 1024, INT32_MAX)};
+    loop_timer_cancel(&f->timer);
+    f->target = target;
+    f->disk_type = data_node_pick_disk_type(target, choice_disk_type(v, target->repair_node));
+    f->copy_ms = (uint32_t)min_u64(COPY_MS + v->file_bytes / 1024, INT32_MAX);
     memcpy(f->collection, v->set_view.volume->layout->collection, sizeof f->collection);
-    if (leaver != NULL)
-        plan_move(f, v, leaver);
-    int rc = send_stage(f, leaver != NULL ? FREEZING : COPYING);
+    if (leaver == NULL)
+        f->source = best_source(v);
+    int rc = send_stage(f, leaver != NULL ? plan_move(f, v, leaver) : COPYING);
 
+    f->why[0] = '\0';
+    f->is_cancelled = rc != 0; /* the caller tries again, so it counts as no failure */
     if (rc != 0)
-        free(f);
-    else
-        LIST_INSERT_HEAD(&r->unmanaged_repairs, f, entry);
+        fail(f, BYTES_LIT(""));
     return rc;
 }
 
 static void cancel(struct unmanaged_repair *f)
 {
-    if (f->call != NULL && !f->is_cancelled)
-        grpc_call_cancel(f->call);
+    bool has_call = f->call != NULL && !f->is_cancelled;
+
     f->is_cancelled = true;
+    if (has_call)
+        grpc_call_cancel(f->call);
 }
 
 /* Whether the copy is done, except for its response. */
@@ -314,11 +484,9 @@ static bool is_done(const struct unmanaged_repair *f, const struct condition *v)
 
 static bool may_go_on(const struct unmanaged_repair *f, const struct condition *v)
 {
-    const struct replica_view *leaver = unmanaged_leaver(v);
-
-    if (f->leaver_location == 0)
+    if (f->leaver == NULL)
         return unmanaged_repair_is_safe(f->repair, v) || is_done(f, v);
-    return f->stage == DELETING || (leaver != NULL && leaver->node == f->source);
+    return f->stage == DELETING || is_leaving(f, v);
 }
 
 bool unmanaged_repair_watch(struct repair *r, const struct condition *v)
@@ -327,7 +495,7 @@ bool unmanaged_repair_watch(struct repair *r, const struct condition *v)
 
     LIST_FOREACH(f, &r->unmanaged_repairs, entry)
     {
-        if (f->volume_id != v->set_view.set.volume_id)
+        if (f->volume_id != v->set_view.set.volume_id || f->stage == RESTING)
             continue;
         if (!may_go_on(f, v))
             cancel(f);
@@ -338,10 +506,14 @@ bool unmanaged_repair_watch(struct repair *r, const struct condition *v)
 
 void unmanaged_repairs_cancel(struct repair *r)
 {
-    struct unmanaged_repair *f;
-
-    LIST_FOREACH(f, &r->unmanaged_repairs, entry)
-    cancel(f);
+    for (struct unmanaged_repair *f = LIST_FIRST(&r->unmanaged_repairs), *next; f != NULL; f = next) {
+        next = LIST_NEXT(f, entry);
+        f->leader_epoch = UINT64_MAX;
+        if (f->stage == RESTING)
+            forget(f);
+        else
+            cancel(f);
+    }
 }
 
 static void on_unmounted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
