@@ -5,7 +5,6 @@
 
 #include "needle/err.h"
 #include "net/auth/gate.h"
-#include "net/cluster/gateway_slots.h"
 #include "volume/engine/store.h"
 
 int keyless_check_role(struct rpc *c, enum collection_role role)
@@ -38,24 +37,6 @@ int keyless_check_server(struct rpc *c, struct store *store)
         rc = keyless_check_role(c, all[i].role);
     free(all);
     return rc;
-}
-
-int keyless_check_slot(struct rpc *c, struct store *store)
-{
-    uint64_t slots = 0, free_slots = 0;
-
-    for (uint32_t i = 0; c->is_keyless && i < store_location_count(store); i++) {
-        struct location_info dir;
-
-        store_location_info(store, i, &dir);
-        if (disk_type_is_journal(store_disk_type(store, i)))
-            continue;
-        slots += (uint64_t)dir.volumes + dir.free_slots;
-        free_slots += dir.free_slots;
-    }
-    if (free_slots == 0 || free_slots > gateway_slots(slots, store_knows_gateway_collections(store)))
-        return 0;
-    return rpc_fail(c, DFS_ENOSPC, "no space left: the last slots are kept for S3, file systems and virtual disks");
 }
 
 static int check_field(struct rpc *c, struct store *store, const ProtobufCFieldDescriptor *field)

@@ -15,7 +15,5 @@ int keyless_check_volume(struct rpc *c, struct store *store, uint32_t volume_id)
 int keyless_check_collection(struct rpc *c, struct store *store, const char *collection);
 /* For a call that affects every volume of this server.  DFS_ENOMEM. */
 int keyless_check_server(struct rpc *c, struct store *store);
-/* For a call that adds a volume.  DFS_ENOSPC: the free slots are those that are kept for the gateways. */
-int keyless_check_slot(struct rpc *c, struct store *store);
 
 #endif

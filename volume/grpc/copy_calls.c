@@ -9,6 +9,7 @@
 #include "net/sys/log.h"
 #include "volume/base/budget.h"
 #include "volume/base/keyless.h"
+#include "volume/base/keyless_slots.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -28,6 +29,7 @@ struct copy {
     const VolumeServerPb__ReadVolumeFileStatusResponse *status;
     char disk_type[DISK_TYPE_NAME_MAX + 1];
     struct arrival arrival;
+    struct slot_claim slot;
     enum arrival_file file; /* the file being received */
     uint64_t file_bytes_max;
     uint64_t began_ms, bytes;
@@ -125,6 +127,8 @@ static int install(struct copy *k)
     int rc = check_no_member(k);
     if (rc == 0 && !k->replaces_member && has_unmanaged_member(k)) /* it may have accepted writes since its return */
         rc = failed(k, DFS_EEXIST, "the replica on this server came back during the copy");
+    if (rc == 0) /* the masters may have filled slots meanwhile */
+        rc = keyless_slot_claim(k->call, s->store, &k->slot);
     if (rc == 0)
         rc = store_quarantine(s->store, k->q->volume_id);
     if (rc != 0 && rc != DFS_ENOVOLUME)
@@ -226,14 +230,16 @@ static int volume_copy(struct rpc *c)
     if (k.q->disk_type[0] != '\0' && !store_has_disk_type(deps_of(c)->store, k.disk_type))
         return rpc_fail(c, DFS_ENOSPC, "no space left on a disk of type '%s': this server has no such disk",
                         disk_type_shown(k.disk_type));
+    k.slot.volume_id = k.q->volume_id;
     k.replaces_member = has_unmanaged_member(&k);
     int rc = access_source(c, k.q->volume_id, k.q->source_data_node, &k.source);
     if (rc == 0)
         rc = check_no_member(&k);
     if (rc == 0)
-        rc = keyless_check_slot(c, deps_of(c)->store);
+        rc = keyless_slot_claim(c, deps_of(c)->store, &k.slot);
     if (rc == 0)
         rc = copy_from_source(&k);
+    keyless_slot_release(&k.slot);
     if (rc != 0 && c->error[0] != '\0')
         log_warning("%s", c->error);
     return rc;

@@ -3,6 +3,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/base/keyless.h"
+#include "volume/base/keyless_slots.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/legacy_shards/legacy_shards.h"
@@ -69,16 +70,21 @@ static int mount(struct rpc *c)
 {
     const VolumeServerPb__VolumeMountRequest *q = c->request;
     char collection[COLLECTION_NAME_MAX + 1];
-    if (c->is_keyless && raw_find_collection(deps_of(c)->store, q->volume_id, collection) &&
-        keyless_check_collection(c, deps_of(c)->store, collection) != 0)
+    struct slot_claim slot = {.volume_id = q->volume_id, .is_mount = true};
+    bool is_checked = c->is_keyless && raw_find_collection(deps_of(c)->store, q->volume_id, collection);
+    if (is_checked && keyless_check_collection(c, deps_of(c)->store, collection) != 0)
         return DFS_EDENIED;
+    if (is_checked && keyless_slot_claim(c, deps_of(c)->store, &slot) != 0)
+        return DFS_ENOSPC;
     int rc = store_mount(deps_of(c)->store, q->volume_id);
+    keyless_slot_release(&slot);
     return rc != 0 ? rpc_fail(c, rc, "cannot mount volume %u: %s", q->volume_id, text_of(rc)) : rpc_send(c, NULL);
 }
 
 static int unmount(struct rpc *c)
 {
     const VolumeServerPb__VolumeUnmountRequest *q = c->request;
+    keyless_slot_note_unmount(deps_of(c)->store);
     int rc = store_unmount(deps_of(c)->store, q->volume_id);
     return response(c, q->volume_id, rc == DFS_ENOVOLUME ? 0 : rc);
 }
