@@ -391,7 +391,7 @@ int wiring_connect(struct master_server *m)
     connect_operations(m);
     connect_reports(m);
     connect_api(m);
-    m->receivers = (struct grpc_receivers){m->controller, &m->heartbeats, &m->api};
+    m->receivers = (struct grpc_receivers){m->controller, &m->heartbeats, &m->api, &m->machines};
     m->is_connected = true;
     return 0;
 }

@@ -475,7 +475,7 @@ static bool is_keyless_target(const struct master_req *q, const struct fsm_locat
     if (l->use == LOCATION_REPLACED || !names_address(text_of(q, "node"), l->server) ||
         directory_is_removed(&state->machines, l->uuid, l->server))
         return false;
-    return !admission_address_has_key(q->api->topology, state, l->server) &&
+    return !admission_address_has_key(q->api->machines, l->server) &&
            ((n != NULL && n->claim.is_keyless) || !fsm_machines_have_removed(&state->machines, l->server));
 }
 

@@ -8,6 +8,7 @@ struct grpc_receivers {
     struct controller *controller;
     struct heartbeats *heartbeats;
     struct master_api *api;
+    const struct machines *machines; /* for the admission of servers */
 };
 
 /* Those of the master that the call came to. */

@@ -6,6 +6,7 @@
 
 #include "master/base/grpc_receivers.h"
 #include "master/base/sequencer.h"
+#include "master/machines/machines.h"
 #include "master/machines/removed_directories.h"
 #include "master/raft/raft_cluster.h"
 #include "master/topology/topology.h"
@@ -173,28 +174,44 @@ static bool claims_running_server(struct topology *t, const char *url, const Mas
     return claims;
 }
 
-bool admission_address_has_key(struct topology *t, const struct fsm *fsm, const char *url)
+/* A machine may be listed under its host or its master's address.  While it runs, it reports its volume server itself. */
+static bool may_have_run(const struct machines *machines, const struct fsm_machine *m, const char *url, const char *host)
 {
-    const struct data_node *n = topology_node_at(t, bytes_str(url));
-    char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];
+    char other[ADDR_HOST_MAX + 1];
     uint16_t port;
 
-    if (fsm_machines_have_removed(&fsm->machines, url) || !address_split(bytes_str(url), host, &port))
+    if (strcmp(m->name, url) == 0)
+        return true;
+    if (machines_process_of(machines, m->public_key) != NULL)
+        return false;
+    return strcmp(m->name, host) == 0 || (address_split(bytes_str(m->name), other, &port) && strcmp(host, other) == 0);
+}
+
+bool admission_address_has_key(const struct machines *machines, const char *url)
+{
+    const struct fsm_machines *list = &raft_cluster_fsm(machines->raft)->machines;
+    const struct data_node *n = topology_node_at(machines->topology, bytes_str(url));
+    char host[ADDR_HOST_MAX + 1];
+    uint16_t port;
+
+    if (fsm_machines_have_removed(list, url) || !address_split(bytes_str(url), host, &port))
         return false;
     if (n != NULL && (n->up || n->away))
         return n->has_key;
-    for (const struct fsm_machine *m = fsm->machines.all; m < fsm->machines.all + fsm->machines.count; m++)
-        if (m->role <= MACHINE_STORAGE && m->removed_s == 0 && address_split(bytes_str(m->name), other, &port) &&
-            strcmp(host, other) == 0)
+    for (const struct machine_process *p = machines->processes; p < machines->processes + machines->process_count; p++)
+        if (p->has_key_pair && fsm_machines_find(list, p->public_key) != NULL && strcmp(p->name, url) == 0)
+            return true;
+    for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++)
+        if (m->role <= MACHINE_STORAGE && m->removed_s == 0 && may_have_run(machines, m, url, host))
             return true;
     return false;
 }
 
 /* The node's directories would count as lost.  With one of them, the caller is that node, which has lost its key or has been
  * migrated back to SeaweedFS. */
-static bool claims_offline_server(const struct heartbeats *heartbeats, const char *url, const MasterPb__Heartbeat *hb)
+static bool claims_offline_server(const struct machines *machines, const char *url, const MasterPb__Heartbeat *hb)
 {
-    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
+    const struct fsm *fsm = raft_cluster_fsm(machines->raft);
     bool is_in_use = false;
 
     for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++) {
@@ -204,7 +221,7 @@ static bool claims_offline_server(const struct heartbeats *heartbeats, const cha
             return false;
         is_in_use |= l->use != LOCATION_REPLACED && !fsm_location_server_drains(l);
     }
-    return is_in_use && admission_address_has_key(heartbeats->topology, fsm, url);
+    return is_in_use && admission_address_has_key(machines, url);
 }
 
 static void reject_removed(struct grpc_call *call, const char *url)
@@ -240,8 +257,8 @@ static bool admit_keyless(struct heartbeats *heartbeats, struct grpc_call *call,
         grpc_call_finish(call, GRPC_UNAVAILABLE, "this master has just started, and its key may still reach this server");
     else if (has_removed_directory(fsm, url, hb))
         reject_removed(call, url);
-    else if (claims_running_server(heartbeats->topology, url, hb) || claims_offline_server(heartbeats, url, hb) ||
-             claims_gateway_volume(heartbeats, url, hb))
+    else if (claims_running_server(heartbeats->topology, url, hb) ||
+             claims_offline_server(grpc_receivers_of(call)->machines, url, hb) || claims_gateway_volume(heartbeats, url, hb))
         grpc_call_finish(call, GRPC_UNAUTHENTICATED,
                          "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`",
                          url);
