@@ -3,14 +3,16 @@
 of blobs cannot take.
 sim: yes
 tier: full"""
+import contextlib
 import os
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
-from kit.dat import volume_of
-from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
+from kit.dat import flip_bit, records, volume_of
+from kit.grpc_client import MASTER, VOLUME, Code, Peer, mark, message
 from kit.network import Simulated
 from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, give_key, key_of, key_path
@@ -151,6 +153,165 @@ def a_keyless_server_is_drained_and_removed(c):
         c.ok('its replicas are rebuilt at once', s.converge(60))
 
 
+def a_keyless_server_on_a_keyed_host_is_replaced(c):
+    with private_cluster(1, '10.0.0.0/24') as s:
+        guests = [add(s, '10.0.0.1').start(), add(s, '10.0.0.2').start()]
+        for guest in guests:
+            registers(s, guest)
+            s.put(b'x', '000', f'collection=c{guest.host[-1]}&dataNode={guest.volume}')
+        s.converge()
+        for guest in guests:
+            guest.kill()
+        s[0].restart()
+        c.ok('with a new disk, beside the master', registers(s, guests[0].wipe().start()))
+        c.ok('it is removed by its address', s.wait('its removal', lambda: tool(s, 'node', 'rm', guests[1].volume, '-force')[0] == 0))
+
+
+def call(node, method, fields):
+    with Peer(f'{node.host}:{node.grpc}') as peer:
+        return peer.code(VOLUME + method, message(fields))
+
+
+def is_read_only(node, fid):
+    with Peer(f'{node.host}:{node.grpc}') as peer:
+        return bool(peer.unary(VOLUME + 'VolumeStatus', message({1: volume_of(fid)})).get(1))
+
+
+def says(s, text):
+    return s.wait(f'a status with "{text}"', lambda: text in str(s.replica_status()), explain=lambda: str(s.replica_status()))
+
+
+@contextlib.contextmanager
+def guest_with_blobs(replication):
+    """Yields a cluster with one spare server, its keyless server, and three blobs of one volume there."""
+    with private_cluster(1 + int(replication), f'private,{GUEST}') as s:
+        guest = add(s, GUEST).start()
+        registers(s, guest)
+        fids = s.put_together([b'first', b'other', b'third'], replication, f'dataNode={guest.volume}')
+        yield s.converge(), guest, fids
+
+
+def begin_drain(s, guest):
+    command = s.start_dfs(s[0], 'volume', 'drain', guest.volume)
+    says(s, 'drain')
+    command.kill(), command.communicate()
+
+
+@contextlib.contextmanager
+def between_the_tasks(s, guest, fid, pause_s=3):
+    """Begins a drain, and takes the shell's lock during its slow copy.  Yields the successor, that long after it has joined the set."""
+    spare, = (n for n in s.volume_nodes if n not in s.listed(volume_of(fid)))
+    network.delay(guest, spare, 200)
+    begin_drain(s, guest)
+    s.wait('the freeze', lambda: is_read_only(guest, fid))
+    with Peer(f'{s[0].host}:{s[0].grpc}') as peer:
+        lease = peer.unary(MASTER + 'LeaseAdminToken', message({3: 'shell', 4: 'test'}))
+        mine = message({1: lease[1], 2: lease[2], 3: 'shell', 4: 'test'})
+        s.wait('the successor', lambda: spare in s.full(volume_of(fid)))
+        network.heal()
+        time.sleep(pause_s)
+        yield spare
+        peer.code(MASTER + 'ReleaseAdminToken', mine)
+
+
+def a_single_replica_stays_frozen_across_a_restart(c):
+    with guest_with_blobs('000') as (s, guest, fids):
+        with between_the_tasks(s, guest, fids[0]) as successor:
+            guest.kill()
+            s.wait('a delete on the successor', lambda: successor.delete(fids[0]) == 202)
+            guest.start().wait_loaded()
+            c.ok('the leaver accepts no delete', guest.delete(fids[1]) != 202)
+        s.wait('the end of the move', lambda: s.full(volume_of(fids[0])) == [successor])
+        c.equal('the blobs', [successor.read(fid) for fid in fids], [404, b'other', b'third'])
+
+
+def diverged_single_replicas_are_both_kept(c, pause_s):
+    """Without a pause, the master still waits for the response to the copy."""
+    with guest_with_blobs('000') as (s, guest, fids):
+        with between_the_tasks(s, guest, fids[0], pause_s) as successor:
+            mark(guest, volume_of(fids[0]), 'Writable')
+            c.equal('each accepts a delete', (successor.delete(fids[0]), guest.delete(fids[1])), (202, 202))
+            time.sleep(3)
+        says(s, 'may both have changed')
+        c.equal('no delete is undone', (successor.read(fids[0]), guest.read(fids[1]), len(guest.dats())), (404, 404, 1))
+
+
+def a_cancelled_drain_restores_the_mark(c, replication):
+    with guest_with_blobs(replication) as (s, guest, fids):
+        with between_the_tasks(s, guest, fids[0]):
+            tool(s, 'volume', 'drain', guest.volume, '-cancel')
+        s.wait('a delete', lambda: guest.delete(fids[0]) == 202)
+        guest.restart().wait_loaded()
+        c.ok('also after a restart', not is_read_only(guest, fids[0]))
+
+
+def a_new_leader_names_the_step_that_thaws(c):
+    with guest_with_blobs('001') as (s, guest, fids):
+        for spare in s.volume_nodes[:-1]:
+            network.delay(guest, spare, 200)
+        mark(guest, volume_of(fids[0]), 'Readonly')  # as an earlier leader has left it
+        time.sleep(3)
+        begin_drain(s, guest)
+        time.sleep(0.5)
+        tool(s, 'volume', 'drain', guest.volume, '-cancel')
+        network.heal()
+        says(s, f'dfs volume unseal {volume_of(fids[0])}')
+        c.equal('that step', tool(s, 'volume', 'unseal', str(volume_of(fids[0])))[0], 0)
+        c.ok('ends the finding', s.wait('its end', lambda: 'unseal' not in str(s.replica_status())))
+
+
+def a_corrupt_leaver_is_drained(c):
+    with guest_with_blobs('001') as (s, guest, fids):
+        path = guest.dats()[volume_of(fids[0])]
+        flip_bit(path, next(iter(records(path))))
+        c.equal('the drain', tool(s, 'volume', 'drain', guest.volume)[0], 0)
+        s.converge()
+        c.equal('both replicas are intact', [n.read(fids[0]) for n in s.listed(volume_of(fids[0]))], [b'first'] * 2)
+
+
+def copies_of_a_changing_successor_back_off(c):
+    with guest_with_blobs('001') as (s, guest, fids):
+        with between_the_tasks(s, guest, fids[0]) as successor:
+            call(successor, 'VacuumVolumeCompact', {1: volume_of(fids[0])})
+            call(successor, 'VacuumVolumeCommit', {1: volume_of(fids[0])})
+
+        def change():
+            for method in 'VacuumVolumeCompact', 'VacuumVolumeCommit':
+                call(successor, method, {1: volume_of(fids[0])})
+            return 'repeatedly fails to move' in str(s.replica_status())
+        c.ok('the status asks for an operator', s.wait('the finding', change, 120))
+        c.ok('the leaver is thawed meanwhile', s.wait('a thaw', lambda: not is_read_only(guest, fids[0])))
+
+
+def mounts_and_copies_leave_slots_to_the_gateways(c):
+    with KeyedCluster(o.dfs, server_options=['-max=20']).up() as s:
+        server, source = s.volume_nodes[0], s.add_server().start()
+        registers(s, source)
+
+        def fill(node, name, count):
+            for i in range(count):
+                ask(s[0].master, f'/vol/grow?count=1&replication=000&collection={name}{i}&dataNode={node.volume}')
+            return sorted(node.dats())
+        others, own = fill(source, 'other', 6), fill(server, 'own', 15)
+        with Peer(f'{server.host}:{server.grpc}') as peer:
+            codes = [x.code() for x in [peer.begin(VOLUME + 'VolumeCopy', message({1: v, 5: source.full})) for v in others]]
+        c.equal('one of the parallel copies gets the last slot', (codes.count(Code.OK), len(server.dats())), (1, 16))
+        again = others[codes.index(Code.OK)]
+        c.equal('a copy may replace a replica', call(server, 'VolumeCopy', {1: again, 5: source.full}), Code.OK)
+        with S3Gateway(o.dfs, s.masters, env={**NO_LOCAL_KEY, 'DFS_KEY_PATH': key_path(s[0])}).start() as gateway:
+            gateway.wait_serving()
+            gateway.client().create_bucket('late')
+            gateway.client().put('late', 'x', bytes(1 << 20))
+        c.ok('a gateway has taken kept slots', len(server.dats()) > 16)
+        c.equal('volumes are remounted', [call(server, x, {1: v}) for x in ('VolumeUnmount', 'VolumeMount') for v in own[:2]], [Code.OK] * 4)
+        for v in own[:6]:
+            call(server, 'VolumeUnmount', {1: v})
+        before = len(server.dats())
+        s.wait('new volumes in their slots', lambda: len(fill(server, 'new', 6)) > before)
+        mounted = [call(server, 'VolumeMount', {1: v}) for v in own[:6]].count(Code.OK)
+        c.equal('but not beside those that took their slots', mounted, 6 - (len(server.dats()) - before))
+
+
 def blobs_leave_slots_to_the_gateways(c, slots, for_blobs):
     with KeyedCluster(o.dfs, servers=2, server_options=[f'-max={slots}']).up() as s:
         server, source = s.volume_nodes
@@ -175,6 +336,11 @@ def blobs_leave_slots_to_the_gateways(c, slots, for_blobs):
 
 checks = Checks()
 run_cases(checks, [a_new_server_must_be_named, a_server_with_volumes_needs_only_the_allowlist, the_address_of_a_keyed_node_stays_its_own,
-                   a_keyless_server_is_drained_and_removed, (blobs_leave_slots_to_the_gateways, 20, 16),
+                   a_keyless_server_is_drained_and_removed, a_keyless_server_on_a_keyed_host_is_replaced,
+                   a_single_replica_stays_frozen_across_a_restart, (diverged_single_replicas_are_both_kept, 0),
+                   (diverged_single_replicas_are_both_kept, 3),
+                   (a_cancelled_drain_restores_the_mark, '000'), (a_cancelled_drain_restores_the_mark, '001'),
+                   a_new_leader_names_the_step_that_thaws, a_corrupt_leaver_is_drained, copies_of_a_changing_successor_back_off,
+                   mounts_and_copies_leave_slots_to_the_gateways, (blobs_leave_slots_to_the_gateways, 20, 16),
                    (blobs_leave_slots_to_the_gateways, 8, 8)])
 checks.done()
