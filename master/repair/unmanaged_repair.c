@@ -198,7 +198,7 @@ static void on_copied(struct grpc_call *call, enum grpc_status status, struct by
     f->has_recopied = status == GRPC_OK && f->has_successor;
     if (status != GRPC_OK)
         fail(f, message);
-    else if (f->is_single && !f->is_cancelled && is_still_frozen(f)) /* only now, because the copy includes the .vif with the mark */
+    else if (f->is_single && !f->is_cancelled && is_still_frozen(f)) /* only now: the copy includes the .vif */
         run_stage(f, PERSISTING);
     else
         finish(f);
@@ -381,7 +381,8 @@ static struct data_node *best_source(const struct condition *v)
 
 /* The leaver may have a corrupt record, so with each failure the next listed member that lacks nothing takes its turn.  A successor
  * is compared with the member from which it was copied. */
-static struct data_node *source_of_move(const struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
+static struct data_node *source_of_move(const struct unmanaged_repair *f, const struct condition *v,
+                                        const struct replica_view *leaver)
 {
     const struct work_item *item = id_table_find(&f->repair->work_items, f->volume_id);
     const struct topo_volume *volume = v->set_view.volume;
@@ -399,8 +400,8 @@ static struct data_node *source_of_move(const struct unmanaged_repair *f, const 
     return members[item == NULL || (f->source == leaver->node && f->why[0] == '\0') ? 0 : item->failures % count];
 }
 
-/* A successor may be overwritten only if it has never had writes of its own, which is not known of a single replica, and has no more
- * records than the leaver.  Returns the first stage. */
+/* A successor may be overwritten only if it has never had writes of its own, which is not known of a single replica, and has no
+ * more records than the leaver.  Returns the first stage. */
 static enum stage plan_move(struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
 {
     const struct replica_view *there = condition_replica_at(v, f->target);

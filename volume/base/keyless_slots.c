@@ -75,7 +75,8 @@ int keyless_slot_claim(struct rpc *c, struct store *store, struct slot_claim *cl
     pthread_mutex_unlock(&lock);
     if (may_claim)
         return 0;
-    return rpc_fail(c, DFS_ENOSPC, "no space left: no slot is free, apart from any that are kept for S3, file systems and virtual disks");
+    return rpc_fail(c, DFS_ENOSPC,
+                    "no space left: no slot is free, apart from any that are kept for S3, file systems and virtual disks");
 }
 
 void keyless_slot_release(struct slot_claim *claim)
