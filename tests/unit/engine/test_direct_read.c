@@ -2,8 +2,11 @@
  * so no record here is read twice, except in the last step. */
 #include <errno.h>
 #include <fcntl.h>
+#include <time.h>
 
 #include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk_latency.h"
 #include "net/sys/memory.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
@@ -30,16 +33,33 @@ static int count_open(const char *path, int flags, mode_t mode)
     return fault_ops()->open(path, flags & ~O_DIRECT, mode);
 }
 
-static int setup(void **state)
+static _Thread_local uint64_t stopped_ns; /* 0: this thread's clock runs */
+
+static uint64_t stoppable_clock(void *arg)
+{
+    struct timespec now;
+
+    (void)arg;
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    return stopped_ns != 0 ? stopped_ns : (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+static struct fixture *open_with_reads(enum disk_latency reads)
 {
     struct fixture *f = fixture_new("direct-read", DATA_BYTES);
 
+    f->o.disk_reads = (int)reads;
     cold_disk = *fault_ops();
     cold_disk.mincore = nothing_is_cached;
     cold_disk.open = count_open;
     disk_set_ops(&cold_disk);
     fixture_open(f, 1);
-    *state = f;
+    return f;
+}
+
+static int setup(void **state)
+{
+    *state = open_with_reads(DISK_LATENCY_FAST);
     return 0;
 }
 
@@ -124,8 +144,42 @@ static void a_range_bypasses_the_cache_once(void **state)
     volume_unref(v);
 }
 
+/* Whether the first read of a new record bypasses the cache, if it comes exactly so long after the write. */
+static bool is_direct_after(struct fixture *f, int64_t age_ms)
+{
+    static uint64_t key = 200;
+    struct volume *v = store_get(f->e.store, VOLUME);
+    struct volume_gen *g = volume_gen_ref(v);
+    uint64_t pos = atomic_load(&g->end) + needle_data_offset(g->version) + key; /* no position is read twice */
+    void *buffer = NULL;
+
+    put_with_age(f, key++, 0);
+    stopped_ns = (uint64_t)(atomic_load(&v->last_modified_mono_ms) + age_ms) * NS_PER_MS;
+    bool is_direct = direct_read_range(g, pos, DATA_BYTES / 2, &buffer) != NULL;
+
+    stopped_ns = 0;
+    direct_buffer_free(buffer);
+    volume_gen_unref(g);
+    volume_unref(v);
+    return is_direct;
+}
+
+static void a_slow_disk_is_left_to_the_writer_for_longer(void **state)
+{
+    setup(state);
+    assert_false(is_direct_after(*state, DIRECT_READ_FAST_IDLE_MS - 1));
+    assert_true(is_direct_after(*state, DIRECT_READ_FAST_IDLE_MS));
+    fixture_free(state);
+    *state = open_with_reads(DISK_LATENCY_SLOW);
+    assert_false(is_direct_after(*state, DIRECT_READ_IDLE_MS - 1));
+    assert_true(is_direct_after(*state, DIRECT_READ_IDLE_MS));
+}
+
 int main(void)
 {
+    const struct CMUnitTest with_own_store[] = {
+        cmocka_unit_test_teardown(a_slow_disk_is_left_to_the_writer_for_longer, fixture_free),
+    };
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_takes_one_read),
         cmocka_unit_test(a_failure_loses_neither_the_read_nor_its_buffer),
@@ -136,5 +190,8 @@ int main(void)
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     if (rand_init() != 0)
         return 1;
-    return cmocka_run_group_tests(tests, setup, fixture_free);
+    clock_set_ops(&(struct clock_ops){.mono_ns = stoppable_clock});
+    int failed = cmocka_run_group_tests(with_own_store, NULL, NULL);
+
+    return failed + cmocka_run_group_tests(tests, setup, fixture_free);
 }

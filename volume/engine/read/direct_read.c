@@ -16,8 +16,9 @@
 static bool is_being_written(const struct volume *v)
 {
     int64_t now_ms = (int64_t)clock_mono_ms();
+    int64_t idle_ms = volume_has_slow_reads(v) ? DIRECT_READ_IDLE_MS : DIRECT_READ_FAST_IDLE_MS;
 
-    return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < DIRECT_READ_IDLE_MS;
+    return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < idle_ms;
 }
 
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)

@@ -7,9 +7,11 @@
 #include "volume/engine/volume.h"
 
 /* A record is looked at this often, and gives its buffer up if another read has found no room meanwhile. */
-#define DIRECT_RECORD_HOLD_MS 1000u
-/* A volume is read through the cache for this long after a write, unless it holds a journal's data. */
-#define DIRECT_READ_IDLE_MS   250
+#define DIRECT_RECORD_HOLD_MS    1000u
+/* A volume is read through the cache for this long after a write, unless it holds a journal's data.  The shorter time is for disks
+ * with fast reads, where an append that does meet a direct read loses little. */
+#define DIRECT_READ_IDLE_MS      250
+#define DIRECT_READ_FAST_IDLE_MS 20
 
 /* A whole record in a borrowed buffer.  Zeroed, it has none. */
 struct direct_record {
