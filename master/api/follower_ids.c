@@ -39,9 +39,21 @@ static bool is_writable(void *arg, uint32_t volume_id, uint32_t server)
     return v != NULL && v->writable && replica_at(v, server) >= 0;
 }
 
+/* Blocks for small files that share a disk are used one after the other.  Their ids then repeat the leader's turns (write_turn.h)
+ * instead of mixing them.  Both volumes have just been found writable. */
+static bool yields(void *arg, uint32_t volume_id, uint32_t older_volume_id, uint64_t file_bytes)
+{
+    struct master_api *api = arg;
+    const struct topo_volume *v = topology_find(api->topology, volume_id);
+
+    return volume_layout_keeps_together(v->layout, file_bytes) &&
+           volume_layout_overlap(v, topology_find(api->topology, older_volume_id));
+}
+
 int follower_ids_init(struct master_api *api)
 {
-    struct id_blocks_options o = {.life_ms = FOLLOWER_BLOCK_LIFE_MS, .run_ids = 1, .is_writable = is_writable, .arg = api};
+    struct id_blocks_options o = {
+        .life_ms = FOLLOWER_BLOCK_LIFE_MS, .run_ids = 1, .is_writable = is_writable, .yields = yields, .arg = api};
 
     return id_blocks_new(&o, &api->id_blocks);
 }

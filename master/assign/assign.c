@@ -610,8 +610,32 @@ static uint32_t first_by_url(const struct assign *a, const uint32_t *targets, ui
     return first;
 }
 
-/* The index of the replica whose server the client should write to.  The servers take turns, because a primary sends
- * each byte to all its peers.  Each round has a random order, or periodic clients would always get the same server. */
+/* The servers take turns, because a primary sends each byte to all its peers.  Each round has a random order, or periodic clients
+ * would always get the same server. */
+static uint32_t next_primary(const struct assign *a, uint32_t *targets, uint32_t count)
+{
+    uint32_t picked = targets[rand_below(keep_due(a, targets, count))];
+
+    a->volume->replicas[picked].node->was_primary = true;
+    return picked;
+}
+
+/* The target that has already been named in this turn of small writes (write_turn.h), or else the next. */
+static uint32_t primary_of_turn(const struct assign *a, uint32_t *targets, uint32_t count)
+{
+    const struct replica *replicas = a->volume->replicas;
+    uint64_t turn = a->layout->turn.number;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (replicas[targets[i]].disk_entry->write_turn.primary_in == turn)
+            return targets[i];
+    uint32_t picked = next_primary(a, targets, count);
+
+    replicas[picked].disk_entry->write_turn.primary_in = turn;
+    return picked;
+}
+
+/* The index of the replica whose server the client should write to. */
 static uint32_t pick_replica(const struct assign *a)
 {
     uint32_t targets[LAYOUT_TARGETS_MAX], count = assign_primaries(a, targets);
@@ -622,11 +646,7 @@ static uint32_t pick_replica(const struct assign *a)
         return targets[0];
     if (names_one_primary(a))
         return first_by_url(a, targets, count);
-    count = keep_due(a, targets, count);
-    uint32_t picked = targets[rand_below(count)];
-
-    a->volume->replicas[picked].node->was_primary = true;
-    return picked;
+    return a->volume == a->layout->together ? primary_of_turn(a, targets, count) : next_primary(a, targets, count);
 }
 
 static int check_quota(struct assign *a)

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "master/topology/placement_filter.h"
+#include "master/topology/write_turn.h"
 
 struct topo_volume;
 
@@ -27,6 +28,7 @@ struct disk_entry {
     struct topo_volume **volumes;
     uint32_t turns[DISK_ORDERS + 1]; /* of the ranges that begin here: one per order, and the data center's */
     double weight, recent_assigns;   /* see disk_shares.h; the weight is above 0, and at most 1 */
+    struct disk_turn write_turn;
     /* the current run of ids */
     uint32_t left;
     struct topo_volume *current; /* or NULL */

@@ -20,14 +20,14 @@ double disk_shares_cost(const struct topo_volume *v)
     return cost;
 }
 
-void disk_shares_note_assign(struct disk_index *open, const struct topo_volume *v)
+void disk_shares_note_assigns(struct disk_index *open, const struct topo_volume *v, double assigns)
 {
     bool has_reached_limit = false;
 
     for (const struct replica *r = v->replicas; r < v->replicas + topo_volume_named(v); r++) {
         if (r->disk_entry->set != open)
             continue;
-        r->disk_entry->recent_assigns++;
+        r->disk_entry->recent_assigns += assigns;
         has_reached_limit |= r->disk_entry->recent_assigns >= RECENT_ASSIGNS_MAX;
     }
     for (uint32_t i = 0; has_reached_limit && i < open->count; i++)

@@ -12,8 +12,8 @@
 
 /* The cost by the recent assigns of all clients. */
 double disk_shares_cost(const struct topo_volume *v);
-/* Counts an assign of that volume.  `open` is the index of its layout. */
-void disk_shares_note_assign(struct disk_index *open, const struct topo_volume *v);
+/* Counts so many assigns of that volume, which may be a fraction.  `open` is the index of its layout. */
+void disk_shares_note_assigns(struct disk_index *open, const struct topo_volume *v, double assigns);
 
 /* The disks of a stripe, once for each of their replicas in it.  Valid until the topology changes. */
 struct stripe_disks {

@@ -1,6 +1,7 @@
 /* Which volumes take writes, and which one an assign gets. */
 #include "master/topology/volume_layout.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
+
+/* A whole turn counts as so many assigns in disk_shares.h, whatever its ids, so that the counts remember about a dozen turns. */
+#define ASSIGNS_PER_TURN 4
 
 static uint32_t layout_bucket(struct bytes collection, struct replica_placement rp, struct ttl ttl)
 {
@@ -242,8 +246,8 @@ void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
         l->newest = NULL;
     if (l->uncrowded == v)
         l->uncrowded = NULL;
-    if (l->weighted == v)
-        l->weighted = NULL;
+    if (l->together == v)
+        l->together = NULL;
 }
 
 void volume_layout_update(struct topology *t, struct topo_volume *v)
@@ -326,7 +330,7 @@ struct wish {
     const struct stripe_disks *stripe; /* or NULL */
     uint64_t count, more_bytes, now_ms;
     bool roomy_only;
-    bool long_turns; /* see LAYOUT_TURN_IDS */
+    bool is_together; /* write_turn.h */
 };
 
 /* The best volume found so far. */
@@ -388,18 +392,10 @@ static struct rank run_of(struct disk_entry *disk_entry, const struct wish *w)
     return disk_entry->held || r.class == ROOMY ? r : begin_run(disk_entry, w);
 }
 
-static bool turn_continues(const struct disk_entry *disk_entry, const struct wish *w)
-{
-    return w->long_turns && disk_entry->current != NULL && disk_entry->left % LAYOUT_TURN_IDS != 0 &&
-           w->now_ms < disk_entry->until_ms;
-}
-
 static void consider_disks(struct best *best, struct disk_index *set, const struct wish *w)
 {
     struct disk_range range = disk_index_range(set, w->filter);
 
-    if (range.count > 1 && turn_continues(disk_range_at(&range, *range.turn - 1), w))
-        --*range.turn;
     for (uint32_t i = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN); i > 0 && !found_best(best); i--) {
         struct disk_entry *disk_entry = disk_range_at(&range, (*range.turn)++);
 
@@ -436,15 +432,24 @@ bool volume_layout_share_disks(const struct topo_volume *a, const struct topo_vo
     return topo_volume_named(a) == topo_volume_named(b);
 }
 
-/* Each further file that a disk appends to needs flushes of its own, and later seeks.  If either is slow, then of the volumes that
- * have room and are on the same disks as the best one, the oldest takes all writes. */
-static struct topo_volume *avoid_seeks(const struct best *best, const struct wish *w)
+bool volume_layout_overlap(const struct topo_volume *a, const struct topo_volume *b)
+{
+    for (uint32_t i = 0; i < topo_volume_named(a); i++)
+        if (has_replica_on(b, &a->replicas[i]))
+            return true;
+    return false;
+}
+
+/* Each further file that a disk appends to needs flushes of its own, and later seeks.  If either is slow, or the writes are kept
+ * together, then of the volumes that have room and are on the same disks as the best one, the oldest takes all writes. */
+static struct topo_volume *prefer_one_file(const struct best *best, const struct wish *w)
 {
     const struct disk_entry *disk_entry = best->disk_entry;
     const struct disk_report *disk = data_node_disk(disk_entry->node, disk_entry->disk_id);
+    bool is_slow = disk != NULL && (disk->latencies.flushes == DISK_LATENCY_SLOW || disk->latencies.reads == DISK_LATENCY_SLOW);
     struct topo_volume *oldest = best->volume;
 
-    if (disk == NULL || (disk->latencies.flushes != DISK_LATENCY_SLOW && disk->latencies.reads != DISK_LATENCY_SLOW))
+    if (!is_slow && !w->is_together)
         return oldest;
     for (uint32_t i = 0; i < disk_entry->count && i < LAYOUT_VOLUMES_SEEN; i++) {
         struct topo_volume *v = disk_entry->volumes[i];
@@ -459,6 +464,8 @@ static struct topo_volume *avoid_seeks(const struct best *best, const struct wis
 /* A degraded volume must not be cheaper for having fewer disks. */
 static double cost_of(const struct topo_volume *v, const struct wish *w)
 {
+    if (w->is_together && !write_turn_admits(&v->layout->turn, v))
+        return INFINITY;
     double cost = w->stripe != NULL ? stripe_disks_cost(w->stripe, v) : disk_shares_cost(v);
 
     return cost / topo_volume_named(v);
@@ -489,19 +496,12 @@ static void consider_shares(struct best *best, struct disk_index *set, const str
     }
 }
 
-static bool weighted_turn_continues(const struct volume_layout *l, const struct wish *w)
-{
-    if (!w->long_turns || l->weighted == NULL || l->weighted_left == 0)
-        return false;
-    return first_match(l->weighted, w->filter) != NULL && is_first_choice(rank_of(l->weighted, 0));
-}
-
 static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
 {
     struct best best = {0};
 
     consider_disks(&best, &l->open, w);
-    if (found_best(&best) && (w->stripe != NULL || l->survey.is_unequal))
+    if (found_best(&best) && (w->stripe != NULL || w->is_together || l->survey.is_unequal))
         consider_shares(&best, &l->open, w);
     if (!found_best(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
         struct rank r = rank_of(l->newest, w->more_bytes);
@@ -516,20 +516,39 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
     if (best.disk_entry == NULL)
         return best.volume;
     best.disk_entry->left -= w->count < best.disk_entry->left ? (uint32_t)w->count : best.disk_entry->left;
-    return avoid_seeks(&best, w);
+    return prefer_one_file(&best, w);
 }
 
-static struct topo_volume *choose_among_unequal(struct volume_layout *l, const struct wish *w)
+static struct topo_volume *choose_alone(struct volume_layout *l, const struct wish *w)
 {
-    if (weighted_turn_continues(l, w)) {
-        l->weighted_left--;
-        return l->weighted;
+    struct topo_volume *v = choose(l, w);
+
+    l->together = NULL;
+    if (v != NULL && l->survey.is_unequal)
+        disk_shares_note_assigns(&l->open, v, 1);
+    return v;
+}
+
+static bool stays_with_volume(const struct volume_layout *l, const struct wish *w)
+{
+    if (l->together == NULL || l->together_left < w->count)
+        return false;
+    return first_match(l->together, w->filter) != NULL && is_first_choice(rank_of(l->together, w->more_bytes));
+}
+
+static struct topo_volume *choose_together(struct volume_layout *l, const struct wish *w, uint64_t each_bytes)
+{
+    if (write_turn_renew(&l->turn, w->now_ms) || !stays_with_volume(l, w)) {
+        l->together = choose(l, w);
+        l->together_left = LAYOUT_TOGETHER_IDS;
     }
-    l->weighted = choose(l, w);
-    l->weighted_left = LAYOUT_TURN_IDS - 1;
-    if (l->weighted != NULL)
-        disk_shares_note_assign(&l->open, l->weighted);
-    return l->weighted;
+    if (l->together == NULL)
+        return NULL;
+    double share = write_turn_note_ids(&l->turn, l->together, w->count, each_bytes);
+
+    l->together_left -= (uint32_t)min_u64(w->count, l->together_left);
+    disk_shares_note_assigns(&l->open, l->together, share * ASSIGNS_PER_TURN);
+    return l->together;
 }
 
 /* Without memory the ids are not counted: the volume may end a little larger. */
@@ -562,6 +581,14 @@ bool volume_layout_busy(const struct volume_layout *l, uint64_t now_ms)
     return now_ms < l->demand.busy_until_ms;
 }
 
+/* With one replica there are no messages to share, and one file gains no throughput.  Gateways group their writes themselves. */
+bool volume_layout_keeps_together(const struct volume_layout *l, uint64_t expected_bytes)
+{
+    uint64_t each = expected_bytes != 0 ? expected_bytes : room_each_bytes(&l->sizes);
+
+    return each <= LAYOUT_SMALL_BYTES && replica_placement_copies(l->placement) > 1 && volume_layout_role(l) == COLLECTION_USER;
+}
+
 static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_t expected_bytes)
 {
     uint64_t each = expected_bytes != 0 ? expected_bytes : room_each_bytes(&l->sizes);
@@ -574,9 +601,8 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
     /* More than a volume holds goes to one that is half empty at least. */
     if (w->count > 1 && (__builtin_mul_overflow(each, w->count - 1, &w->more_bytes) || w->more_bytes > half))
         w->more_bytes = half;
-    w->long_turns = w->count == 1 && each <= LAYOUT_SMALL_BYTES && replica_placement_copies(l->placement) > 1 &&
-                    !volume_layout_holds_journals(l) && l->demand.ids >= max_u64(LAYOUT_BUSY_IDS, w->now_ms - l->demand.since_ms);
-    v = l->survey.is_unequal ? choose_among_unequal(l, w) : choose(l, w);
+    w->is_together = w->stripe == NULL && volume_layout_busy(l, w->now_ms) && volume_layout_keeps_together(l, each);
+    v = w->is_together ? choose_together(l, w, each) : choose_alone(l, w);
     if (v != NULL) {
         CHECK(v->layout == l && v->writable); /* an entry must not outlive its volumes */
         hand_out(v, w->count, expected_bytes);

@@ -3,7 +3,8 @@
  *
  * Picking is sticky: on each disk location one volume is handed out for a short run, so that the volume server can write in large
  * batches; then comes the one with the least bytes outstanding, so that all fill evenly; locations take turns.  On rotational
- * disks, volumes that have the same disks fill one after the other.
+ * disks, volumes that have the same disks fill one after the other.  So they do under many small replicated writes, which
+ * write_turn.h keeps together.
  *
  * A volume server rejects what comes after the limit, so ids that would come too late are held back: a volume is roomy while what
  * it holds and what is on its way to it (volume_room.h) stay below 15/16 of the limit.
@@ -21,10 +22,9 @@
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
-/* A location's turn is normally one assign.  While a replicated layout gets an assign per millisecond or more, for files up to
- * LAYOUT_SMALL_BYTES, a turn lasts for this many ids of a run.  Their writes then share a message and a flush on every replica. */
-#define LAYOUT_TURN_IDS 16u
-#define LAYOUT_SMALL_BYTES (16u << 10)
+/* Files up to LAYOUT_SMALL_BYTES may be kept together.  The volumes of a turn then alternate after LAYOUT_TOGETHER_IDS ids. */
+#define LAYOUT_SMALL_BYTES  (16u << 10)
+#define LAYOUT_TOGETHER_IDS 16u
 /* One query examines at most this many disks, and this many volumes of each; the next one continues from there.  So in a large
  * layout "none has room" means none of these, nor the newest volume. */
 #define LAYOUT_DISKS_SEEN   32u
@@ -89,8 +89,9 @@ struct volume_layout {
     uint32_t spread;              /* volumes that it should have while it is busy */
     uint64_t spread_until_ms;     /* when that is computed again */
     struct layout_survey survey;  /* of the same time */
-    struct topo_volume *weighted; /* the last one that was picked by the weights, if it is writable; or NULL */
-    uint32_t weighted_left;       /* the ids that remain of its long turn */
+    struct write_turn turn;
+    struct topo_volume *together; /* the last pick, if that was part of the turn and is still writable; or NULL */
+    uint32_t together_left;       /* the ids that it still gets before the next choice */
     struct room_sizes sizes;      /* of what arrived in its volumes */
     struct layout_demand demand;
     struct volume_layout *next;
@@ -140,6 +141,10 @@ struct topo_volume *volume_layout_pick_for_stripe(struct volume_layout *l, const
 bool volume_layout_is_slow(const struct topo_volume *v);
 /* Whether the replicas of both are on the same disks. */
 bool volume_layout_share_disks(const struct topo_volume *a, const struct topo_volume *b);
+/* Whether any disk has a replica of both. */
+bool volume_layout_overlap(const struct topo_volume *a, const struct topo_volume *b);
+/* Whether files of that size (0 = by what arrived lately) are kept together while the layout is busy. */
+bool volume_layout_keeps_together(const struct volume_layout *l, uint64_t expected_bytes);
 
 /* A random volume that may accept a write with reserve=true although none is writable, or NULL.  Heartbeats do not say whether a
  * volume accepts only deletes for lack of space or by an operator's mark, so the write may still fail.  Walks all replicas. */

@@ -183,22 +183,38 @@ static void count_demand(const struct id_blocks *b, struct id_stock *s, uint64_t
     s->wanted++;
 }
 
+/* Discards the block if it has ids, but they may no longer be used. */
+static bool has_usable_id(const struct id_blocks *b, struct id_block *block, uint64_t now_ms)
+{
+    if (block->left != 0 && (now_ms >= block->expires_ms || !b->o.is_writable(b->o.arg, block->volume_id, block->server)))
+        block->left = 0;
+    return block->left != 0;
+}
+
 static struct id_block *next_block(const struct id_blocks *b, struct id_stock *s, uint64_t now_ms)
 {
     for (uint32_t i = 0; i <= BLOCK_SLOTS; i++) {
-        struct id_block *block = &s->blocks[s->turn];
-
-        if (s->run_left != 0 && block->left != 0) {
-            if (now_ms < block->expires_ms && b->o.is_writable(b->o.arg, block->volume_id, block->server)) {
-                s->run_left--;
-                return block;
-            }
-            block->left = 0;
+        if (s->run_left != 0 && has_usable_id(b, &s->blocks[s->turn], now_ms)) {
+            s->run_left--;
+            return &s->blocks[s->turn];
         }
         s->turn = (s->turn + 1) % BLOCK_SLOTS;
         s->run_left = b->o.run_ids;
     }
     return NULL;
+}
+
+/* The oldest block to which `due` yields, or else that one. */
+static struct id_block *block_in_place_of(const struct id_blocks *b, struct id_stock *s, struct id_block *due, uint64_t file_bytes,
+                                          uint64_t now_ms)
+{
+    struct id_block *oldest = due;
+
+    for (struct id_block *other = s->blocks; b->o.yields != NULL && other < s->blocks + BLOCK_SLOTS; other++)
+        if (other->next_key < oldest->next_key && has_usable_id(b, other, now_ms) &&
+            b->o.yields(b->o.arg, due->volume_id, other->volume_id, file_bytes))
+            oldest = other;
+    return oldest;
 }
 
 /* The size of the block to order now, or 0.  A block in the last quarter of its ids or of its life needs a successor. */
@@ -224,6 +240,7 @@ bool id_blocks_take(struct id_blocks *b, const struct id_terms *t, uint64_t now_
     count_demand(b, s, now_ms);
     block = next_block(b, s, now_ms);
     if (block != NULL) {
+        block = block_in_place_of(b, s, block, t->file_bytes, now_ms);
         out->server = block->server;
         out->fid = (struct fid){.volume_id = block->volume_id, .key = block->next_key++, .cookie = fresh_cookie()};
         block->left--;

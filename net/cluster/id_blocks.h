@@ -52,6 +52,8 @@ struct id_blocks_options {
     uint32_t run_ids; /* consecutive ids that come from one block, before the next block has its turn; at least 1 */
     /* Whether ids for this volume and server may be handed out now.  If not, its block is discarded. */
     bool (*is_writable)(void *arg, uint32_t volume_id, uint32_t server);
+    /* Whether a block of the volume leaves its turns to an older block of the other, for files of that size.  Or NULL. */
+    bool (*yields)(void *arg, uint32_t volume_id, uint32_t older_volume_id, uint64_t file_bytes);
     void *arg;
 };
 

@@ -26,5 +26,5 @@ with ReplicaCluster(o.dfs, 3, ['dc1/r1', 'dc1/r2', 'dc2/r3']).up() as s:
     for role, master in ('leader', s.leader()), ('follower', s.followers()[0]):
         for query, servers in expected.items():
             c.equal(f'the {role} with {query}', named_servers(master, query), servers)
-    c.equal('without a filter all replicas take turns', named_servers(s.leader(), ''), {first, second, far})
+    c.equal('without a filter all replicas take turns', named_servers(s.leader(), 'dataSize=20000'), {first, second, far})
 c.done()

@@ -112,7 +112,7 @@ def three_servers_grow_to_five(c):
         c.ok('each of three servers forwards a third of a stream', min(counts) >= 2 * 3, counts)
         add_servers(s, [24, 16]).up()
         make_busy(s)
-        check_shares(c, s, 'blobs', during(s, stored, lambda: write_blobs(s, 60)), 0.75, 1.25)
+        check_shares(c, s, 'blobs', during(s, stored, lambda: write_blobs(s, 150)), 0.75, 1.25)
         write_objects(s3, 1)
         time.sleep(2)
         check_shares(c, s, 'a running stream', during(s, stored, lambda: write_objects(s3, 12)))

@@ -95,12 +95,48 @@ static void count_write(struct writes *w, struct topo_volume *v)
     w->total += v->replica_count;
 }
 
+static struct topo_volume *pick_at(uint64_t ms, uint64_t count, uint64_t each_bytes)
+{
+    return volume_layout_pick(layout, &anywhere, count, each_bytes, NOW_MS + ms);
+}
+
 static struct writes write_blobs(void)
 {
     struct writes w = {0};
 
     for (uint32_t i = 0; i < 2000; i++)
-        count_write(&w, volume_layout_pick(layout, &anywhere, 1, 0, NOW_MS + 10 * i));
+        count_write(&w, pick_at(10 * i, 1, LAYOUT_SMALL_BYTES + 1));
+    return w;
+}
+
+/* Makes the layout busy, and ends a turn with its bytes. */
+static void make_busy(void)
+{
+    pick_at(0, LAYOUT_BUSY_IDS, 1);
+    pick_at(0, WRITE_TURN_BYTES / WRITE_TURN_LEAST_BYTES, 1);
+}
+
+/* Assigns ids for small files in blocks of that count, for 400 turns of 128 ids.  No disk may get two volumes in one turn. */
+static struct writes write_small_blobs(uint32_t count)
+{
+    struct writes w = {0};
+
+    make_busy();
+    for (uint32_t turn = 0; turn < 400; turn++) {
+        uint32_t volume_at[NODES_MAX] = {0};
+
+        for (uint32_t i = 0; i < 128; i += count) {
+            struct topo_volume *v = pick_at(turn * WRITE_TURN_MS + i * WRITE_TURN_MS / 128, count, 100);
+
+            count_write(&w, v);
+            for (uint32_t k = 0; k < node_count; k++) {
+                if (topo_volume_replica(v, nodes[k]) == NULL)
+                    continue;
+                assert_true(volume_at[k] == 0 || volume_at[k] == v->id);
+                volume_at[k] = v->id;
+            }
+        }
+    }
     return w;
 }
 
@@ -140,6 +176,93 @@ static void any_number_of_servers_shares_the_writes(void **state)
         assert_shares(write_blobs(), 90, 110);
         assert_shares(write_stripe(), 30, 150);
     }
+}
+
+static void small_writes_use_one_volume_of_a_disk_at_a_time_and_all_servers_evenly(void **state)
+{
+    (void)state;
+    for (uint32_t count = 3; count <= 13; count++) {
+        for (uint32_t block = 1; block <= 32; block *= 32) {
+            begin(count, 100);
+            grow(true);
+            assert_shares(write_small_blobs(block), 90, 110);
+        }
+    }
+    begin(3, 200);
+    add_nodes(2, 100);
+    grow(true);
+    assert_shares(write_small_blobs(1), 75, 125);
+    begin(4, 400);
+    add_nodes(4, 200);
+    add_nodes(4, 100);
+    grow(true);
+    assert_shares(write_small_blobs(1), 50, 150);
+}
+
+/* How many volumes get so many ids within one millisecond. */
+static int volumes_at_once(uint64_t ms, uint32_t ids, uint64_t each_bytes)
+{
+    uint64_t picked = 0;
+
+    while (ids-- > 0)
+        picked |= UINT64_C(1) << pick_at(ms, 1, each_bytes)->id;
+    return __builtin_popcountll(picked);
+}
+
+static void disjoint_sets_take_small_writes_side_by_side(void **state)
+{
+    (void)state;
+    for (uint32_t sets = 2; sets <= 4; sets++) {
+        begin(3 * sets, 100);
+        grow(false);
+        assert_false(layout->survey.has_overlap);
+        make_busy();
+        for (uint32_t turn = 1; turn <= 40; turn++) {
+            int volumes = volumes_at_once(turn * WRITE_TURN_MS, 2 * sets * LAYOUT_TOGETHER_IDS, 100);
+
+            if (turn > 20) /* until then the others catch up with the set that had a whole turn */
+                assert_int_equal(volumes, sets);
+        }
+    }
+}
+
+static void a_turn_ends_with_its_time_its_bytes_or_its_volume(void **state)
+{
+    (void)state;
+    begin(5, 100);
+    grow(true);
+    assert_true(volumes_at_once(0, LAYOUT_BUSY_IDS / 2, 100) > 1); /* the layout is not busy yet */
+    make_busy();
+    assert_int_equal(volumes_at_once(0, WRITE_TURN_BYTES / WRITE_TURN_LEAST_BYTES, 100), 1);
+    assert_int_equal(volumes_at_once(0, WRITE_TURN_BYTES / LAYOUT_SMALL_BYTES + 1, LAYOUT_SMALL_BYTES), 2);
+    struct topo_volume *v = pick_at(WRITE_TURN_MS - 1, 1, 100);
+
+    assert_ptr_equal(pick_at(0, 1, 100), v);
+    assert_true(volumes_at_once(WRITE_TURN_MS - 1, 5, LAYOUT_SMALL_BYTES + 1) > 1);
+    assert_ptr_equal(pick_at(WRITE_TURN_MS - 1, 1, 100), v);
+    assert_ptr_not_equal(pick_at(WRITE_TURN_MS, 1, 100), v);
+
+    struct data_node *slow = pick_at(WRITE_TURN_MS, 1, 100)->replicas[0].node;
+
+    slow->is_slow = true;
+    topology.nodes_slow = 1;
+    assert_null(topo_volume_replica(pick_at(WRITE_TURN_MS, 1, 100), slow));
+    v = pick_at(2 * WRITE_TURN_MS, 1, 100);
+    volume_layout_remove(layout, v);
+    assert_ptr_not_equal(pick_at(2 * WRITE_TURN_MS, 1, 100), v);
+}
+
+static void volumes_on_the_same_disks_take_small_writes_one_after_the_other(void **state)
+{
+    (void)state;
+    begin(3, 100);
+    grow(true);
+    assert_true(layout->volume_count > 1);
+    make_busy();
+    for (uint32_t turn = 0; turn < 10; turn++)
+        assert_int_equal(pick_at(turn * WRITE_TURN_MS, 1, 100)->id, 1);
+    assert_int_equal(pick_at(10 * WRITE_TURN_MS, (1u << 30) / LAYOUT_SMALL_BYTES, LAYOUT_SMALL_BYTES)->id, 1);
+    assert_int_equal(pick_at(10 * WRITE_TURN_MS, 1, 100)->id, 2);
 }
 
 static void added_servers_get_their_share(void **state)
@@ -344,6 +467,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(any_number_of_servers_shares_the_writes),
+        cmocka_unit_test(small_writes_use_one_volume_of_a_disk_at_a_time_and_all_servers_evenly),
+        cmocka_unit_test(disjoint_sets_take_small_writes_side_by_side),
+        cmocka_unit_test(a_turn_ends_with_its_time_its_bytes_or_its_volume),
+        cmocka_unit_test(volumes_on_the_same_disks_take_small_writes_one_after_the_other),
         cmocka_unit_test(added_servers_get_their_share),
         cmocka_unit_test(unequal_servers_fill_evenly),
         cmocka_unit_test(a_rack_with_half_of_the_room_gets_every_volume),

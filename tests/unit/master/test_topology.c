@@ -320,39 +320,7 @@ static void one_location_is_sticky_for_a_run(void **state)
     assert_int_not_equal(pick(l, 1 + LAYOUT_RUN_MS)->id, first); /* time ends a run as well */
 }
 
-/* Returns how often the volume changes between assigns, on four servers with two replicated volumes and four others. */
-static unsigned changes_of_volume(const char *collection, const char *rp, uint64_t bytes, unsigned assigns_per_ms, unsigned pause_ms)
-{
-    static uint32_t next_id = 1;
-    struct placement_filter f = {0};
-    const struct topo_volume *last = NULL;
-    unsigned changes = 0, copies = strcmp(rp, "000") == 0 ? 1 : 2, first_gets = 0;
-    uint32_t first_id = next_id;
-
-    for (unsigned i = 0; i < 4; i++)
-        assert_int_equal(report(add_node(collection, 1 + 2 * i, "d", "r", 10), first_id + i / copies, collection, rp, 8, false), 0);
-    next_id += 4;
-    for (unsigned i = 0; i < 1000; i++) {
-        const struct topo_volume *v = volume_layout_pick(layout(collection, rp), &f, 1, bytes, 1 + i / assigns_per_ms * pause_ms);
-
-        changes += i >= LAYOUT_BUSY_IDS && v != last;
-        first_gets += v->id == first_id;
-        last = v;
-    }
-    assert_in_range(first_gets, 200 * copies, 300 * copies);
-    return changes;
-}
-
-static void small_replicated_files_at_a_high_rate_get_long_turns(void **state)
-{
-    (void)state;
-    assert_in_range(changes_of_volume("busy", "001", 1000, 10, 1), 900 / LAYOUT_TURN_IDS / 2 - 1, 900 / 8);
-    assert_in_range(changes_of_volume("slow", "001", 1000, 1, 2), 450, 900);
-    assert_in_range(changes_of_volume("large", "001", LAYOUT_SMALL_BYTES + 1, 10, 1), 450, 900);
-    assert_int_equal(changes_of_volume("single", "000", 1000, 10, 1), 900);
-}
-
-/* Returns a bit for the id of each volume that 100 assigns get. */
+/* Returns a bit for the id of each volume that 100 assigns get, for files that are not kept together. */
 static unsigned volumes_picked(struct volume_layout *l)
 {
     static uint64_t now_ms;
@@ -361,7 +329,7 @@ static unsigned volumes_picked(struct volume_layout *l)
 
     for (unsigned i = 0; i < 100; i++) {
         now_ms += LAYOUT_RUN_MS;
-        picked |= 1u << volume_layout_pick(l, &f, 1, 1, now_ms)->id;
+        picked |= 1u << volume_layout_pick(l, &f, 1, LAYOUT_SMALL_BYTES + 1, now_ms)->id;
     }
     return picked;
 }
@@ -863,7 +831,6 @@ int main(void)
         TEST(a_volume_moves_when_its_placement_changes),
         TEST(picking_runs_in_short_stretches_and_spreads),
         TEST(one_location_is_sticky_for_a_run),
-        TEST(small_replicated_files_at_a_high_rate_get_long_turns),
         TEST(volumes_on_the_same_rotational_disks_fill_in_turn),
         TEST(what_was_handed_out_counts),
         TEST(a_filter_is_kept_to),

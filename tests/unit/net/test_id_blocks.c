@@ -4,7 +4,8 @@
 #include "net/cluster/id_blocks.h"
 #include "net/sys/rand.h"
 
-#define LIFE_MS 100u
+#define LIFE_MS     100u
+#define SMALL_BYTES 777u
 
 static struct id_blocks *blocks;
 static uint64_t now_ms, leader_key;
@@ -18,6 +19,13 @@ static bool is_writable(void *arg, uint32_t volume_id, uint32_t server)
     return volume_id != closed_volume;
 }
 
+/* Odd volumes share a disk, and so do even ones. */
+static bool yields(void *arg, uint32_t volume_id, uint32_t older_volume_id, uint64_t file_bytes)
+{
+    (void)arg;
+    return file_bytes == SMALL_BYTES && volume_id % 2 == older_volume_id % 2;
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -25,7 +33,7 @@ static int setup(void **state)
     leader_key = leader_volume = 1;
     closed_volume = orders = 0;
     leader_admits_all = false;
-    return rand_init() | id_blocks_new(&(struct id_blocks_options){LIFE_MS, 1, is_writable, NULL}, &blocks);
+    return rand_init() | id_blocks_new(&(struct id_blocks_options){LIFE_MS, 1, is_writable, yields, NULL}, &blocks);
 }
 
 static int teardown(void **state)
@@ -220,6 +228,36 @@ static void test_full_table(void **state)
     warm_up(terms_of("b", "", 0));
 }
 
+/* Returns how often the volume changes in 2,000 ids, if each block has a volume that is `step` higher. */
+static uint32_t changes_of_volume(uint64_t file_bytes, uint32_t step)
+{
+    struct id_terms t = terms_of("", "", file_bytes);
+    struct located_id id;
+    uint32_t changes = 0, last = 0;
+
+    now_ms += 2 * LIFE_MS;
+    for (int i = -2000; i < 2000; i++, now_ms += i % 10 == 0) {
+        uint32_t before = orders;
+        bool is_taken = take(t, &id);
+
+        leader_volume += (orders - before) * step;
+        if (i < 0)
+            continue;
+        assert_true(is_taken);
+        changes += id.fid.volume_id != last;
+        last = id.fid.volume_id;
+    }
+    return changes;
+}
+
+static void test_blocks_that_yield_are_used_in_order(void **state)
+{
+    (void)state;
+    assert_in_range(changes_of_volume(SMALL_BYTES, 2), 2000 / ID_BLOCK_IDS_MAX, 20);
+    assert_in_range(changes_of_volume(SMALL_BYTES, 1), 1000, 2000);
+    assert_in_range(changes_of_volume(1 << 20, 2), 1900, 2000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -230,6 +268,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_clients_share_only_without_allowlist, setup, teardown),
         cmocka_unit_test_setup_teardown(test_closed_and_discarded_blocks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_failure_pauses_orders, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_blocks_that_yield_are_used_in_order, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_table, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
