@@ -1,7 +1,7 @@
 # The benchmarks.  The Makefile at the top of the tree includes this file.
 # Baselines and tools for the benchmarks.  They are not part of dfs.
 BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files \
-	$(B)/tests/bench/write_floor
+	$(B)/tests/bench/write_floor $(B)/tests/bench/blob_floor
 FILL_BIN := $(B)/tests/bench/fill_disk $(B)/tests/bench/fill_names
 $(FILL_BIN): tests/bench/fill.h
 $(BENCH_BIN) $(FILL_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
@@ -25,7 +25,7 @@ build/openssl/lib/libssl.so.3:
 
 # For OPTIONS, see figures.py -h.  Only this target changes the published pages.  The others write theirs into build/bench.
 # SeaweedFS is fetched and the last release is built beforehand, because each section has a time limit.
-figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (80 minutes, as root); it resumes
+figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (85 minutes, as root); it resumes
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs simulator $(BENCH_BIN) $(FILL_BIN) $(B)/tests/bench/raid10 $(B)/tests/bench/wan
 	@cd tests && python3 -c 'from kit import release, system; system.weed_binary(); release.released_program(release.LAST_RELEASE, True)'
@@ -48,6 +48,11 @@ bench-large-writes: deps-reference ## compare large writes with the last release
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10 $(B)/tests/bench/write_floor
 	@python3 tests/bench/large_writes.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
+
+# For OPTIONS, see defaults.py -h.
+bench-defaults: ## compare servers without options with the last release, SeaweedFS and a floor (9 minutes, as root)
+	@$(SUBMAKE) dfs $(B)/tests/bench/blob_floor
+	@python3 tests/bench/defaults.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
 bench-encryption: ## measure what encryption between three nodes costs S3, mounts and disks (3 minutes, as root)
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10

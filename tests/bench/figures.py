@@ -41,6 +41,7 @@ SECTIONS = [
     *(Section(name, 'RESULTS.md', RESULTS_MINUTES[name], f'results.py --only {name} --rounds 2 --minutes 50 --dir {{dir}}')
       for name in results.SECTIONS),
     Section('production', 'PRODUCTION.md', 12, 'production.py --published --rounds 2 --seconds 3 --dir {dir}'),
+    Section('defaults', 'DEFAULTS.md', 5, f"defaults.py --systems 'dfs,SeaweedFS*,floor' --rounds 2 --dir {{dir}} --page {PAGE}"),
     Section('large_writes', 'LARGE-WRITES.md', 4, f'large_writes.py --rounds 1 --dir {{dir}} --page {PAGE}'),
     Section('small_files', 'SMALL-FILES.md', 4.5,
             f'small_files.py --rows tar,rsync,rm,epoch-2 --systems moosefs,dfs,writeback --rounds 2 --page {PAGE}'),

@@ -16,6 +16,7 @@ PAGE, COMPARISONS = 'page.md', 'page.json'  # what a script leaves if it saves n
 TITLES = {'SIZES.md': 'Costs that grow with the size of a store', 'FILE-BUCKETS.md': 'File buckets', 'DISK-SPEED.md': 'Speed of virtual disks'}
 GUIDE, GUIDE_HEADER = 'docs/benchmarks.md', '| page | what it measures |\n| --- | --- |\n'
 SUBJECTS = {'RESULTS.md': 'one node, compared with other systems',
+            'DEFAULTS.md': 'blobs on one node and on three without options, compared with SeaweedFS and a floor',
             'PRODUCTION.md': 'the recommended deployment, compared with other systems',
             'LARGE-WRITES.md': 'large writes, compared with the best other system for each load',
             'SCALE.md': 'clusters of up to twelve nodes',

@@ -106,7 +106,7 @@ def options_of(section):
 
 # ---- the real sections ----
 
-c.ok('the plan leaves a reserve within 90 minutes', sum(x.minutes for x in figures.SECTIONS) <= 80)
+c.ok('the plan leaves a reserve within 90 minutes', sum(x.minutes for x in figures.SECTIONS) <= 85)
 real = {x.name: x for x in figures.SECTIONS}
 c.equal('the names differ', len(real), len(figures.SECTIONS))
 c.equal('the guide has a subject for each page', set(figures_pages.SUBJECTS), {x.page for x in figures.SECTIONS})
