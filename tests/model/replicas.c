@@ -4,6 +4,8 @@
  * for all, so a digest is its version. Messages are never taken off the network: each may arrive late, twice or not at all. A
  * server that is down is one that no message reaches. A server's view of the set may be of any age.
  * A put that a head passes on unchanged (volume/replica/fan_out.h), and the confirmation that it passes back, are such messages.
+ * A group (volume/replica/put_group.h) is one message with several puts, most of them to other needles. It names one generation,
+ * each put keeps its own time and result, and it may be applied in part, late or twice.
  * A server that the leader knows to have stopped stays in sync until a delete, the verification of a restarted member, or a put
  * that can do without it, waits for it. So servers may stop in any order, and every one that has missed no write still counts.
  * A put needs a complete set, or as many in-sync members as -minReplicas asks for. Further claims: an acknowledged put survives the
@@ -34,6 +36,7 @@ struct bounds {
     bool slow;      /* fetched data may be stored much later; an agreed watermark may reach only one member */
     bool late_news; /* a server hears of its own FILL and IN at any time, not at once */
     bool returns;   /* only former members are backfilled */
+    bool groups;    /* puts also travel in groups */
     bool skew;      /* a clock may be behind all that its server has not seen */
 };
 
@@ -41,6 +44,8 @@ struct bounds {
 #define SETTINGS(X)                                                                                                                \
     X(TWO_WRITES, 2, .compares = true, .skew = true)                                                                               \
     X(RETRIES, 2, .retries = true)                                                                                                 \
+    X(GROUPS, 2, .groups = true, .skew = true)                                                                                     \
+    X(GROUPS_AND_A_BACKFILL, 1, .groups = true, .outs = 1, .backfills = 1)                                                         \
     X(A_RESTART, 2, .restarts = 1)                                                                                                 \
     X(AN_OUT, 2, .outs = 1)                                                                                                        \
     X(A_BACKFILL, 1, .outs = 1, .backfills = 1, .compares = true)                                                                  \
@@ -56,6 +61,7 @@ struct bounds {
     X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .backfills = 1, .returns = true, .compares = true)
 #define WIDE_SETTINGS(X)                                                                                                           \
     X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
+    X(GROUPS_AND_RETRIES, 2, .groups = true, .retries = true, .outs = 1)                                                           \
     X(A_RESTART_AND_AN_OUT, 2, .restarts = 1, .outs = 1, .compares = true)                                                         \
     X(A_BACKFILL_AND_A_RESTART, 1, .restarts = 1, .outs = 1, .backfills = 1, .compares = true)                                     \
     X(A_SLOW_BACKFILL, 1, .outs = 1, .backfills = 1, .compares = true, .slow = true, .skew = true)                                 \
@@ -76,6 +82,9 @@ struct bounds {
 #define MISTAKES(X)                                                                                                                \
     X(NO_GENERATION_CHECK, 1, .backfills = 1)                                                                                      \
     X(NO_SPOOL, 1, .backfills = 1)                                                                                                 \
+    X(GROUP_HAS_ONE_RESULT, 2, .groups = true, .skew = true)                                                                       \
+    X(GROUP_HAS_ONE_TIME, 2, .groups = true)                                                                                       \
+    X(GROUP_MIXES_GENERATIONS, 1, .groups = true, .backfills = 1)                                                                  \
     X(RETURNED_REPLICA_SERVES, 1, .outs = 1)                                                                                       \
     X(VACUUM_DROPS_TOMBSTONES, 1, .compares = true, .slow = true)                                                                  \
     X(ROLLBACKS_FORGOTTEN, 1, .restarts = 1)                                                                                       \
@@ -296,6 +305,17 @@ static void acknowledge(struct state *z, struct write *w)
         z->tolerates = (uint8_t)(required(bounds.setting) - 1);
 }
 
+static void confirm(struct state *z, int x, struct write *w)
+{
+    if (w->state != RUNNING)
+        return;
+    w->stored |= 1 << x;
+    if (mistake == (w->bytes == 0 ? STOPPED_GETS_NO_DELETE : STOPPED_GETS_NO_PUT))
+        w->stored |= stopped_servers(z) & receivers(&w->now);
+    if (w->stored == receivers(&w->now))
+        acknowledge(z, w);
+}
+
 static bool get_write(void *state, int x, int i)
 {
     struct state *z = state;
@@ -303,14 +323,49 @@ static bool get_write(void *state, int x, int i)
 
     if (!store(z, x, w, &w->now))
         return false;
-    if (w->state == RUNNING) {
-        w->stored |= 1 << x;
-        if (mistake == (w->bytes == 0 ? STOPPED_GETS_NO_DELETE : STOPPED_GETS_NO_PUT))
-            w->stored |= stopped_servers(z) & receivers(&w->now);
-        if (w->stored == receivers(&w->now))
-            acknowledge(z, w);
-    }
+    confirm(z, x, w);
     return true;
+}
+
+/* What the group's head says for this put. The mistakes take it from a later put to another needle. */
+static struct round round_in_group(const struct state *z, const struct write *w)
+{
+    struct round r = w->now;
+    struct set later = z->s[w->first].set;
+
+    if (mistake == GROUP_MIXES_GENERATIONS && w->state == RUNNING && among(later.full, w->first))
+        r.set = later;
+    if (mistake == GROUP_HAS_ONE_TIME)
+        r.time = z->clock;
+    return r;
+}
+
+enum { GROUP_FAILS = 1 << WRITES, GROUP_UNANSWERED = 2 << WRITES, GROUP_WAYS = 4 << WRITES };
+
+/* The low bits of `way` are the puts to this needle that the group has. With GROUP_FAILS the first of them is not stored, for a
+ * reason such as a full disk. With GROUP_UNANSWERED no result reaches the primary. */
+static bool get_group(void *state, int x, int way)
+{
+    struct state *z = state;
+    bool fails = way & GROUP_FAILS;
+    uint8_t generation = 0;
+
+    for (int i = 0; bounds.groups && i < WRITES; i++) {
+        struct write *w = &z->w[i];
+        struct round r = round_in_group(z, w);
+
+        if (!among((unsigned)way, i))
+            continue;
+        if (w->bytes == 0 || !among(receivers(&w->now), x) || (generation != 0 && r.set.generation != generation))
+            return false;
+        if (!meet(&z->s[x], r.set))
+            return false;
+        generation = r.set.generation;
+        if (((!fails && store(z, x, w, &r)) || mistake == GROUP_HAS_ONE_RESULT) && !(way & GROUP_UNANSWERED))
+            confirm(z, x, w);
+        fails = false;
+    }
+    return generation != 0;
 }
 
 static bool get_earlier_round(void *state, int x, int i)
@@ -984,6 +1039,7 @@ int main(int argc, char **argv)
         {"begins a put; whether its clock is behind:", 2, begin_put},
         {"begins a delete; whether its clock is behind:", 2, begin_delete},
         {"stores write", WRITES, get_write},
+        {"gets a group; its puts, a failure and a lost response, as bits:", GROUP_WAYS, get_group},
         {"stores the earlier round of write", WRITES, get_earlier_round},
         {"sends, with a new time, write", WRITES, write_again},
         {"gives up and sends undos of write", WRITES, give_up},
