@@ -22,6 +22,7 @@
 #include "volume/read/handlers_read.h"
 #include "volume/read/range_list_read.h"
 #include "volume/replica/replica_params.h"
+#include "volume/write/group_write.h"
 #include "volume/write/handlers_write.h"
 
 static const struct routed_port *routed_port_of(const struct http_req *r)
@@ -56,6 +57,12 @@ static void write_file(struct http_req *r, struct bytes path)
 {
     if (!rejected_as_write(r))
         vs_write_request(r, path);
+}
+
+static void write_group(struct http_req *r, struct bytes path)
+{
+    if (!rejected_as_write(r))
+        vs_group_request(r, path);
 }
 
 static void read_ranges(struct http_req *r, struct bytes path)
@@ -147,7 +154,8 @@ static const struct route routes[] = {
     {"", PERM_WRITE, MAIN, DELETES, NULL, delete_file},
 };
 #define FILE_ROUTES 3u
-/* It is chosen by the query. */
+/* These are chosen by the query.  No token covers all ids of a group. */
+static const struct route group_route = {"", PERM_SERVER, MAIN, 1 << HTTP_POST, NULL, write_group};
 static const struct route range_list_route = {"", PERM_READ, MAIN, 1 << HTTP_GET, NULL, read_ranges};
 
 static bool has_path(const struct route *route, struct bytes path)
@@ -161,6 +169,8 @@ static const struct route *find_route(const struct http_req *r, struct bytes pat
     /* "/3..." can only be a file id: the common case is decided by one byte. */
     bool is_file = path.n > 1 && ascii_is_digit(path.p[1]);
     unsigned port = 1u << vs_port_of(r)->kind, method = 1u << r->head.method;
+    if (is_file && port == group_route.ports && method == group_route.methods && request_group_digest(r).n > 0)
+        return &group_route;
     for (size_t i = is_file ? ARRAY_LEN(routes) - FILE_ROUTES : 0; i < ARRAY_LEN(routes); i++)
         if ((routes[i].ports & port) != 0 && (routes[i].methods & method) != 0 && (is_file || has_path(&routes[i], path)))
             return &routes[i];

@@ -46,6 +46,7 @@
 #include "volume/repair/peer_calls.h"
 #include "volume/repair/repairer.h"
 #include "volume/replica/peer_watch.h"
+#include "volume/replica/put_group.h"
 #include "volume/replica/replicate.h"
 #include "volume/routes.h"
 #include "volume/sets/sets_lifecycle.h"
@@ -515,6 +516,10 @@ static int attach_http_loop(struct volume_server *s, struct vs_loop *l)
         rc = rollback_queue_new(l, &l->rollbacks);
     if (rc == 0)
         rc = peer_watch_new(l->loop, s->sets, &l->watch);
+    if (rc == 0)
+        rc = put_queues_new(l, &l->put_queues);
+    if (rc == 0)
+        rc = put_groups_new(l, &l->put_groups);
     return rc;
 }
 
@@ -835,10 +840,15 @@ static void free_ports(struct volume_server *s)
         struct http_client *clients[] = {s->data.loops[i].client, s->data.loops[i].deletes, s->data.loops[i].relays};
         vs_read_loop_stop(&s->data.loops[i]);
         shard_reader_stop(s->data.loops[i].shards);
+        put_queues_stop(s->data.loops[i].put_queues);
+        put_groups_stop(s->data.loops[i].put_groups);
         for (size_t k = 0; k < ARRAY_LEN(clients); k++)
             if (clients[k] != NULL)
                 http_client_stop(clients[k]); /* what ends with one may still turn to another */
     }
+    for (uint32_t i = 0; i < s->data.loop_count; i++)
+        if (s->data.loops[i].loop != NULL)
+            loop_run_posted(s->data.loops[i].loop); /* a put may have to return to the loop of its request */
     for (size_t i = 0; i < ARRAY_LEN(s->ports); i++)
         if (s->ports[i].listener.http != NULL)
             http_server_free(s->ports[i].listener.http);
@@ -886,6 +896,8 @@ void volume_server_free(struct volume_server *s)
         http_client_free(l->relays);
         rollback_queue_free(l->rollbacks);
         peer_watch_free(l->watch);
+        put_queues_free(l->put_queues);
+        put_groups_free(l->put_groups);
         volume_lookup_free(l->lookup);
         id_source_free(l->ids);
         vs_read_loop_release(l);

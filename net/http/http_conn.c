@@ -15,6 +15,12 @@ _Static_assert(sizeof(struct http_conn) <= 512, "an idle connection must stay sm
 
 /* ---- the read buffer ---- */
 
+/* Work for the request on another thread may read this. */
+static void mark_dead(struct http_req *r)
+{
+    __atomic_store_n(&r->dead, true, __ATOMIC_RELAXED);
+}
+
 void conn_forget_kept(struct http_conn *c)
 {
     c->lane->kept_bytes -= c->kept;
@@ -115,7 +121,7 @@ void conn_kill(struct http_conn *c, bool reset)
     sock_close(&c->sock, reset);
     lane_closed(c->lane, c->row);
     if (c->x != NULL)
-        c->x->req.dead = true;
+        mark_dead(&c->x->req);
 }
 
 /* No handler is called, so any code may be on the stack.  The large buffers are freed at once, and the request after the lane's
@@ -141,7 +147,7 @@ void conn_evict(struct http_conn *c)
 static void start_linger(struct http_conn *c)
 {
     if (c->x != NULL)
-        c->x->req.dead = true;
+        mark_dead(&c->x->req);
     if (c->eof || sock_end_sending(&c->sock) == -1) {
         conn_kill(c, false);
         return;

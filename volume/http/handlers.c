@@ -77,7 +77,7 @@ void vs_reply_begin(struct http_req *r, int status)
 {
     http_reply_begin(r, status);
     if (http_header_get(&r->head, REPLICA_HEADER).n > 0)
-        http_reply_header(r, REPLICA_HEADER, BYTES_LIT("bytes"));
+        http_reply_header(r, REPLICA_HEADER, BYTES_LIT(REPLICA_OFFER));
 }
 
 void vs_reply_empty(struct http_req *r, int status)
@@ -244,13 +244,19 @@ void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char 
     }
 }
 
+int vs_write_refusal(struct data_path *s, uint32_t volume_id, int rc, const char **reason, char *text, size_t cap)
+{
+    int status = vs_write_status(rc, reason);
+    bool refused = status < 500 || rc == DFS_ENOVOLUME || dfs_err_is_unwritable(rc);
+    vs_write_failed_text(s, volume_id, rc, text, cap);
+    server_metrics_event(&s->metrics, refused ? EVENT_WRITE_REFUSED : EVENT_WRITE_LOCAL);
+    return status;
+}
+
 void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint64_t last_ns)
 {
     char text[ERROR_TEXT_MAX];
     const char *reason;
-    int status = vs_write_status(rc, &reason);
-    bool refused = status < 500 || rc == DFS_ENOVOLUME || dfs_err_is_unwritable(rc);
-    vs_write_failed_text(vs_of(r), volume_id, rc, text, sizeof text);
-    server_metrics_event(&vs_of(r)->metrics, refused ? EVENT_WRITE_REFUSED : EVENT_WRITE_LOCAL);
+    int status = vs_write_refusal(vs_of(r), volume_id, rc, &reason, text, sizeof text);
     refuse(r, status, reason, last_ns, text);
 }

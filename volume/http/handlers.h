@@ -29,8 +29,10 @@
 #include "volume/http/server_metrics.h"
 
 #define VS_PATH_MAX 4096u
-/* "ask" in a form, "bytes" around bare bytes and in responses: see volume/replica/replica_body.h. */
+/* "ask" in a form, "bytes" around bare bytes, and "group" around a group of puts: see volume/replica/replica_body.h. */
 #define REPLICA_HEADER "X-Dfs-Replica"
+/* Its value in responses.  A server that accepts no groups says "bytes". */
+#define REPLICA_OFFER "bytes, groups"
 
 struct read_op;
 struct answer_share;
@@ -47,6 +49,9 @@ struct vs_port {
 
 /* More than the replicas that one server has.  Two whose hashes take the same place cost a form each time, nothing else. */
 #define PEER_SOFTWARE_SLOTS 256u
+
+/* Volumes whose ids are equal modulo this share an entry of data_path.gathering. */
+#define GATHERING_SLOTS 64u
 
 /* What belongs to one HTTP loop; its thread only. */
 struct vs_loop {
@@ -68,6 +73,8 @@ struct vs_loop {
     struct answer_share *slow_first, *slow_last; /* answers whose clients have a piece to take */
     struct rollback_queue *rollbacks;
     struct peer_watch *watch;
+    struct put_queues *put_queues;
+    struct put_groups *put_groups;
     uint32_t early_sends; /* uploads that are being sent to the peers while they arrive */
     struct peer_health peers; /* the servers to which it proxies reads */
     struct replica_suspects suspects;
@@ -99,6 +106,7 @@ struct data_path {
     struct work_pool *images;    /* waits for the processes that scale images */
 
     struct fid_turns *turns;
+    _Atomic(struct vs_loop *) gathering[GATHERING_SLOTS]; /* the loop that collects a volume's small puts (put_queue.h), or NULL */
     struct in_flight uploads, downloads;
     struct in_flight image_slots;  /* images that are being fetched and scaled; each counts as one */
     struct in_flight image_memory; /* granted to the processes that scale them */
@@ -150,7 +158,8 @@ void vs_reply_refused(struct http_req *r, int status, const char *reason, const 
 /* What a failed write is answered with: status, reason, text, and for a full disk the path and the bytes free.  last_ns: the newest
  * version time of the needle, for a first server that asks; 0 = not told. */
 void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint64_t last_ns);
-/* The same as data, for those who answer otherwise (gRPC, batches). */
+/* The same as data, for those who answer otherwise (gRPC, batches).  The first counts the failure, and returns the status. */
+int vs_write_refusal(struct data_path *s, uint32_t volume_id, int rc, const char **reason, char *text, size_t cap);
 int vs_write_status(int rc, const char **reason);
 void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char *out, size_t cap);
 

@@ -109,6 +109,12 @@ static void put_replication(const struct server_metrics *m, struct text_buffer *
     }
     metric_put_counter(out, "dfs_volume_joined_deletes_total", "Deletes of a journal's garbage that shared another one's request.",
                        metric_value(&m->further_deletes));
+    f = metric_family(out, METRIC_COUNTER, "dfs_volume_put_groups_total", "Requests that carried a group of replicated puts.");
+    metric_put(f, LABELS("direction", "sent"), metric_value(&m->groups_sent));
+    metric_put(f, LABELS("direction", "received"), metric_value(&m->groups_received));
+    f = metric_family(out, METRIC_COUNTER, "dfs_volume_grouped_puts_total", "Replicated puts that such requests carried.");
+    metric_put(f, LABELS("direction", "sent"), metric_value(&m->grouped_puts_sent));
+    metric_put(f, LABELS("direction", "received"), metric_value(&m->grouped_puts_received));
     f = metric_family(out, METRIC_COUNTER, "dfs_volume_early_sends_total", "Bodies sent to a peer replica while they arrived.");
     metric_put(f, LABELS("result", "completed"), metric_value(&m->early_sends_completed));
     metric_put(f, LABELS("result", "cancelled"), metric_value(&m->early_sends_cancelled));

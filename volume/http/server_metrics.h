@@ -40,6 +40,7 @@ struct server_metrics {
     struct metric_counter events[EVENT_COUNT];
     struct metric_counter replication_ok[2], replication_failed[2][REPLICATION_FAILURES]; /* 0 write, 1 delete */
     struct metric_counter early_sends_completed, early_sends_cancelled;
+    struct metric_counter groups_sent, grouped_puts_sent, groups_received, grouped_puts_received; /* volume/replica/put_group.h */
     struct metric_counter further_deletes; /* net/delete_run.h */
     struct metric_histogram replication_seconds[2];
     struct metric_counter replication_targets[SERVER_METRICS_TARGETS + 1], replication_targets_sum;

@@ -78,8 +78,7 @@ int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params 
     if (t->generation == 0 && !t->relayed && t->undo.count == 0 && gate_admits_keyless() && gate_lacks_key(r))
         t->stamp_ns = 0;
     if (!stamp_is_credible(t->stamp_ns)) {
-        vs_reply_refused(r, 400, "clock", "the timestamp of this write is over a year ahead of the clock of %s",
-                         vs_of(r)->node->self_url);
+        vs_reply_refused(r, 400, "clock", REPLICA_CLOCK_ERROR, vs_of(r)->node->self_url);
         return DFS_EINVAL;
     }
     if (t->recipient != 0 && t->recipient != replica_recipient(vs_of(r)->node->self_url)) {

@@ -7,6 +7,7 @@
 
 /* How long to wait for a generation that a peer has learned of first. */
 #define REPLICA_SET_WAIT_MS 800u
+#define REPLICA_CLOCK_ERROR "the timestamp of this write is over a year ahead of the clock of %.180s"
 
 /* Whether a client's write involves only this server: the volume has one replica, and is not being moved. If a move begins
  * before the write reaches the writer, the write fails with DFS_EVERSION. */

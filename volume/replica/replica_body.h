@@ -2,7 +2,7 @@
  *
  * The content must not be able to terminate its own framing. A dfs server that is known to accept raw ("bare") bytes gets them
  * with their length. Any other server, including SeaweedFS, gets a form with a random boundary for each body; the content is not
- * inspected. A server announces that it accepts raw bytes with REPLICA_HEADER: "bytes", in its response to a replicated write
+ * inspected. A server announces that it accepts raw bytes with REPLICA_HEADER, in its response to a replicated write
  * that had this header. Pure, except for the random boundary; any thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICA_BODY_H
 #define DFS_VOLUME_REPLICA_REPLICA_BODY_H

@@ -19,10 +19,12 @@
 #include "volume/base/slow_writes.h"
 #include "volume/http/request_tenant.h"
 #include "volume/replica/fan_out.h"
+#include "volume/replica/put_group.h"
 #include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
-enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_KINDS };
+/* Each version of dfs accepts what those before it in this list do. */
+enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_DFS_GROUPS, SOFTWARE_KINDS };
 
 /* Returns the cache slot, which holds the hash of the address (*name) plus the enum value. */
 static uint64_t *software_slot(const struct replica_call *s, uint64_t *name)
@@ -43,52 +45,82 @@ static enum software known_software(const struct replica_call *s)
 static void note_software(const struct replica_call *s)
 {
     uint64_t name, *slot = software_slot(s, &name);
-    *slot = name + (s->takes_bare ? SOFTWARE_DFS_BARE : s->is_dfs ? SOFTWARE_DFS_FORMS : SOFTWARE_OTHER);
+    enum software dfs = s->takes_groups ? SOFTWARE_DFS_GROUPS : s->takes_bare ? SOFTWARE_DFS_BARE : SOFTWARE_DFS_FORMS;
+    *slot = name + (s->is_dfs ? dfs : SOFTWARE_OTHER);
 }
 
 /* ---- a call ---- */
 static int call_now(struct replica_call *s, bool fresh);
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void note_status(struct replica_call *s, int status, struct bytes reason)
 {
-    struct replica_call *s = arg;
-    struct bytes reason = http_header_get(head, "X-Dfs-Reason"), last = http_header_get(head, "X-Dfs-Last-Ns");
-    uint64_t ns, count;
-    (void)call;
-    if (s->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
-        s->stored_on = (uint32_t)count;
-    if (bytes_u64(last, &ns))
-        s->last_ns = ns;
-    s->takes_bare = http_header_get(head, REPLICA_HEADER).n > 0;
-    s->is_dfs = s->takes_bare || reason.n > 0 || last.n > 0;
-    s->gone = head->status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
-    s->absent = head->status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
+    s->gone = status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
+    s->absent = status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
     s->lags = bytes_eq(reason, BYTES_LIT("member"));
     s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
-    s->rejects_key = head->status == 401 && bytes_eq(reason, BYTES_LIT("key"));
-    s->is_unexplained = head->status == 401 || (head->status >= 500 && reason.n == 0);
+    s->rejects_key = status == 401 && bytes_eq(reason, BYTES_LIT("key"));
+    s->is_unexplained = status == 401 || (status >= 500 && reason.n == 0);
     s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
     s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
+    if (status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
+        s->rc = DFS_ESTALE;
+    if (status >= 400 && bytes_eq(reason, BYTES_LIT("generation")))
+        s->rc = DFS_EVERSION;
+}
+
+void replica_call_note_head(struct replica_call *s, const struct http_head *head)
+{
+    struct bytes reason = http_header_get(head, "X-Dfs-Reason"), last = http_header_get(head, "X-Dfs-Last-Ns");
+    struct bytes offer = http_header_get(head, REPLICA_HEADER);
+    uint64_t ns, count;
+    s->takes_bare = offer.n > 0;
+    s->takes_groups = http_list_has(offer, "groups");
+    s->is_dfs = s->takes_bare || reason.n > 0 || last.n > 0;
+    note_status(s, head->status, reason);
+    if (bytes_u64(last, &ns))
+        s->last_ns = ns;
+    if (s->grouped) /* the rest is in its result */
+        return;
+    if (s->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
+        s->stored_on = (uint32_t)count;
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
     s->deletes_runs = http_header_get(head, DELETE_RUNS_HEADER).n > 0;
     struct bytes fanned_out = http_header_get(head, FAN_OUT_HEADER);
     snprintf(s->fanned_out, sizeof s->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
-    if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
-        s->rc = DFS_ESTALE;
-    if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("generation")))
-        s->rc = DFS_EVERSION;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+void replica_call_note_body(struct replica_call *s, struct bytes in)
 {
-    struct replica_call *s = arg;
-    (void)call;
     size_t room = sizeof s->error - 1 - s->error_len, n = in.n < room ? in.n : room;
     number_scan_feed(&s->size, in);
     memcpy(s->error + s->error_len, in.p, n);
     s->error_len += n;
     s->error[s->error_len] = '\0';
+}
+
+void replica_call_note_result(struct replica_call *s, const struct group_result *result)
+{
+    note_status(s, result->status, result->reason);
+    replica_call_note_body(s, result->text);
+    if (result->last_ns != 0)
+        s->last_ns = result->last_ns;
+    s->replaced = result->replaced;
+    s->has_crc = true;
+    s->crc = result->crc;
+    s->size.first = result->bytes;
+}
+
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    (void)call;
+    replica_call_note_head(arg, head);
+}
+
+static int on_body(void *arg, struct http_call *call, struct bytes in)
+{
+    (void)call;
+    replica_call_note_body(arg, in);
     return 0;
 }
 
@@ -195,11 +227,11 @@ static void judge_delete(struct replica_call *s, int status)
         end_rejected(s, status);
 }
 
-/* Retries once on a new connection if the pooled one was closed, or as a form if the address now belongs to a server that does
- * not support raw bytes. */
+/* Retries once on a new connection if the pooled one was closed, or in an older format if the address now belongs to a server
+ * that does not support groups or raw bytes. */
 static bool try_again(struct replica_call *s, int rc)
 {
-    bool unknown = rc == 0 && s->bare && !s->takes_bare;
+    bool unknown = rc == 0 && (s->grouped ? !s->takes_groups : s->bare && !s->takes_bare);
     if (unknown)
         note_software(s);
     if (!unknown && (rc != DFS_ECLOSED || s->retried))
@@ -244,11 +276,10 @@ static void call_ended(struct replica_call *s, int rc, int status)
         end_rejected(s, status);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+void replica_call_end(struct replica_call *s, int rc, int status, bool was_heard)
 {
-    struct replica_call *s = arg;
     s->call = NULL;
-    s->hangs = rc == DFS_ETIMEOUT && http_call_heard_ms(call) != 0 && !s->watched.is_silent && !replica_call_is_needless(s);
+    s->hangs = rc == DFS_ETIMEOUT && was_heard && !replica_call_is_needless(s);
     if (rc == 0 && s->peer != NULL)
         peer_watch_note_response(s->l->watch, s->peer);
     peer_watch_remove(&s->watched);
@@ -257,6 +288,17 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     s->end_status = status;
     if (!s->ended)
         call_ended(s, rc, status);
+}
+
+void replica_call_end_unsent(struct replica_call *s, int rc)
+{
+    end(s, rc);
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct replica_call *s = arg;
+    replica_call_end(s, rc, status, http_call_heard_ms(call) != 0 && !s->watched.is_silent);
 }
 
 /* ---- the body, from its staging file ---- */
@@ -282,9 +324,8 @@ static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *o
 
 /* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
  * rounds, and calls that run side by side account for it only once.  Nor does it hold up the uploads that wait for the disk. */
-static void on_progress(void *arg, uint32_t spent_ms)
+void replica_call_note_progress(struct replica_call *s, uint32_t spent_ms)
 {
-    struct replica_call *s = arg;
     struct replicated_write *w = s->owner;
     uint64_t now_ms = loop_now_ms(s->l->loop);
 
@@ -296,10 +337,19 @@ static void on_progress(void *arg, uint32_t spent_ms)
     w->progress_ms = now_ms;
     if (!s->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
         slow_writes_note(now_ms);
+    if (w->queued.home != NULL) {
+        atomic_store(&w->queued.has_progress, true);
+        return;
+    }
     if (w->local_was_done && w->stage != NULL)
         stage_note_stored(w->stage);
     if (w->request != NULL)
         http_req_report_progress(w->request);
+}
+
+static void on_progress(void *arg, uint32_t spent_ms)
+{
+    replica_call_note_progress(arg, spent_ms);
 }
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
@@ -318,27 +368,31 @@ static bool may_be_plain(const struct replica_call *s)
     return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(s->tenant));
 }
 
-static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
+struct http_call_request replica_call_request(const struct replica_call *s, const char *target, char *end)
 {
-    char *target_end = mempcpy(texts->target, s->target, s->target_len);
     if (s->peer != NULL && s->addr.name[0] != '\0')
-        target_end = replica_put_recipient(target_end, s->peer->at.url);
-    s->bare = s->body != NULL && known_software(s) == SOFTWARE_DFS_BARE;
-    *req = (struct http_call_request){
+        end = replica_put_recipient(end, s->peer->at.url);
+    return (struct http_call_request){
         .addr = &s->addr,
         .method = s->method,
-        .target = bytes_of(texts->target, (size_t)(target_end - texts->target)),
-        .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)), /* for a delete; a body has its own */
-        .on_progress = on_progress,
+        .target = bytes_of(target, (size_t)(end - target)),
         .silence_ms = s->deadline_ms,
         .asks_progress = true,
         .tenant = s->tenant,
         .may_be_plain = may_be_plain(s),
         .multiplex = !s->relays,
-        .more = more,
-        .ops = &call_ops,
-        .arg = s,
     };
+}
+
+static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
+{
+    s->bare = s->body != NULL && known_software(s) >= SOFTWARE_DFS_BARE;
+    *req = replica_call_request(s, texts->target, mempcpy(texts->target, s->target, s->target_len));
+    req->headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)); /* for a delete; a body has its own */
+    req->on_progress = on_progress;
+    req->more = more;
+    req->ops = &call_ops;
+    req->arg = s;
     return s->body != NULL ? replica_body_request(s->body, s->bare, &req->headers, &req->body, &req->body_count) : 0;
 }
 
@@ -374,11 +428,14 @@ static int call_now(struct replica_call *s, bool fresh)
     struct http_call_request req;
     s->rc = 0;
     s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
-    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = s->deletes_runs = false;
+    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = s->deletes_runs = s->takes_groups = false;
     s->sent_ms = loop_now_ms(s->l->loop);
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};
+    s->grouped = known_software(s) == SOFTWARE_DFS_GROUPS && put_groups_add(s->l->put_groups, s, fresh);
+    if (s->grouped)
+        return 0;
     int rc = build_request(s, &texts, &req);
     req.fresh_connection = fresh;
     if (rc == 0 && (s->body == NULL || !early_send_adopt(s->body->early, &req, &s->call)))
@@ -444,7 +501,7 @@ bool replica_call_may_be_seaweedfs(const struct replica_call *s)
 {
     struct set_view set;
     enum software software = known_software(s);
-    if (s->peer != NULL || s->is_dfs || software == SOFTWARE_DFS_FORMS || software == SOFTWARE_DFS_BARE)
+    if (s->peer != NULL || s->is_dfs || software >= SOFTWARE_DFS_FORMS)
         return false;
     sets_view(s->l->data->sets, s->volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)

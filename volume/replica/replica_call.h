@@ -5,6 +5,7 @@
 #ifndef DFS_VOLUME_REPLICA_REPLICA_CALL_H
 #define DFS_VOLUME_REPLICA_REPLICA_CALL_H
 
+#include "volume/replica/group_format.h"
 #include "volume/replica/peer_watch.h"
 #include "volume/replica/replica_body.h"
 #include "volume/replica/replica_query.h"
@@ -24,6 +25,7 @@ struct replica_call {
     void (*done)(struct replica_call *s);
     const struct peer *peer;     /* NULL in an unmanaged set */
     bool relays;                 /* the other server is to replicate the write itself */
+    enum durability durability;  /* that the target asks for; set only with an owner */
     struct replica_call *head;   /* the call that is carrying this one's write (fan_out.h), or NULL */
     struct fan_out *passes_on;   /* at a head: the put that this call passes on */
     struct http_call *call;
@@ -39,7 +41,8 @@ struct replica_call {
 
     /* what the response says */
     bool is_dfs, takes_bare; /* a dfs server; one that accepts raw bytes */
-    bool bare;               /* the body was sent as raw bytes */
+    bool takes_groups;       /* put_group.h */
+    bool bare, grouped;      /* the body was sent as raw bytes; in a group */
     bool gone, has_crc;      /* the file does not exist; the response had a checksum */
     bool absent;             /* it cannot serve the volume at present */
     bool lags;               /* it has not stored the named generation yet */
@@ -83,6 +86,18 @@ void replica_call_start_early(struct early_send *early, struct http_req *request
                               struct bytes target, struct replica_body *body);
 /* After done. */
 void replica_call_release(struct replica_call *s);
+
+/* For a group, which makes the request for several calls.  Returns the parts of it that do not depend on the body.  The recipient
+ * is appended to the target at `end`, where REPLICA_RECIPIENT_MAX bytes must be free. */
+struct http_call_request replica_call_request(const struct replica_call *s, const char *target, char *end);
+/* The events of that request.  A result replaces what the head has said. */
+void replica_call_note_progress(struct replica_call *s, uint32_t spent_ms);
+void replica_call_note_head(struct replica_call *s, const struct http_head *head);
+void replica_call_note_body(struct replica_call *s, struct bytes in);
+void replica_call_note_result(struct replica_call *s, const struct group_result *result);
+/* One of these is the last.  was_heard: the peer has begun to receive the request, and responds to pings. */
+void replica_call_end(struct replica_call *s, int rc, int status, bool was_heard);
+void replica_call_end_unsent(struct replica_call *s, int rc);
 
 /* Whether the peer is certain to have changed nothing in any round. */
 bool replica_call_did_nothing(const struct replica_call *s);

@@ -1,7 +1,7 @@
 /* Runs a replicated write: chooses the replicas, writes to all in parallel, evaluates the responses, and then succeeds, retries
  * or rolls back.
  *
- * A write stays on one loop.  Its rounds never overlap, and it neither ends nor rolls back while a part of a round is running. */
+ * All rounds of a write run on one loop.  They never overlap, and it neither ends nor rolls back while a part of one is running. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -100,16 +100,22 @@ static void forget_replicas(struct replicated_write *w)
     w->replica_count = w->duplicates = 0;
 }
 
-static void finish(struct replicated_write *w, int rc)
+static void tell_owner(struct replicated_write *w)
 {
     if (w->request != NULL)
         w->request->client_ended = NULL;
+    w->done(w, w->rc);
+}
+
+static void finish(struct replicated_write *w, int rc)
+{
     rollback_release(w);
     forget_replicas(w);
     replica_body_release(&w->body);
     stamps_let_go(data_of(w)->stamps, &w->hold);
     fid_turn_give(data_of(w)->turns, &w->turn);
-    w->done(w, rc);
+    w->rc = rc;
+    put_queue_leave(w, tell_owner);
 }
 
 static void fail(struct replicated_write *w, int rc)
@@ -191,7 +197,7 @@ static void await_members(struct replicated_write *w, enum put_decision decision
         fail(w, DFS_EUNAVAILABLE);
         return;
     }
-    if (w->stage != NULL) /* other volumes may not need the member that is away */
+    if (w->stage != NULL && w->queued.home == NULL) /* other volumes may not need the member that is away */
         stage_end_turn(w->stage);
     if (decision == PUT_AWAIT_OUT)
         sets_report_put_needs_out(data_of(w)->sets, w->fid.volume_id, w->known_generation);
@@ -265,6 +271,7 @@ static void on_local(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
     struct needle_write *local = &late->w;
+    atomic_store(&w->queued.is_storing, false);
     w->local_ns = clock_mono_ns() - w->started_ns;
     metric_observe_ns(&data_of(w)->metrics.local_write_seconds, w->local_ns);
     stamps_seen(data_of(w)->stamps, local->last_ns);
@@ -297,10 +304,11 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     n->want_replaced = true;
     replica_params_apply(terms, n);
     w->local.done = on_local;
-    w->local.request = w->request;
+    w->local.request = w->queued.home == NULL ? w->request : NULL;
     w->local.further_keys = leads_run(w) ? w->asked.further_keys : 0;
     w->local_rc = late_write_start(&w->local);
     w->running += w->local_rc == 0;
+    atomic_store(&w->queued.is_storing, w->local_rc == 0);
 }
 
 /* The replicas of a volume are on the same kind of disk. */
@@ -426,6 +434,7 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     size_t n = replica_target(&w->fid, w->is_delete ? NULL : &w->meta, &terms, target);
     uint32_t wait_ms = w->relaying ? 2 * deadline_ms(w) + REPLICA_OUT_WAIT_MS : deadline_ms(w);
     t->relays = w->relaying;
+    t->durability = terms.durability;
     t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n), w->is_delete ? NULL : &w->body,
                                wait_ms, on_replica);
     if (t->rc != 0)
@@ -909,7 +918,8 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
 static bool is_abandoned(const struct replicated_write *w)
 {
     uint64_t waited_ms = w->awaits_members ? loop_now_ms(w->l->loop) - w->arrived_ms : w->begun_ms - w->arrived_ms;
-    return waited_ms > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
+    return waited_ms > REPLICA_SET_WAIT_MS && w->request != NULL &&
+           (w->client_ended || __atomic_load_n(&w->request->dead, __ATOMIC_RELAXED));
 }
 
 static uint64_t age_limit_ms(const struct replicated_write *w)
@@ -956,11 +966,15 @@ static void choose(struct replicated_write *w)
         choose_listed(w, &set);
 }
 
-static void on_turn(struct fid_turn *turn)
+static void begin(struct replicated_write *w)
 {
-    struct replicated_write *w = CONTAINER_OF(turn, struct replicated_write, turn);
     w->begun_ms = loop_now_ms(w->l->loop);
     choose(w);
+}
+
+static void on_turn(struct fid_turn *turn)
+{
+    put_queue_enter(CONTAINER_OF(turn, struct replicated_write, turn), begin);
 }
 
 /* done() must be called asynchronously, so the write starts from the mailbox. */

@@ -15,7 +15,7 @@
  * has another version by then keeps it. If another primary's write came in between, nothing is rolled back. SeaweedFS cannot
  * check that condition, so if it holds one of the replicas no rollback is sent, and the rejected write may persist.
  *
- * Embedded in its owner, zeroed before use. Loop thread. */
+ * Embedded in its owner, zeroed before use. It is started and ends on its request's loop, and may run on another (put_queue.h). */
 #ifndef DFS_VOLUME_REPLICA_REPLICATE_H
 #define DFS_VOLUME_REPLICA_REPLICATE_H
 
@@ -23,6 +23,7 @@
 #include "volume/replica/early_send.h"
 #include "volume/replica/fid_turns.h"
 #include "volume/replica/late_write.h"
+#include "volume/replica/put_queue.h"
 #include "volume/replica/replica_body.h"
 #include "volume/replica/replica_params.h"
 #include "volume/sets/sets.h"
@@ -65,6 +66,7 @@ struct replicated_write {
 
     /* private */
     struct fid_turn turn;
+    struct queued_put queued;
     uint64_t arrived_ms, begun_ms; /* when it asked for its turn, and when it got it; the latter skips slow transfers */
     uint64_t progress_ms;          /* when a call to a peer last reported progress */
     uint32_t rounds;
@@ -72,7 +74,7 @@ struct replicated_write {
     uint32_t generation;       /* named in the write; 0 unless the set is managed */
     bool relaying;
     bool awaits_members; /* a put has begun to wait for an OUT or an IN */
-    bool client_ended;   /* the client of `request` has closed its side of the connection */
+    atomic_bool client_ended; /* the client of `request` has closed its side of the connection */
     bool unchecked; /* the local replica is not verified yet */
     struct set_wait set_wait;
     struct stamp_hold hold;

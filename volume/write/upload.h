@@ -61,6 +61,8 @@ int upload_parse(struct upload *u, struct http_req *r, struct bytes path);
 int upload_parse_submit(struct upload *u, struct http_req *r);
 /* Then: checks volume and limits, reads the head, opens the stage.  On failure the request has been answered (or will be). */
 int upload_begin(struct upload *u);
+/* The same for a group of replicated puts, whose handler takes the body and opens the stages. */
+int upload_begin_group(struct upload *u);
 /* The handler's on_body. */
 int upload_feed(struct upload *u, struct bytes in, size_t *taken);
 /* The same for bytes that are received where the stage keeps them: see struct http_direct. */
@@ -75,6 +77,8 @@ int upload_end(struct upload *u);
 /* Responds to an upload that could not be stored, like vs_reply_write_failed().  A backfilling replica that has no space for a
  * replicated put tells the primary that it may go on. */
 void upload_reply_failed(struct upload *u, int rc, uint64_t last_ns);
+/* The same as data, for one put of a group.  Returns the status. */
+int upload_refusal(struct upload *u, int rc, const char **reason, char *text, size_t cap);
 /* What the body may have at most, as it is sent and inflated. */
 uint64_t upload_limit_bytes(const struct upload *u);
 /* Responds that the content exceeds that, and says what to do.  `what` is the subject of the message. */

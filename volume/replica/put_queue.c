@@ -1,0 +1,256 @@
+/* Keeps a queue for each busy volume on each loop.  data_path.gathering is only a hint: a put is correct on any loop. */
+#include "volume/replica/put_queue.h"
+
+#include <event2/event.h>
+#include <event2/event_struct.h>
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "volume/engine/store_tenants.h"
+#include "volume/replica/group_format.h"
+#include "volume/replica/replicate.h"
+
+#define BUSY_PUTS   3u /* a put waits while this many are under way */
+#define WAIT_MS     4u /* but no longer than this after the last start */
+/* The peers count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its local flush. */
+#define NEAR_MS     1u
+#define NEAR_FOR_MS 1000u
+
+struct put_queue {
+    struct put_queues *all;
+    uint32_t volume_id;
+    uint32_t running; /* the puts of this era that have not ended */
+    uint64_t era;     /* a new one begins when the queue stops waiting for the running puts */
+    uint64_t started_ms, near_until_ms;
+    STAILQ_HEAD(, queued_put) waiting;
+    struct event look_event; /* runs at the end of the loop's step */
+    struct loop_timer timer;
+};
+
+struct put_queues {
+    struct vs_loop *l;
+    bool is_stopped;
+    struct put_queue slots[GATHERING_SLOTS];
+};
+
+static struct replicated_write *write_of(struct queued_put *p)
+{
+    return CONTAINER_OF(p, struct replicated_write, queued);
+}
+
+static _Atomic(struct vs_loop *) *hint_of(struct data_path *s, uint32_t volume_id)
+{
+    return &s->gathering[volume_id % GATHERING_SLOTS];
+}
+
+/* Those loops neither run the puts of others, nor have theirs run at a higher priority. */
+static bool has_low_priority(const struct vs_loop *l)
+{
+    return (uint32_t)loop_index(l->loop) >= l->data->node->o.loops;
+}
+
+static bool is_idle(const struct put_queue *q)
+{
+    return q->running == 0 && STAILQ_EMPTY(&q->waiting);
+}
+
+/* ---- waiting ---- */
+
+static void start_waiting(struct put_queue *q)
+{
+    struct queued_put *next = STAILQ_FIRST(&q->waiting);
+
+    STAILQ_INIT(&q->waiting);
+    loop_timer_cancel(&q->timer);
+    q->started_ms = loop_now_ms(q->all->l->loop);
+    for (struct queued_put *p; (p = next) != NULL;) {
+        next = STAILQ_NEXT(p, link);
+        p->era = q->era;
+        q->running++;
+        p->go_on(write_of(p));
+    }
+}
+
+static void stop_waiting(void *arg)
+{
+    struct put_queue *q = arg;
+
+    q->era++;
+    q->running = 0;
+    start_waiting(q);
+}
+
+static void look(evutil_socket_t fd, short what, void *arg)
+{
+    struct put_queue *q = arg;
+    uint64_t now_ms = loop_now_ms(q->all->l->loop);
+
+    (void)fd;
+    (void)what;
+    if (STAILQ_EMPTY(&q->waiting))
+        return;
+    if (now_ms >= q->started_ms + WAIT_MS)
+        stop_waiting(q);
+    else if (q->running < BUSY_PUTS || now_ms >= q->near_until_ms)
+        start_waiting(q);
+    else if (!loop_timer_pending(&q->timer))
+        loop_timer_set(&q->timer, q->started_ms + WAIT_MS - now_ms);
+}
+
+static void join(struct replicated_write *w)
+{
+    struct vs_loop *l = w->l, *nobody = NULL;
+    struct put_queue *q = &l->put_queues->slots[w->fid.volume_id % GATHERING_SLOTS];
+
+    if (q->volume_id != w->fid.volume_id && is_idle(q)) {
+        q->volume_id = w->fid.volume_id;
+        q->near_until_ms = 0;
+    }
+    if (q->volume_id != w->fid.volume_id || q->all->is_stopped) {
+        w->queued.go_on(w);
+        return;
+    }
+    if (w->queued.home == NULL && loop_now_ms(l->loop) < q->near_until_ms && !has_low_priority(l))
+        atomic_compare_exchange_strong(hint_of(l->data, q->volume_id), &nobody, l);
+    w->queued.queue = q;
+    STAILQ_INSERT_TAIL(&q->waiting, &w->queued, link);
+    event_active(&q->look_event, EV_WRITE, 0);
+}
+
+static void count_end(struct put_queue *q, const struct replicated_write *w)
+{
+    struct vs_loop *l = w->l;
+    uint64_t now_ms = loop_now_ms(l->loop);
+
+    if (w->rc == 0 && w->fid.volume_id == q->volume_id && w->peers_ns < NEAR_MS * NS_PER_MS)
+        q->near_until_ms = now_ms + NEAR_FOR_MS;
+    q->running -= w->queued.era == q->era;
+    if (is_idle(q) || now_ms >= q->near_until_ms)
+        atomic_compare_exchange_strong(hint_of(l->data, q->volume_id), &l, NULL);
+    if (q->running < BUSY_PUTS && !STAILQ_EMPTY(&q->waiting))
+        event_active(&q->look_event, EV_WRITE, 0);
+}
+
+/* ---- to another loop and back ---- */
+
+static bool is_moving(struct disk_wait *watch, uint64_t since_ms)
+{
+    struct queued_put *p = CONTAINER_OF(watch, struct queued_put, watch);
+
+    return atomic_exchange(&p->has_progress, false) ||
+           (atomic_load(&p->is_storing) &&
+            store_writes_are_moving(p->home->data->store, write_of(p)->fid.volume_id, watch->began_ms, since_ms));
+}
+
+static void on_arrival(struct loop_msg *msg)
+{
+    struct replicated_write *w = write_of(CONTAINER_OF(msg, struct queued_put, msg));
+
+    w->arrived_ms = min_u64(w->arrived_ms, loop_now_ms(w->l->loop)); /* each loop reads the clock once in a step */
+    join(w);
+}
+
+static void send_away(struct replicated_write *w, struct vs_loop *to)
+{
+    static const struct disk_wait_ops watch_ops = {.is_moving = is_moving};
+    struct queued_put *p = &w->queued;
+
+    if (w->stage != NULL) /* it could not do that from there */
+        stage_end_turn(w->stage);
+    disk_wait_start(&p->watch, w->request, &watch_ops);
+    p->home = w->l;
+    w->l = to;
+    p->msg.run = on_arrival;
+    loop_post(to->loop, &p->msg);
+}
+
+static void on_return(struct loop_msg *msg)
+{
+    struct queued_put *p = CONTAINER_OF(msg, struct queued_put, msg);
+
+    disk_wait_stop(&p->watch);
+    write_of(p)->l = p->home;
+    p->home = NULL;
+    p->go_on(write_of(p));
+}
+
+/* ---- the interface ---- */
+
+/* Gateways collect their small writes themselves. */
+static bool may_wait(const struct replicated_write *w)
+{
+    struct data_path *s = w->l->data;
+    struct volume_facts v;
+    struct set_view set;
+
+    if (w->is_delete || w->early != NULL || w->l->put_queues->is_stopped)
+        return false;
+    if (w->stage != NULL && (stage_bytes(w->stage) > GROUP_PUT_BYTES_MAX || !stage_in_memory(w->stage)))
+        return false;
+    sets_view(s->sets, w->fid.volume_id, &set);
+    return set.role == SET_IN_SYNC && set.count > 0 && store_volume_facts(s->store, w->fid.volume_id, &v) &&
+           v.role == COLLECTION_USER;
+}
+
+void put_queue_enter(struct replicated_write *w, void (*start)(struct replicated_write *w))
+{
+    struct vs_loop *gathering = atomic_load(hint_of(w->l->data, w->fid.volume_id));
+
+    w->queued.go_on = start;
+    if (!may_wait(w))
+        start(w);
+    else if (gathering != NULL && gathering != w->l && !has_low_priority(w->l))
+        send_away(w, gathering);
+    else
+        join(w);
+}
+
+void put_queue_leave(struct replicated_write *w, void (*done)(struct replicated_write *w))
+{
+    struct queued_put *p = &w->queued;
+
+    if (p->queue != NULL)
+        count_end(p->queue, w);
+    if (p->home == NULL) {
+        done(w);
+        return;
+    }
+    p->go_on = done;
+    p->msg.run = on_return;
+    loop_post(p->home->loop, &p->msg);
+}
+
+int put_queues_new(struct vs_loop *l, struct put_queues **out)
+{
+    struct put_queues *queues = calloc(1, sizeof *queues);
+
+    if (queues == NULL)
+        return DFS_ENOMEM;
+    queues->l = l;
+    for (struct put_queue *q = queues->slots; q < queues->slots + GATHERING_SLOTS; q++) {
+        q->all = queues;
+        STAILQ_INIT(&q->waiting);
+        event_assign(&q->look_event, loop_base(l->loop), -1, 0, look, q);
+        loop_timer_init(&q->timer, l->loop, stop_waiting, q);
+    }
+    *out = queues;
+    return 0;
+}
+
+void put_queues_stop(struct put_queues *queues)
+{
+    if (queues == NULL)
+        return;
+    queues->is_stopped = true;
+    for (struct put_queue *q = queues->slots; q < queues->slots + GATHERING_SLOTS; q++) {
+        event_del(&q->look_event);
+        stop_waiting(q);
+    }
+}
+
+void put_queues_free(struct put_queues *queues)
+{
+    free(queues);
+}

@@ -1,0 +1,46 @@
+/* Lets the small puts to a busy volume wait for those under way, and then starts them in one loop step.  They then share one
+ * request to each peer (put_group.h), and one flush on each replica.
+ *
+ * A put waits only while several others are under way, only if the peers are near, and for a few milliseconds at most.  So a lone
+ * put, light arrivals and long links lose nothing.  A put enters with its turn (fid_turns.h) and without a timestamp, so the wait
+ * changes no order.
+ *
+ * The loop that has puts to a volume under way also runs those that other loops receive.  Such a write is *away* until it ends:
+ * w->l is that loop, and it may only read its request and its stage.  Each HTTP loop has its own queues. */
+#ifndef DFS_VOLUME_REPLICA_PUT_QUEUE_H
+#define DFS_VOLUME_REPLICA_PUT_QUEUE_H
+
+#include <sys/queue.h>
+
+#include "volume/http/disk_wait.h"
+#include "volume/http/handlers.h"
+
+struct replicated_write;
+
+/* Embedded in its write, zeroed before use. */
+struct queued_put {
+    struct vs_loop *home; /* the loop of its request while it is away, or else NULL */
+    /* The write sets these, so that its client gets interim responses while it is away. */
+    atomic_bool is_storing;   /* the local write is under way */
+    atomic_bool has_progress; /* a peer has reported some */
+
+    /* private */
+    struct put_queue *queue; /* that counts it, or NULL */
+    uint64_t era;            /* of the queue, when it started */
+    STAILQ_ENTRY(queued_put) link;
+    struct loop_msg msg;
+    void (*go_on)(struct replicated_write *w);
+    struct disk_wait watch;
+};
+
+int put_queues_new(struct vs_loop *l, struct put_queues **out); /* DFS_ENOMEM */
+/* Both after all loops have ended; NULL is allowed.  The first starts the puts that wait, and later ones do not wait. */
+void put_queues_stop(struct put_queues *queues);
+void put_queues_free(struct put_queues *queues);
+
+/* For any write or delete that has its turn.  Calls start() on w->l, which may be another loop by then, at once or later. */
+void put_queue_enter(struct replicated_write *w, void (*start)(struct replicated_write *w));
+/* When it has ended with w->rc.  Calls done() on the loop on which it has entered, at once or later. */
+void put_queue_leave(struct replicated_write *w, void (*done)(struct replicated_write *w));
+
+#endif

@@ -1,0 +1,13 @@
+/* A peer's side of a group of puts (volume/replica/put_group.h).  Loop thread. */
+#ifndef DFS_VOLUME_WRITE_GROUP_WRITE_H
+#define DFS_VOLUME_WRITE_GROUP_WRITE_H
+
+#include "net/http/http_server.h"
+
+/* The digest in the query of a group, or BYTES_NONE for any other request.  No header counts, because the proof of the key
+ * covers none. */
+struct bytes request_group_digest(const struct http_req *r);
+/* The request must come from a server of the cluster. */
+void vs_group_request(struct http_req *r, struct bytes path);
+
+#endif
