@@ -48,9 +48,10 @@ class Nemesis:
         self.repeating = False  # whether every fault has been injected once
         self.status_rule = StatusRule(cluster)
         pace.economize()
+        self.latency_us = random.Random(f'latency {seed}').choice(LATENCIES_US) if simulation.ACTIVE else 0
         if simulation.ACTIVE:
-            simulation.set_latency(latency_us := random.Random(f'latency {seed}').choice(LATENCIES_US))
-            say(f'a segment takes about {latency_us} us')
+            simulation.set_latency(self.latency_us)
+            say(f'a segment takes about {self.latency_us} us')
 
     @classmethod
     def faults(cls):

@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import time
 
-from kit import checker, dat, pace
+from kit import checker, dat, pace, simulation
 from kit.audit import audit, judge
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -21,6 +21,7 @@ from kit.nemesis import Nemesis, fault, say
 from kit.network import sh
 from kit.pace import RUSH_S, paced
 from kit.pauses import BlobClient, check_pauses
+from kit.put_groups import Bursts
 from kit.system import run
 from kit.wait import PATIENCE_S, eventually
 from kit.workload import NO_ID, Caller, Mix, StatusCheck, Workers, version_in, watch_machine
@@ -83,6 +84,7 @@ class ReplicaNemesis(Nemesis):
         super().__init__(caller.s, machines.network, seed)
         self.m, self.caller, self.s, self.workers, self.monitor = machines, caller, caller.s, workers, monitor
         self.backups, self.afterwards = {}, []
+        self.bursts = None  # or the Bursts that meet each fault
 
     def any_server(self):
         return self.pick(self.s.volume_nodes)
@@ -492,6 +494,8 @@ class ReplicaNemesis(Nemesis):
                 self.s.settled()  # SeaweedFS is slow to start, and to find a new leader
                 self.command('cluster repair', '-now')  # otherwise a volume stays over-replicated for minutes
         self.s.settled()
+        if self.bursts:
+            self.bursts.finish()
         while self.afterwards:
             self.afterwards.pop()()
         time.sleep(self.plan.uniform(0, 1.5))
@@ -501,7 +505,10 @@ class ReplicaNemesis(Nemesis):
     def inject(self, f, lasting):
         taken = len(self.struck)
         self.workers.rush(2 * RUSH_S)  # so that the fault meets requests in flight
-        time.sleep(RUSH_S)
+        time.sleep(RUSH_S / 2)
+        if self.bursts:
+            self.bursts.begin(self.rng)
+        time.sleep(RUSH_S / 2)
         if f.harms:
             self.caller.onset()
         super().inject(f, lasting)
@@ -570,6 +577,8 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             say('without root and loop devices a power cut is only a kill')
         for node in s.volume_nodes[::2]:
             node.options = [*node.options, '-writeCache=off']
+        for node in s.volume_nodes[1:4]:  # so that writes change their loops
+            node.options = [*node.options, '-loops=2']
         for node in s.volume_nodes:  # about DEFAULT_RESERVE
             node.options = [*node.options, '-minFreeSpace=10']
         if weed:
@@ -586,6 +595,7 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
         workers = Workers(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
         monitor = Workers(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
         nemesis, h = ReplicaNemesis(machines, caller, workers, monitor, seed), caller.history
+        nemesis.bursts = Bursts(caller)
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         with caller.fault():  # a start is the end of one
@@ -616,10 +626,16 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             c.ok('some writes were acknowledged with a replica offline', degraded)
         without_id = sum(r.outcome == checker.DONE and 'without an id' in r.said for r in h.requests)
         c.ok('some files were uploaded without an id', without_id or weed)
+        groups, grouped_puts = nemesis.bursts.total()
+        if not weed and len(faults) == len(ReplicaNemesis.faults()):
+            c.ok('puts have travelled in groups', groups)
+            if simulation.ACTIVE and nemesis.latency_us < 1000:  # on a longer link, puts do not wait for each other
+                c.ok('some have shared one', grouped_puts > groups)
         check_pauses(c, nemesis)
         c.equal('all end well', s.end(), {})
         counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
                               '(degraded writes)': degraded, '(uploads without an id)': without_id,
+                              '(groups)': groups, '(puts in groups)': grouped_puts,
                               '(writes counted on the disks)': sum(r.ack is not None for r in h.requests), '(green statuses)': len(h.greens),
                               '(green statuses without a recent fault)': len(checker.greens_after_detection(h))}.items()))
         say(f'seed {seed}, time limits times {h.stretch:.1f}: {counts}')

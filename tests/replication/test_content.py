@@ -16,6 +16,7 @@ from kit.checks import Checks, arguments, seed_of
 from kit.client import ask, form, get, split_fid, volumes_of
 from kit.http_proxy import HttpProxy
 from kit.node import Master, VolumeServer
+from kit.put_groups import RESULT
 from kit.system import temp_dir, weed_binary
 from kit.wait import eventually, wait_for
 
@@ -77,7 +78,10 @@ for server_is_new in (True, False):
         c.ok(f'content made of {len(sent)} boundaries that were seen: the same on both', st == 201 and both(path) == [(200, data)] * 2,
              (st, text[:200]))
     if server_is_new:
-        c.ok('a dfs server gets the bytes alone, with their length', body == data and 'x-dfs-replica' in head, head)
+        c.ok('a dfs server gets small content in a group', body.endswith(data) and head.get('x-dfs-replica') == 'group', head)
+        put(data := rng.randbytes(20_000))
+        head, body = replicas()[-1][2:]
+        c.ok('and other bytes alone, with their length', body == data and head.get('x-dfs-replica') == 'bytes', head)
 c.equal('and no boundary came twice', len(set(sent)), len(sent))
 c.ok('another server gets a form each time', len(sent) >= 6, len(sent))
 
@@ -104,7 +108,10 @@ def cut(method, path, headers, body):
 def says(**what):
     """Another size or checksum is in its response."""
     def change(method, path, status, headers, body):
-        if 'type=replicate' in path and 'undo_ns' not in path and status == 201:
+        if '&group=' in path and status == 200:
+            result, last_ns, size, crc, *rest = RESULT.unpack(body)
+            body = RESULT.pack(result, last_ns, what.get('size', size), int(what['eTag'], 16) if 'eTag' in what else crc, *rest)
+        elif 'type=replicate' in path and 'undo_ns' not in path and status == 201:
             doc = json.loads(body)
             doc.update({k: v for k, v in what.items() if k != 'etag'})
             headers = {**headers, **({'etag': what['etag']} if 'etag' in what else {})}
@@ -125,6 +132,13 @@ for what, request, response in (('stores a byte less', cut, None), ('names anoth
         c.ok(f'a replica {what}: {len(data)} bytes are not acknowledged', st >= 500 and st2 >= 500, (st, st2, text[:200]))
         c.ok('and taken back on both', eventually(lambda: both(path) == [(404, b'')] * 2 and both(old) == [(200, b'version 0')] * 2),
              (both(path), both(old)))
+
+for what, change in (('no result', lambda body: b''), ('two results', lambda body: body * 2)):
+    put(b'a first one')
+    b.response = lambda method, path, status, headers, body, change=change: (status, headers, change(body) if '&group=' in path else body)
+    path, st, text = put(b'unconfirmed')
+    b.response = None
+    c.ok(f'a group of one with {what} is not acknowledged', st >= 500, (st, text[:200]))
 
 # A server of another make may compress what came as it was; then it is read back.
 
