@@ -12,7 +12,7 @@ Put = collections.namedtuple('Put', 'fid stamp_ns data')
 Result = collections.namedtuple('Result', 'status reason replaced')
 Counts = collections.namedtuple('Counts', 'groups puts')
 ENTRY, RESULT = struct.Struct('>QIQQHHBBHBB'), struct.Struct('>HQII?BB')
-BURST_PUTS, METRICS_TIMEOUT_S = 5, 3
+BURST_PUTS, METRICS_TIMEOUT_S = 8, 3
 
 
 def encode_group(puts, generation):

@@ -17,6 +17,10 @@
 /* The peers count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its local flush. */
 #define NEAR_MS     1u
 #define NEAR_FOR_MS 1000u
+/* A leaky bucket measures the arrivals.  Each put adds PUT_NS to it, up to FULL_NS, and they are heavy while it has HEAVY_NS. */
+#define PUT_NS      (NS_PER_MS / 2)
+#define HEAVY_NS    (4 * PUT_NS)
+#define FULL_NS     (32 * PUT_NS)
 
 struct put_queue {
     struct put_queues *all;
@@ -24,6 +28,7 @@ struct put_queue {
     uint32_t running; /* the puts of this era that have not ended */
     uint64_t era;     /* a new one begins when the queue stops waiting for the running puts */
     uint64_t started_ms, near_until_ms;
+    uint64_t drained_ns; /* when the bucket will be empty */
     STAILQ_HEAD(, queued_put) waiting;
     struct event look_event; /* runs at the end of the loop's step */
     struct loop_timer timer;
@@ -57,6 +62,20 @@ static bool is_idle(const struct put_queue *q)
 }
 
 /* ---- waiting ---- */
+
+static void count_arrival(struct put_queue *q)
+{
+    uint64_t now_ns = clock_mono_ns();
+
+    q->drained_ns = min_u64(max_u64(q->drained_ns, now_ns) + PUT_NS, now_ns + FULL_NS);
+}
+
+/* A wait saves CPU time, which only heavy arrivals lack.  A few puts under way are no sign of those, because a slow flush is
+ * enough for that. */
+static bool is_worth_waiting(const struct put_queue *q, uint64_t now_ms)
+{
+    return q->running >= BUSY_PUTS && now_ms < q->near_until_ms && q->drained_ns >= clock_mono_ns() + HEAVY_NS;
+}
 
 static void start_waiting(struct put_queue *q)
 {
@@ -93,7 +112,7 @@ static void look(evutil_socket_t fd, short what, void *arg)
         return;
     if (now_ms >= q->started_ms + WAIT_MS)
         stop_waiting(q);
-    else if (q->running < BUSY_PUTS || now_ms >= q->near_until_ms)
+    else if (!is_worth_waiting(q, now_ms))
         start_waiting(q);
     else if (!loop_timer_pending(&q->timer))
         loop_timer_set(&q->timer, q->started_ms + WAIT_MS - now_ms);
@@ -114,6 +133,7 @@ static void join(struct replicated_write *w)
     }
     if (w->queued.home == NULL && loop_now_ms(l->loop) < q->near_until_ms && !has_low_priority(l))
         atomic_compare_exchange_strong(hint_of(l->data, q->volume_id), &nobody, l);
+    count_arrival(q);
     w->queued.queue = q;
     STAILQ_INSERT_TAIL(&q->waiting, &w->queued, link);
     event_active(&q->look_event, EV_WRITE, 0);
