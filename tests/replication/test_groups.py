@@ -9,6 +9,8 @@ import contextlib
 import gzip
 import itertools
 import os
+import socket
+import struct
 import sys
 import threading
 import time
@@ -51,18 +53,18 @@ class Replicas:
         return clients
 
     def counts(self):
-        """(the requests to write that the peers have got, the flushes of all replicas)."""
+        """(the requests to write that the peers have got, their flushes)."""
         return (sum(metric(v.volume, 'SeaweedFS_volumeServer_request_total', {'type': 'POST'}) or 0 for v in self.peers),
-                sum(metric(v.volume, 'SeaweedFS_volumeServer_flush_seconds_count') for v in self.s.volume_nodes))
+                sum(metric(v.volume, 'SeaweedFS_volumeServer_flush_seconds_count') for v in self.peers))
 
     def are_equal(self):
         return eventually(lambda: not self.s.differences(self.volume_id))
 
 
 @contextlib.contextmanager
-def replicas(dfs=o.dfs):
+def replicas(dfs=o.dfs, options=()):
     with (make_network() as network, make_machines(network) as machines,
-          ReplicaCluster(dfs, 0, 0, ['-repairDelay=1h'], ['-loops=4']) as s):
+          ReplicaCluster(dfs, 0, 0, ['-repairDelay=1h'], ['-loops=4', *options]) as s):
         network.connect(s.add())
         for _ in range(3):
             node = s.add_server()
@@ -81,15 +83,31 @@ def timed_put(r, client):
     return time.monotonic() - began
 
 
+def cost_of_steady_puts(r, clients, per_s, each):
+    """Replicas.counts() for each put, if the clients take turns and the puts arrive evenly."""
+    def write(client, turn):
+        for number in range(turn, each * len(clients), len(clients)):
+            time.sleep(max(0, began + number / per_s - time.monotonic()))
+            timed_put(r, client)
+
+    before, began = r.counts(), time.monotonic()
+    at_once(write, clients, range(len(clients)))
+    return [(now - then) / (each * len(clients)) for now, then in zip(r.counts(), before)]
+
+
 def puts_share_requests_and_flushes(c):
     with replicas() as r:
-        clients, each = r.connect(3 * CLIENTS), 8
-        for count, most_requests, most_flushes in (CLIENTS, 0.5, 0.6), (3 * CLIENTS, 0.25, 0.25):
-            before = r.counts()
-            at_once(lambda client: [timed_put(r, client) for _ in range(each)], clients[:count])
-            requests, flushes = ((now - then) / (count * each) for now, then in zip(r.counts(), before))
-            c.ok(f'{count} clients: {requests:.3f} requests for each put', 0 < requests <= most_requests)
-            c.ok(f'{count} clients: {flushes:.3f} flushes for each put', 0 < flushes <= most_flushes)
+        clients = r.connect(4 * CLIENTS)
+        requests, _ = cost_of_steady_puts(r, clients, 1000, 2)
+        c.ok(f'light arrivals do not wait for each other: {requests:.3f} requests for each put', requests > 1.9)
+        # Puts that come singly share flushes too: a peer then flushes without a pause, every 2.5 ms on average, which makes 0.25 for
+        # each put.  A primary with a slower disk starts a group every 4 ms, which makes 0.17.
+        disk = r.machines.images[r.primary.data]
+        disk.set_capacity(1.5, 10 ** 9)
+        requests, flushes = cost_of_steady_puts(r, clients, 3000, 8)
+        disk.set_capacity(0, 0)
+        c.ok(f'heavy arrivals: {requests:.3f} requests for each put', 0 < requests <= 0.3)
+        c.ok(f'heavy arrivals: {flushes:.3f} flushes of the peers for each put', 0 < flushes <= 0.2)
         before = group_counts(r.primary, 'sent')
         times = [timed_put(r, clients[0]) for _ in range(20)]
         c.equal('a lone put is a group of one for each peer', [now - then for now, then in zip(group_counts(r.primary, 'sent'), before)],
@@ -208,6 +226,31 @@ def a_put_that_fails_spares_its_group(c):
         c.ok('two puts to one id leave one version', {v.read(fids[0]) for v in r.s.volume_nodes} in ({b'0'}, {b'%d' % (CLIENTS - 1)}))
 
 
+def clients_leave_while_their_writes_run(c):
+    def send_and_leave(method, fid):
+        host, _, port = r.primary.volume.rpartition(':')
+        with socket.create_connection((host, int(port))) as s:
+            body = os.urandom(100) if method == 'PUT' else b''
+            s.sendall(f'{method} /{fid} HTTP/1.1\r\nHost: a\r\nContent-Length: {len(body)}\r\n\r\n'.encode() + body)
+            time.sleep(0.002)
+            s.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+
+    def rush():
+        """Two puts and a delete for each id, on all loops."""
+        at_once(send_and_leave, ['PUT'] * 2 * len(fids) + ['DELETE'] * len(fids), fids * 3)
+
+    with replicas(options=['-stopTimeout=0']) as r:
+        clients, fids = r.connect(CLIENTS), [r.new_fid() for _ in range(CLIENTS)]
+        rush()
+        c.equal('later puts to their ids succeed', at_once(lambda client, fid: client('PUT', '/' + fid, b'last', BINARY)[0], clients, fids),
+                [201] * CLIENTS)
+        c.equal('and replace them everywhere', {v.read(fid) for v in r.s.volume_nodes for fid in fids}, {b'last'})
+        with r.machines.flushes(r.peers[0], 'hanging', r.peers[0].data):
+            rush()
+            c.equal('the primary stops while such writes wait', r.primary.end(), 0)
+        c.ok('it has released every request', 'requests in progress' not in r.primary.log_text())
+
+
 class Load(contextlib.ExitStack):
     """New files through the primary, from clients that pause only while nobody waits for them."""
 
@@ -269,11 +312,11 @@ def a_power_cut_loses_no_acknowledged_put(c):
 
 
 def a_primary_stops_under_load(c):
-    with replicas() as r, Load(r) as load:
+    with replicas(options=['-stopTimeout=0']) as r, Load(r) as load:
         load.run()
         with r.machines.flushes(r.peers[0], 'hanging', r.peers[0].data):
-            r.primary.options += ['-stopTimeout=0']
             c.equal('with groups in flight', r.primary.end(), 0)
+        c.ok('it has not waited for them', 'connections open' in r.primary.log_text())
         c.ok('it has released every request', 'requests in progress' not in r.primary.log_text())
         c.equal('it has every acknowledged put', load.missing(r.primary), [])
 
@@ -303,5 +346,6 @@ def a_cluster_is_upgraded_while_it_runs(c):
 pace.economize()
 run_cases(checks, [puts_share_requests_and_flushes, a_long_link_has_several_groups_in_flight, metadata_reaches_the_peers,
                    a_group_is_applied_in_part_repeated_or_late, the_proof_covers_every_id, a_put_that_fails_spares_its_group,
-                   a_power_cut_loses_no_acknowledged_put, a_primary_stops_under_load, a_cluster_is_upgraded_while_it_runs])
+                   clients_leave_while_their_writes_run, a_power_cut_loses_no_acknowledged_put, a_primary_stops_under_load,
+                   a_cluster_is_upgraded_while_it_runs])
 checks.done()
