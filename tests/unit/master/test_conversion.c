@@ -126,9 +126,9 @@ static void a_conversion_never_uses_volume_copy(void **state)
     assert_int_equal(v.traits, 0);
     assert_int_equal(aim.traits, TRAIT(UNDER_REPLICATED));
     assert_int_equal(condition_disk_type(&aim), SSD);
-    assert_false(unmanaged_repair_is_safe(NULL, &aim));
+    assert_false(unmanaged_accepts_copy(NULL, &aim));
     aim.converting = CONVERTING_NOTHING;
-    assert_true(unmanaged_repair_is_safe(NULL, &aim));
+    assert_true(unmanaged_accepts_copy(NULL, &aim));
 }
 
 static void the_replicas_on_the_wrong_disk_type_are_those_that_leave(void **state)
