@@ -27,13 +27,19 @@
 
 enum { MIB = 1 << 20, LOG_BYTES = 128 * MIB, SMALL = 4096, FDS = 4096, KEYS = 1 << 20, BLOCK = 4096 };
 
-static char *log_bytes;                     /* all small blobs, as the file has them */
-static _Atomic size_t log_end, flushed[3];  /* here, and on each peer */
+static char *log_bytes;                    /* all small blobs, as the file has them */
+static _Atomic size_t log_end, flushed[3]; /* here, and on each peer */
 static int log_fd, large_fd, wake_fd, peers[2], peer_count;
 static sem_t more;
 static const char *host;
-static struct blob { size_t at, n; } blobs[KEYS];
-static struct connection { char *in; size_t n, awaited; unsigned key; } connections[FDS];
+static struct blob {
+    size_t at, n;
+} blobs[KEYS];
+static struct connection {
+    char *in;
+    size_t n, awaited;
+    unsigned key;
+} connections[FDS];
 static int waiting[FDS];
 static unsigned waiting_first, waiting_last, next_key = 1;
 
@@ -144,8 +150,9 @@ static void answer(int fd, const char *path)
             ;
     } else if (strncmp(path, "/dir/assign", 11) == 0) {
         int n = count != NULL ? atoi(count + 6) : 1;
-        respond(fd, 200, "", text, sprintf(text, "{\"fid\":\"1,%08x00000001\",\"url\":\"%s:9333\",\"publicUrl\":\"%s:9333\",\"count\":%d}",
-                                           next_key, host, host, n));
+        respond(fd, 200, "", text,
+                sprintf(text, "{\"fid\":\"1,%08x00000001\",\"url\":\"%s:9333\",\"publicUrl\":\"%s:9333\",\"count\":%d}", next_key,
+                        host, host, n));
         next_key += n;
     } else if (strncmp(path, "/dir/lookup?volumeId=1", 22) == 0) {
         respond(fd, 200, "", text, sprintf(text, "{\"locations\":[{\"url\":\"%s:9333\",\"publicUrl\":\"%s:9333\"}]}", host, host));
