@@ -14,7 +14,8 @@
 
 #define BUSY_PUTS   3u /* a put waits while this many are under way */
 #define WAIT_MS     4u /* but no longer than this after the last start */
-/* The peers count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its local flush. */
+/* The peers count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its local flush.  That flush must have
+ * taken less than WAIT_MS, because on a slower disk the puts share flushes anyway, and a wait would only add to them. */
 #define NEAR_MS     1u
 #define NEAR_FOR_MS 1000u
 /* A leaky bucket measures the arrivals.  Each put adds PUT_NS to it, up to FULL_NS, and they are heavy while it has HEAVY_NS. */
@@ -144,7 +145,7 @@ static void count_end(struct put_queue *q, const struct replicated_write *w)
     struct vs_loop *l = w->l;
     uint64_t now_ms = loop_now_ms(l->loop);
 
-    if (w->rc == 0 && w->fid.volume_id == q->volume_id && w->peers_ns < NEAR_MS * NS_PER_MS)
+    if (w->rc == 0 && w->fid.volume_id == q->volume_id && w->peers_ns < NEAR_MS * NS_PER_MS && w->local_ns < WAIT_MS * NS_PER_MS)
         q->near_until_ms = now_ms + NEAR_FOR_MS;
     q->running -= w->queued.era == q->era;
     if (is_idle(q) || now_ms >= q->near_until_ms)
