@@ -19,6 +19,7 @@
 #include "tests/support/port.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
+#include "volume/replica/put_group.h"
 #include "volume/replica/replica_call.h"
 #include "volume/volume_server.h"
 
@@ -88,6 +89,7 @@ static int setup(void **state)
     http_client_options_init(&client);
     client.loop = l.loop;
     assert_int_equal(http_client_new(&client, &l.client), 0);
+    assert_int_equal(put_groups_new(&l, &l.put_groups), 0);
     return 0;
 }
 
@@ -104,7 +106,9 @@ static bool nothing_in_flight(void)
 static int teardown(void **state)
 {
     (void)state;
+    put_groups_stop(l.put_groups);
     http_client_free(l.client);
+    put_groups_free(l.put_groups);
     loop_timer_release(&patience);
     loop_free(l.loop);
     cluster_key_release(&first_key);
