@@ -270,6 +270,7 @@ static int send_stage(struct unmanaged_repair *f, enum stage stage)
     VolumeServerPb__VolumeDeleteRequest delete = VOLUME_SERVER_PB__VOLUME_DELETE_REQUEST__INIT;
     struct loop *loop = f->repair->deps.loop;
 
+    loop_timer_cancel(&f->timer); /* a review would send a second call beside this one */
     f->stage = stage;
     mark.volume_id = unmark.volume_id = measure.volume_id = delete.volume_id = f->volume_id;
     f->is_frozen |= stage == FREEZING;
@@ -450,7 +451,6 @@ int unmanaged_repair_begin(struct repair *r, const struct condition *v, struct d
     CHECK(leaver != NULL || unmanaged_repair_is_safe(r, v));
     if (f == NULL)
         return DFS_ENOMEM;
-    loop_timer_cancel(&f->timer);
     f->target = target;
     f->disk_type = data_node_pick_disk_type(target, choice_disk_type(v, target->repair_node));
     f->copy_ms = (uint32_t)min_u64(COPY_MS + v->file_bytes / 1024, INT32_MAX);

@@ -245,6 +245,18 @@ def a_cancelled_drain_restores_the_mark(c, replication):
         c.ok('also after a restart', not is_read_only(guest, fids[0]))
 
 
+def a_slow_thaw_is_sent_once(c):
+    """The response to a second call would be taken for that of another step."""
+    with guest_with_blobs('001') as (s, guest, fids):
+        with between_the_tasks(s, guest, fids[0]):
+            network.delay(s[0], guest, 3500)
+            tool(s, 'volume', 'drain', guest.volume, '-cancel')
+        s.wait('the thaw', lambda: not is_read_only(guest, fids[0]))
+        time.sleep(5)
+        network.heal()
+        c.equal('the replica stays, and no move fails', (len(guest.dats()), 'differs' in s[0].log_text()), (1, False))
+
+
 def a_new_leader_names_the_step_that_thaws(c):
     with guest_with_blobs('001') as (s, guest, fids):
         for spare in s.volume_nodes[:-1]:
@@ -340,7 +352,8 @@ run_cases(checks, [a_new_server_must_be_named, a_server_with_volumes_needs_only_
                    a_single_replica_stays_frozen_across_a_restart, (diverged_single_replicas_are_both_kept, 0),
                    (diverged_single_replicas_are_both_kept, 3),
                    (a_cancelled_drain_restores_the_mark, '000'), (a_cancelled_drain_restores_the_mark, '001'),
-                   a_new_leader_names_the_step_that_thaws, a_corrupt_leaver_is_drained, copies_of_a_changing_successor_back_off,
+                   a_slow_thaw_is_sent_once, a_new_leader_names_the_step_that_thaws, a_corrupt_leaver_is_drained,
+                   copies_of_a_changing_successor_back_off,
                    mounts_and_copies_leave_slots_to_the_gateways, (blobs_leave_slots_to_the_gateways, 20, 16),
                    (blobs_leave_slots_to_the_gateways, 8, 8)])
 checks.done()
