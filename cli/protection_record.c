@@ -53,6 +53,12 @@ static unsigned concerning(enum command_id part)
     return BIT(GUARD) | (part == CMD_MASTER ? OF_MASTER | BIT(MASTER_GUARD) : OF_VOLUME | BIT(VOLUME_GUARD));
 }
 
+/* counts_shared: also if the other daemon has the same list. */
+static bool has_list_apart(enum command_id daemon, bool counts_shared)
+{
+    return own_allowlists_have(daemon) && !own_allowlists_is_borrowed(daemon) && (counts_shared || own_allowlists_are_apart());
+}
+
 /* An optional key is not recorded, so that its introduction can be abandoned.  It satisfies a record, because no damage of a file
  * makes a key optional. */
 static unsigned present(bool counts_optional)
@@ -67,9 +73,8 @@ static unsigned present(bool counts_optional)
         [GRPC_MASTER] = tls_is_on(TLS_GRPC_MASTER),
         [HTTPS_MASTER] = tls_is_on(TLS_HTTP_MASTER),
         [GUARD] = own_allowlists_have(CMD_MASTER) || own_allowlists_have(CMD_VOLUME),
-        [VOLUME_GUARD] = counts_optional ? own_allowlists_have(CMD_VOLUME) : own_allowlists_are_apart(),
-        [MASTER_GUARD] =
-            own_allowlists_have(CMD_MASTER) && !own_allowlists_is_borrowed() && (counts_optional || own_allowlists_are_apart()),
+        [VOLUME_GUARD] = has_list_apart(CMD_VOLUME, counts_optional),
+        [MASTER_GUARD] = has_list_apart(CMD_MASTER, counts_optional),
     };
     unsigned all = 0;
 

@@ -13,15 +13,15 @@
 #define DAEMONS   (ALLOWLIST_OF_MASTER + 1)
 
 /* The options whose removal could put another, wider list in their place. */
-enum { MASTER_SECTION = 1, VOLUME_SECTION = 2, ANY_FOR_MASTER = 4 };
+enum { MASTER_SECTION = 1, VOLUME_SECTION = 2, ANY_FOR_MASTER = 4, ANY_FOR_VOLUME = 8 };
 
 struct lists {
-    char *texts[DAEMONS]; /* malloc'd, with a comma before each entry */
-    unsigned options;     /* those of them that are given */
-    bool master_borrows;
+    char *texts[DAEMONS];  /* malloc'd, with a comma before each entry */
+    unsigned options;      /* those of them that are given */
+    bool borrows[DAEMONS]; /* it has only the option of the other daemon */
 };
 
-static bool has_list[DAEMONS], are_apart, is_borrowed;
+static bool has_list[DAEMONS], is_borrowed[DAEMONS], are_apart;
 static unsigned options_in_effect;
 
 struct address_list {
@@ -97,16 +97,17 @@ static int join(struct security_settings *s, const struct config *c, const struc
 static int read_lists(struct security_settings *s, const struct config *c, struct lists *out)
 {
     const struct option_origin *master = option_of(c, "master.whiteList"), *volume = option_of(c, "volume.whiteList");
-    bool borrows = !is_given(master) && is_given(volume);
 
-    if (c->cmd == CMD_VOLUME && !is_given(volume)) /* no master in this process would stand in for the cluster */
-        volume = master;
-    *out = (struct lists){.master_borrows = borrows};
+    *out = (struct lists){0};
+    out->borrows[ALLOWLIST_OF_MASTER] = !is_given(master) && is_given(volume);
+    /* In `dfs server`, the volume server inherits that list instead. */
+    out->borrows[ALLOWLIST_OF_VOLUME] = !is_given(volume) && is_given(master) && c->cmd == CMD_VOLUME;
     out->options = is_given(config_origin(c, "master.whiteList", IN(SERVER))) * MASTER_SECTION |
-                   is_given(config_origin(c, "volume.whiteList", IN(SERVER))) * VOLUME_SECTION | is_given(master) * ANY_FOR_MASTER;
-    if (join(s, c, volume, &out->texts[ALLOWLIST_OF_VOLUME]) != 0)
+                   is_given(config_origin(c, "volume.whiteList", IN(SERVER))) * VOLUME_SECTION | is_given(master) * ANY_FOR_MASTER |
+                   is_given(volume) * ANY_FOR_VOLUME;
+    if (join(s, c, out->borrows[ALLOWLIST_OF_VOLUME] ? master : volume, &out->texts[ALLOWLIST_OF_VOLUME]) != 0)
         return -1;
-    return join(s, c, borrows ? volume : master, &out->texts[ALLOWLIST_OF_MASTER]);
+    return join(s, c, out->borrows[ALLOWLIST_OF_MASTER] ? volume : master, &out->texts[ALLOWLIST_OF_MASTER]);
 }
 
 static void release_lists(struct lists *l)
@@ -120,9 +121,9 @@ static void note_lists(const struct lists *l)
     for (enum allowlist_daemon d = 0; d < DAEMONS; d++)
         has_list[d] |= l->texts[d][0] != '\0';
     options_in_effect = l->options;
-    is_borrowed = l->master_borrows;
+    memcpy(is_borrowed, l->borrows, sizeof is_borrowed);
     are_apart = has_list[ALLOWLIST_OF_VOLUME] &&
-                (l->master_borrows || strcmp(l->texts[ALLOWLIST_OF_VOLUME], l->texts[ALLOWLIST_OF_MASTER]) != 0);
+                (l->borrows[ALLOWLIST_OF_MASTER] || strcmp(l->texts[ALLOWLIST_OF_VOLUME], l->texts[ALLOWLIST_OF_MASTER]) != 0);
 }
 
 static const char *keep(struct config *c, const char *text)
@@ -140,7 +141,7 @@ int own_allowlists_start(struct security_settings *s, struct config *c)
         note_lists(&l);
         c->volume.white_list = keep(c, l.texts[ALLOWLIST_OF_VOLUME]);
         c->master.white_list = keep(c, l.texts[ALLOWLIST_OF_MASTER]);
-        c->master.borrows_white_list = l.master_borrows;
+        c->master.borrows_white_list = l.borrows[ALLOWLIST_OF_MASTER];
         rc = c->volume.white_list != NULL && c->master.white_list != NULL ? 0 : security_settings_fail(s, "out of memory");
     }
     release_lists(&l);
@@ -160,13 +161,14 @@ void own_allowlists_reload(struct security_settings *s, const struct config *c)
 {
     struct lists l;
     const char *why = read_lists(s, c, &l) != 0 ? s->error : NULL;
-    unsigned removed = options_in_effect & ~l.options & (MASTER_SECTION | VOLUME_SECTION | l.master_borrows * ANY_FOR_MASTER);
+    unsigned replaced = l.borrows[ALLOWLIST_OF_MASTER] * ANY_FOR_MASTER | l.borrows[ALLOWLIST_OF_VOLUME] * ANY_FOR_VOLUME;
+    unsigned removed = options_in_effect & ~l.options & (MASTER_SECTION | VOLUME_SECTION | replaced);
 
     for (enum allowlist_daemon d = 0; why == NULL && d < DAEMONS; d++)
         if (removed != 0 || (has_list[d] && l.texts[d][0] == '\0'))
             why = "emptying it requires a restart";
     for (enum allowlist_daemon d = 0; why == NULL && d < DAEMONS; d++) {
-        int rc = allowlist_set_own(d, bytes_str(l.texts[d]), d == ALLOWLIST_OF_MASTER && l.master_borrows);
+        int rc = allowlist_set_own(d, bytes_str(l.texts[d]), l.borrows[d]);
 
         why = rc != 0 ? dfs_err_text(rc) : NULL;
     }
@@ -187,7 +189,7 @@ bool own_allowlists_are_apart(void)
     return are_apart;
 }
 
-bool own_allowlists_is_borrowed(void)
+bool own_allowlists_is_borrowed(enum command_id daemon)
 {
-    return is_borrowed;
+    return is_borrowed[daemon == CMD_MASTER ? ALLOWLIST_OF_MASTER : ALLOWLIST_OF_VOLUME];
 }

@@ -19,7 +19,7 @@ void own_allowlists_reload(struct security_settings *s, const struct config *c);
 bool own_allowlists_have(enum command_id daemon);
 /* Whether the volume server has one that the master does not share. */
 bool own_allowlists_are_apart(void);
-/* Whether the master has only that of the volume server. */
-bool own_allowlists_is_borrowed(void);
+/* Whether that daemon has only the list of the other. */
+bool own_allowlists_is_borrowed(enum command_id daemon);
 
 #endif

@@ -164,7 +164,8 @@ def a_restart_without_the_list_is_refused(c):
     own, others = f'whiteList = {list_of(PUBLIC)}\n', f'whiteList = {list_of(OTHER)}\n'
     for kind, before, after in (('server', own, ''), ('master', own, ''), ('volume', own, ''), ('server', '[master]\n' + own, ''),
                                 ('server', '[volume]\n' + own, ''), ('server', f'[master]\n{others}[volume]\n{own}', '[master]\n' + others),
-                                ('server', f'[master]\n{own}[volume]\n{others}', '[volume]\n' + others)):
+                                ('server', f'[master]\n{own}[volume]\n{others}', '[volume]\n' + others),
+                                ('volume', f'[master]\n{others}[volume]\n{own}', '[master]\n' + others)):
         with Cluster(o.dfs, 1) as s:
             n = s.up().add_server() if kind == 'volume' else Node(o.dfs, 'node', kind, env=NO_LOCAL_KEY)
             n.supervised = False
