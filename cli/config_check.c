@@ -182,27 +182,22 @@ static int check_found_dirs(const struct config *c, const struct found_dirs *fou
     return rc;
 }
 
-/* A running daemon keeps its protection, so this must not fail the check that precedes each reload of a service. */
-static void note_lost_protection(const struct found_dirs *found)
+/* Sets `why` if a start would be refused for a protection that the settings lack. */
+static void find_lost_protection(const struct found_dirs *found, char why[PROTECTION_WHY_MAX])
 {
-    char why[PROTECTION_WHY_MAX];
-
     for (const struct wanted_dir *w = found->discovery->dirs; w < found->discovery->dirs + found->discovery->count; w++) {
         enum command_id part = w == found_dirs_of(found, CMD_MASTER) ? CMD_MASTER : CMD_VOLUME;
 
         if ((part != CMD_MASTER && !wanted_dir_holds_volumes(w)) || !can_be_read(w))
             continue;
-        if (protection_record_lack(&found->config, w->path, part) == LACKS_ONLY_KEY && machine_finds_key_file(found))
-            continue;
-        if (protection_record_objects(&found->config, w->path, part, why)) {
-            config_error(NULL, NULL, "note: dfs would not start: %s", why);
+        if (protection_record_lack(&found->config, w->path, part) != LACKS_NOTHING &&
+            protection_record_objects(&found->config, w->path, part, machine_finds_key_file(found), why))
             return;
-        }
     }
 }
 
 /* It looks for the directories as a start does.  `has_security`: the security settings were valid, and are in effect. */
-static int check_directories(const struct config *c, bool has_security)
+static int check_directories(const struct config *c, bool has_security, char lost_protection[PROTECTION_WHY_MAX])
 {
     struct found_dirs *found;
 
@@ -210,7 +205,7 @@ static int check_directories(const struct config *c, bool has_security)
         return config_error(NULL, NULL, "out of memory");
     int rc = check_found_dirs(c, found);
     if (has_security)
-        note_lost_protection(found);
+        find_lost_protection(found, lost_protection);
     found_dirs_free(found);
     return rc;
 }
@@ -335,6 +330,7 @@ static void show_predictions(const struct config *c, bool is_daemon_named)
 int config_check(struct config *c, int argc, char **argv)
 {
     bool as_json = take_json(&argc, argv);
+    char lost_protection[PROTECTION_WHY_MAX] = "";
     int given_count = argc;
     enum command_id cmd = take_daemon(&argc, &argv);
     int rest, rc = option_sources_read(c, cmd, argc, argv, &rest);
@@ -346,13 +342,18 @@ int config_check(struct config *c, int argc, char **argv)
     rc |= config_finish(c, cmd);
     int security_rc = security_start(c, cmd);
     rc |= security_rc;
-    rc |= check_directories(c, security_rc == 0);
+    rc |= check_directories(c, security_rc == 0, lost_protection);
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);
     rc |= check_ports(c);
-    if (rc != 0)
-        return rc;
-    show_all(c, as_json);
-    show_predictions(c, argc < given_count);
-    return 0;
+    if (rc == 0) {
+        show_all(c, as_json);
+        show_predictions(c, argc < given_count);
+    }
+    /* This comes last, where the table does not hide it.  It is no error, because a running daemon keeps its protection, and this
+     * check precedes each reload of a service. */
+    fflush(stdout);
+    if (lost_protection[0] != '\0')
+        config_error(NULL, NULL, "note: dfs would not start: %s", lost_protection);
+    return rc;
 }

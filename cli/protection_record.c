@@ -136,22 +136,24 @@ enum protection_lack protection_record_lack(const struct config *c, const char *
 {
     char path[PATH_MAX], why[PROTECTION_WHY_MAX];
 
-    if (!protection_record_objects(c, dir, part, why))
+    if (!protection_record_objects(c, dir, part, false, why))
         return LACKS_NOTHING;
     unsigned lacking = read_record(dir, path) & concerning(part) & ~present(true);
 
     return (lacking & ~BIT(CLUSTER_KEY)) == 0 ? LACKS_ONLY_KEY : LACKS_MORE;
 }
 
-bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX])
+bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, bool has_key_file,
+                               char why[PROTECTION_WHY_MAX])
 {
     if (c->common.accepts_weaker_security)
         return false;
     char path[PATH_MAX], list[RECORD_BYTES_MAX];
-    unsigned recorded = read_record(dir, path), lacking = recorded & concerning(part) & ~present(true);
+    unsigned recorded = read_record(dir, path), available = present(true) | (has_key_file ? BIT(CLUSTER_KEY) : 0);
+    unsigned lacking = recorded & concerning(part) & ~available;
 
     /* A damaged record may have named the key of dfs.key, which is lost independently of the other settings. */
-    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || keyring_count() != 0))
+    if (lacking == 0 && ((recorded & BIT(DAMAGED)) == 0 || (available & BIT(CLUSTER_KEY)) != 0))
         return false;
     if (lacking != 0 && (lacking & ~ALLOWLISTS) == 0) {
         snprintf(why, PROTECTION_WHY_MAX,
@@ -175,7 +177,7 @@ bool protection_record_objects(const struct config *c, const char *dir, enum com
 bool protection_record_admits(const struct config *c, const char *dir, enum command_id part)
 {
     char why[PROTECTION_WHY_MAX];
-    bool objects = protection_record_objects(c, dir, part, why);
+    bool objects = protection_record_objects(c, dir, part, false, why);
 
     if (objects)
         log_error("%s", why);

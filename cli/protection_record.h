@@ -16,8 +16,9 @@ unsigned protection_in_effect(void);
 /* Whether there is any key or TLS, even an optional one. */
 bool protection_is_configured(void);
 /* `part` is CMD_MASTER, CMD_VOLUME or a gateway.  Returns true, with cause and remedy, if the present settings lack a recorded
- * protection, and -acceptWeakerSecurity is not set. */
-bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, char why[PROTECTION_WHY_MAX]);
+ * protection, and -acceptWeakerSecurity is not set.  has_key_file: a start would find a dfs.key, which is not loaded now. */
+bool protection_record_objects(const struct config *c, const char *dir, enum command_id part, bool has_key_file,
+                               char why[PROTECTION_WHY_MAX]);
 /* The same without a text. */
 enum protection_lack { LACKS_NOTHING, LACKS_ONLY_KEY, LACKS_MORE };
 enum protection_lack protection_record_lack(const struct config *c, const char *dir, enum command_id part);

@@ -111,19 +111,20 @@ static void note_changes(const struct reload *r, struct reload_keeps kept, char 
     restart[0] = '\0';
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
         bool live = is_live(r, o) && !is_empty_allowlist(c, o);
+        const char *consent = is_empty_allowlist(c, o) ? " (the first start without an allowlist needs -acceptWeakerSecurity)" : "";
         size_t n = strlen(restart);
 
         if (!has_changed(r, kept, o))
             continue;
         option_spelling(o, c->cmd, name, sizeof name);
         if (!live)
-            snprintf(restart + n, RELOAD_TEXT_MAX - n, "%s%s", n > 0 ? ", " : "", name);
+            snprintf(restart + n, RELOAD_TEXT_MAX - n, "%s%s%s", n > 0 ? ", " : "", name, consent);
         if (r->predicted != NULL)
             continue;
         if (live)
             log_info("%s is now '%s'", name, option_value(c, o));
         else
-            log_warning("%s has changed, which requires a restart", name);
+            log_warning("%s has changed, which requires a restart%s", name, consent);
     }
 }
 

@@ -20,7 +20,7 @@ from kit.release import RELEASE_0_9_0, released_program
 from kit.security.allowlists import OTHER, PRIVATE, PUBLIC, admitted, admitted_by, all_admit, ask_as, list_of, set_list
 from kit.security.founding import Machines
 from kit.security.machines import NO_LOCAL_KEY
-from kit.system import temp_dir
+from kit.system import run, temp_dir
 from kit.tokens import STRANGE_KEY, WRITE_KEY, bearer, token, write_toml
 from kit.wait import eventually
 
@@ -180,6 +180,12 @@ def a_list_from_a_reload_is_recorded(c):
         set_list(s[0], '')
         set_list(s.up()[0], list_of(PUBLIC))
         c.ok('it applies', s.holds(lambda: all_admit(s.nodes, PUBLIC), 3))
+        pathlib.Path(s[0].directory, 'dfs.ini').write_text('')
+        check = [o.dfs, 'config', 'check']
+        said = run([*check, *s[0].command_line()[1:]], cwd=s[0].directory, env=s[0].env)[1].splitlines()[-1]
+        c.ok('the check ends with the refusal', all(x in said for x in ('would not start', 'an allowlist', '-acceptWeakerSecurity')), said)
+        said = run([*check, '-dir=' + temp_dir()], cwd=s[0].directory)[1].splitlines()[-1]
+        c.ok('without the directories, the daemon tells it', 'a restart is needed' in said and '-acceptWeakerSecurity' in said, said)
         c.ok('a start without it is refused', not start_with(s[0], ''))
         c.ok('the option may move to the command line', start_with(s[0], '', '-whiteList=' + list_of(PUBLIC)))
 
