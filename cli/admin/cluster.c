@@ -33,7 +33,8 @@ static void add_remarks(json_t *remarks, const struct surveyed *m, const struct 
     const json_t *notices = json_object_get(m->group, "Notices");
 
     if (m->status == NULL)
-        json_array_append_new(remarks, json_sprintf("%s does not respond: %s.", m->name, m->error));
+        json_array_append_new(remarks, json_sprintf("%s %s: %s.", m->name,
+                                                    m->is_denied ? "rejects this command" : "does not respond", m->error));
     else if (cluster[0] != '\0' && strcmp(cluster, survey_text(best->status, "TopologyId")) != 0)
         json_array_append_new(remarks, json_sprintf("%s belongs to another cluster, %s.", m->name, cluster));
     else if (strcmp(survey_text(m->group, "Role"), "removed") == 0)

@@ -8,6 +8,7 @@
 #include "cli/admin/survey.h"
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/client/survey_rejection.h"
 #include "net/client/waiting_response.h"
 #include "net/health/advice.h"
 #include "net/health/certificate.h"
@@ -133,10 +134,14 @@ static void report_no_response(const struct tool_options *o, const struct survey
 {
     struct finding f = finding_of(FINDING_NO_MASTER, SEVERITY_UNREADABLE, "");
     uint64_t now_s = clock_wall_s();
-    const struct surveyed *waiting = find_waiting_master(s);
+    const struct surveyed *waiting = find_waiting_master(s), *failed = survey_first_failure(s);
     char advice[SURVEY_ADVICE_MAX];
 
-    if (best == NULL && waiting != NULL) {
+    if (best == NULL && failed->is_denied) {
+        f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, failed->name);
+        finding_say(f.what, "The master %s rejects this command, so the state of the cluster is unknown.", failed->name);
+        finding_say(f.advice, "%s.", failed->error);
+    } else if (best == NULL && waiting != NULL) {
         finding_say(f.what,
                     "No master is running, so the state of the cluster is unknown. %s waits for the directory with its state.",
                     waiting->name);

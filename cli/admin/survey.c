@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/address_forms.h"
 #include "net/client/master_start.h"
+#include "net/client/survey_rejection.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 
@@ -94,10 +95,14 @@ void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])
 
 static void report_no_master(const char *tool, const struct tool_options *o, const struct survey *s)
 {
+    const struct surveyed *m = survey_first_failure(s);
     char advice[SURVEY_ADVICE_MAX];
 
     survey_advise(o, advice);
-    tool_complain(tool, "no master responds (%s: %s); %s", s->masters[0].name, s->masters[0].error, advice);
+    if (m->is_denied)
+        tool_complain(tool, "%s rejects this command: %s", m->name, m->error);
+    else
+        tool_complain(tool, "no master responds (%s: %s); %s", m->name, m->error, advice);
 }
 
 void survey_explain_failure(const char *tool, const struct tool_options *o)

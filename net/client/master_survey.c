@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/client/master_lists.h"
+#include "net/client/survey_rejection.h"
 #include "net/client/waiting_response.h"
 #include "net/site.h"
 #include "net/sys/clock.h"
@@ -15,6 +17,7 @@
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
 #define AFTER_LEADER_MS 1000u
+#define REJECTION_MAX 300u
 #define ELECTION_TRIES 20
 #define ELECTION_PAUSE_MS 500u
 #define TOPOLOGY_BYTES_MAX (1u << 30)
@@ -51,6 +54,17 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
+/* Replaces the response with its error text, and returns that. */
+static const char *take_rejection(struct surveyed *m)
+{
+    json_t *body = json_loadb(m->response, m->response_bytes, 0, NULL);
+
+    label_text(bytes_str(survey_text(body, "error")), m->response, REJECTION_MAX);
+    m->response_bytes = 0;
+    json_decref(body);
+    return m->response[0] != '\0' ? m->response : "it requires the cluster key or an address on its allowlist";
+}
+
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct surveyed *m = arg;
@@ -75,7 +89,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     else if (status == 400)
         m->error = "it is not a master, or requires TLS: see -security";
     else if (m->is_denied)
-        m->error = "it requires the cluster key or an address on its allowlist";
+        m->error = take_rejection(m);
     else if (m->status == NULL)
         m->error = rc == 0 ? "the server at that address is not a master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);
     if (--m->survey->pending == 0)
@@ -212,6 +226,14 @@ const struct surveyed *survey_best(const struct survey *s)
     return best;
 }
 
+const struct surveyed *survey_first_failure(const struct survey *s)
+{
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++)
+        if (m->is_denied)
+            return m;
+    return s->masters;
+}
+
 struct addr survey_grpc_address(const struct surveyed *m)
 {
     const char *announced = m->group != NULL ? survey_text(m->group, "Self") : leads(m) ? survey_text(m->status, "Leader") : "";
@@ -235,7 +257,7 @@ static int find_best_master(const char *masters, uint32_t timeout_ms, bool needs
             snprintf(out->why, sizeof out->why, "cannot use the masters '%.100s': %s", masters, dfs_err_text(rc));
             return rc;
         }
-        const struct surveyed *best = survey_best(s), *named = best != NULL ? best : &s->masters[0];
+        const struct surveyed *best = survey_best(s), *named = best != NULL ? best : survey_first_failure(s);
         bool is_found = best != NULL && (leads(best) || !needs_leader);
         bool may_wait = (best != NULL && tries < ELECTION_TRIES) || clock_mono_ms() < until_ms;
 
