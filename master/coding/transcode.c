@@ -327,8 +327,8 @@ static bool may_encode(struct coding *c, const struct coded_volume *v, const str
     }
     FOREACH_REPLICA (r, view) {
         if (replica_serves(r) && r->legacy) {
-            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS. Upgrade that server.", v->id,
-                    r->url);
+            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS or lacks the cluster key. Upgrade or join it.",
+                    v->id, r->url);
             return false;
         }
     }

@@ -68,7 +68,7 @@ static void check_legacy_servers(const struct topology *t, struct findings *out)
     uint32_t count = 0;
 
     TOPOLOGY_FOREACH_NODE(n, t) {
-        if (!n->up || n->keeps_sets)
+        if (!n->up || n->version.release[0] != '\0') /* dfs without the key has a note of its own */
             continue;
         example = n;
         count++;

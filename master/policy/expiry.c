@@ -84,7 +84,7 @@ static bool knows_all_replicas(const struct set_view *s, char why[EXPIRY_WHY_MAX
     FOREACH_REPLICA (c, s) {
         if (is_stale_on_full_disk(c))
             continue;
-        const char *what = c->legacy                         ? "is on a server that runs SeaweedFS"
+        const char *what = c->legacy                         ? "is on a server that runs SeaweedFS or lacks the cluster key"
                            : !c->heard || c->replica == NULL ? "is offline"
                            : c->role != ROLE_FULL            ? "is not in sync"
                                                              : NULL;

@@ -284,7 +284,7 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
     bool later = c->role == ROLE_OUTSIDE && !v->unmanaged && !replica_is_lost(c);
 
     if (c->legacy && !condition_is_unlisted(v, c))
-        return "its server runs SeaweedFS";
+        return "its server runs SeaweedFS or lacks the cluster key";
     if (c->role == ROLE_FULL && v->unmanaged && !condition_is_unlisted(v, c))
         return "it was never compared with the others";
     if (c->report->generation > v->set_view.set.generation)

@@ -181,7 +181,7 @@ static bool is_hindered(struct repair *r, struct work_item *c, const struct cond
     FOREACH_REPLICA (copy, s) {
         if (copy->role == ROLE_FULL && copy->legacy) {
             note_obstacle(r, c, v, CONVERSION_OLD_SERVER, "has a replica on ", copy->url,
-                          ", which runs SeaweedFS. Upgrade that server");
+                          ", which runs SeaweedFS or lacks the cluster key. Upgrade or join that server");
             return true;
         }
     }

@@ -92,7 +92,7 @@ static int check_volume(const struct request *q)
     const struct work_item *w = id_table_find(&q->repair->work_items, q->move->volume_id);
 
     if (v->legacy)
-        return reject(q, "it has a replica on a server that runs SeaweedFS");
+        return reject(q, "it has a replica on a server that runs SeaweedFS or lacks the cluster key");
     if ((v->traits & (NEEDS_REPAIR | TRAIT(INCONSISTENT) | TRAIT(CORRUPT))) != 0 || !replica_serves(q->source))
         return reject(q, "it must be repaired first, and `dfs cluster status` says why");
     if (v->backfilling > 0 || local_move_is_running(v) || (w != NULL && w->move.to != NULL))

@@ -768,6 +768,11 @@ bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *cl
 
 /* ---- what stays open ---- */
 
+/* A volume server does not know which kind of key its masters have. */
+#define STEP_TO_KEY \
+    "start this server with -join and a token from `dfs token new storage`, or see " \
+    "docs/security.md if the masters have no generated key"
+
 static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
 {
     bool certified = tls_is_on(g->o.of_master ? TLS_GRPC_MASTER : TLS_GRPC_VOLUME);
@@ -778,10 +783,12 @@ static uint32_t warnings(const struct gate *g, const char *out[WARNINGS_MAX])
     if (gate_has_optional_key() && !keyring_is_generated())
         out[n++] = "a key is optional, so it is not enforced: remove `optional` from security.toml once all servers and clients "
                    "have the key";
-    if (!has_key_file() && grpc_open)
+    if (!has_key_file() && grpc_open && g->o.of_master)
         out[n++] = "no cluster key: anyone who can reach the gRPC port can delete volumes; `dfs key new` generates one";
+    else if (!has_key_file() && grpc_open)
+        out[n++] = "no cluster key: anyone who can reach the gRPC port can delete volumes; " STEP_TO_KEY;
     else if (!has_key_file() && g->o.http_exposed && !g->o.of_master)
-        out[n++] = "no cluster key: anyone who may write a file can send it as a replica write; `dfs key new` generates one";
+        out[n++] = "no cluster key: anyone who may write a file can send it as a replica write; " STEP_TO_KEY;
     if (gate_is_restricted(g))
         return n;
     if (g->o.of_master && serves_anybody && (tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ)))
