@@ -200,12 +200,17 @@ static int change_key(const char *tool, const struct tool_options *o, struct adm
     admin_target_text(target, "caller", id);
     admin_target_flag(target, "machines", true);
     json_t *response = admin_post(&a, target);
+    const json_t *servers = json_object_get(response, "RemovedServers");
+    bool keeps_key = json_array_size(servers) > 0 && admin_judge_done(response) == ADMIN_DONE;
 
-    if (response != NULL && !is_removed(response, id)) {
+    for (size_t i = 0; json_is_string(json_array_get(servers, i)); i++)
+        tool_say(o, "The volume server %s is removed, and the masters reject its data directories. Stop it if it still runs.\n",
+                 json_string_value(json_array_get(servers, i)));
+    if (response != NULL && !keeps_key && !is_removed(response, id)) {
         json_decref(response);
         response = follow(&a, id[0] != '\0') ? admin_post(&a, &final) : NULL;
     }
-    status = print_status(&a, response);
+    status = (keeps_key ? admin_print : print_status)(&a, response);
     admin_close(&a);
     return status;
 }

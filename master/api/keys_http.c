@@ -255,6 +255,30 @@ static void put_machines(const struct machines *m, struct jsonw *w)
     jsonw_array_end(w);
 }
 
+/* Whether the name is that address, or its host. */
+static bool names_address(const char *name, const char *address)
+{
+    char host[ADDR_TEXT_MAX];
+    uint16_t port;
+
+    return strcmp(name, address) == 0 || (address_split(bytes_str(address), host, &port) && strcmp(name, host) == 0);
+}
+
+/* Lists the removed volume servers without the key that have this name, each once. */
+static void put_removed_servers(const struct fsm_machines *list, const char *name, struct jsonw *w)
+{
+    jsonw_put_array(w, "RemovedServers");
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
+        bool is_due = machine_is_removed_directory(record) && names_address(name, record->name);
+
+        for (const struct fsm_machine *earlier = list->all; is_due && earlier < record; earlier++)
+            is_due = !machine_is_removed_directory(earlier) || strcmp(earlier->name, record->name) != 0;
+        if (is_due)
+            jsonw_string(w, bytes_str(record->name));
+    }
+    jsonw_array_end(w);
+}
+
 static void reply_status(struct master_req *q)
 {
     static const char *const phases[] = {"single", "adopted", "staged", "switched"};
@@ -277,6 +301,8 @@ static void reply_status(struct master_req *q)
     jsonw_put_bool(&w, "Done", !vault_is_rotating(v) && machines_knows_processes(m) && machines_count_lagging(m, NULL) == 0);
     if (asks(q, "machines"))
         put_machines(m, &w);
+    if (text_of(q, "node")[0] != '\0')
+        put_removed_servers(machines_list(m), text_of(q, "node"), &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -327,15 +353,6 @@ static void rotate(struct master_req *q)
 }
 
 /* ---- removing a node ---- */
-
-/* Whether the name is that address, or its host. */
-static bool names_address(const char *name, const char *address)
-{
-    char host[ADDR_TEXT_MAX];
-    uint16_t port;
-
-    return strcmp(name, address) == 0 || (address_split(bytes_str(address), host, &port) && strcmp(name, host) == 0);
-}
 
 /* Whether that machine is or runs the daemon at the address, as `matches` compares them. */
 static bool has_daemon(const struct machines *m, const struct fsm_machine *record, const char *text,

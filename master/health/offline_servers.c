@@ -6,7 +6,7 @@
 #include "master/base/planned_stops.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/faulty_nodes.h"
-#include "master/machines/machines.h"
+#include "master/machines/removed_directories.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
@@ -122,7 +122,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
 
-    if (!n->up && !a.lacks_replicas && fsm_machines_have_removed(machines_list(e->monitor->machines), n->url))
+    if (!n->up && !a.lacks_replicas && server_is_removed(raft_cluster_fsm(e->monitor->raft), n->url))
         return;
     if (faulty_node_describe(e, n, &f)) {
         a.severity = a.severity != SEVERITY_FINE ? a.severity : SEVERITY_AT_RISK;

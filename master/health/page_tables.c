@@ -78,7 +78,8 @@ void page_table_of_servers(struct monitor *monitor, const struct view *view, str
                       {.text = n->up || n->away ? version.text : ""}},
         };
 
-        table_offer(out, &row);
+        if (state.states != 0)
+            table_offer(out, &row);
     }
 }
 
@@ -108,7 +109,8 @@ static void offer_disk(struct monitor *monitor, const struct data_node *n, const
                   {.number = percent_used(d->free_bytes, d->total_bytes)}},
     };
 
-    table_offer(table, &row);
+    if (state.states != 0)
+        table_offer(table, &row);
 }
 
 bool page_table_of_disks(struct monitor *monitor, const struct view *view, struct disk_table *d)

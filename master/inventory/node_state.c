@@ -6,6 +6,7 @@
 
 #include "master/base/locations.h"
 #include "master/inventory/inventory.h"
+#include "master/machines/removed_directories.h"
 #include "master/repair/disk_drain.h"
 #include "master/sets/node_health.h"
 #include "master/sets/verdict.h"
@@ -79,7 +80,10 @@ static uint32_t states_of_server(const struct inventory *inventory, const struct
 
         states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(inventory->repair) ? NODE_DRAINING : NODE_DRAINED);
     }
-    return states;
+    /* A removed server that nothing depends on has no state, and so appears in no list. */
+    bool is_spent = states == (STATE_BIT(NODE_DOWN) | STATE_BIT(NODE_DRAINED));
+
+    return is_spent && server_is_removed(raft_cluster_fsm(inventory->raft), n->url) ? 0 : states;
 }
 
 static const char *words_of_server(const struct loop *loop, const struct data_node *n, const struct finding *worst)
@@ -163,6 +167,7 @@ struct state_row state_of_disk(struct inventory *inventory, const struct finding
     if (!n->up || node_health_is_unresponsive(n)) {
         struct state_row server = state_of_server(inventory, all, n);
 
+        row.states = server.states != 0 ? row.states : 0;
         row.severity = server.severity;
         memcpy(row.words, server.words, sizeof row.words);
         return row;

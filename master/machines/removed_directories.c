@@ -35,3 +35,18 @@ bool directory_is_removed(const struct fsm_machines *list, const char *uuid, con
 
     return record != NULL && machine_is_removed_directory(record);
 }
+
+bool server_is_removed(const struct fsm *state, const char *server)
+{
+    bool has_removed = false, has_other = false;
+
+    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
+        if (strcmp(l->server, server) != 0)
+            continue;
+        if (directory_is_removed(&state->machines, l->uuid, server))
+            has_removed = true;
+        else
+            has_other |= l->use != LOCATION_REPLACED;
+    }
+    return (has_removed && !has_other) || fsm_machines_have_removed(&state->machines, server);
+}

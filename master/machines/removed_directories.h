@@ -12,5 +12,7 @@ struct fsm_machine removed_directory_record(const struct fsm_location *location,
 bool machine_is_removed_directory(const struct fsm_machine *record);
 /* A server that reports no directories has the uuid "", and is identified by its address. */
 bool directory_is_removed(const struct fsm_machines *list, const char *uuid, const char *server);
+/* Whether the machine of the volume server at that address, or all its directories, were removed. */
+bool server_is_removed(const struct fsm *state, const char *server);
 
 #endif

@@ -16,6 +16,7 @@ from kit.grpc_client import MASTER, VOLUME, Code, Peer, mark, message
 from kit.network import Simulated
 from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, give_key, key_of, key_path
+from kit.system import run, temp_dir
 
 o = arguments(__doc__)
 network = Simulated()
@@ -69,6 +70,7 @@ def a_new_server_must_be_named(c):
         c.ok('if the list admits everybody', is_rejected(s, guest.restart(), NEW))
         s[0].restart(allow(f'private,{GUEST}'))
         registers(s, guest)
+        c.ok('its log recommends no new key', 'no cluster key' in (log := guest.log_text()) and 'dfs key new' not in log, log)
         s.wait('its directory in the log', lambda: guest.volume in s[0].get('/vol/sets?volumeId=1').get('Drained', {}))
         s.wait('the cluster id', lambda: os.path.exists(guest.data + '/dfs.cluster'))
         s[0].restart(allow('10.0.0.2'))
@@ -117,6 +119,8 @@ def a_keyless_server_is_drained_and_removed(c):
         status, said = tool(s, 'node', 'rm', GUEST)
         c.ok('it is not removed with its data', status == 1 and 'dfs volume drain' in said, said)
         s.converge()
+        said = s.wait('the note', lambda: all(w in (x := tool(s, 'status')[1]) for w in ('lack the cluster key', 'majority')) and x)
+        c.ok('the status does not take them for SeaweedFS', 'run SeaweedFS' not in said, said)
         holders = {fid: s.listed(volume_of(fid))[0] for fid in blobs}
         contents = {fid: {x.encode()} for fid, x in blobs.items()}
         drain, round_, has_restarted = s.start_dfs(s[0], 'volume', 'drain', guest.volume), 0, False
@@ -136,7 +140,8 @@ def a_keyless_server_is_drained_and_removed(c):
         for node in guest, other:
             c.equal(f'the drain of {node}', (said := tool(s, 'volume', 'drain', node.volume))[0] and said, 0)
             for _ in range(2):
-                s.wait('its removal', lambda node=node: tool(s, 'node', 'rm', node.volume)[0] == 0)
+                said = s.wait('its removal', lambda node=node: (x := tool(s, 'node', 'rm', node.volume))[0] == 0 and x[1])
+                c.equal('the command confirms it', said.count(f'{node.volume} is removed'), 1)
             s.wait('the end of its registration', lambda node=node: not is_registered(s, node))
         c.ok('it stays out, although the allowlist names it', is_rejected(s, guest.restart(), 'was removed'))
         c.equal('the key is the same', key_of(s[0]).keys, key)
@@ -147,7 +152,13 @@ def a_keyless_server_is_drained_and_removed(c):
             c.ok(f'the replicas of {x}', len(found) == counts[x] and set(found) <= contents[fid], (found, contents[fid]))
             c.equal('it can be deleted', s.wait('a delete', lambda fid=fid: s.listed(volume_of(fid))[0].delete(fid) == 202), True)
         s.wait('a healthy status', lambda: tool(s, 'status')[0] == 0, explain=lambda: tool(s, 'status')[1])
+        for words in ['node', 'ls'], ['disk', 'ls'], ['status']:
+            status, said = tool(s, *words)
+            c.ok(f'{words} names neither', status == 0 and guest.volume not in said and other.volume not in said, said)
+        page = ask(s[0].master, '/')[2].decode()
+        c.equal('the tables of the status page', [f'>{n.volume}<' in page for n in (guest, s.volume_nodes[0])], [False, True])
         c.ok('a new directory at its address is admitted', registers(s, guest.wipe().start()))
+        c.ok('and listed', guest.volume in tool(s, 'node', 'ls')[1])
         s.put(b'x', '001', f'collection=late&dataNode={guest.volume}')
         s.wait('the removal of a lost server', lambda: tool(s, 'node', 'rm', guest.kill().volume, '-force')[0] == 0)
         c.ok('its replicas are rebuilt at once', s.converge(60))
@@ -165,6 +176,15 @@ def a_keyless_server_on_a_keyed_host_is_replaced(c):
         s[0].restart()
         c.ok('with a new disk, beside the master', registers(s, guests[0].wipe().start()))
         c.ok('it is removed by its address', s.wait('its removal', lambda: tool(s, 'node', 'rm', guests[1].volume, '-force')[0] == 0))
+
+
+def a_rejected_command_shows_the_step(c):
+    with private_cluster(1) as s:
+        stranger = '203.0.113.9'
+        for words in (['status'], ['node', 'ls'], ['cluster', 'status'], ['undo', '-collection=x'], ['put', __file__],
+                      ['benchmark', '-n=1'], ['backup', temp_dir()]):
+            status, said = run([o.dfs, *words, f'-master=10.0.0.1:1,{s.masters}'], env={**NO_LOCAL_KEY, 'SIM_HOST': stranger})
+            c.ok(f'dfs {words[0]}', status == 1 and f'add {stranger} to whiteList' in said and 'tart the masters' not in said, said)
 
 
 def call(node, method, fields):
@@ -347,7 +367,8 @@ def blobs_leave_slots_to_the_gateways(c, slots, for_blobs):
 
 
 checks = Checks()
-run_cases(checks, [a_new_server_must_be_named, a_server_with_volumes_needs_only_the_allowlist, the_address_of_a_keyed_node_stays_its_own,
+run_cases(checks, [a_rejected_command_shows_the_step,
+                   a_new_server_must_be_named, a_server_with_volumes_needs_only_the_allowlist, the_address_of_a_keyed_node_stays_its_own,
                    a_keyless_server_is_drained_and_removed, a_keyless_server_on_a_keyed_host_is_replaced,
                    a_single_replica_stays_frozen_across_a_restart, (diverged_single_replicas_are_both_kept, 0),
                    (diverged_single_replicas_are_both_kept, 3),
