@@ -170,6 +170,7 @@ def a_single_node_grows(c):
         c.equal('it only stores', (s.listed(first), fourth.listens(fourth.port)), ([*FOUNDERS, 'storage'], False))
         s.must(first, 'status')
         s.wait('its list of masters', lambda: len(key_of(fourth).masters) == 3)
+        time.sleep(8)  # for 5 s after the raise of its replication, a member that stops leaves the volume's set
         s.end()
         for n in joiners:
             n.kill().options.pop()
