@@ -138,7 +138,6 @@ static void report_no_response(const struct tool_options *o, const struct survey
     char advice[SURVEY_ADVICE_MAX];
 
     if (best == NULL && failed->is_denied) {
-        f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, failed->name);
         finding_say(f.what, "The master %s rejects this command, so the state of the cluster is unknown.", failed->name);
         finding_say(f.advice, "%s.", failed->error);
     } else if (best == NULL && waiting != NULL) {

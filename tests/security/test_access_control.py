@@ -70,7 +70,7 @@ def http_routes(c):
                     want)
     c.equal('the public port has only health checks without a token', {p for p in volume if call(LISTED, public, p or '/' + fid)[0] < 400},
             {'/healthz', '/readyz', '/servingz', '/favicon.ico'})
-    c.ok('a tool outside the list says so', 'allowlist' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_dir())[1])
+    c.ok('a tool outside the list says so', 'to whiteList' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_dir())[1])
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
     c.equal('a stranger cannot name a client', call(STRANGER, s.master, '/dir/assign', headers={'X-Dfs-Passed-For': LISTED})[0], 401)

@@ -184,7 +184,8 @@ def a_rejected_command_shows_the_step(c):
         for words in (['status'], ['node', 'ls'], ['cluster', 'status'], ['undo', '-collection=x'], ['put', __file__],
                       ['benchmark', '-n=1'], ['backup', temp_dir()]):
             status, said = run([o.dfs, *words, f'-master=10.0.0.1:1,{s.masters}'], env={**NO_LOCAL_KEY, 'SIM_HOST': stranger})
-            c.ok(f'dfs {words[0]}', status == 1 and f'add {stranger} to whiteList' in said and 'tart the masters' not in said, said)
+            c.equal(f'dfs {words[0]}', (status, f'add {stranger} to whiteList' in said, 'tart the masters' in said),
+                    (2 if words == ['status'] else 1, True, False))
 
 
 def call(node, method, fields):
