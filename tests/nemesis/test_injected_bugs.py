@@ -6,6 +6,7 @@ sim: yes"""
 import itertools
 import os
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import checker, dat
@@ -118,6 +119,7 @@ class Scenario:
         self.part(self.a, self.b)
         with Workers(lambda _: self.caller.put(self.a, self.fids[0]), 1, 0.01, 0):
             self.s.wait('half a write', lambda: size().st_size > before)
+            time.sleep(0.1)  # killed at once, it often leaves the replicas equal
             self.a.kill()
         self.network.heal()
         self.a.start().wait_loaded()
