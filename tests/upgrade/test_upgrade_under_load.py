@@ -25,7 +25,7 @@ from kit.release import released_program_with_mount, version_of
 from kit.security.deployment import keyed, secured
 from kit.system import json_in
 
-LATEST_FEATURE_VERSION, LATEST_FORMAT = 10, 3
+LATEST_FEATURE_VERSION, LATEST_FORMAT = 12, 3  # these clusters have an allowlist, which is then stored
 THINK_S, STEPS_PER_RESTART = 0.7, 2
 LARGE_BYTES = 400 << 10  # such a file passes through a relay, and such an object gets block checksums; the driver takes 512 KiB
 
