@@ -27,7 +27,7 @@ from kit.s3.facts import facts_of
 from kit.system import FIXTURES, small_disk, temp_dir
 from kit.vdisk.history import stamps_of
 
-LATEST_FEATURE_VERSION, LATEST_FORMAT = 10, 3
+LATEST_FEATURE_VERSION, LATEST_FORMAT = 12, 3  # these clusters have an allowlist, which is then stored
 RELEASED = pathlib.Path(FIXTURES, 'released')
 UNDO = '-undoDays=3650'  # the fixtures with real times are years old in the simulation
 DISK_BYTES, FREE_BYTES = 256 << 20, 12 << 20
