@@ -25,6 +25,7 @@ with ReplicaCluster(o.dfs, 3, ['dc1/r1', 'dc1/r2', 'dc2/r3']).up() as s:
     expected = {'dataCenter=dc1': {first, second}, 'dataCenter=dc2': {far}, 'rack=r2': {second}, f'dataNode={first}': {first}}
     for role, master in ('leader', s.leader()), ('follower', s.followers()[0]):
         for query, servers in expected.items():
-            c.equal(f'the {role} with {query}', named_servers(master, query), servers)
+            c.equal(f'the {role} with {query}', named_servers(master, query + '&dataSize=20000'), servers)
+            c.ok('also for small files, which are kept together', (named := named_servers(master, query + '&dataSize=1')) <= servers, named)
     c.equal('without a filter all replicas take turns', named_servers(s.leader(), 'dataSize=20000'), {first, second, far})
 c.done()
