@@ -180,7 +180,7 @@ def a_straggler_waits_for_a_slower_replica(c):
 def an_early_writer_waits_for_a_slower_replica(c):
     """Twelve writers return 30 ms after a flush.  One more returns at once, as if the other replica had flushed its write first."""
     with Array() as array, array.disk.fault('spinning'):
-        array.run([('a', [LARGE])] * 13)
+        array.run([('a', [LARGE]), *[('a', [LARGE], 0.05)] * 13])  # they come during the first flush, and so all share the second
         array.run([*[('a', [LARGE], 0.03)] * 12, ('a', [2 * LARGE])])
         wait_ms, = array.waits_ms('a', 2 * LARGE)
         c.ok('its flush begins only when they are back', wait_ms >= 25, wait_ms)
