@@ -166,7 +166,7 @@ def without_a_key_everything_is_found(c):
 
 
 def a_server_without_the_key_gets_no_proof(c):
-    with site('generated') as s:
+    with site('generated', [f'-master.whiteList={Simulated.NET}0/24']) as s:  # which names that server
         keyless = s.add_server('r1', s.new_host())
         keyless.env = dict(NO_LOCAL_KEY)
         s.network.connect(keyless)
