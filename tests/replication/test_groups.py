@@ -300,7 +300,7 @@ class Load(contextlib.ExitStack):
 def a_power_cut_loses_no_acknowledged_put(c):
     with replicas() as r, Load(r) as load:
         for turn in 1, 2, 3:
-            load.run()
+            load.run(200)  # the first puts after a start wait for no others
             groups, puts = group_counts(r.primary, 'sent')
             c.ok(f'before cut {turn}, {groups} groups had {puts} puts', puts > 2 * groups)
             load.run(10)
