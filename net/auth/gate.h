@@ -110,8 +110,8 @@ bool gate_is_keyless(const struct http_req *r, struct bytes client);
 /* Whether this process has a cluster key, and an admitted request does not speak for a holder of it.  A request that is made on
  * its behalf then needs GATE_FOR_CLIENT. */
 bool gate_lacks_key(const struct http_req *r);
-/* Whether an admitted read comes from a client that may also write that file: one on the server's own list, one that
- * could write it here, or a holder of the cluster key. */
+/* Whether an admitted read comes from a holder of the cluster key, or from a client that passes the allowlist.  Unless
+ * gate_is_restricted(), that client must also have or need no write token for the file. */
 bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file);
 /* The second check, once the form of an admitted request is complete.  `form` is empty if there is none. */
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form);
