@@ -6,8 +6,9 @@
 #include "needle/check.h"
 #include "net/addr.h"
 
-/* Forward secrecy and authenticated ciphers only.  The cheapest comes first; the kernel's TLS has them all. */
-#define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+/* Forward secrecy and authenticated ciphers only.  The cheapest comes first; the kernel's TLS has them all.  In
+ * TLS 1.3, those with SHA-256 precede AES-256, because OpenSSL chooses the suite first, and then drops a key with another hash. */
+#define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_256_GCM_SHA384"
 #define CIPHERS_1_2 "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20"
 #define CIPHERS_MAX 512u
 

@@ -44,6 +44,22 @@ static int use_session(SSL *ssl, const EVP_MD *hash, const unsigned char **ident
     return *out != NULL;
 }
 
+static bool fits_key(const SSL_CIPHER *cipher)
+{
+    return SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any && EVP_MD_get_type(SSL_CIPHER_get_handshake_digest(cipher)) == NID_sha256;
+}
+
+bool psk_lacks_suite(const SSL *ssl)
+{
+    const STACK_OF(SSL_CIPHER) *own = SSL_get_ciphers(ssl);
+    const SSL_CIPHER *chosen = SSL_get_pending_cipher(ssl);
+
+    for (int i = 0; chosen == NULL && i < sk_SSL_CIPHER_num(own); i++)
+        if (fits_key(sk_SSL_CIPHER_value(own, i)))
+            return false;
+    return chosen == NULL || !fits_key(chosen);
+}
+
 bool psk_attach(SSL *ssl, struct psk_exchange *x)
 {
     static const unsigned char context[] = "psk"; /* a server that verifies certificates accepts no session without one */

@@ -16,5 +16,8 @@ struct psk_exchange {
 
 /* Lets the handshake use *x, which must outlive it.  False: out of memory. */
 bool psk_attach(SSL *ssl, struct psk_exchange *x);
+/* After a handshake has failed: whether the suite that was chosen, or else each one that this side allows, has a hash with which
+ * no key works. */
+bool psk_lacks_suite(const SSL *ssl);
 
 #endif

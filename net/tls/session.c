@@ -235,6 +235,8 @@ static const char *failure_text(const struct session *s, int reason)
 {
     if (fault_of(s, reason) == TLS_FAULT_PLAIN_PEER)
         return "it does not use TLS";
+    if (s->psk != NULL && s->phase != OPEN && (!s->server || s->psk->is_offered) && psk_lacks_suite(s->ssl))
+        return "openssl.cnf or [tls] on one side allows neither TLS_AES_128_GCM_SHA256 nor TLS_CHACHA20_POLY1305_SHA256";
     if (s->psk != NULL && s->psk->is_of_node && s->phase != OPEN)
         return s->server && !s->psk->is_offered ? "this port has no certificate: use http://" : other_key_text;
     if (s->psk != NULL && s->psk->is_offered && s->phase != OPEN)
@@ -342,15 +344,17 @@ static bool make_ssl(struct session *s)
 }
 
 /* OpenSSL offers only one key, and during a rotation a server may know only the other.  It then rejects the ClientHello, and the
- * caller begins a second handshake on the same connection.  Returns whether that follows. */
+ * caller begins a second handshake on the same connection.  Returns whether that follows.  The alert is decrypt_error from OpenSSL
+ * 4.1 on. */
 static bool tries_second_key(struct session *s)
 {
     struct psk_exchange *x = s->psk;
+    int reason = ERR_GET_REASON(ERR_peek_last_error());
 
-    if (x == NULL || !x->is_of_node || x->is_second_try)
+    if (x == NULL || !x->is_of_node || x->is_second_try || psk_lacks_suite(s->ssl))
         return false;
     if (s->server ? !x->is_offered || x->key.identity[0] != '\0'
-                  : ERR_GET_REASON(ERR_peek_last_error()) != SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
+                  : reason != SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE && reason != SSL_R_TLSV1_ALERT_DECRYPT_ERROR)
         return false;
     if (!s->server)
         cluster_psk_make(1, &x->key);
