@@ -107,8 +107,6 @@ static void on_sweep(void *arg)
     node_reach_sweep(&m->heartbeats);
     admin_locks_sweep(&m->locks);
     planned_stops_sweep(&m->stops);
-    if (master_leads(&m->self) && machines_lack_key(&m->machines))
-        m->machines.are_gateways_upgraded = gateways_are_upgraded(&m->monitor);
     machines_sweep(&m->machines);
     if (machines_expect_masters(&m->machines))
         raft_cluster_listen(m->raft);

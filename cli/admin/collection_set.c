@@ -124,11 +124,9 @@ static int carry_out_plan(struct admin *a, const struct admin_target *target, bo
     *has_changed = false;
     if (plan == NULL)
         return 1;
-    if (policies == NULL)
-        status = tool_complain(a->tool, "the leader runs a version without -all: upgrade the masters first");
-    else if (has_work ? !o->json || o->dry_run : !is_followed)
+    if (has_work ? !o->json || o->dry_run : !is_followed)
         admin_print(a, json_incref(plan));
-    if (status == 0 && json_integer_value(json_object_get(plan, "OfflineVolumes")) > 0 && !o->force)
+    if (json_integer_value(json_object_get(plan, "OfflineVolumes")) > 0 && !o->force)
         status = tool_complain(a->tool, "the replication of offline volumes is unknown, and a policy might lower it: start their "
                                         "servers, or add -force");
     if (status == 0 && set_planned_policies(a, policies) > 0)

@@ -341,8 +341,6 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_str(w, "MountPoint", c->mount_point);
     jsonw_put_str(w, "Release", c->release);
     jsonw_put_bool(w, "ReadOnly", c->is_read_only);
-    jsonw_put_bool(w, "EnforcesAcls", c->enforces_acls);
-    jsonw_put_bool(w, "KnowsCollections", c->knows_collections);
     if (c->key != 0)
         jsonw_put_printf(w, "Key", FS_KEY_ID_FORMAT, c->key);
     jsonw_put_bool(w, "HasLocks", c->has_locks);
@@ -380,8 +378,7 @@ static void add_client_row(struct table *t, const Fs__Client *c)
 static void explain_client(const Fs__Client *c)
 {
     if (c->release[0] == '\0')
-        fprintf(stderr,
-                "The client %" PRIu64 " reports no release, so it or its gateway runs dfs " PREVIOUS_RELEASE " or earlier.\n",
+        fprintf(stderr, "The client %" PRIu64 " has registered under a release before " PREVIOUS_RELEASE ": mount it again.\n",
                 c->id);
     if (c->conflicts != 0)
         fprintf(stderr, "The client %" PRIu64 " has sent %s too late, after changes by another host. Its log names the files.\n",

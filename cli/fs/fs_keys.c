@@ -100,8 +100,6 @@ static int add_key(struct key_run *run, Fs__Key **out)
     if (result->n_keys != 1)
         return fs_admin_fail(&run->admin, DFS_EPROTO, "cannot decode the gateway's response");
     *out = result->keys[0];
-    if (add->subvolume != 0 && !add->reaches_past && (*out)->first_entry == 0)
-        tool_complain(TOOL, "warning: the gateway is not upgraded yet, so this key also reaches the earlier trash and snapshots");
     return 0;
 }
 

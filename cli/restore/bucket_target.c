@@ -177,10 +177,10 @@ static int visit_rights(const struct creation *c)
                           (void *)c);
 }
 
-/* Neither another cluster nor a holder of release 0.8.0 can tell what the bucket had last. */
+/* Another cluster cannot tell what the bucket had last. */
 static int allow_ignorance(const struct creation *c, int rc)
 {
-    return rc == S3_NO_SUCH_BUCKET || rc == S3_NOT_IMPLEMENTED ? 0 : worker_call_failed(c->worker);
+    return rc == S3_NO_SUCH_BUCKET ? 0 : worker_call_failed(c->worker);
 }
 
 static int limit_to_last_access(struct creation *c)

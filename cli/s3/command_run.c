@@ -12,8 +12,6 @@
 #include "net/sys/text_file.h"
 #include "net/text/json_print.h"
 
-#define NO_HOLDER_YET "the S3 gateway has just taken over"
-
 static int send_patiently(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
     struct partition_client *client = c.arg;
@@ -23,8 +21,7 @@ static int send_patiently(struct s3_caller c, const S3__Bucket *bucket, S3__Call
         return holder_caller(client, c.arena).send(c, bucket, call, out);
     do
         rc = holder_caller(client, c.arena).send(c, bucket, call, out);
-    while ((rc == DFS_ENOTFOUND || (rc == 0 && s3_call_is_premature(call->op_case, (int)(*out)->error))) &&
-           journal_admin_wait_for_gateway(&client->admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NO_HOLDER_YET));
+    while (rc == DFS_ENOTFOUND && journal_admin_wait_for_gateway(&client->admin, NO_GATEWAY_YET));
     return rc;
 }
 

@@ -123,9 +123,7 @@ static int call_undo_removals(struct command *c, const S3__BucketEntry *bucket, 
     undo.removals_since_s = max_u64(since_s, 1);
     undo.lists_removals = since_s == 0;
     undo.is_dry = since_s == 0 || c->o->dry_run;
-    int rc = for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
-
-    return rc == S3_INVALID_ARGUMENT ? journal_admin_fail(&c->client.admin, rc, "add -since, or upgrade the gateways") : rc;
+    return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
 }
 
 static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_prefix, bool is_dry,
@@ -368,7 +366,7 @@ static int undo_objects(struct command *c, const S3__BucketEntry *bucket)
 
     t.is_prefix |= length != 0 && t.key[length - 1] == '/';
     int rc = undo_address(c, bucket, &t);
-    bool has_no_run = c->since_s == 0 && !c->has_run && (rc == 0 || rc == S3_INVALID_ARGUMENT);
+    bool has_no_run = c->since_s == 0 && !c->has_run && rc == 0;
 
     if (has_no_run && t.is_prefix && !c->target.is_prefix) /* the directory's own key may have been overwritten */
         return undo_address(c, bucket, &c->target);
@@ -376,8 +374,7 @@ static int undo_objects(struct command *c, const S3__BucketEntry *bucket)
         return rc;
     t.key[length] = '/';
     t.is_prefix = true;
-    rc = undo_address(c, bucket, &t);
-    return rc == S3_INVALID_ARGUMENT && c->since_s == 0 ? 0 : rc; /* explain_nothing() has the advice for an older gateway */
+    return undo_address(c, bucket, &t);
 }
 
 /* Tells what to add to a command that has found nothing under its key. */

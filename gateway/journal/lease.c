@@ -7,7 +7,6 @@
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/cluster/earlier_collections.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/version.h"
 
@@ -169,7 +168,6 @@ static void prepare_renewal(struct journal *j)
         l->call.gateway = j->client->gateway;
     report_fill(j, &l->call.report);
     snprintf(l->call.report.release, sizeof l->call.report.release, DFS_VERSION);
-    l->call.report.knows_limits = l->call.report.knows_collections = PREVIOUS_GATEWAY_CAN;
     room_watch_choose(&j->space.watch, journal_now_ms(j), &l->call.rooms);
 }
 

@@ -1,4 +1,4 @@
-/* Reads the root, asks the masters, and then has the holder store the plan. */
+/* Reads the root, and then has the holder store the plan. */
 #include "gateway/journal/plan_change.h"
 
 #include <stdio.h>
@@ -9,15 +9,10 @@
 #include "net/sys/await.h"
 #include "net/sys/clock.h"
 
-/* The holder of a file system needs a few seconds after a start to learn which gateways are running. */
-#define GATEWAYS_WAIT_MS 15000u
-#define GATEWAYS_POLL_MS 250u
-
 static void cancel(struct plan_change *p)
 {
     root_read_cancel(&p->read);
     root_read_release(&p->read);
-    repeated_call_cancel(&p->call);
     pin_change_cancel(&p->change);
 }
 
@@ -47,28 +42,6 @@ static void store(struct plan_change *p)
 
     if (rc != 0)
         finish(p, rc, dfs_err_text(rc));
-}
-
-static void ask_masters(struct plan_change *p, uint32_t delay_ms);
-
-static void on_response(struct repeated_call *call, int rc)
-{
-    struct plan_change *p = CONTAINER_OF(call, struct plan_change, call);
-
-    if (rc == 0)
-        store(p);
-    else if (rc == DFS_EBUSY && loop_now_ms(p->client->objects->loop) < p->started_ms + GATEWAYS_WAIT_MS)
-        ask_masters(p, GATEWAYS_POLL_MS);
-    else
-        finish(p, rc == DFS_EBUSY ? DFS_EUNSUPPORTED : rc, call->error);
-}
-
-static void ask_masters(struct plan_change *p, uint32_t delay_ms)
-{
-    p->call.request = (struct register_call){.op = REGISTER_PLAN, .reg.id = p->read.reg.id};
-    p->call.patience_ms = p->client->objects->timeout_ms;
-    p->call.done = on_response;
-    repeated_call_start(p->client->objects, &p->call, delay_ms);
 }
 
 /* Sets `losses`.  DFS_EDENIED, with a clause in `why`.  DFS_ENOMEM. */
@@ -110,17 +83,14 @@ static void on_root(struct root_read *r, int rc)
         finish(p, rc, rc == DFS_EDENIED ? why : dfs_err_text(rc));
     } else if (!plan_fits(&r->root, &p->plan, p->subvolumes, why)) {
         finish(p, DFS_ETOOBIG, why);
-    } else if (plans->summary.count != 0) {
-        store(p);
     } else {
-        ask_masters(p, 0);
+        store(p);
     }
 }
 
 static int start(const struct journal_client *client, struct plan_change *p)
 {
     p->client = client;
-    p->started_ms = loop_now_ms(client->objects->loop);
     p->read = (struct root_read){.name = p->journal, .arg = p, .done = on_root};
     return root_read_start(client->objects, &p->read);
 }

@@ -1,10 +1,9 @@
-/* Sets or removes a snapshot plan of any journal, after checking that it fits and that every running node knows plans.  An
- * unchanged plan writes nothing.  One loop, that of the client. */
+/* Sets or removes a snapshot plan of any journal, after checking that it fits.  An unchanged plan writes nothing.
+ * One loop, that of the client. */
 #ifndef DFS_GATEWAY_JOURNAL_PLAN_CHANGE_H
 #define DFS_GATEWAY_JOURNAL_PLAN_CHANGE_H
 
 #include "gateway/journal/pin_change.h"
-#include "gateway/journal/repeated_call.h"
 #include "gateway/journal/root_ops.h"
 #include "net/text/text_buffer.h"
 
@@ -25,14 +24,12 @@ struct plan_change {
     /* private */
     const struct journal_client *client;
     struct sync_wait *outcome;
-    uint64_t started_ms;
     struct root_read read;
-    struct repeated_call call;
     struct pin_change change;
 };
 
 /* Waits (net/sys/await.h).  DFS_EDENIED: it would cost snapshots without a confirmation.  DFS_ETOOBIG: it does not fit the limits.
- * DFS_EUNSUPPORTED: a node is too old.  Those of root_read and pin_change. */
+ * Those of root_read and pin_change. */
 int plan_change_await(const struct journal_client *client, struct plan_change *p);
 
 #endif

@@ -4,7 +4,6 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/previous_release.h"
 
 #define MAGIC "dfsM"
 #define TABLE_ENTRY_BYTES 61u /* beside its keys */
@@ -101,7 +100,7 @@ int lsm_manifest_encode(const struct lsm_manifest *m, struct lsm_buffer *out)
 
 int map_first_manifest(struct bytes label, char **out, size_t *bytes)
 {
-    struct lsm_manifest m = {.version = 1, .label_bytes = label.n, .unique = PREVIOUS_FIRST_UNIQUE};
+    struct lsm_manifest m = {.version = 1, .label_bytes = label.n};
     struct lsm_buffer encoded = {0};
 
     if (label.n > MAP_LABEL_MAX)

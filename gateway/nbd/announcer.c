@@ -8,7 +8,6 @@
 #include "gateway/journal/holder_id.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "net/previous_release.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -56,7 +55,6 @@ static void announce(void *arg)
     a->call = (struct register_call){
         .op = REGISTER_ANNOUNCE, .gateway = a->client->gateway, .force = !a->has_announced, .arg = a, .done = on_response};
     snprintf(a->call.report.release, sizeof a->call.report.release, DFS_VERSION);
-    a->call.report.knows_clients = PREVIOUS_GATEWAY_CAN;
     memcpy(a->call.reg.address, a->address, sizeof a->address);
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &a->call) : DFS_EUNAVAILABLE;

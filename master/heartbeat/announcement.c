@@ -1,4 +1,4 @@
-/* Builds the announcement from the masters' versions and the registered volume servers. */
+/* Builds the announcement from the registered volume servers. */
 #include "master/heartbeat/announcement.h"
 
 #include <stdio.h>
@@ -8,26 +8,15 @@
 #include "master/topology/topology.h"
 #include "net/auth/proof.h"
 #include "net/keyring.h"
-#include "net/previous_release.h"
 #include "net/text/ascii.h"
 #include "net/tls/encryption.h"
 
 #define HEADER_BYTES_MAX (48u << 10) /* about 3,000 servers */
 
-static bool is_able(const struct node_version *version)
-{
-    return version->release[0] != '\0' && strcmp(version->release, PREVIOUS_RELEASE) != 0 && !node_version_is_too_old(version);
-}
-
 /* With a configured key that is optional, some masters may lack it. */
 static bool masters_can_encrypt(const struct heartbeats *heartbeats)
 {
-    const struct raft_view *view = raft_view(heartbeats->raft);
-
-    for (uint32_t i = 0; !keyring_is_generated() && i < view->member_count; i++)
-        if (!view->members[i].self && !is_able(&view->members[i].version))
-            return false;
-    return keyring_is_generated() || (keyring_enforced() && view->member_count != 0);
+    return keyring_is_generated() || (keyring_enforced() && raft_view(heartbeats->raft)->member_count != 0);
 }
 
 void announcement_update(struct heartbeats *heartbeats)
@@ -64,7 +53,7 @@ void announcement_release(struct announcement *a)
 /* The gate has rejected a wrong proof, unless the key is optional. */
 bool announcement_finds_able(const struct grpc_call *call, const struct node_version *version)
 {
-    return grpc_call_proof(call).n != 0 && is_able(version);
+    return grpc_call_proof(call).n != 0 && version->release[0] != '\0';
 }
 
 /* A server that reaches this master through a tunnel on its own loopback would never use TLS. */

@@ -13,7 +13,6 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
-#include "net/previous_release.h"
 
 /* Volume servers keep the names permanently, so they hear none that may yet turn out to be a user's. */
 static const struct fsm_journals *announced_journals(const struct raft_cluster *raft)
@@ -34,7 +33,6 @@ void heartbeat_response_send(struct heartbeats *heartbeats, struct data_node *n)
 
     resp.volume_size_limit = heartbeats->self->options.volume_size_limit_bytes;
     resp.takes_updates = true;
-    PREVIOUS_RELEASE_FILL_GREETING(&resp);
     resp.keeps_sets = n->keeps_sets;
     resp.follows_directories = true;
     resp.preallocate = heartbeats->self->options.volume_preallocate;

@@ -71,7 +71,6 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
-    response->is_new_cluster = PREVIOUS_RELEASE_IS_NEW_CLUSTER;
     response->space = journal_free_space(call->journals, &response->reg);
     response->rooms = call->request.rooms;
     journal_measure_rooms(call->journals, &response->reg, &response->rooms);
@@ -527,11 +526,6 @@ static int run_limit(struct journal_call *call)
     return run_change(call, JOURNAL_LIMIT);
 }
 
-static int run_plan(struct journal_call *call)
-{
-    return register_of(call) == NULL ? reject(call, DFS_ENOTFOUND) : 0;
-}
-
 static int run_request(struct journal_call *call)
 {
     const struct journal_register *reg = register_of(call);
@@ -672,7 +666,7 @@ static const char *missing_parameter(const struct journal_message *request)
                    ? NULL
                    : "name, and with an id also holder and root";
     case REGISTER_LIMIT:
-    case REGISTER_PLAN:
+    case PREVIOUS_RELEASE_REGISTER_PLAN:
     case REGISTER_REMOVE:
         return reg->id != 0 ? NULL : "id";
     case REGISTER_ATTACH:
@@ -784,8 +778,8 @@ static int step(struct journal_call *call)
         return change_key(call, ENTRY_REMOVE_DISK_KEY);
     case REGISTER_LIST_KEYS:
         return run_list_keys(call);
-    case REGISTER_PLAN:
-        return run_plan(call);
+    case PREVIOUS_RELEASE_REGISTER_PLAN:
+        return 0;
     }
     return DFS_EINVAL;
 }

@@ -31,7 +31,6 @@ bool gateway_list_add(struct gateway_list *l, const struct journal_message *anno
             l->v[i] = l->v[--l->count];
     }
     memcpy(row.release, announcement->report.release, sizeof row.release);
-    row.predates_previous_release = row.release[0] == '\0' && !announcement->report.knows_clients;
     memcpy(row.address, announcement->reg.address, sizeof row.address);
     if (l->count < GATEWAYS_MAX && ARRAY_RESERVE(l->v, l->cap, l->count + 1))
         l->v[l->count++] = row;

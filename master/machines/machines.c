@@ -181,11 +181,6 @@ int machines_begin(struct machines *m, char why[RAFT_TEXT_MAX])
     return 0;
 }
 
-static bool is_supported(const struct machines *m)
-{
-    return raft_cluster_fsm(m->raft)->feature_version >= FEATURE_MACHINES || members_support(raft_view(m->raft), FEATURE_MACHINES);
-}
-
 int machines_begin_adoption(struct machines *m, char why[RAFT_TEXT_MAX])
 {
     int rc = machines_begin(m, why);
@@ -194,8 +189,6 @@ int machines_begin_adoption(struct machines *m, char why[RAFT_TEXT_MAX])
         return rc;
     if (!keyring_enforced() || keyring_count() != 1)
         return refuse(why, DFS_EDENIED, "the configured key is optional or is being rotated: finish that first");
-    if (!is_supported(m))
-        return refuse(why, DFS_EDENIED, "a master is down or runs an earlier release: start or upgrade it first");
     reset_change(m, true);
     m->next->shared.phase = KEY_ADOPTED;
     keyring_get(&m->next->shared.keys);
@@ -342,8 +335,8 @@ static bool must_report(const struct data_node *n)
     return n != NULL && n->up && n->has_key;
 }
 
-/* A volume server does not report if it runs an earlier release, or if the disk with its file hangs.  They are first only counted,
- * because the search for them is quadratic. */
+/* A volume server does not report if the disk with its file hangs.  Such servers are first only counted, because the search for
+ * them is quadratic. */
 static bool are_servers_silent(const struct machines *m)
 {
     int64_t silent = 0;
@@ -371,8 +364,7 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
     }
     for (const struct data_node *n = are_servers_silent(m) ? m->topology->nodes : NULL; n != NULL; n = n->next)
         if (must_report(n) && !has_reported(m, n->url) && count++ < NAMED_MAX && s != NULL)
-            reportf(s, "%s runs, but has not reported its key: it has just started, its disk hangs, or it needs an upgrade.",
-                    n->url);
+            reportf(s, "%s runs, but has not reported its key: it has just started, or its disk hangs.", n->url);
     return count;
 }
 
@@ -406,7 +398,7 @@ static void make_list(struct machines *m, const struct vault *outdated)
     struct shared_secrets *s = &m->next->shared;
     char id[KEYRING_ID_TEXT];
 
-    if (!is_supported(m) || (outdated == NULL && sealed_vault(m).n != 0 && !has_led_for(m, LOCKED_OUT_MS)))
+    if (outdated == NULL && sealed_vault(m).n != 0 && !has_led_for(m, LOCKED_OUT_MS))
         return;
     reset_change(m, true);
     *s = own->shared;
@@ -494,17 +486,13 @@ static bool follow_members(struct machines *m)
     return has_changed;
 }
 
-/* Every master gets an envelope in the same entry, so no change of leader can leave two keys.  A volume server of the previous
- * release does not report, and its upgrade could no longer be abandoned. */
+/* Every master gets an envelope in the same entry, so no change of leader can leave two keys. */
 static void introduce_key(struct machines *m)
 {
     const struct raft_view *view = raft_view(m->raft);
     struct shared_secrets *s = &m->next->shared;
     char id[KEYRING_ID_TEXT];
 
-    TOPOLOGY_FOREACH_NODE (n, m->topology)
-        if (n->up && n->keeps_sets && !has_reported(m, n->url))
-            return;
     reset_change(m, true);
     for (const struct raft_member *member = view->members; member < view->members + view->member_count; member++) {
         const struct machine_process *p = process_of_member(m, member);
@@ -526,7 +514,7 @@ static void introduce_key(struct machines *m)
 
 bool machines_lack_key(const struct machines *m)
 {
-    return m->self->options.introduces_key && keyring_count() == 0 && machines_list(m)->revision == 0 && is_supported(m);
+    return m->self->options.introduces_key && keyring_count() == 0 && machines_list(m)->revision == 0;
 }
 
 static bool drop_expired_tokens(struct machines *m)
@@ -587,7 +575,7 @@ void machines_sweep(struct machines *m)
     }
     if (needs_new_list(m, v))
         make_list(m, v);
-    else if (machines_lack_key(m) && machines_knows_processes(m) && m->are_gateways_upgraded)
+    else if (machines_lack_key(m) && machines_knows_processes(m))
         introduce_key(m);
     else if (machines_begin(m, why) == 0 && (list_new_machines(m) || follow_members(m) || drop_expired_tokens(m) || take_step(m)))
         machines_commit(m, NULL, NULL); /* the next sweep repeats what has failed */

@@ -32,7 +32,6 @@ struct machines {
     struct topology *topology;
     struct raft_cluster *raft;
 
-    bool are_gateways_upgraded;        /* the owner sets it before a sweep, while machines_lack_key() */
     struct vault *next;                /* between machines_begin() and machines_commit() */
     struct machine_process *processes; /* on the leader; by ascending id */
     uint32_t process_count, process_cap;

@@ -108,7 +108,7 @@ void peer_status_code(struct codec *c, struct peer_status *s)
     codec_u64(c, &s->progress.volumes);
     codec_u64(c, &s->progress.you_have);
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
-    if (peer_status_is_too_old(s)) /* it sends less, and this much is enough to reject it */
+    if (peer_status_is_too_old(s)) /* it may send less, and this much is enough to reject it */
         return;
     codec_u64(c, &s->progress.clock_ms);
     codec_u64(c, &s->progress.your_clock_ms);

@@ -61,10 +61,10 @@ struct peer_status {
     } progress;
 };
 
-/* Whether the sender runs a release before the previous one.  Its status then ends with progress.you_have. */
+/* Whether the sender runs a release before the previous one.  Its status is then read only up to progress.you_have. */
 static inline bool peer_status_is_too_old(const struct peer_status *s)
 {
-    return s->understood < FEATURE_DISK_CLIENTS;
+    return s->understood < FEATURE_MACHINES;
 }
 
 /* A reader's struct is zeroed first. */

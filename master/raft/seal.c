@@ -6,7 +6,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/keyring.h"
-#include "net/previous_release.h"
 #include "net/sys/rand.h"
 
 #define MAGIC "dfsraft1"
@@ -82,7 +81,7 @@ static void send_hello(const struct seal *s, enum side side, bool with_proof, st
     if (with_proof)
         prove(s, side, hello + PROOF_AT);
     else
-        hello[PROOF_AT] = PREVIOUS_RELEASE_RAFT_HELLO_FLAG | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
+        hello[PROOF_AT] = keyring_count() != 0 ? FLAG_KEY_FILE : 0;
     codec_append(out, bytes_of(hello, sizeof hello));
 }
 

@@ -10,7 +10,6 @@
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
 /* ---- one message ---- */
@@ -586,7 +585,6 @@ static int send_next(struct session *a)
     }
     if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
-        PREVIOUS_RELEASE_FILL_SET_UPDATE(&l.message);
         add_draining_dirs(a, &l.message, draining);
         l.message.space = fill_space_order(a, &space);
     }

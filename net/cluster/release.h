@@ -8,12 +8,12 @@
 /* The rejected program prints this. */
 #define RELEASE_REJECTION "this program is too old for the cluster, which needs dfs " PREVIOUS_RELEASE " or later: upgrade it"
 
-/* False for "", which is what the previous release sends. */
+/* True for "", which releases up to 0.8.0 send.  The calls that gateways make for themselves name no release either. */
 static inline bool release_is_too_old(const char *release)
 {
     struct node_version version = node_version_reported(release, "");
 
-    return release[0] != '\0' && node_version_is_too_old(&version);
+    return node_version_is_too_old(&version);
 }
 
 #endif

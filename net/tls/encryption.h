@@ -1,11 +1,11 @@
 /* Decides which calls of this process the cluster key encrypts (cluster_psk.h).  An operator's certificates take precedence.
  *
  * A generated key that is enforced always encrypts.  Any other key does so once a master has sent an announcement, which it does
- * when all masters can.  A failed handshake changes nothing, so nobody on the path can bring plain text back.
+ * when it enforces the key.  A failed handshake changes nothing, so nobody on the path can bring plain text back.
  *
- * The announcement also lists the volume servers that cannot use the key: those of SeaweedFS, of the previous release, and those
- * that lack it.  It is the text "complete,HOST:PORT,HOST:PORT,".  A follower or a new leader may not know all of them, and begins
- * it with "partial," instead.  Any thread. */
+ * The announcement also lists the volume servers that cannot use the key: those of SeaweedFS, and those that lack it.  It is the
+ * text "complete,HOST:PORT,HOST:PORT,".  A follower or a new leader may not know all of them, and begins it with
+ * "partial," instead.  Any thread. */
 #ifndef DFS_NET_TLS_ENCRYPTION_H
 #define DFS_NET_TLS_ENCRYPTION_H
 

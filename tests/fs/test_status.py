@@ -145,15 +145,13 @@ def open_ports_are_one_finding(c):
 def the_status_names_old_gateways(c):
     with ReplicaCluster(o.dfs, servers=1).up() as s:
         holder = Holder(s)
-        holder.serve(0, gateways=2, unreportedGateways='gateway:1,idle:1')
-        holder.serve(1, gateways=2, fsName='home', fsUnreportedMounts=2)
-        holder.registers.must('announce', gatewayId='1', gateway='previous', report_knowsClients='true')
-        c.equal('the note has each once', finding(s, 'no_release', 'NBD')['What'].split(': ')[1],
-                "the file system gateway gateway:1, the file system gateway idle:1, 2 mounts of 'home', the NBD gateway previous.")
-        c.equal('it is no fault', (status(s)[0], findings(s, 'old_gateway')), (0, []))
+        holder.serve(0, gateways=2, release='0.9.0')
+        holder.registers.must('announce', gatewayId='1', gateway='previous', report_release='0.9.0')
+        c.equal('the previous release is no fault', findings(s, 'old_gateway'), [])
         holder.registers.must('announce', gatewayId='2', gateway='earlier')
-        holder.report(0, gateways=2, release='0.7.9')
-        finding(s, 'old_gateway', ': the file system gateway gateway:1, the NBD gateway earlier.')
+        holder.report(0, gateways=2, tooOldGateways='gateway:1,idle:1')
+        c.equal('each is named once', finding(s, 'old_gateway', 'idle:1, the NBD')['What'].split(': ')[1],
+                'the file system gateway gateway:1, the file system gateway idle:1, the NBD gateway earlier.')
         code, text = status(s)
         c.ok('one that is too old is, and the status says what to do', code == 1 and 'install the new release' in text, text)
 
@@ -161,7 +159,7 @@ def the_status_names_old_gateways(c):
 def the_holder_reports_gateways_that_hold_nothing(c):
     def send_heartbeats():
         """Each member has no partitions and no site."""
-        for number, (address, revision, release) in enumerate([(old, 7, b''), (previous, 8, b''), (later, 8, b'0.10.0')], 1):
+        for number, (address, revision, release) in enumerate([(old, 8, b''), (previous, 8, b'0.9.0'), (later, 8, b'0.10.0')], 1):
             member = struct.pack('>Q32xH', number, len(address)) + address.encode()
             for secret in secrets:
                 peer.SecretClient(secret, server).send(peer.HEARTBEAT, member + struct.pack('>B7x', revision) + release)
@@ -175,8 +173,7 @@ def the_holder_reports_gateways_that_hold_nothing(c):
         server.create('home')
         run([o.dfs, 'backup', backup := temp_dir(), '-master=' + server.masters])
         secrets = sorted({x for path in pathlib.Path(backup).rglob('*.dat') for x in peer.LABEL.findall(path.read_bytes())})
-        for kind, address in ('old_gateway', old), ('no_release', previous):
-            c.equal(kind, server.wait(kind, lambda: named(kind)), [f'the file system gateway {address}.'])
+        c.equal('the one that is too old', server.wait('the finding', lambda: named('old_gateway')), [f'the file system gateway {old}.'])
         c.ok('that ends when they stop', server.wait('the status', lambda: status(server)[0] == 0))
 
 

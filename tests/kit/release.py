@@ -14,8 +14,7 @@ from typing import IO
 from kit import simulation
 from kit.system import ROOT, LeftOut, run
 
-LAST_RELEASE = 'b7796552c'
-RELEASE_0_9_0 = '5be93346e'  # for the cases about what has changed since
+LAST_RELEASE = '5be93346e'
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
 # Releases up to 0.8.0 need that option too, but their Makefiles lack it.
@@ -92,7 +91,7 @@ def released_program(commit=LAST_RELEASE, measured=False):
     if os.environ.get('DFS_TEST_RELEASES') == 'fail':
         raise LookupError(f'the gate builds no release, so SLOW_CASES in tests/steps.py must name this case, which needs {commit}')
     variable = 'DFS_RELEASE' if commit == LAST_RELEASE else f'DFS_RELEASE_{commit}'
-    if program := os.environ.get(variable):
+    if program := os.environ.get(variable) or os.environ.get(f'DFS_RELEASE_{commit}'):
         return os.path.abspath(program)
     if not re.fullmatch('[0-9a-f]{7,}', commit):  # a branch means another commit tomorrow, and in another checkout
         commit = subprocess.check_output(['git', 'rev-parse', '--verify', commit + '^{commit}'], cwd=ROOT, text=True).strip()

@@ -32,13 +32,13 @@ def status(s):
 
 def an_old_volume_server_is_rejected(c):
     with ReplicaCluster(o.dfs, servers=1).up() as s, Peer(f'127.0.0.1:{s[0].grpc}') as peer:
-        for release in '0.7.0', '':  # release 0.1.0 names none
+        for release in '0.8.0', '':  # release 0.1.0 names none
             call = register(peer, port := free_port(), {KEEPS_SETS: 1, RELEASE: release})
             c.equal(f'release {release!r} is rejected', call.code(), Code.FAILED_PRECONDITION)
             c.ok('with the reason', f'dfs {release or "0.1.0"}, which is too old' in call.details(), call.details())
             code, text = s.wait('the finding', lambda port=port: f':{port}' in (said := status(s))[1] and said)
             c.ok('the status says what to do', code == 1 and call.details()[-30:] in ' '.join(text.split()), (code, text))
-        for name, fields in [('0.8.0', {KEEPS_SETS: 1, RELEASE: '0.8.0'}), ('0.10.0', {KEEPS_SETS: 1, RELEASE: '0.10.0'}), ('SeaweedFS', {})]:
+        for name, fields in [('0.9.0', {KEEPS_SETS: 1, RELEASE: '0.9.0'}), ('0.10.0', {KEEPS_SETS: 1, RELEASE: '0.10.0'}), ('SeaweedFS', {})]:
             c.ok(f'{name} is admitted', next(register(peer, free_port(), fields)))
 
 

@@ -18,7 +18,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of, metric
 from kit.erasure.cluster import CodedCluster
-from kit.release import RELEASE_0_9_0, released_program
+from kit.release import released_program
 from kit.s3.servers import S3Server
 from kit.system import run, small_disk, temp_dir
 from kit.wait import wait_for
@@ -231,7 +231,7 @@ def three_nodes(c):
 
 
 def beside_an_older_server(c):
-    old = released_program(RELEASE_0_9_0)
+    old = released_program()
     with CodedCluster(o.dfs, servers=2) as s:
         s.volume_nodes[0].dfs = old
         s.up().fill(random.Random(1), [MIB] * 2, collection='photos')

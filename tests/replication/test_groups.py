@@ -24,7 +24,7 @@ from kit.keys import proof
 from kit.machines import make_machines
 from kit.network import make_network
 from kit.put_groups import Put, decode_results, encode_group, group_counts
-from kit.release import RELEASE_0_9_0, released_program
+from kit.release import released_program
 from kit.security.machines import key_of
 from kit.wait import eventually
 
@@ -322,7 +322,7 @@ def a_primary_stops_under_load(c):
 
 
 def a_cluster_is_upgraded_while_it_runs(c):
-    old = released_program(RELEASE_0_9_0)
+    old = released_program()
     with replicas(old) as r, Load(r) as load:
         def switch(node, program):
             load.run(20)

@@ -16,7 +16,7 @@ from kit.client import BINARY, ask, form
 from kit.cluster import Cluster, ReplicaCluster
 from kit.network import Simulated
 from kit.node import Node
-from kit.release import RELEASE_0_9_0, released_program
+from kit.release import released_program
 from kit.security.allowlists import OTHER, PRIVATE, PUBLIC, admitted, admitted_by, all_admit, ask_as, list_of, set_list
 from kit.security.founding import Machines
 from kit.security.machines import NO_LOCAL_KEY
@@ -277,7 +277,7 @@ def a_token_passes_only_an_inherited_list(c):
 
 
 def a_listed_client_works_through_an_upgrade(c, last):
-    release = released_program(RELEASE_0_9_0)
+    release = released_program()
     with Site(release) as s:
         for n in s.nodes:
             set_list(n, list_of(PUBLIC))

@@ -9,7 +9,6 @@
 #include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -267,7 +266,6 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.adopts_shards = now->legacy_shards.complete;
     m.keeps_sets = m.inherits_allowlist = true;
     m.vacuums_itself = true;
-    PREVIOUS_RELEASE_FILL_HEARTBEAT(&m);
     m.knows_journals = store_knows_gateway_collections(deps->store);
     m.max_file_key = store_max_key(deps->store);
     m.max_volume_id = store_max_volume_id(deps->store);

@@ -9,7 +9,6 @@
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/cpu_shortage.h"
 #include "net/sys/own_fault.h"
@@ -166,7 +165,6 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.leaving = a->leaving;
     b->m.system_time_ns = clock_system_ns();
     b->m.own_time_ns = cluster_clock_role() == CLOCK_FOLLOWER ? cluster_clock_own_ns() : 0;
-    PREVIOUS_RELEASE_FILL_SET_HEARTBEAT(&b->m);
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;

@@ -122,8 +122,5 @@ int fs_caller_call(struct fs_caller c, const Fs__Entry *entry, Fs__Call *call, F
     if (rc == FS_REMOVED && entry != NULL)
         return error_line_set(c.error, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
                               entry->name);
-    if (rc == FS_OLD_FORMAT && entry != NULL)
-        return error_line_set(c.error, rc, "the gateway that holds '%s' has not raised its format: upgrade all gateways",
-                              entry->name);
     return error_line_set(c.error, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }

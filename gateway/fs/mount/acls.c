@@ -42,10 +42,9 @@ struct acl_change {
     char value[];
 };
 
-/* A holder of release 0.8.0 stores no ACL in a file system of format 1. */
 static void on_changed(struct operation *op, const struct outcome *outcome)
 {
-    operation_end(op, outcome->error == FS_OLD_FORMAT ? EOPNOTSUPP : outcome->error);
+    operation_end(op, outcome->error);
 }
 
 static void send_change(struct acl_change *c)

@@ -85,9 +85,9 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
 static void register_client(struct mount *m, struct mount_request *r)
 {
     struct operation *op = operation_new(m, r, sizeof *op);
-    Fs__Register *client = FS_MESSAGE(
-        Register, register, .host = (char *)(uintptr_t)m->options.host, .mount_point = (char *)(uintptr_t)m->options.mount_point,
-        .is_read_only = m->options.is_read_only, .enforces_acls = PREVIOUS_MOUNT_CAN, .knows_collections = PREVIOUS_MOUNT_CAN);
+    Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
+                                      .mount_point = (char *)(uintptr_t)m->options.mount_point,
+                                      .is_read_only = m->options.is_read_only, .enforces_acls = PREVIOUS_RELEASE_ENFORCES_ACLS);
     Fs__Exclusion *exclusion =
         FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 

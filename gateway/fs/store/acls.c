@@ -118,18 +118,7 @@ int fs_acl_inherit(struct fs_txn *t, const struct fs_node *directory, struct fs_
     return derive_access_acl(t, n, BYTES_NONE, inherited);
 }
 
-/* ---- mounts that do not enforce ACLs ----
- * Those of release 0.3.0 would give the rights of the mask to the owning group. */
-
-int fs_acl_check_sender(const struct fs_txn *t)
-{
-    if (!t->system->has_acls)
-        return 0;
-    if (t->call->op_case == FS__CALL__OP_REGISTER_CLIENT && !t->call->register_client->enforces_acls)
-        return EOPNOTSUPP;
-    /* The mount of a snapshot does not register, but that release has no leases either.  Without a key it cannot read format 2. */
-    return t->holder->is_snapshot && t->key != NULL && !t->call->uses_leases ? EOPNOTSUPP : 0;
-}
+/* ---- setting ---- */
 
 static int enable(struct fs_txn *t)
 {
@@ -138,17 +127,6 @@ static int enable(struct fs_txn *t)
     t->system->has_acls = true;
     return fs_txn_save_system(t);
 }
-
-int fs_serve_enable_acls(struct fs_txn *t)
-{
-    int rc = enable(t);
-
-    if (rc == 0)
-        t->result.file_system = t->system;
-    return rc;
-}
-
-/* ---- setting ---- */
 
 static int check_acl(const struct fs_node *n, enum fs_acl_type type, struct bytes acl)
 {

@@ -15,11 +15,8 @@ int fs_acl_copy(struct fs_txn *t, const struct fs_node *from, struct fs_node *n)
 int fs_acl_inherit(struct fs_txn *t, const struct fs_node *directory, struct fs_node *n, uint32_t masked_bits);
 /* Adds the access ACL of the result's first inode to the result. */
 int fs_acl_respond(struct fs_txn *t);
-/* EOPNOTSUPP: the file system has ACLs, and the call is from a mount that would not enforce them. */
-int fs_acl_check_sender(const struct fs_txn *t);
 
-/* The calls of net/pb/fs.proto.  The first is a SetXattr that names an ACL. */
+/* Serves a SetXattr of net/pb/fs.proto that names an ACL. */
 int fs_serve_set_acl(struct fs_txn *t);
-int fs_serve_enable_acls(struct fs_txn *t);
 
 #endif

@@ -30,9 +30,7 @@ struct fs_heard {
     uint64_t locks;         /* the ranges that it has got from this holder */
     uint32_t relays;        /* these two as its last Poll has said */
     uint32_t reachable_relays;
-    bool lacks_release;                  /* its Polls name none */
-    char release[NODE_VERSION_WORD_MAX]; /* as they say; a holder of release 0.8.0 has not stored it in the row */
-    uint64_t dropped_changes;            /* the most that one of them has said */
+    uint64_t dropped_changes; /* the most that one of them has said */
 };
 
 /* ---- hearing ---- */
@@ -281,6 +279,13 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
     return visit_clients(t, 0, remove_if_matching, &(struct removal){.rights = rights, .is_forced = is_forced});
 }
 
+/* A gateway names no release in its own calls.  It makes none of them to the list of file systems, with which every command begins,
+ * or to a snapshot with a key. */
+static bool may_be_from_gateway(const struct fs_txn *t)
+{
+    return t->call->release[0] == '\0' && (t->holder->is_snapshot ? t->key == NULL : t->holder->index != 0);
+}
+
 /* A registered mount is never rejected, because it may have buffered writes.  One of release 0.5.0 or earlier cannot print the
  * reason, so the gateway logs it. */
 int fs_client_check_release(struct fs_txn *t)
@@ -291,11 +296,7 @@ int fs_client_check_release(struct fs_txn *t)
     char host[HOST_MAX + 1];
     uint64_t suppressed;
 
-    if (r == NULL && call->client != 0)
-        return 0;
-    bool is_too_old = call->release[0] != '\0' ? release_is_too_old(call->release) : r != NULL && !r->knows_collections;
-
-    if (!is_too_old)
+    if ((r == NULL && (call->client != 0 || may_be_from_gateway(t))) || !release_is_too_old(call->release))
         return 0;
     if (r != NULL && log_every(&gate, REJECTION_LOG_MS, &suppressed)) {
         label_text(bytes_str(r->host), host, sizeof host);
@@ -323,7 +324,6 @@ static int store_lapse(struct fs_txn *t, uint64_t client, struct bytes value)
 
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
 {
-    const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
     struct fs_report *report = arg;
 
     if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && may_remove_more(t) && fs_txn_has_room(t))
@@ -332,7 +332,6 @@ static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, vo
 
     if (rc != 0)
         return rc;
-    report->unreported_mounts += heard != NULL && heard->lacks_release && !fs_client_is_silent(t, id);
     return count_mount(t, id, value, &report->mounts);
 }
 
@@ -512,8 +511,6 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
     }
     if (heard != NULL) {
         heard->has_no_open_files = poll->has_no_open_files;
-        heard->lacks_release = t->call->release[0] == '\0';
-        label_text(bytes_str(t->call->release), heard->release, sizeof heard->release);
         heard->dropped_changes = max_u64(heard->dropped_changes, poll->dropped_changes);
         heard->relays = poll->relays;
         heard->reachable_relays = poll->reachable_relays;
@@ -653,12 +650,11 @@ int fs_serve_register(struct fs_txn *t)
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
     Fs__Client *client =
-        FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point, .enforces_acls = r->enforces_acls,
+        FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,
                    .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only), .registered_ms = t->rows.now_ms,
                    .key = t->key != NULL ? t->key->id : 0, .subvolume = subvolume);
     Fs__Exclusion exclusion = FS__EXCLUSION__INIT; /* a copy without the unknown fields of the call */
 
-    client->knows_collections = r->knows_collections;
     client->buffers = r->buffers;
     client->release = t->call->release;
     if (r->exclusion != NULL) {
@@ -743,8 +739,6 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
 
     if (heard != NULL) {
-        if (client->release[0] == '\0')
-            client->release = (char *)heard->release;
         client->dropped_changes = heard->dropped_changes;
         client->relays = heard->relays;
         client->reachable_relays = heard->reachable_relays;

@@ -35,7 +35,6 @@
 #include "needle/check.h"
 #include "needle/verify.h"
 #include "net/health/request_results.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
 #define SNAPSHOT_FEED_ID  1u
@@ -122,7 +121,6 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_PUNCH] = {.serve = fs_serve_punch, .scope = TREE},
     [FS__CALL__OP_GET_XATTR] = {.serve = serve_get_xattr, .scope = CLIENT},
     [FS__CALL__OP_SET_XATTR] = {.serve = serve_set_xattr, .scope = TREE},
-    [FS__CALL__OP_ENABLE_ACLS] = {.serve = fs_serve_enable_acls, .scope = CLIENT},
     [FS__CALL__OP_TEST_LOCK] = {.serve = fs_serve_test_lock, .scope = CLIENT},
     [FS__CALL__OP_SET_LOCK] = {.serve = fs_serve_set_lock, .scope = CLIENT},
     [FS__CALL__OP_OPEN_GRANT] = {.serve = serve_open_grant, .scope = SYSTEM},
@@ -133,12 +131,10 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_REMOVE_ENTRY] = {.serve = fs_serve_remove_entry, .scope = LIST},
     [FS__CALL__OP_RESTORE_ENTRY] = {.serve = fs_serve_restore_entry, .scope = LIST},
     [FS__CALL__OP_RELIST_ENTRY] = {.serve = fs_serve_relist_entry, .scope = LIST},
-    [FS__CALL__OP_CHECK_GATEWAYS] = {.serve = fs_serve_check_gateways, .scope = LIST},
     [FS__CALL__OP_CREATE_FILE_SYSTEM] = {.serve = fs_serve_create_file_system, .scope = PARTITION},
     [FS__CALL__OP_GET_FILE_SYSTEM] = {.serve = fs_serve_get_file_system, .scope = PARTITION},
     [FS__CALL__OP_AWAIT_PINS] = {.serve = fs_serve_await_pins, .scope = PARTITION},
     [FS__CALL__OP_REMOVE_FILE_SYSTEM] = {.serve = fs_serve_remove_file_system, .scope = PARTITION},
-    [FS__CALL__OP_SET_FORMAT] = {.serve = fs_serve_set_format, .scope = CLIENT},
     [FS__CALL__OP_SET_QUOTA] = {.serve = fs_serve_set_quota, .scope = CLIENT},
     [FS__CALL__OP_SET_COLLECTION] = {.serve = fs_serve_set_collection, .scope = CLIENT},
     [FS__CALL__OP_GET_COLLECTION] = {.serve = fs_serve_get_collection, .scope = SYSTEM},
@@ -199,8 +195,7 @@ static int enter(struct fs_txn *t, enum scope scope)
         return rc;
     if (t->system == NULL || t->system->entry->id != call->file_system || t->system->state != FS__STATE__ACTIVE)
         return FS_REMOVED;
-    rc = fs_acl_check_sender(t);
-    if (rc == 0 && !t->holder->is_snapshot)
+    if (!t->holder->is_snapshot)
         rc = fs_periods_load(t);
     if (rc != 0)
         return rc;
@@ -532,7 +527,6 @@ static void report(void *holder, struct journal_report *out)
     const struct fs_holder *h = holder;
 
     out->fs = h->report;
-    out->accepts_plans = PREVIOUS_GATEWAY_CAN;
     if (h->report.subvolumes != 0)
         out->subvolumes = h->subvolumes;
     out->common.is_freeing = sweep_is_in_pass(h->sweep, FS_JOB_GARBAGE) || sweep_is_in_pass(h->sweep, FS_JOB_REMOVAL) ||

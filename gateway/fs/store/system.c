@@ -13,7 +13,6 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/fs/store/undo.h"
 #include "gateway/journal/pin_barrier.h"
-#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
 #define ROOT_MODE (S_IFDIR | 0755)
@@ -230,20 +229,6 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     s->entry->generation = remove->entry->generation;
     sweep_wake(t->holder->sweep, FS_JOB_REMOVAL, 0);
     return fs_txn_save_system(t);
-}
-
-int fs_serve_check_gateways(struct fs_txn *t)
-{
-    t->result.format = FS_FORMAT_3;
-    t->result.all_enforce_limits = t->result.all_know_collections = PREVIOUS_ALL_GATEWAYS_CAN;
-    t->result.all_serve_objects = t->result.is_new_cluster = PREVIOUS_ALL_GATEWAYS_CAN;
-    return 0;
-}
-
-int fs_serve_set_format(struct fs_txn *t)
-{
-    t->result.file_system = t->system;
-    return t->call->set_format->format > FS_FORMAT_3 ? EINVAL : 0;
 }
 
 int fs_serve_enable_buckets(struct fs_txn *t)

@@ -12,8 +12,6 @@ int fs_serve_create_file_system(struct fs_txn *t);
 int fs_serve_get_file_system(struct fs_txn *t);
 int fs_serve_await_pins(struct fs_txn *t);
 int fs_serve_remove_file_system(struct fs_txn *t);
-int fs_serve_check_gateways(struct fs_txn *t);
-int fs_serve_set_format(struct fs_txn *t);
 int fs_serve_enable_buckets(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
 int fs_serve_set_collection(struct fs_txn *t);

@@ -59,12 +59,9 @@ void members_report_releases(const struct partitions *p, struct partition_report
 {
     const struct placement *s = &p->placement;
 
-    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
+    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++)
         if (k->report.release == MEMBER_TOO_OLD)
             append_if_fitting(out->too_old_gateways, k->member.address);
-        if (k->report.release == MEMBER_UNREPORTED)
-            append_if_fitting(out->unreported_gateways, k->member.address);
-    }
 }
 
 bool partitions_gateway_at(const struct partitions *p, uint32_t position, struct known_gateway *out)

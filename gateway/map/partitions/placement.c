@@ -80,20 +80,6 @@ static void encode_self(const struct partitions *p, struct text_buffer *out)
     member_encode(&self, out);
 }
 
-/* A new holder of partition 0 keeps to what it was told, until it has heard from all. */
-static uint8_t common_revision(const struct partitions *p)
-{
-    const struct placement *s = &p->placement;
-
-    if (!has_tenure(p, 0, TENURE_HELD) || loop_now_ms(p->loop) < s->complete_ms)
-        return s->common_revision;
-    uint8_t revision = p->options.revision;
-
-    for (uint32_t i = 0; i < s->member_count; i++)
-        revision = (uint8_t)min_u64(revision, s->members[i].report.revision);
-    return revision;
-}
-
 /* ---- offers ---- */
 
 static void plan_offer(struct partitions *p, uint64_t delay_ms)
@@ -313,8 +299,8 @@ void placement_opened(struct partition *part)
 
 /* A report ends both a request and its response.  In a request, the sender's site and its release follow. */
 enum { REPORT_AT_STEP = 1, REPORT_AT_NEED = 5, REPORT_BYTES };
-/* These follow it in a response.  All of that must stay shorter than a member. */
-enum { RESPONSE_AT_REVISION = REPORT_BYTES, RESPONSE_AT_VERDICT };
+/* In a response, the revision follows it once more, and then the verdict.  All of that must stay shorter than a member. */
+enum { RESPONSE_AT_VERDICT = REPORT_BYTES + 1 };
 
 static void encode_report(const struct partitions *p, struct text_buffer *out)
 {
@@ -333,14 +319,11 @@ static struct member_report decode_report(struct bytes in)
         .revision = (uint8_t)in.p[0], .step = be32_get(in.p + REPORT_AT_STEP), .needs_old_secret = in.p[REPORT_AT_NEED] != 0};
 }
 
-/* The previous release sends none, and has the revision of this one. */
-static enum member_release judge_release(const struct partitions *p, uint8_t revision, struct bytes sent)
+static enum member_release judge_release(struct bytes sent)
 {
     char release[NODE_VERSION_WORD_MAX];
 
     label_text(sent, release, sizeof release);
-    if (sent.n == 0)
-        return revision < p->options.revision ? MEMBER_TOO_OLD : MEMBER_UNREPORTED;
     return release_is_too_old(release) ? MEMBER_TOO_OLD : MEMBER_SUPPORTED;
 }
 
@@ -355,10 +338,9 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
     struct gateway_site site = gateway_site_decode(&rest);
     struct member_report report = decode_report(request);
 
-    report.release = judge_release(p, report.revision, rest);
+    report.release = judge_release(rest);
     members_record(p, &sender, report, site);
-    s->common_revision = (uint8_t)min_u64(common_revision(p), report.revision);
-    const uint8_t last_fields[] = {s->common_revision, (uint8_t)exclusion_relay(p, sender.address)};
+    const uint8_t last_fields[] = {p->options.revision, (uint8_t)exclusion_relay(p, sender.address)};
 
     plan_offer(p, 0);
     text_release(&s->member_list);
@@ -396,9 +378,8 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
     while (member_decode(&response, &m))
         members_record(p, &m, (struct member_report){0}, sites_find(sites, m.id));
     /* The sender is the first.  If it is too old, only the other gateways can tell the masters. */
-    if (p->placement.member_count != 0 && judge_release(p, decode_report(response).revision, BYTES_NONE) == MEMBER_TOO_OLD)
+    if (p->placement.member_count != 0 && decode_report(response).revision < p->options.revision)
         p->placement.members[0].report.release = MEMBER_TOO_OLD;
-    p->placement.common_revision = response.n > RESPONSE_AT_REVISION ? (uint8_t)response.p[RESPONSE_AT_REVISION] : 0;
     if (response.n > RESPONSE_AT_VERDICT)
         take_verdict(p, (uint8_t)response.p[RESPONSE_AT_VERDICT]);
     if (decode_report(response).step != p->keyring.secrets.step)

@@ -166,7 +166,7 @@ struct partition {
     uint64_t left_site_ms; /* when this gateway last handed it over because of its site; 0: never */
 };
 
-enum member_release { MEMBER_UNHEARD, MEMBER_TOO_OLD, MEMBER_UNREPORTED, MEMBER_SUPPORTED };
+enum member_release { MEMBER_UNHEARD, MEMBER_TOO_OLD, MEMBER_SUPPORTED };
 
 /* What follows the member in a heartbeat. */
 struct member_report {
@@ -196,7 +196,6 @@ struct placement {
     uint32_t member_count, member_cap;
     uint64_t complete_ms; /* the holder of partition 0 may not have heard from every member before then */
     uint64_t recheck_ms;  /* nor does it look for a partition that did not exist before then */
-    uint8_t common_revision; /* the lowest of the running gateways, as the holder of partition 0 has reported it, or 0 */
 
     struct peer_call offer;
     struct member offered_to;

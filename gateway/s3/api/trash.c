@@ -43,12 +43,6 @@ static bool read_since(struct s3_request *r, uint64_t *since_s)
            s3_failf(r, S3_INVALID_ARGUMENT, "removals-since must be a Unix time.");
 }
 
-static bool check_holder(struct s3_request *r, uint64_t since_s, const S3__Result *result)
-{
-    return since_s == 0 || result->knows_removals ||
-           s3_failf(r, S3_NOT_IMPLEMENTED, "This needs all gateways to be upgraded. An operator can run `dfs undo -since`.");
-}
-
 /* A delete marker of the bucket is not in the trash, so the limit does not apply to it. */
 static bool is_admitted(const struct trash_limit *limit, const struct s3_request *r, const S3__TrashItem *item)
 {
@@ -170,8 +164,6 @@ static void on_rows(struct s3_request *r, S3__Result *result)
     struct listing *l = r->state;
     struct row_key k;
 
-    if (!check_holder(r, l->since_s, result))
-        return;
     l->retention_ms = result->retention_ms;
     for (size_t i = 0; i < result->n_trash_items; i++) {
         S3__TrashItem *item = result->trash_items[i];
@@ -353,8 +345,6 @@ static void on_found(struct s3_request *r, S3__Result *result)
         s3_fail_with(r, result);
     } else if (result->object == NULL) {
         s3_fail(r, S3_INTERNAL_ERROR);
-    } else if (!check_holder(r, restore->call.removals_since_s, result)) {
-        return;
     } else if (!may_restore(r) || !may_replace(r, result)) {
         s3_fail(r, S3_ACCESS_DENIED);
     } else {

@@ -45,13 +45,11 @@ static int send_call(struct s3_caller c, const S3__Bucket *bucket, S3__Call *cal
 {
     struct provisioner *p = c.arg;
     struct s3_caller gateway = s3_caller_of_gateway(p->gateway, c.arena, c.error);
-    int rc;
 
     gateway.timeout_ms = c.timeout_ms;
     p->passes.has_changed |= s3_call_changes(call);
-    do
-        rc = gateway.send(gateway, bucket, call, out);
-    while (rc == 0 && s3_call_is_premature(call->op_case, (int)(*out)->error) && provision_await_gateways(p));
+    int rc = gateway.send(gateway, bucket, call, out);
+
     if (rc != 0 && (bucket == NULL || bucket->binding == NULL))
         let_serve(p); /* the outage of one partition must not keep clients from the others */
     return rc;
@@ -88,7 +86,6 @@ static void apply_declaration(struct provisioner *p, const struct s3_declaration
     p->has_given |= p->passes.has_changed && !p->passes.has_failed;
 }
 
-/* A holder of the previous release is waited for in silence, because an upgrade goes on only while the status is good. */
 static void compare_with_records(struct provisioner *p, int (*step)(struct provisioner *p))
 {
     p->item = NULL;
@@ -97,9 +94,7 @@ static void compare_with_records(struct provisioner *p, int (*step)(struct provi
     int rc = step(p);
 
     p->passes.has_changed = false; /* it logs its own changes */
-    if (rc == S3_NOT_IMPLEMENTED)
-        p->passes.has_failed = true;
-    else if (rc != 0)
+    if (rc != 0)
         provision_report(p, p->error);
 }
 

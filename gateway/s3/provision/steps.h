@@ -37,10 +37,9 @@ void provision_report(struct provisioner *p, const char *why);
 int provision_prepare_binding(struct provisioner *p, S3__Result **stored, S3__Binding *found);
 int provision_bind(struct provisioner *p, const S3__BucketEntry *entry, S3__Binding *found);
 
-/* withdrawal.c.  Ends the access that is no longer declared, and records that which is.  S3_NOT_IMPLEMENTED: the first partition's
- * holder is of release 0.8.0. */
+/* withdrawal.c.  Ends the access that is no longer declared, and records that which is. */
 int provision_withdraw(struct provisioner *p);
-/* Only stores the records that the cluster lacks, with the same error. */
+/* Only stores the records that the cluster lacks. */
 int provision_record_missing(struct provisioner *p);
 
 /* One for each kind of declaration: keys.c has three of them, and buckets.c the last. */

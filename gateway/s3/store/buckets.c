@@ -11,7 +11,6 @@
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
 #include "gateway/s3/store/rights_history.h"
-#include "net/previous_release.h"
 
 /* A page of buckets ends after this many, or after so many bytes of their settings. */
 #define LISTED_BUCKETS_MAX 128u
@@ -230,14 +229,6 @@ int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call)
     if (set->sets_iops)
         t->bucket->iops = set->iops;
     return write_bucket(t, t->bucket);
-}
-
-int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
-{
-    (void)call;
-    t->result.all_enforce_limits = t->result.all_know_collections = PREVIOUS_ALL_GATEWAYS_CAN;
-    t->result.all_serve_files = t->result.all_limit_trash = PREVIOUS_ALL_GATEWAYS_CAN;
-    return 0;
 }
 
 static int require_no_rows(struct s3_txn *t, enum row_type type)

@@ -20,6 +20,5 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call);
 int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call);
-int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call);
 
 #endif

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "needle/injected.h"
-#include "net/previous_release.h"
 
 #define QUEUE_ROWS_MAX 1000000u
 
@@ -54,13 +53,4 @@ int event_queue_append(struct s3_txn *t, const struct queue_id *id, S3__Queue *q
 
     queue->length++;
     return s3_txn_put(t, row_of_event(&k, id, (struct event_place){.number = map_unique(t->map)}), &event->base);
-}
-
-int event_put_sentinel(struct s3_txn *t)
-{
-    S3__Garbage garbage = S3__GARBAGE__INIT;
-    struct row_key k;
-
-    garbage.kind = S3__GARBAGE__KIND__UPLOADS;
-    return s3_txn_put(t, row_of_pair(&k, ROW_GARBAGE, PREVIOUS_SENTINEL_KEY, PREVIOUS_SENTINEL_KEY), &garbage.base);
 }

@@ -27,11 +27,10 @@ uint64_t event_queue_limit(void);
 /* Adds a row, and counts it in `queue`, which the caller stores. */
 int event_queue_append(struct s3_txn *t, const struct queue_id *id, S3__Queue *queue, const S3__Event *event);
 
-/* The sentinel is an entry of the garbage queue that the sweep skips.  Only release 0.8.0 needs it (net/previous_release.h). */
+/* The sentinel is an entry of the garbage queue that the sweep skips.  Releases up to 0.9.0 have stored it. */
 static inline bool event_is_sentinel(struct trash_stamp stamp)
 {
     return stamp.time_ms == 0 && stamp.number == 0;
 }
-int event_put_sentinel(struct s3_txn *t);
 
 #endif

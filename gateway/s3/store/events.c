@@ -46,19 +46,6 @@ static int next_queue(struct s3_txn *t, struct map_cursor *cursor, struct queue_
     return rc == 0 ? s3_txn_decode(t, value, &s3__queue__descriptor, out) : rc;
 }
 
-/* Only the partition's first queue brings the sentinel. */
-static int prepare_first_queue(struct s3_txn *t)
-{
-    struct row_key k;
-    struct map_cursor *cursor;
-    struct bytes row, value;
-    int rc = s3_txn_scan(t, row_begin(&k, ROW_QUEUE), &cursor);
-
-    if (rc == 0)
-        rc = map_next(cursor, &row, &value);
-    return rc == DFS_ENOTFOUND ? event_put_sentinel(t) : rc;
-}
-
 static int mark_queues_unused(struct s3_txn *t)
 {
     struct row_key k;
@@ -91,9 +78,7 @@ int events_update_queues(struct s3_txn *t)
         return S3_INVALID_ARGUMENT;
     if (count != 0)
         skip_earlier_sequencers(t);
-    int rc = count != 0 ? prepare_first_queue(t) : 0;
-    if (rc == 0)
-        rc = mark_queues_unused(t);
+    int rc = mark_queues_unused(t);
     for (size_t i = 0; rc == 0 && i < count; i++) {
         const S3__NotificationRule *rule = t->bucket->notifications[i];
 

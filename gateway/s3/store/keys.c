@@ -229,25 +229,12 @@ int s3_serve_get_named_key(struct s3_txn *t, const S3__Call *call)
     return find_named(t, call->get_named_key->name, &t->result.access_key);
 }
 
-/* `secret` may be NULL, and so may the result. */
-static char *add_guard(struct s3_txn *t, const char *secret, char first)
-{
-    struct s3_credentials guard;
-
-    s3_credentials_generate(&guard);
-    return secret != NULL ? arena_printf(&t->arena, "%s%c%s", secret, first, guard.secret) : NULL;
-}
-
-/* Writes the key's own row with this secret, which gets the guards of base/credentials.h. */
+/* Writes the key's own row with this secret, which must have no guard (base/credentials.h). */
 static int save_key(struct s3_txn *t, S3__AccessKey *key, struct bytes secret)
 {
     struct row_key k;
 
     key->secret = arena_text(&t->arena, secret);
-    if (s3_key_has_terms(key))
-        key->secret = add_guard(t, key->secret, '\r');
-    if (key->policy[0] != '\0')
-        key->secret = add_guard(t, key->secret, '\n');
     return key->secret != NULL ? s3_txn_put(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)), &key->base) : DFS_ENOMEM;
 }
 

@@ -71,7 +71,6 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_RESTORE_ENTRY] = {s3_serve_restore_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_PURGE_ENTRY] = {s3_serve_purge_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_RELIST_ENTRY] = {s3_serve_relist_entry, FIRST_PARTITION, false},
-    [S3__CALL__OP_CHECK_GATEWAYS] = {s3_serve_check_gateways, FIRST_PARTITION, false},
     [S3__CALL__OP_PUT_TARGET] = {s3_serve_put_target, FIRST_PARTITION, false},
     [S3__CALL__OP_GET_TARGET] = {s3_serve_get_target, FIRST_PARTITION, false},
     [S3__CALL__OP_REMOVE_TARGET] = {s3_serve_remove_target, FIRST_PARTITION, false},
@@ -122,7 +121,7 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
     size_t op = (size_t)call->op_case;
     const struct call_type *type = op < sizeof call_types / sizeof *call_types ? &call_types[op] : NULL;
 
-    if (release_is_too_old(call->release))
+    if (call->release[0] != '\0' && release_is_too_old(call->release))
         return s3_txn_reject(t, S3_INVALID_REQUEST, RELEASE_REJECTION);
     if (type == NULL || type->serve == NULL || !message_is_understood(&call->base))
         return s3_txn_reject(t, S3_NOT_IMPLEMENTED, "The gateway that holds the partition does not understand this call.");

@@ -17,6 +17,7 @@
 #include "gateway/s3/store/lists.h"
 #include "gateway/s3/store/versions.h"
 #include "net/cluster/removal_run.h"
+#include "net/previous_release.h"
 
 #define CALL_ROWS 256u /* that one call visits */
 #define CALL_ENTRIES 4096u /* of the garbage queue, most of which may belong to other keys */
@@ -50,7 +51,7 @@ static int begin(struct undo *u, const char *key, const S3__Position *position)
     t->result.changes = arena_array(&t->arena, 2 * CALL_ROWS + 2, sizeof(S3__Change *));
     u->next = arena_message(&t->arena, &s3__position__descriptor);
     t->result.trash_items = arena_array(&t->arena, CALL_ROWS, sizeof(S3__TrashItem *));
-    t->result.knows_removals = true;
+    t->result.knows_removals = PREVIOUS_RELEASE_KNOWS_REMOVALS;
     if (t->result.changes == NULL || t->result.trash_items == NULL || u->next == NULL)
         return DFS_ENOMEM;
     if (t->holder->gateway != NULL)

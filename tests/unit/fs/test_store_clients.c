@@ -217,50 +217,37 @@ static const Fs__Result *call_as_release(const char *release, Fs__Call *call)
     return rig_call(call);
 }
 
-static const Fs__Result *register_as_release(const char *release, bool knows_collections)
+static const Fs__Result *register_as_release(const char *release)
 {
-    Fs__Register *r = FS_MESSAGE(Register, register, .knows_collections = knows_collections);
-
     rig.client = 0;
-    return call_as_release(release, FS_CALL(REGISTER_CLIENT, register_client, r));
+    return call_as_release(release, FS_CALL(REGISTER_CLIENT, register_client, RIG_NEW(register)));
 }
 
 static void a_program_that_is_too_old_gets_the_reason(void **state)
 {
     Fs__Call *get = FS_CALL(GET_FILE_SYSTEM, get_file_system, RIG_NEW(get_file_system));
+    Fs__Call *list = FS_CALL(LIST_ENTRIES, list_entries, RIG_NEW(list_entries));
 
     (void)state;
-    assert_int_equal(register_as_release("", false)->error, EPROTONOSUPPORT);
-    assert_int_equal(register_as_release("0.7.0", true)->error, EPROTONOSUPPORT);
-    assert_string_equal(call_as_release("0.7.0", get)->reason, RELEASE_REJECTION);
-    assert_int_equal(call_as_release("", get)->error, 0);
-    assert_int_equal(register_as_release("", true)->error, 0);
-    assert_int_equal(register_as_release("0.10.0", false)->error, 0);
+    assert_int_equal(register_as_release("")->error, EPROTONOSUPPORT);
+    assert_int_equal(register_as_release("0.8.0")->error, EPROTONOSUPPORT);
+    assert_string_equal(call_as_release("0.8.0", get)->reason, RELEASE_REJECTION);
+    assert_int_equal(call_as_release("", get)->error, 0); /* as a gateway calls */
+    rig.holder.index = 0;
+    assert_string_equal(call_as_release("", list)->reason, RELEASE_REJECTION);
+    assert_int_equal(call_as_release(PREVIOUS_RELEASE, list)->error, 0);
+    rig.holder.index = 1;
+    assert_int_equal(register_as_release(PREVIOUS_RELEASE)->error, 0);
+    assert_int_equal(register_as_release("0.10.0")->error, 0);
     rig.client = first; /* a registered mount may have buffered writes */
-    assert_int_equal(call_as_release("0.7.0", FS_CALL(POLL, poll, RIG_NEW(poll)))->error, 0);
+    assert_int_equal(call_as_release("", FS_CALL(POLL, poll, RIG_NEW(poll)))->error, 0);
 }
 
-static const char *listed_release(uint64_t client)
+static void the_release_of_a_mount_is_stored(void **state)
 {
-    return RIG_CALL(LIST_CLIENTS, ListClients, list_clients, .after = client - 1)->clients[0]->release;
-}
-
-static void mounts_without_a_release_are_counted(void **state)
-{
-    Fs__Call *poll = FS_CALL(POLL, poll, RIG_NEW(poll));
-
     (void)state;
-    rig.client = register_as_release("", true)->client;
-    assert_int_equal(call_as_release("", poll)->error, 0);
-    rig_pass(FS_JOB_CLIENTS);
-    assert_int_equal(rig.report.unreported_mounts, 1);
-    assert_string_equal(listed_release(rig.client), "");
-    assert_int_equal(call_as_release(DFS_VERSION, poll)->error, 0); /* as if an older holder had registered it */
-    rig_pass(FS_JOB_CLIENTS);
-    assert_int_equal(rig.report.unreported_mounts, 0);
-    assert_string_equal(listed_release(rig.client), DFS_VERSION);
     rig_take_over();
-    assert_string_equal(listed_release(second), DFS_VERSION);
+    assert_string_equal(RIG_CALL(LIST_CLIENTS, ListClients, list_clients, .after = second - 1)->clients[0]->release, DFS_VERSION);
 }
 
 /* ---- the feed ---- */
@@ -653,7 +640,7 @@ int main(void)
         TEST(the_number_of_clients_is_limited),
         TEST(a_client_that_has_left_takes_no_memory),
         TEST(a_program_that_is_too_old_gets_the_reason),
-        TEST(mounts_without_a_release_are_counted),
+        TEST(the_release_of_a_mount_is_stored),
         TEST(the_feed_has_the_changes_of_others),
         TEST(a_reader_that_is_far_behind_is_reset),
         TEST(only_the_content_changes_the_data_version),
