@@ -360,8 +360,8 @@ static enum step step_head(struct http_conn *c)
     int status = 0;
     int rc = http_parse_request(bytes_of(c->buf + c->buf_pos, conn_buffered(c)), &c->scanned, &x->req.head, &status);
     if (rc == 0) {
-        lane_update_preemption(c->lane);
         exchange_start(c, x);
+        lane_update_wakeup(c->lane, x->req.replied);
         return STEP_AGAIN;
     }
     lane_put_exchange(c->lane, x);

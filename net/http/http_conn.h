@@ -31,6 +31,7 @@
 #include "net/mux.h"
 #include "net/sys/loop_signal.h"
 #include "net/sys/sock.h"
+#include "net/sys/thread.h"
 
 #define READ_BUFFER_BYTES 16384u
 #define BIG_HEAD_BYTES (HTTP_HEAD_MAX + 256u)
@@ -118,7 +119,8 @@ struct http_lane {
 
     struct loop_msg drain_msg;
     bool draining;
-    bool goes_first;
+    enum thread_wakeup wakeup;
+    uint64_t quick_drained_ns; /* when the leaky bucket of the requests that got their response at once will be empty */
 
     void *spare_buffers; /* each starts with a pointer to the next */
     uint32_t spare_buffer_count;
@@ -351,8 +353,8 @@ void lane_add(struct http_conn *c);
 /* Puts the connection at the end of the queue, as of now. */
 void lane_wait(struct http_conn *c, enum wait_queue q);
 void lane_forget(struct http_conn *c);
-/* Before a request. */
-void lane_update_preemption(struct http_lane *lane);
+/* After the handler has seen a request, and may have responded at once. */
+void lane_update_wakeup(struct http_lane *lane, bool has_responded);
 /* Run it again after the others. */
 void lane_make_ready(struct http_conn *c);
 char *lane_get_buffer(struct http_lane *lane);

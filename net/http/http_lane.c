@@ -9,7 +9,6 @@
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
-#include "net/sys/thread.h"
 
 #define SWEEP_MIN_MS 5u
 #define SWEEP_MAX_MS 1000u
@@ -17,6 +16,10 @@
 /* These keep a thread that was preempted from giving a long share to a flood, or none to the clients in its queue. */
 #define DOUBTFUL_SHARE_MAX_NS 1000000u
 #define OVERRUN_MAX_NS 5000000u
+/* Each request that gets its response at once adds QUICK_NS to a leaky bucket, so a flood has over 2,000 a second. */
+#define QUICK_NS (NS_PER_MS / 2)
+#define FLOOD_NS (32 * QUICK_NS)
+#define FULL_NS  (64 * QUICK_NS)
 
 /* ---- counting ---- */
 
@@ -112,14 +115,22 @@ static void choose_sweep(struct http_lane *lane)
 
 /* ---- taking turns ---- */
 
-/* Clients over quota also keep normal-priority threads busy.  Without such clients, preemption would only add context switches. */
-void lane_update_preemption(struct http_lane *lane)
+/* Chooses how the loop of a volume server wakes.  It goes first while clients are over quota, because those also keep threads of
+ * normal priority busy.  It waits for its turn during a flood of cached reads, because it then serves many with one context switch.
+ * A request that waits for a disk or a peer ends that, since each of its wakeups could cost a busy neighbor's time slice. */
+void lane_update_wakeup(struct http_lane *lane, bool has_responded)
 {
-    bool wanted = lane->server->opts.low_priority_loops > 0 && ip_quota_excess(&lane->server->ip_quota) > 0;
+    if (lane->server->opts.low_priority_loops == 0)
+        return;
+    uint64_t now_ns = loop_now_ms(lane->loop) * NS_PER_MS;
 
-    if (wanted != lane->goes_first)
-        thread_set_preemptive(wanted);
-    lane->goes_first = wanted;
+    lane->quick_drained_ns = has_responded ? min_u64(max_u64(lane->quick_drained_ns, now_ns) + QUICK_NS, now_ns + FULL_NS) : 0;
+    enum thread_wakeup wanted = ip_quota_excess(&lane->server->ip_quota) > 0 ? WAKEUP_FIRST :
+                                lane->quick_drained_ns >= now_ns + FLOOD_NS  ? WAKEUP_IN_TURN :
+                                                                               WAKEUP_USUAL;
+    if (wanted != lane->wakeup)
+        thread_set_wakeup(wanted);
+    lane->wakeup = wanted;
 }
 
 static void post_ready(struct http_lane *lane)

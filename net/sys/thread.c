@@ -15,6 +15,8 @@
 #define LOW_PRIORITY_SLICE_NS 4000000u
 #define PREEMPTIVE_SLICE_NS   100000u /* the kernel's minimum */
 
+static thread_local enum thread_wakeup wakeup;
+
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
     static const int own_faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
@@ -22,6 +24,7 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
     sigfillset(&blocked);
     for (size_t i = 0; i < ARRAY_LEN(own_faults); i++)
         sigdelset(&blocked, own_faults[i]);
+    thread_set_wakeup(WAKEUP_USUAL);
     pthread_sigmask(SIG_SETMASK, &blocked, &before);
     int err = pthread_create(out, NULL, main, arg);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
@@ -50,10 +53,12 @@ void thread_lower_priority(void)
     (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + LOW_PRIORITY_NICE);
 }
 
-void thread_set_preemptive(bool on)
+void thread_set_wakeup(enum thread_wakeup wanted)
 {
-    if (sched_getscheduler(0) == SCHED_OTHER)
-        schedule_as(SCHED_OTHER, on ? PREEMPTIVE_SLICE_NS : 0);
+    if (wanted == wakeup || (wakeup == WAKEUP_USUAL && sched_getscheduler(0) != SCHED_OTHER))
+        return;
+    schedule_as(wanted == WAKEUP_IN_TURN ? SCHED_BATCH : SCHED_OTHER, wanted == WAKEUP_FIRST ? PREEMPTIVE_SLICE_NS : 0);
+    wakeup = wanted;
 }
 
 struct timespec thread_deadline(uint64_t ms)

@@ -12,8 +12,17 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg);
 /* Gives the calling thread a small share of a contended core, and stops it from preempting others on wakeup.  It still makes
  * progress, so it may take locks that others need.  If the system denies this, nothing changes. */
 void thread_lower_priority(void);
-/* Sets whether the calling thread preempts others on wakeup.  Its CPU share stays the same.  No effect on a low-priority thread. */
-void thread_set_preemptive(bool on);
+
+/* What a thread does when it wakes while all cores are in use. */
+enum thread_wakeup {
+    WAKEUP_USUAL,   /* the kernel decides */
+    WAKEUP_FIRST,   /* it preempts the running thread */
+    WAKEUP_IN_TURN, /* it waits until that thread sleeps or has used its time slice */
+};
+
+/* Sets that for the calling thread, whose CPU share stays the same.  It has no effect on a thread of low priority, or if the
+ * operator has chosen a scheduling policy.  thread_start() returns its caller to WAKEUP_USUAL, which the new thread inherits. */
+void thread_set_wakeup(enum thread_wakeup wanted);
 
 /* The time `ms` from now, for thread_wait(). */
 struct timespec thread_deadline(uint64_t ms);

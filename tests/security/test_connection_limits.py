@@ -22,7 +22,7 @@ o = arguments(__doc__)
 c = Checks()
 PER_IP_LIMIT, MOST = 8, 64
 HEAVY_CLIENT, OTHER = '127.0.0.2', '127.0.0.3'
-LARGE = os.urandom(600000)
+LARGE, SMALL = os.urandom(600000), os.urandom(100)
 
 
 def client(addr, source):
@@ -50,10 +50,25 @@ def overflow_threads(s):
     return [tid for tid, name in thread_names(s.pid).items() if name.startswith('vs-lowprio')]
 
 
+def usual_loops(s):
+    return [tid for tid, name in thread_names(s.pid).items() if re.fullmatch(r'vs-\d+', name)]
+
+
+def waits_for_its_turn(s):
+    return any(os.sched_getscheduler(tid) == os.SCHED_BATCH for tid in usual_loops(s))
+
+
+def flood(one, path, count=200):
+    """Sends that many reads at once on the connection, and waits for all responses."""
+    one.sock.sendall(f'GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n'.encode() * count)
+    received = b''
+    while received.count(SMALL) < count and (piece := one.sock.recv(1 << 20)):
+        received += piece
+
+
 def slices_ns(s):
     """Of the usual loops; none before Linux 6.12."""
-    loops = [tid for tid, name in thread_names(s.pid).items() if re.fullmatch(r'vs-\d+', name)]
-    files = [pathlib.Path(f'/proc/{s.pid}/task/{tid}/sched') for tid in loops]
+    files = [pathlib.Path(f'/proc/{s.pid}/task/{tid}/sched') for tid in usual_loops(s)]
     if tuple(map(int, re.findall(r'\d+', os.uname().release)[:2])) < (6, 12):
         return []
     return [int(n) for f in files if f.exists() for n in re.findall(r'se\.slice *: *(\d+)', f.read_text())]
@@ -78,6 +93,11 @@ s = Server(o.dfs, temp_dir(), [f'-clientConnections={PER_IP_LIMIT}', f'-maxConne
 path = s.put(LARGE)
 c.ok('overflow threads have low priority',
      overflow_threads(s) and all(os.sched_getscheduler(tid) == os.SCHED_BATCH for tid in overflow_threads(s)), thread_names(s.pid))
+small, [reader] = s.put(SMALL), let_in(s.volume, OTHER, 1)
+c.ok('a few reads leave the loops as they are', exchange(reader, small) == (200, SMALL) and not waits_for_its_turn(s))
+c.ok('a flood of cached reads stops its loop from preempting', eventually(lambda: flood(reader, small) or waits_for_its_turn(s)))
+c.ok('a write ends that', exchange(reader, small, 'PUT', LARGE, BYTES)[0] == 201 and not waits_for_its_turn(s))
+reader.close()
 for name, addr in (('volume server', s.volume), ('master', s.master)):
     heavy = let_in(addr, HEAVY_CLIENT, MOST + 1)
     c.ok(f'{name}: a heavy client gets up to the limit', MOST - PER_IP_LIMIT <= len(heavy) <= MOST, len(heavy))
