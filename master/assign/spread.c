@@ -182,7 +182,7 @@ void spread_survey(struct volume_layout *l, uint64_t now_ms)
 
 static bool can_spare_slot(const struct volume_layout *l, const struct data_node *n)
 {
-    return !n->is_slow && usable_slots_to_spare(l->topology, n, l->disk_type, volume_layout_role(l)) > 0;
+    return !n->is_slow && usable_slots_to_spare(l, n) > 0;
 }
 
 static bool includes_disk(struct disk_range disks, uint32_t disk_id)

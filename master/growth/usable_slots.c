@@ -2,6 +2,7 @@
 #include "master/growth/usable_slots.h"
 
 #include "master/topology/disk_report.h"
+#include "master/topology/volume_layout.h"
 #include "net/cluster/gateway_slots.h"
 #include "net/keyring.h"
 
@@ -36,7 +37,11 @@ uint64_t usable_slots(const struct topology *t, const struct data_node *n, uint8
     return slots_beyond(t, n, disk_type, role, 0);
 }
 
-uint64_t usable_slots_to_spare(const struct topology *t, const struct data_node *n, uint8_t disk_type, enum collection_role role)
+uint64_t usable_slots_to_spare(const struct volume_layout *l, const struct data_node *n)
 {
-    return slots_beyond(t, n, disk_type, role, data_node_kept_slots(n, disk_type));
+    uint64_t kept = data_node_kept_slots(n, l->disk_type);
+
+    if (l->topology->nodes_slow > 0 && l->survey.servers == 0)
+        kept = min_u64(kept, 1);
+    return slots_beyond(l->topology, n, l->disk_type, volume_layout_role(l), kept);
 }

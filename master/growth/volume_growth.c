@@ -378,11 +378,10 @@ static uint32_t step_by_demand(const struct volume_growth *g, bool writers_wait)
 
 static bool has_spare_slots(const struct grower *g, const struct volume_layout *l)
 {
-    enum collection_role role = volume_layout_role(l);
     uint64_t spare = 0;
 
     TOPOLOGY_FOREACH_NODE(n, g->topology) {
-        spare += usable_slots_to_spare(g->topology, n, l->disk_type, role);
+        spare += usable_slots_to_spare(l, n);
         if (spare >= replica_placement_copies(l->placement))
             return true;
     }

@@ -417,6 +417,22 @@ static void the_peers_of_a_slow_server_keep_their_writes(void **state)
     assert_shares(write_blobs(), 70, 130);
 }
 
+static void the_kept_slots_serve_to_avoid_a_slow_server(void **state)
+{
+    (void)state;
+    begin(3, 4);
+    create_volume(&anywhere);
+    create_volume(&anywhere);
+    add_nodes(1, 4);
+    grow(true);
+    assert_int_equal(layout->volume_count, 2);
+    nodes[0]->is_slow = true;
+    topology.nodes_slow = 1;
+    grow(true);
+    assert_int_equal(layout->volume_count, 3);
+    assert_int_equal(write_blobs().at[0], 0);
+}
+
 /* ---- slow servers ---- */
 
 /* Once a second, each of three servers writes to both others.  Returns the time at the end. */
@@ -479,6 +495,7 @@ int main(void)
         cmocka_unit_test(a_second_volume_on_the_same_disks_does_not_widen_the_stripe),
         cmocka_unit_test(a_light_load_gets_one_volume_for_each_disk),
         cmocka_unit_test(the_last_slots_are_kept),
+        cmocka_unit_test(the_kept_slots_serve_to_avoid_a_slow_server),
         cmocka_unit_test(a_server_that_fits_no_placement_causes_no_growth),
         cmocka_unit_test(streams_stay_on_their_nodes_only_if_most_have_one),
         cmocka_unit_test(the_peers_of_a_slow_server_keep_their_writes),
