@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/disk_speed.h"
 #include "net/sys/disk_writeback.h"
@@ -194,9 +195,16 @@ static void write_block_back(struct probe *p)
 
 static void flush_block(struct probe *p)
 {
+    struct disk_monitor *m = p->monitor;
+
     write_block(p);
     probe_next_call(p, DISK_IO_FLUSH);
+    uint64_t began_ms = clock_mono_ms();
+
     (void)probe_check(p, disk_datasync(p->fd));
+    pthread_mutex_lock(&m->lock);
+    disk_speed_note_flush(&m->history, clock_mono_ms() - began_ms);
+    pthread_mutex_unlock(&m->lock);
 }
 
 /* The file stays open, and its block is overwritten: that needs no free space, and no commit of the file system's journal. */

@@ -9,9 +9,14 @@ static uint32_t count_latest(uint32_t bits, uint32_t ticks)
     return (uint32_t)__builtin_popcount(bits & ((1u << ticks) - 1));
 }
 
+void disk_speed_note_flush(struct disk_speed_history *s, uint64_t took_ms)
+{
+    s->slow_probes = (uint8_t)(s->slow_probes << 1 | (took_ms >= DISK_SLOW_MS));
+}
+
 void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h)
 {
-    bool probe_waits = h->probe_age_ms > 0;
+    bool probe_waits = h->probe_age_ms > 0 || s->slow_probes == UINT8_MAX;
     bool flushes_wait = h->last.io[DISK_IO_FLUSH].ended < s->flushes_begun;
     bool is_blocked = probe_waits || flushes_wait || h->io_wait_ms[DISK_IO_WRITE] > 0;
 
@@ -27,5 +32,5 @@ void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h)
     if (blocked >= WINDOW_TICKS / 2 && count_latest(s->probe_blocked, WINDOW_TICKS) > 0)
         s->speed = DISK_SLOW;
     else
-        s->speed = blocked > 0 ? DISK_BUSY : DISK_FAST;
+        s->speed = blocked > 0 || __builtin_popcount(s->slow_probes) > 1 ? DISK_BUSY : DISK_FAST;
 }

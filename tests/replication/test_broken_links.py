@@ -8,6 +8,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import current
 from kit.cluster import ReplicaCluster
@@ -126,6 +127,21 @@ def a_busy_server_leaves_only_once(c):
             c.ok('it stays under the next load', s.holds(lambda: all_take_a_write(s, other, fid), 15))
 
 
+def a_disk_that_always_flushes_slowly_leaves(c):
+    with three_replicas() as (s, fid, machines):
+        slow, other, _ = s.volume_nodes
+        disks = [machines.images[node.mdir] for node in s.volume_nodes]
+        for disk in disks:
+            disk.set_capacity(250, 100 << 20)
+        c.ok('equal disks stay in sync', s.holds(lambda: time.sleep(2) or all_take_a_write(s, other, fid), 30))
+        for disk in disks[1:]:
+            disk.set_capacity(0, 0)
+        s.wait('the exclusion', lambda: time.sleep(2) or (not all_take_a_write(s, other, fid) and slow not in in_sync(s, fid)), 90)
+        c.ok('it stays out', s.holds(lambda: slow not in in_sync(s, fid), 30))
+        disks[0].set_capacity(0, 0)
+        s.wait('its return', lambda: slow in in_sync(s, fid))
+
+
 def a_rebuild_finishes_on_a_slow_disk(c):
     with three_replicas() as (s, fid, machines):
         fids = [fid] + [s.put(b'old', '002', f'collection=c{i}') for i in range(6)]
@@ -142,5 +158,6 @@ def a_rebuild_finishes_on_a_slow_disk(c):
 with make_network() as network:
     run_cases(checks, [one_end_leaves_until_it_is_needed, a_server_that_reaches_no_peer_leaves_itself, nobody_leaves_if_puts_need_all,
                        nobody_leaves_if_two_are_slow, most_servers_stay_if_all_links_fail, a_busy_server_leaves_only_once,
-                       a_rebuild_finishes_on_a_slow_disk, the_status_and_the_exclusion_agree_without_writes])
+                       a_rebuild_finishes_on_a_slow_disk, the_status_and_the_exclusion_agree_without_writes]
+              + [a_disk_that_always_flushes_slowly_leaves] * simulation.ACTIVE)
 checks.done()

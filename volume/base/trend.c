@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "needle/array.h"
+#include "net/sys/disk_speed.h"
 
 #define HOUR_S 3600u
 /* The space that a server allocates at its start does not count as growth. */
@@ -73,7 +74,7 @@ bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns
         return p->slow && p->idle_s < IDLE_S;
     }
     mean_ms = (sum_ns - p->sum_ns) / (count - p->count) / 1000000;
-    if (mean_ms >= LATENCY_SLOW_MS) {
+    if (mean_ms >= DISK_SLOW_MS) {
         p->mean_ms = mean_ms;
         p->score += p->score < SCORE_SLOW;
     } else {

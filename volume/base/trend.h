@@ -5,9 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define USAGE_HOURS     25u
-/* A disk is slow from this mean latency of flushes, reads or queueing. */
-#define LATENCY_SLOW_MS 200u
+#define USAGE_HOURS 25u
 
 struct usage_trend {
     struct {
@@ -23,7 +21,7 @@ uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_b
 bool usage_trend_is_sure(const struct usage_trend *t);
 
 #define RECENT_GROWTH_S 5u
-#define SPACE_SHORT_S 600u
+#define SPACE_SHORT_S   600u
 
 /* The usage at the beginning of the last two periods of RECENT_GROWTH_S. */
 struct recent_growth {
@@ -48,8 +46,9 @@ struct latency_trend {
     bool slow;
 };
 
-/* Call once a second, with a histogram's totals.  Three slow seconds make the disk slow, so one spike does not; three fast
- * seconds end that, and so do a few idle ones.  busy: an operation is in progress.  Returns whether the disk is slow. */
+/* Call once a second, with a histogram's totals.  Three seconds with a mean of DISK_SLOW_MS or more make the disk slow, so one
+ * spike does not; three fast seconds end that, and so do a few idle ones.  busy: an operation is in progress.  Returns whether the
+ * disk is slow. */
 bool latency_trend_note(struct latency_trend *p, uint64_t count, uint64_t sum_ns, bool busy);
 
 #endif

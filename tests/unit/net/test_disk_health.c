@@ -187,6 +187,30 @@ static void a_slow_disk_recovers_after_its_load(void **state)
     assert_int_equal(speeds[15000 / DISK_TICK_MS], DISK_FAST);
 }
 
+/* The speed after 40 s with a probe in every 2 s.  The flushes of the probes whose bits are set in `slow` take 0.4 s. */
+static enum disk_speed speed_after_flushes(uint32_t slow)
+{
+    struct disk_health idle = {0};
+    struct disk_speed_history history = {0};
+
+    for (int probe = 19; probe >= 0; probe--) {
+        disk_speed_note_flush(&history, (slow >> probe & 1) != 0 ? 400 : 10);
+        for (uint32_t tick = 0; tick < 2000 / DISK_TICK_MS; tick++)
+            disk_speed_tick(&history, &idle);
+    }
+    return history.speed;
+}
+
+static void flushes_shorter_than_a_tick_count_if_they_stay_slow(void **state)
+{
+    (void)state;
+    assert_int_equal(speed_after_flushes(0b1), DISK_FAST);
+    assert_int_equal(speed_after_flushes(0b101), DISK_BUSY);
+    assert_int_equal(speed_after_flushes(0b1111111'0'1111111), DISK_BUSY);
+    assert_int_equal(speed_after_flushes(0b11111111), DISK_SLOW);
+    assert_int_equal(speed_after_flushes(0b11111111'0000000), DISK_FAST);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +219,7 @@ int main(void)
         cmocka_unit_test(a_saturated_disk_is_healthy_until_one_call_is_overdue),
         cmocka_unit_test(a_saturated_disk_is_slow_only_if_the_probe_waits_too),
         cmocka_unit_test(a_slow_disk_recovers_after_its_load),
+        cmocka_unit_test(flushes_shorter_than_a_tick_count_if_they_stay_slow),
         cmocka_unit_test(errors_count_only_in_a_row),
         cmocka_unit_test(a_failed_disk_stays_so_until_it_passes_or_is_cleared),
         cmocka_unit_test(a_disk_that_flaps_is_held_down_for_longer),
