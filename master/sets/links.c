@@ -111,8 +111,9 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
         l->cause = VERDICT_NONE;
         l->faulty_ms = l->blamed_ms = 0;
     }
-    l->number = b->number;
     l->disks_are_slow = b->disks_are_slow != 0;
+    l->came_slow = l->disks_are_slow && (l->came_slow || l->number == 0);
+    l->number = b->number;
     if (l->disks_are_slow)
         l->overloaded_until_ms = loop_now_ms(a->controller->loop) + OVERLOAD_MS;
     l->disks_are_fast = b->disks_are_fast != 0 && loop_now_ms(a->controller->loop) >= l->overloaded_until_ms;
@@ -321,20 +322,22 @@ static void note_load(struct session *a)
     if (a->exclusion == EXCLUSION_SLOW) {
         if (!l->disks_are_slow && now_ms < l->excluded_ms + RECOVERY_MS)
             l->busy_until_ms = now_ms + BUSY_MS;
-    } else if (l->disks_are_slow && takes_part_in_backfill(a)) {
+    } else if (l->disks_are_slow && !l->came_slow && takes_part_in_backfill(a)) {
         l->busy_until_ms = max_u64(l->busy_until_ms, now_ms + RECOVERY_MS);
     }
 }
 
 /* Slow writes are better than none, so all its replicated volumes must accept puts without it.  A drain must be able to finish, and
- * stale replicas to catch up.  After an overload of all servers, the last to recover is not slower than the others. */
+ * stale replicas to catch up, unless the server came to this leader with slow disks: the previous one has then left them stale.
+ * After an overload of all servers, the last to recover is not slower than the others. */
 static bool can_do_without(struct session *slow)
 {
     struct candidate c = describe(slow);
+    bool must_catch_up = c.stale_replicas > 0 && !slow->links.came_slow;
 
     if (!c.has_peers || slow->node->draining)
         return false;
-    if ((c.stale_replicas > 0 || slow->links.disks_recover) && slow->exclusion != EXCLUSION_SLOW)
+    if ((must_catch_up || slow->links.disks_recover) && slow->exclusion != EXCLUSION_SLOW)
         return false;
     for (uint32_t i = 0; i < slow->node->volume_count; i++) {
         const struct topo_volume *v = slow->node->volumes[i];

@@ -40,6 +40,7 @@ struct server_links {
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
     bool says_blocked, says_expired; /* likewise, even if own_fault omits that */
     bool disks_are_slow, disks_are_fast, disks_recover, journal_dir_keeps_up;
+    bool came_slow; /* its disks have been slow in each of its reports to this leader */
     bool is_short_of_cpu;
     enum verdict_cause cause;
     enum verdict_cause logged_cause; /* for which its present exclusion was last logged */

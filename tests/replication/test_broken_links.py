@@ -138,6 +138,10 @@ def a_disk_that_always_flushes_slowly_leaves(c):
             disk.set_capacity(0, 0)
         s.wait('the exclusion', lambda: time.sleep(2) or (not all_take_a_write(s, other, fid) and slow not in in_sync(s, fid)), 90)
         c.ok('it stays out', s.holds(lambda: slow not in in_sync(s, fid), 30))
+        s.nodes[0].kill()
+        s.nodes[0].start()
+        s.wait('the new leader', lambda: other in in_sync(s, fid))
+        c.ok('it stays out under a new leader', s.holds(lambda: slow not in in_sync(s, fid), 30))
         disks[0].set_capacity(0, 0)
         s.wait('its return', lambda: slow in in_sync(s, fid))
 
