@@ -136,10 +136,9 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
 static struct replica_placement suggested_replication(struct monitor *monitor)
 {
     struct replica_placement rp = monitor->self->default_placement;
-    uint32_t hosts;
 
     for (unsigned replicas = 3; replicas > 1 && replica_placement_copies(rp) == 1; replicas--)
-        rp = default_replication_that_fits(monitor->policies, replicas, &hosts);
+        rp = default_replication_that_fits(monitor->policies, replicas);
     return replica_placement_copies(rp) > 1 ? rp : (struct replica_placement){0, 0, 1};
 }
 
@@ -153,7 +152,7 @@ static void report_single_replicas(const struct cluster_check *e, const struct s
     finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any server that stores it.",
                 gateway_data_phrase(e->files, "or").text);
     if (default_replication_stage(e->monitor->policies) == REPLICATION_PENDING)
-        finding_say(f.doing, "All data gets three replicas once three hosts run dfs and have room for it.");
+        finding_say(f.doing, "All data gets three replicas once three hosts run dfs, reach each other, and have room for it.");
     if (replica_placement_copies(e->monitor->self->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
     if (s->single_by_policy != NULL)

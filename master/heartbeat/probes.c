@@ -134,8 +134,18 @@ static void probe_http(struct heartbeats *heartbeats, struct data_node *n)
 
 /* ---- between servers ---- */
 
-static bool may_share_volumes(struct replica_placement pairs, const struct data_node *a, const struct data_node *b)
+static bool fails_probes_of_leader(const struct data_node *n)
 {
+    return n->ping_fails || (n->health != NULL && n->health->probe.http.rc != 0);
+}
+
+/* `-defaultReplication auto` may choose a placement that joins any two servers that the leader reaches. */
+static bool may_share_volumes(const struct heartbeats *heartbeats, struct replica_placement pairs, const struct data_node *a,
+                              const struct data_node *b)
+{
+    if (heartbeats->self->has_auto_replication && raft_cluster_fsm(heartbeats->raft)->replication.stage != REPLICATION_UNMANAGED &&
+        b->keeps_sets && !fails_probes_of_leader(b))
+        return true;
     if (!placement_same_data_center(a, b))
         return pairs.other_data_centers > 0;
     return placement_same_rack(a, b) ? pairs.same_rack > 0 : pairs.other_racks > 0;
@@ -152,7 +162,7 @@ static void send_peers(struct heartbeats *heartbeats, const struct probes *all, 
     for (uint32_t i = 1; i < t->node_count && i <= PEER_CANDIDATES && response.n_peers < PEER_PROBES_MAX; i++) {
         struct data_node *peer = t->node_array[(n->number - 1 + i) % t->node_count];
 
-        if (!peer->up || (peer->health != NULL && peer->health->down_s != 0) || !may_share_volumes(all->pairs, n, peer))
+        if (!peer->up || node_health_is_unresponsive(peer) || !may_share_volumes(heartbeats, all->pairs, n, peer))
             continue;
         peers[response.n_peers++] = peer->url;
         hash = (hash ^ peer->up_ms ^ (uint64_t)peer->number << 40) * 0x9e3779b97f4a7c15u;
@@ -166,6 +176,15 @@ static void send_peers(struct heartbeats *heartbeats, const struct probes *all, 
 }
 
 /* ---- all ---- */
+
+static enum probe_outcome outcome_of(const struct probes *all, const struct data_node *n)
+{
+    if (fails_probes_of_leader(n))
+        return PROBES_OF_LEADER_FAIL;
+    if (!node_health_is_current(n) || !probes_are_current(all, n))
+        return PROBES_PENDING;
+    return node_health_unreached_peers(n) != NULL ? PROBES_OF_PEERS_FAIL : PROBES_PASSED;
+}
 
 static void probe_node(struct heartbeats *heartbeats, const struct probes *all, struct data_node *n)
 {
@@ -185,8 +204,9 @@ static void probe_node(struct heartbeats *heartbeats, const struct probes *all, 
             probe_http(heartbeats, n);
         return;
     }
-    if (master_leads(heartbeats->self) && (now_ms >= p->due_ms || !probes_are_current(all, n)))
+    if (master_leads(heartbeats->self))
         send_peers(heartbeats, all, n);
+    p->outcome = outcome_of(all, n);
     if (p->implements_ping)
         probe_http(heartbeats, n);
     if (now_ms < p->due_ms || p->running || (!n->reachable && n->looking_up))

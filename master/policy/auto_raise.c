@@ -47,7 +47,7 @@ static bool is_needed(struct policies *policies, const struct raise_step *step)
     if (step->has_policy)
         return false;
     if (policy_sets(p, POLICY_REPLICATION))
-        return !replication_covers(p->replication, policies->self->default_placement);
+        return p->has_temporary_replication || !replication_covers(p->replication, policies->self->default_placement);
     if (!redundancy_is_shared_journal(policies->topology, step->collection) ||
         replication_covers(policies->self->default_placement, step->replication))
         return true;
@@ -75,7 +75,8 @@ static void take_step(struct policies *policies, const struct raise_step *step)
     }
     r->is_committing = true;
     /* If this entry is lost, the policy merely stays. */
-    if (!policies->self->options.raises_replication && !policy_sets(&effect.before, POLICY_REPLICATION))
+    if (!policies->self->options.raises_replication &&
+        (!policy_sets(&effect.before, POLICY_REPLICATION) || effect.before.has_temporary_replication))
         (void)raft_cluster_propose(policies->raft, &ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, effect.after.hash), NULL, NULL);
 }
 
@@ -123,8 +124,8 @@ void auto_raise_sweep(struct policies *policies)
 
     if (!is_wanted(policies) || replica_placement_copies(policies->self->default_placement) == 1)
         return;
-    if (r->is_committing || now_ms < r->due_ms || !master_leads(policies->self) || policies->self->draining ||
-        lookup_may_miss(policies->lookups))
+    if (r->is_committing || policies->is_choosing_replication || now_ms < r->due_ms || !master_leads(policies->self) ||
+        policies->self->draining || lookup_may_miss(policies->lookups))
         return;
     if (raise_offline_volumes(policies) > 0)
         skip_step(r, "the replication of offline volumes is unknown, and a policy might lower it");

@@ -1,6 +1,6 @@
 /* -raiseReplication: the leader itself sets the policies that `dfs collection set -all -keepPolicies` would set, so that the data
  * of a cluster that has grown gets the default replication without an operator (DESIGN.md).  `-defaultReplication auto` does the
- * same once, with temporary policies.
+ * same after each choice, with temporary policies.
  *
  * Runs on the leader's loop. */
 #ifndef DFS_MASTER_POLICY_AUTO_RAISE_H

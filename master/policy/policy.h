@@ -54,6 +54,7 @@ struct policies {
     struct policy_rooms rooms;
     struct auto_raise raise;
     struct policy_commit raise_commit; /* belongs to `raise` */
+    uint64_t choice_due_ms;            /* when default_replication.c next looks whether the racks have changed */
     bool is_choosing_replication;      /* an entry of default_replication.c is in flight */
 };
 

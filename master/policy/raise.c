@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "master/policy/default_replication.h"
 #include "master/policy/policy.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
@@ -14,7 +15,18 @@ struct plan {
     uint32_t layout_count;
     struct raise_step *steps;
     uint32_t count;
+    uint8_t verdicts[UINT8_MAX + 1]; /* by placement: 1 + default_replication_replaces(), or 0 before the call */
 };
+
+/* One that the default replaces counts as too weak, so that its volumes get the default even if that has fewer racks. */
+static struct replica_placement placement_of(struct plan *p, struct replica_placement rp)
+{
+    uint8_t *verdict = &p->verdicts[replica_placement_to_byte(rp)];
+
+    if (*verdict == 0)
+        *verdict = 1 + default_replication_replaces(p->policies, rp);
+    return *verdict == 2 ? (struct replica_placement){0} : rp;
+}
 
 static int collect_layout(struct volume_layout *l, void *arg)
 {
@@ -38,11 +50,12 @@ static void add_step(struct plan *p, const char *collection, struct replica_plac
     struct raise_step s = {.collection = collection, .replication = goal};
     uint64_t wants = replica_placement_copies(goal);
 
-    s.has_policy = policy_sets(policy, POLICY_REPLICATION) && replication_covers(policy->replication, goal);
+    s.has_policy = policy_sets(policy, POLICY_REPLICATION) && replication_covers(policy->replication, goal) &&
+                   (!policy->has_temporary_replication || replication_covers(goal, policy->replication));
     for (uint32_t i = from; i < to; i++) {
         const struct volume_layout *l = p->layouts[i];
 
-        if (strcmp(l->collection, collection) != 0 || replication_covers(l->placement, goal))
+        if (strcmp(l->collection, collection) != 0 || replication_covers(placement_of(p, l->placement), goal))
             continue;
         s.volumes += l->volume_count;
         s.bytes += l->usage.bytes;
@@ -64,11 +77,13 @@ static void include(struct range *r, struct replica_placement rp)
     r->goal = replication_covering(r->goal, rp);
 }
 
+/* A temporary one may be left from an earlier default. */
 static void include_policy(struct range *r, const struct collection_policy *policy)
 {
-    if (policy_sets(policy, POLICY_REPLICATION))
-        include(r, policy->replication);
-    r->has_policy |= policy_sets(policy, POLICY_REPLICATION);
+    if (!policy_sets(policy, POLICY_REPLICATION) || policy->has_temporary_replication)
+        return;
+    include(r, policy->replication);
+    r->has_policy = true;
 }
 
 /* Returns the replication that the collection of the layouts from..to-1 is raised to, or 000. */
@@ -84,7 +99,7 @@ static struct replica_placement plan_collection(struct plan *p, const char *coll
     bool is_decided = r.has_policy && !r.is_below;
 
     for (uint32_t i = from; i < to; i++)
-        include(&r, p->layouts[i]->placement);
+        include(&r, placement_of(p, p->layouts[i]->placement));
     if (!r.is_below)
         return (struct replica_placement){0};
     if (is_decided) /* the operator's policy suffices, and is kept even if it lowers some volumes */
@@ -106,7 +121,7 @@ static void plan_journals(struct plan *p, struct replica_placement need)
     include_policy(&r, policy_find(p->policies, names.data));
     for (uint32_t i = 0; i < p->layout_count; i++)
         if (redundancy_is_shared_journal(p->policies->topology, p->layouts[i]->collection))
-            include(&r, p->layouts[i]->placement);
+            include(&r, placement_of(p, p->layouts[i]->placement));
     if (!r.is_below && !r.has_policy)
         return;
     add_step(p, names.log, r.goal, 0, p->layout_count);
@@ -118,7 +133,7 @@ static void plan_all(struct plan *p, bool keeps_policies)
     const struct topology *t = p->policies->topology;
     const struct fsm_policies *policies = &raft_cluster_fsm(p->policies->raft)->policies;
     struct journal_need dependents = redundancy_journal_need(p->policies, COLLECTION_JOURNAL_LOG, p->least);
-    struct replica_placement need = replication_covering(p->least, dependents.replicated);
+    struct replica_placement need = replication_covering(p->least, placement_of(p, dependents.replicated));
 
     for (uint32_t from = 0, to = 0; from < p->layout_count; from = to) {
         const struct volume_layout *l = p->layouts[from];

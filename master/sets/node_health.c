@@ -47,6 +47,36 @@ bool node_health_passes_probes(const struct data_node *n)
     return node_health_is_unresponsive(n) && n->health->probe.http.passes_unheard > 1 && n->rejection[0] == '\0';
 }
 
+enum probe_outcome node_health_probe_outcome(const struct master_node *self, const struct data_node *n)
+{
+    if (!n->up || n->health == NULL || node_health_is_unresponsive(n))
+        return PROBES_PENDING;
+    const struct node_probe *p = &n->health->probe;
+
+    return p->leader_epoch == self->leader_epoch && p->up_ms == n->up_ms ? p->outcome : PROBES_PENDING;
+}
+
+bool node_health_awaits_probes(const struct loop *loop, const struct master_node *self, const struct topology *t)
+{
+    bool has_newcomer = false, is_pending = false;
+
+    TOPOLOGY_FOREACH_NODE (n, t) {
+        if (!n->up || !n->keeps_sets || node_health_is_unresponsive(n))
+            continue;
+        has_newcomer |= loop_now_ms(loop) < n->up_ms + MASTER_WARM_UP_MS;
+        is_pending |= node_health_probe_outcome(self, n) == PROBES_PENDING;
+    }
+    return has_newcomer && is_pending;
+}
+
+const struct finding *node_health_unreached_peers(const struct data_node *n)
+{
+    for (uint32_t i = 0; i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_UNREACHABLE)
+            return &n->health->list[i];
+    return NULL;
+}
+
 static void keep(struct data_node *n, const struct findings *report, uint32_t peer_list, uint64_t now_ms)
 {
     struct node_health *h = realloc(n->health, sizeof *h + report->count * sizeof *h->list);

@@ -18,8 +18,11 @@ struct data_share {
     bool has_s3_content, has_fs_content, has_journals;
 };
 
+enum probe_outcome { PROBES_PENDING, PROBES_PASSED, PROBES_OF_LEADER_FAIL, PROBES_OF_PEERS_FAIL /* those that it makes */ };
+
 /* The leader's probes of the server (master/heartbeat/probes.h). */
 struct node_probe {
+    enum probe_outcome outcome;   /* see node_health_probe_outcome() */
     uint64_t leader_epoch, up_ms; /* the leadership and the heartbeat stream that the results belong to */
     uint64_t due_ms;
     uint64_t epoch;        /* of the cluster when peer_list was computed */
@@ -82,6 +85,12 @@ struct traffic node_health_take(struct data_node *n, const struct json_t *json, 
 bool node_health_is_heard(const struct loop *loop, const struct master_node *self, const struct data_node *n);
 /* Whether the server has gone on responding to probes since its heartbeats stopped arriving. */
 bool node_health_passes_probes(const struct data_node *n);
+/* Whether this leader reaches the server, and the server the peers that it has now.  PROBES_PENDING also if it is not heard. */
+enum probe_outcome node_health_probe_outcome(const struct master_node *self, const struct data_node *n);
+/* Whether a server has just registered, and some probes have no outcome yet. */
+bool node_health_awaits_probes(const struct loop *loop, const struct master_node *self, const struct topology *t);
+/* The server's report of peers that it cannot reach, or NULL.  It must have a node_health. */
+const struct finding *node_health_unreached_peers(const struct data_node *n);
 
 /* Whether the server is registered, but did not respond at the last health check. */
 static inline bool node_health_is_unresponsive(const struct data_node *n)
