@@ -10,6 +10,7 @@
 
 #include "master/machines/grant.h"
 #include "master/raft/state_dir.h"
+#include "master/restore/seed.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
@@ -18,7 +19,9 @@
 #include "net/client/sync_client.h"
 #include "net/http/http_client_tls.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk.h"
 #include "net/sys/rand.h"
+#include "volume/engine/location/store_directories.h"
 
 #define JOIN_CALL_MS  5000u
 #define JOIN_RETRY_MS 250u
@@ -57,7 +60,9 @@ static int resolve(struct bytes address, struct addr *out)
 struct join {
     struct join_token token;
     struct sync_client *client;
-    char target[sizeof ROUTE_OF_JOIN "?request=" + 2 * (size_t)JOIN_REQUEST_BYTES_MAX];
+    const char *master_dir, *data_dirs;
+    char cluster_id[UUID_BYTES + 1]; /* of the machine's Raft log, or else of its data; or "" */
+    char target[sizeof ROUTE_OF_JOIN "?cluster=&request=" + UUID_BYTES + 2 * (size_t)JOIN_REQUEST_BYTES_MAX];
     struct dfs_key *key;
     struct grant grant;
     char *why;
@@ -94,7 +99,14 @@ static int ask_to_join(struct bytes master, void *arg)
         rc = answer.status == 403 ? DFS_EDENIED : 0;
         explain_rejection(&answer, reason);
     }
+    bool is_foreign = answer.status == 412;
+
     sync_answer_release(&answer);
+    if (is_foreign)
+        return fail(j->why, DFS_EDENIED,
+                    "%s, so the token was not used. To join anyway, and lose that data here, stop the daemons and empty the "
+                    "directories %.300s and %.300s",
+                    reason, j->master_dir, j->data_dirs);
     return fail(j->why, rc, "%.*s: %s", (int)master.n, master.p, reason);
 }
 
@@ -108,8 +120,10 @@ static int apply_for_grant(const struct join_request *r, struct join *j)
     memcpy(a.public_key, j->key->public_key, sizeof a.public_key);
     snprintf(a.name, sizeof a.name, "%s", r->name);
     join_request_make(&a, j->token.secret, &request);
+    int n = snprintf(j->target, sizeof j->target, ROUTE_OF_JOIN "?cluster=%s&request=", j->cluster_id);
+
     if (request.rc == 0)
-        sodium_bin2hex(stpcpy(j->target, ROUTE_OF_JOIN "?request="), 2 * JOIN_REQUEST_BYTES_MAX + 1, request.out, request.n);
+        sodium_bin2hex(j->target + n, sizeof j->target - (size_t)n, request.out, request.n);
     rc = request.rc;
     codec_release(&request);
     if (rc != 0)
@@ -139,21 +153,31 @@ static int renew_key_pair(const char *path, struct dfs_key *k, char why[JOIN_WHY
 }
 
 /* The file lies in the master's directory.  With the log of its former membership, that master would stay removed. */
-static int end_membership(const char *path, char why[JOIN_WHY_MAX])
+static int end_membership(const char *dir, char why[JOIN_WHY_MAX])
 {
-    char copy[PATH_MAX];
-
-    snprintf(copy, sizeof copy, "%s", path);
-    const char *dir = dirname(copy);
     int rc = state_dir_quarantine_log(dir);
 
     return rc == 0 ? 0 : fail(why, rc, "cannot quarantine the Raft log in '%.500s': %s", dir, dfs_err_text(rc));
 }
 
+static int read_cluster_of_data(struct bytes dir, void *cluster_id)
+{
+    char path[PATH_MAX];
+    struct cluster_mark mark;
+
+    snprintf(path, sizeof path, "%.*s", (int)dir.n, dir.p);
+    return store_dir_read_cluster(path, &mark) && memcpy(cluster_id, mark.id, UUID_BYTES + 1) != NULL;
+}
+
 static int join(const struct join_request *r, struct join *j)
 {
     int rc = dfs_key_read(r->path, j->key);
+    bool is_new_file = rc == DFS_ENOTFOUND;
 
+    if (r->can_run_master)
+        (void)seed_dir_is_used(j->master_dir, j->cluster_id);
+    if (j->cluster_id[0] == '\0')
+        addr_list_each(bytes_str(r->data_dirs), read_cluster_of_data, j->cluster_id);
     if (rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT)
         rc = renew_key_pair(r->path, j->key, j->why);
     else if (rc != 0)
@@ -162,12 +186,14 @@ static int join(const struct join_request *r, struct join *j)
         rc = apply_for_grant(r, j);
     if (rc == 0 && j->grant.removed_s != 0) { /* that key pair never gets in again */
         j->key->removed_s = j->grant.removed_s;
-        rc = end_membership(r->path, j->why);
+        rc = end_membership(j->master_dir, j->why);
         if (rc == 0)
             rc = renew_key_pair(r->path, j->key, j->why);
         if (rc == 0)
             rc = apply_for_grant(r, j);
     }
+    if (rc == DFS_EDENIED && is_new_file)
+        (void)disk_unlink(r->path); /* a file without a cluster key changes no start */
     if (rc != 0)
         return rc;
     grant_apply(&j->grant, j->key);
@@ -177,11 +203,14 @@ static int join(const struct join_request *r, struct join *j)
 
 int machine_join(const struct join_request *r, struct dfs_key *out, char why[JOIN_WHY_MAX])
 {
-    struct join j = {.key = out, .why = why};
+    struct join j = {.data_dirs = r->data_dirs, .key = out, .why = why};
+    char copy[PATH_MAX];
     int rc = join_token_parse(r->token, &j.token);
 
     if (rc != 0)
         return fail(why, rc, "that is not a token, which has the form " TOKEN_PREFIX "SECRET@HOST; `dfs token new` creates one");
+    snprintf(copy, sizeof copy, "%s", r->path);
+    j.master_dir = dirname(copy);
     rc = open_client(JOIN_CALL_MS, &j.client, why);
     if (rc == 0)
         rc = join(r, &j);

@@ -12,11 +12,13 @@ struct join_request {
     const char *path; /* of dfs.key; its directory is created if need be */
     const char *name; /* of this machine: a host, or "host:port" of its daemon */
     bool can_run_master;
-    uint32_t patience_ms; /* for a leader; each master is asked at least once */
+    uint32_t patience_ms;  /* for a leader; each master is asked at least once */
+    const char *data_dirs; /* of its volume server, with commas between; or "" */
 };
 
 /* Stores a key pair unless the file has one, joins, and stores the secrets, so it can be repeated after a crash.  *out is the new
- * file.  DFS_EINVAL: that is no token.  DFS_EDENIED: the cluster rejects it.  DFS_EUNAVAILABLE; an error of dfs_key_write(). */
+ * file.  DFS_EINVAL: that is no token.  DFS_EDENIED: the cluster rejects the token, or the machine's data of another cluster, and
+ * no new file is left.  DFS_EUNAVAILABLE; an error of dfs_key_write(). */
 int machine_join(const struct join_request *r, struct dfs_key *out, char why[JOIN_WHY_MAX]);
 
 struct fetch_request {

@@ -313,7 +313,12 @@ static void wait_or_exit(const char *what, const char *why)
 /* A token is left over if the machine has joined by it, or has a key and is rejected.  Any other one may follow a recovery. */
 static bool join(const struct config *c, struct dfs_key *k)
 {
-    const struct join_request r = {c->common.join_token, dfs_key_path(), agent.name, agent.own_master[0] != '\0', 0};
+    const struct join_request r = {c->common.join_token,
+                                   dfs_key_path(),
+                                   agent.name,
+                                   agent.own_master[0] != '\0',
+                                   0,
+                                   command_is_gateway(c->cmd) || c->cmd == CMD_MASTER ? "" : c->common.dir};
     bool has_key = k->shared.keys.count != 0;
     char why[JOIN_WHY_MAX], id[KEYRING_ID_TEXT];
     struct join_token token;
@@ -404,6 +409,7 @@ static int key_master(struct found_dirs *dirs, enum protection_lack lack, bool h
         return 0;
     if (!has_pair)
         dfs_key_init(k, MACHINE_MASTER);
+    k->role = MACHINE_MASTER; /* whatever an unfinished join has left */
     if (peers.count > 1 && take_local_key(c, &peers, k))
         return store_first(c->master.dir, k) ? 0 : DFS_EIO;
     if (lack == LACKS_ONLY_KEY) {

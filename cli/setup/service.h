@@ -24,9 +24,10 @@ struct service {
 int service_plan(struct service *s, const struct config *options, const char *masters);
 /* The first of its directories that dfs has used before, or NULL. */
 const char *service_used_dir(const struct service *s);
-/* Creates the missing directories, and gives the empty ones to the service's user. */
-int service_prepare_dirs(const struct service *s);
-/* Installs the settings, enables the unit, and returns when the daemon has opened its ports. */
+/* Checks that no directory has another user's files.  It prepares only that of `key_path`, which the package has usually done. */
+int service_check_dirs(const struct service *s);
+/* Creates the missing directories, gives the empty ones to the service's user, installs the settings, enables the unit, and returns
+ * when the daemon has opened its ports. */
 int service_start(struct service *s);
 void service_release(struct service *s);
 

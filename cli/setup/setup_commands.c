@@ -1,5 +1,6 @@
 /* dfs.key says how far an earlier run has come, so the same command finishes the job after a crash.  `dfs join` makes every check
- * that it can before it uses the token, and changes no setting before the cluster has responded. */
+ * that it can before it uses the token, changes no setting before the cluster has responded, and succeeds only once the cluster has
+ * reached the node. */
 #include "cli/setup/setup_commands.h"
 
 #include <sodium.h>
@@ -21,6 +22,7 @@
 #define WANTED_MASTERS  3u
 #define TOKEN_SECONDS   3600u
 #define TOKEN_INPUT_MAX 4096u
+#define NODE_PORTS      "8080, 9333, 18080, 18332, 18333, 19333 and 29333"
 
 /* What a dfs.key says, without its secrets. */
 struct membership {
@@ -51,10 +53,21 @@ static int check_no_data(const struct service *s, const struct config *options)
 
     if (dir == NULL || options->tool.force)
         return 0;
-    return tool_complain(s->tool,
-                         "'%s' already has data of dfs: to go on with that cluster, add -force; otherwise empty the "
-                         "directory, or name another with -dir",
-                         dir);
+    return tool_complain(
+        s->tool,
+        "'%s' already has data of dfs. If it is of this cluster, add -force. Otherwise, and if it may be lost, stop "
+        "the daemons and empty the directories %s and %s",
+        dir, s->config.master.dir, s->config.common.dir);
+}
+
+/* Prepares calls to these masters with the service's key. */
+static int open_admin(struct admin *a, struct config *c, const struct service *s, const char *masters)
+{
+    c->tool.server = masters;
+    if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
+        machine_start_command(c, CMD_TOKEN) != 0)
+        return 2;
+    return admin_open(a, s->tool, &c->tool);
 }
 
 /* ---- dfs init ---- */
@@ -79,11 +92,7 @@ static int print_invitation(struct config *c, const struct service *s)
     admin_target_text(&target, "role", machine_role_name(MACHINE_NODE));
     admin_target_number(&target, "count", WANTED_MASTERS - 1);
     admin_target_number(&target, "seconds", TOKEN_SECONDS);
-    c->tool.server = s->config.volume.masters;
-    if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
-        machine_start_command(c, CMD_TOKEN) != 0)
-        return 2;
-    if ((status = admin_open(&a, "init", &c->tool)) != 0)
+    if ((status = open_admin(&a, c, s, s->config.volume.masters)) != 0)
         return status;
     json_t *response = admin_post(&a, &target);
 
@@ -105,7 +114,7 @@ int setup_init(struct config *c)
     if (status == 0)
         status = check_may_found(&s, c);
     if (status == 0)
-        status = service_prepare_dirs(&s);
+        status = service_check_dirs(&s);
     if (status == 0)
         status = service_start(&s);
     if (status == 0)
@@ -120,7 +129,9 @@ static int check_not_elsewhere(struct membership m, const struct join_token *tok
 {
     if (!m.is_member || m.token_id == token->id)
         return 0;
-    return tool_complain("join", "this machine already belongs to a cluster; to join anyway, stop its daemons and remove '%s'",
+    return tool_complain("join",
+                         "this machine already belongs to a cluster; to join anyway, stop its daemons and remove '%s'. "
+                         "A node of another cluster must also lose its data: empty that directory and the data directories",
                          path);
 }
 
@@ -144,13 +155,39 @@ static int join_as_host(const char *text, const struct join_token *token)
     int status = check_not_elsewhere(read_membership(path), token, path);
 
     if (status == 0)
-        status = request_key(&(struct join_request){text, path, name, false, ADMIN_PATIENCE_MS}, &m);
+        status = request_key(&(struct join_request){text, path, name, false, ADMIN_PATIENCE_MS, ""}, &m);
     if (status == 0)
         printf("This host has joined the cluster. Its dfs commands now use the key in %s.\n", path);
     return status;
 }
 
-static int join_as_node(const struct config *c, const char *text, const struct join_token *token)
+/* A leader of 0.9.0 cannot tell, and the node then counts as reached. */
+static int await_reach(struct config *c, const struct service *s, const char *masters)
+{
+    struct admin_target target = admin_target("/node/reach");
+    char server[ADDR_TEXT_MAX];
+    struct admin a;
+    int status = open_admin(&a, c, s, masters);
+
+    if (status != 0)
+        return status;
+    addr_join(bytes_str(s->config.common.ip), s->config.volume.port, server);
+    admin_target_text(&target, "server", server);
+    a.is_quiet = true;
+    json_t *response = admin_get(&a, &target);
+
+    if (response == NULL && !a.is_too_old)
+        status = tool_complain(
+            "join",
+            "the node runs, but the cluster has not reached it. %s The nodes must reach each other at the TCP ports " NODE_PORTS
+            ", unless dfs.ini names others. Correct that, and run this command again",
+            a.error);
+    json_decref(response);
+    admin_close(&a);
+    return status;
+}
+
+static int join_as_node(struct config *c, const char *text, const struct join_token *token)
 {
     struct service s = {.tool = "join"};
     int status = service_plan(&s, c, token->masters);
@@ -159,11 +196,14 @@ static int join_as_node(const struct config *c, const char *text, const struct j
     if (status == 0)
         status = m.is_member ? check_not_elsewhere(m, token, s.key_path) : check_no_data(&s, c);
     if (status == 0)
-        status = service_prepare_dirs(&s);
-    if (status == 0)
-        status = request_key(&(struct join_request){text, s.key_path, s.config.common.ip, true, ADMIN_PATIENCE_MS}, &m);
+        status = service_check_dirs(&s);
+    if (status == 0 && !m.is_member) /* a repetition must not depend on the token, which may have ended since */
+        status = request_key(
+            &(struct join_request){text, s.key_path, s.config.common.ip, true, ADMIN_PATIENCE_MS, s.config.common.dir}, &m);
     if (status == 0)
         status = service_start(&s);
+    if (status == 0 && s.config.common.run_volume)
+        status = await_reach(c, &s, token->masters);
     if (status == 0)
         printf("%s has joined the cluster, and runs %s. `dfs status` shows how many replicas the data has.\n", s.config.common.ip,
                m.role == MACHINE_MASTER ? "a master" : "no master");
@@ -171,7 +211,7 @@ static int join_as_node(const struct config *c, const char *text, const struct j
     return status;
 }
 
-static int join_with(const struct config *c, const char *text)
+static int join_with(struct config *c, const char *text)
 {
     struct join_token token;
     int status;
@@ -187,7 +227,7 @@ static int join_with(const struct config *c, const char *text)
 }
 
 /* Other users can read the arguments of a process, and the token may admit another machine. */
-static int join_with_argument(const struct config *c, char *argument)
+static int join_with_argument(struct config *c, char *argument)
 {
     char text[TOKEN_INPUT_MAX];
 
@@ -199,7 +239,7 @@ static int join_with_argument(const struct config *c, char *argument)
     return status;
 }
 
-int setup_join(const struct config *c, int argc, char **argv)
+int setup_join(struct config *c, int argc, char **argv)
 {
     struct text_file input;
     int status;

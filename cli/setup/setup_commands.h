@@ -7,6 +7,6 @@
 /* Founds a cluster, and prints a token for two more nodes. */
 int setup_init(struct config *c);
 /* argv: a token, or "-" for standard input. */
-int setup_join(const struct config *c, int argc, char **argv);
+int setup_join(struct config *c, int argc, char **argv);
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "master/api/master_req.h"
+#include "master/base/sequencer.h"
 #include "master/machines/listing_proof.h"
 #include "master/machines/machine_bugs.h"
 #include "master/machines/machines.h"
@@ -112,6 +113,15 @@ static void list_applicant(struct master_req *q, const struct vault_token *token
     master_req_commit_machines(q, master_machine_join);
 }
 
+/* Until a volume server has stored the cluster's id, the leader would adopt that of the first one. */
+static bool is_of_other_cluster(const struct master_req *q)
+{
+    struct bytes id = http_params_get(&q->params, "cluster");
+    const char *ours = sequencer_cluster_id(q->api->sequencer);
+
+    return uuid_is_text(id) && sequencer_settled(q->api->sequencer) && strcmp(ours, id.p) != 0 && !uuid_succeeds(ours, id.p);
+}
+
 /* It runs again once the machine is listed, and then responds as it does to a repeated request. */
 void master_machine_join(struct master_req *q)
 {
@@ -125,6 +135,8 @@ void master_machine_join(struct master_req *q)
 
     if (token == NULL) {
         http_reply_error(q->http, 403, NO_TOKEN_TEXT);
+    } else if (is_of_other_cluster(q)) {
+        http_reply_error(q->http, 412, "this machine has data of another cluster");
     } else if (record == NULL) {
         list_applicant(q, token, &a);
     } else {

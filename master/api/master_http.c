@@ -513,6 +513,7 @@ static const struct master_route routes[] = {
     {"/vol/balance", PERM_ADMIN, 0, BY_LEADER, master_balance},
     {"/vol/drain", PERM_ADMIN, 0, BY_LEADER, master_drain},
     {"/node/ok-to-stop", PERM_ADMIN, 0, BY_LEADER, master_ok_to_stop},
+    {"/node/reach", PERM_ADMIN, 0, BY_LEADER, master_node_reach},
     {"/vol/move", PERM_ADMIN, 0, BY_LEADER, master_move},
     {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},

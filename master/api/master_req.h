@@ -93,6 +93,10 @@ void master_restore(struct master_req *q);
 /* /node/ok-to-stop, on the leader. */
 void master_ok_to_stop(struct master_req *q);
 
+/* ---- reach_http.c ---- */
+/* /node/reach, on the leader. */
+void master_node_reach(struct master_req *q);
+
 /* ---- machines_http.c: the routes of master/machines/grant.h; only the second is served by any master ---- */
 void master_machine_join(struct master_req *q);
 void master_machine_grant(struct master_req *q);

@@ -34,7 +34,8 @@ struct target {
     uint64_t check_round_ms; /* the round that was asked for when the check began */
     uint64_t began_ms, ended_ms;
     bool is_suspected;
-    bool is_due;                /* by the patrol; such a check raises no doubt, however slow the link is */
+    bool is_due;                /* by the patrol or a join; such a check raises no doubt, however slow the link is */
+    bool has_passed;            /* a check of this incarnation */
     struct check_result result; /* id 0: none */
 };
 
@@ -111,12 +112,13 @@ static void on_checked(void *arg, struct port_states ports)
     t->result = (struct check_result){.id = t->id, .round_ms = t->check_round_ms, .ports = ports};
     t->ended_ms = loop_now_ms(t->owner->loop);
     t->is_suspected = t->is_due = false;
+    t->has_passed = ports_work(ports);
     leader_check_update(t->owner);
 }
 
-static bool can_be_checked(const struct raft_member *member)
+static bool can_be_checked(const struct raft_member *member, bool is_due)
 {
-    return member->voter && member->up && !member->self && !member->leaving && member->numeric_host[0] != '\0';
+    return (member->voter || is_due) && member->up && !member->self && !member->leaving && member->numeric_host[0] != '\0';
 }
 
 static bool find_address(const struct raft_member *member, struct addr *at)
@@ -145,11 +147,12 @@ static void start_check(struct target *t, const struct raft_member *member, cons
 
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
-    bool is_checkable = can_be_checked(member);
+    bool is_checkable = can_be_checked(member, t->is_due);
     bool is_rested = loop_now_ms(t->owner->loop) >= t->ended_ms + PAUSE_MS + cpu_shortage_grace_ms();
 
     if (!is_checkable || t->owner->self->draining || t->id != member->id || t->incarnation != member->incarnation)
         discard(t);
+    t->has_passed &= t->id == member->id && t->incarnation == member->incarnation;
     t->id = member->id;
     t->incarnation = member->incarnation;
     if (v->check_round_ms == 0 && !has_failed(t))
@@ -263,7 +266,7 @@ static bool take_turn(const struct raft_view *v, uint32_t *turn)
 {
     for (uint32_t i = 0; i < v->member_count; i++) {
         *turn = (*turn + 1) % v->member_count;
-        if (can_be_checked(&v->members[*turn]))
+        if (can_be_checked(&v->members[*turn], false))
             return true;
     }
     return false;
@@ -326,6 +329,14 @@ void leader_check_suspect(struct leader_check *k)
 
     for (uint32_t i = 0; i < v->member_count; i++)
         k->targets[i].is_suspected |= !v->members[i].self && member_leads(v, &v->members[i]);
+}
+
+bool leader_check_reaches(struct leader_check *k, const struct raft_member *member)
+{
+    struct target *t = &k->targets[member - raft_view(k->raft)->members];
+
+    t->is_due |= !member->self && !t->has_passed;
+    return member->self || (member->up && t->has_passed);
 }
 
 void leader_check_note_blocked(struct leader_check *k, const char *address)

@@ -18,6 +18,7 @@
 struct controller;
 struct leader_check;
 struct raft_cluster;
+struct raft_member;
 struct relay;
 
 /* It shares the loop, the Raft cluster and the topology of the controller.  DFS_ENOMEM. */
@@ -29,6 +30,8 @@ void leader_check_update(struct leader_check *k);
 
 /* A call of this follower to the leader has failed, or has stalled for about a second.  Cheap. */
 void leader_check_suspect(struct leader_check *k);
+/* Whether that member of the view, which need not vote, has passed its last check since it started.  If not, it is checked. */
+bool leader_check_reaches(struct leader_check *k, const struct raft_member *member);
 /* This master cannot call most volume servers, and `address`, which is copied, is the gRPC address of one; or it is "". */
 void leader_check_note_blocked(struct leader_check *k, const char *address);
 

@@ -193,11 +193,15 @@ int sock_other_name(int fd, struct sockaddr_storage *out)
     return unmap(getpeername(fd, (struct sockaddr *)out, &len), out);
 }
 
+#define PREFER_PUBLIC_SOURCE 2 /* IPV6_PREFER_SRC_PUBLIC, whose header conflicts with the C library's */
+
 int sock_route_source(const struct sockaddr *to, socklen_t to_len, struct sockaddr_storage *out)
 {
     int fd = socket(to->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd == -1)
         return -1;
+    if (to->sa_family == AF_INET6) /* a temporary address would be gone within days */
+        (void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &(int){PREFER_PUBLIC_SOURCE}, sizeof(int));
     if (connect(fd, to, to_len) == -1 || sock_name(fd, out) == -1)
         return drop_failed(fd);
     sock_drop(fd);

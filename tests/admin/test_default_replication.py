@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
-"""-defaultReplication auto: a new cluster keeps three replicas from its third host on, and every other cluster keeps what it has.
+"""-defaultReplication auto: a new cluster keeps three replicas from its third host on, in a placement that follows its racks.  Every other
+cluster keeps what it has.
 sim: yes"""
 import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
+from kit.network import make_network
 from kit.s3.servers import S3Cluster
 from kit.system import run, small_disk, temp_dir
 
@@ -141,6 +144,105 @@ def a_lost_log_keeps_three_replicas(c):
         c.equal('after it', of_a_new_collection(s.up(), 'new'), '020')
 
 
+def a_lost_log_is_judged_by_the_volumes(c, default, asked, expected, min_replicas):
+    """Most volumes belong to collections that have asked for another replication than the default."""
+    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)], [f'-defaultReplication={default}']).up() as s:
+        store(s)
+        others = [store(s, f'collection=c{i}&replication={x}') for i, x in enumerate(asked)]
+        s[0].wipe().options.append('-defaultReplication=auto')
+        c.equal('a new blob', of_a_new_collection(s.up(), 'new'), expected)
+        c.equal('-minReplicas', s.leader().group()['MinReplicas'], min_replicas)
+        c.ok('the others keep theirs', s.holds(lambda: [replication_of(s, x) for x in others] == asked, SETTLE_S))
+
+
+def relabel(s, servers, racks):
+    for server, rack in zip(servers, racks):
+        server.end()
+        server.rack = rack
+        server.start()
+
+
+def the_value_follows_the_racks(c):
+    def check(what, value):
+        def is_done():
+            assert all(len(x['Full'] + x['Filling'] + x['Awaited']) >= 3 for x in s.sets().values()), s.sets()
+            return [replication_of(s, fid) for fid in fids] == [value] * 2 and not policies(s)
+        s.wait(what, is_done, explain=lambda: f'{policies(s)} {s.sets()}')
+        c.equal(what, of_a_new_collection(s, f'new{value}'), value)
+
+    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)]).up() as s:
+        fids = [store(s), store(s, 'collection=photos')]
+        relabel(s, s.volume_nodes, ['a'])
+        s.wait('the first conversion', lambda: '011' in policies(s).values())
+        relabel(s, s.volume_nodes[1:], ['b'])
+        check('a rack is named during the conversion', '020')
+        relabel(s, s.volume_nodes, ['r1', 'r1'])
+        check('the names are taken back', '002')
+
+
+def a_rack_that_is_down_changes_nothing(c):
+    with separate_servers([('a', 1), ('a', 2), ('b', 3), ('c', 4)]).up() as s:
+        fid = store(s)
+        s.converge().volume_nodes[3].kill()
+        c.ok('while the leader knows its server', s.holds(lambda: not policies(s), SETTLE_S))
+        s[0].restart()
+        s.leader()
+        c.ok('and when it does not', s.holds(lambda: not policies(s), 15 + SETTLE_S))
+        c.equal('the replication', replication_of(s, fid), '020')
+
+
+def one_server_in_a_new_rack_changes_nothing(c):
+    with separate_servers([('r1', host) for host in range(1, 7)]).up() as s:
+        fid = store(s)
+        s.add_server('r2', '127.0.0.7').start()
+        c.ok('it would limit the whole cluster', s.holds(lambda: replication_of(s, fid) == '002', 2 * SETTLE_S))
+
+
+def the_gateways_follow_the_racks(c):
+    with S3Cluster(o.dfs, [AUTO]).up() as s:
+        with s[0].client() as s3:
+            s3.create_bucket('photos')
+            s3.put('photos', 'old', b'old' * 9000).must()
+        s.end()
+        for n in s.nodes:
+            n.options.append(f'-rack={n.name}')
+        s.up().wait('the conversion', lambda: {x['Replication'] for x in s.sets().values()} == {'020'} and not policies(s))
+        with s[1].client() as s3:
+            s.wait('an upload', lambda: s3.put('photos', 'new', b'new' * 9000).status == 200)
+        s.wait('a green status', lambda: dfs(s, 'status')[0] == 0, explain=lambda: dfs(s, 'status')[1])
+        c.equal('all volumes', {x['Replication'] for x in s.sets().values()}, {'020'})
+
+
+def only_servers_that_reach_each_other_count(c, caller):
+    """The second of three servers is closed to the master, or to the third.  A fourth, in another rack, stays closed to all."""
+    with make_network(namespaces=False) as network, ReplicaCluster(o.dfs, 0, 0, ['-defaultReplication=auto']) as s:
+        master = network.add(s)
+        servers = [s.add_server(rack, network.new_host()) for rack in ('r1', 'r1', 'r1', 'r2')]
+
+        def close_the_fourth():
+            for other in master, *servers[:3]:
+                network.cut(other, servers[3], servers[3].ports)
+
+        def reach(server):
+            return ask(master.master, f'/node/reach?server={server.volume}')
+
+        for server in servers:
+            network.connect(server)
+        close_the_fourth()
+        network.cut(master if caller == 'master' else servers[2], servers[1], [servers[1].port])
+        s.start().settled()
+        fid = store(s)
+        c.ok('one replica stays', s.holds(lambda: replication_of(s, fid) == '000' and not policies(s), 10))
+        status, _, body = reach(servers[1])
+        c.ok('the leader names the port', status == 503 and str(servers[1].port) in body.decode(), body)
+        network.heal()
+        close_the_fourth()
+        s.wait('the choice', lambda: replication_of(s, fid) == '002')
+        c.equal('three replicas in the rack that is open', of_a_new_collection(s, 'new'), '002')
+        s.wait('the server counts as reached', lambda: reach(servers[1])[0] == 204, explain=lambda: str(reach(servers[1])))
+        c.equal('the fourth does not', reach(servers[3])[0], 503)
+
+
 def a_restored_cluster_chooses_again(c):
     backup = temp_dir() + '/backup'
     with Cluster(o.dfs, 1, 'server', SMALL).up() as s:
@@ -153,12 +255,16 @@ def a_restored_cluster_chooses_again(c):
             s.add_server('DefaultDataCenter/DefaultRack', f'127.0.0.{host}').options = ['-max=20', '-minFreeSpace=0']
         s.up()
         c.ok('the blob gets three replicas', s.wait('the raise', lambda: replication_of(s, fid) == '002'))
+        c.equal('a majority of them accepts writes', s.leader().group()['MinReplicas'], 'majority')
 
 
 checks = Checks()
 run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, the_policy_of_an_operator_stays,
                    found_volumes_keep_their_replication, a_lost_log_keeps_three_replicas, a_restored_cluster_chooses_again,
-                   small_disks_do_not_count,
+                   small_disks_do_not_count, the_value_follows_the_racks, the_gateways_follow_the_racks,
+                   a_rack_that_is_down_changes_nothing, one_server_in_a_new_rack_changes_nothing,
+                   (a_lost_log_is_judged_by_the_volumes, 'auto', ['000', '000', '001'], '002', 'majority'),
+                   (a_lost_log_is_judged_by_the_volumes, '000', ['002', '000'], '000', 'all'),
                    (the_servers_decide, [('r1', 1), ('r1', 1), ('r1', 1)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 2)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 3)], '002'),
@@ -166,4 +272,5 @@ run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, 
                    (the_servers_decide, [('r1', 1), ('r2', 2), ('r3', 3)], '020'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r2', 3)], '011'),
                    (the_servers_decide, [('a/r1', 1), ('b/r1', 2), ('c/r1', 3)], '200')], at_once=3)
+run_cases(checks, [(only_servers_that_reach_each_other_count, caller) for caller in ('master', 'peer')])
 checks.done()

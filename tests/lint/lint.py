@@ -322,7 +322,7 @@ DOORS = {
     'cli/machine/key_socket.c': (['accept4', 'getsockopt', 'connect', 'send', 'recv', 'close', 'realpath'],
                                  'the Unix socket that tells the path of dfs.key'),
     'master/machines/dfs_key.c': (['fchmod'], 'the group that may read dfs.key'),
-    'cli/setup/service.c': (['chmod', 'fchmod', 'realpath'], 'the modes of dfs.ini and of new directories, and where those lie'),
+    'cli/setup/service.c': (['chmod', 'fchmod', 'realpath', 'statx'], 'the modes of dfs.ini and of new directories, and where those lie'),
     'cli/notify.c': (['socket', 'setsockopt', 'sendto'], 'datagrams to systemd'),
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'lstat', 'stat'], 'security.toml and master.toml'),

@@ -61,7 +61,7 @@ def dies_while_founding(c, position, flush):
         os.makedirs(victim.mdir)
         victim.env = {**NO_LOCAL_KEY, **preloaded(victim, SHIM, DIE_AT_FLUSH=str(flush))}
         s.start()
-        s.wait('a death or a leader', lambda: victim.p.poll() is not None or victim.status().get('Leader'))
+        s.wait('a death or a leader', lambda: victim.status().get('Leader') or victim.p.poll() is not None)
         has_died = victim.p.poll() == -signal.SIGKILL
         victim.abort().env = NO_LOCAL_KEY
         s.up()

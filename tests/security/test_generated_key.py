@@ -32,7 +32,7 @@ DAY_NS = 86400 * 10 ** 9
 
 GUARDED_AT_MASTER = set('''/vol/vacuum/run /vol/seal /vol/repair /vol/balance /vol/drain /node/ok-to-stop /vol/move /disk/drain /vol/accept
     /journal /journal/flush /backup/report /gateway/report /cluster/key/report /col/policy /ec/encode /ec/discard /ec/adopt /col/rm
-    /cluster/machine/report /cluster/token /cluster/key /node/rm /vol/restore'''.split())
+    /cluster/machine/report /cluster/token /cluster/key /node/rm /node/reach /vol/restore'''.split())
 OPEN_AT_MASTER = set('''/dir/assign /dir/lookup /vol/lookup /dir/status /vol/status /vol/sets /vol/emptied /node/ls /disk/ls /vol/ls /col/ls
     /vol/grow /vol/vacuum /ec/status /col/delete /submit /delete /collection/info /cluster/status /cluster/health /cluster/top
     /cluster/healthz /healthz /readyz /stats/counter /stats/memory /stats/health /metrics / /ui/index.html

@@ -12,7 +12,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
-from kit.node import Node, Server, VolumeServer
+from kit.node import Node, Server, VolumeServer, empty_directory
 from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, KeyedCluster, key_id, key_of, key_path, machine_id, public_key_of
 from kit.system import run, temp_dir
@@ -74,7 +74,7 @@ def a_token_has_a_count_and_a_lifetime(c):
         c.ok('they store replicas', s.put(b'x', '001'))
         c.ok('the status names them', all(f'{n.volume} joined as storage' in s.dfs_on(s[0], 'status')[1] for n in (first, second)))
         third = outsider(s)
-        c.equal('a third is rejected', (exit_of(third, '-join=' + token), key_of(third).keys), (2, []))
+        c.equal('a third is rejected', (exit_of(third, '-join=' + token), key_of(third)), (2, None))
         c.ok('and is told why', 'the token is used up' in third.log_text())
         brief, removed = s.token('-for=5s'), s.token()
         c.equal('dfs token rm', s.dfs_on(s[0], 'token', 'rm', removed)[0], 0)
@@ -82,7 +82,7 @@ def a_token_has_a_count_and_a_lifetime(c):
         forged = s.token()
         forged = forged[:5] + ('0' if forged[5] != '0' else '1') + forged[6:]
         for what, text in ('an expired token', brief), ('a removed one', removed), ('a changed one', forged), ('no token', 'dfs1.x@y'):
-            c.equal(what, (exit_of(third, '-join=' + text), key_of(third).keys), (2, []))
+            c.equal(what, (exit_of(third, '-join=' + text), key_of(third)), (2, None))
         c.equal('only those with a token are listed', len(s.machines()), 5)
         first.restart('-join=' + brief)
         s.settled()
@@ -192,8 +192,40 @@ def a_stranger_gets_nothing(c):
         c.equal('the Raft log holds neither key nor token', (key in log, bytes.fromhex(token[5:69]) in log), (False, False))
 
 
+def a_rejected_token_leaves_no_role(c):
+    with KeyedCluster(o.dfs, servers=0).up() as s:
+        token = s.token()
+        s.dfs_on(s[0], 'token', 'rm', token)
+        node = Node(o.dfs, 'late', 'server', ['-master.generateKey'], NO_LOCAL_KEY)
+        s.extras.append(node)
+        node.options.append('-join=' + token)
+        c.ok('the join is rejected, and leaves no file', exit_of(node) != 0 and not key_of(node))
+        s.end()
+        node.start().wait('the key pair of a join that finds no master', lambda: key_of(node))
+        node.abort().options.pop()
+        c.ok('the machine then founds a cluster', node.start().wait('a leader', lambda: node.status().get('IsLeader')))
+
+
+def a_machine_of_another_cluster_is_rejected(c):
+    with KeyedCluster(o.dfs).up() as s:
+        s.put(b'x', '000')
+        other = Node(o.dfs, 'other', 'server', ['-master.generateKey', '-volume.minFreeSpace=0'], NO_LOCAL_KEY)
+        s.extras.append(other.start())
+        other.wait('a volume', lambda: 'fid' in other.assign())
+        other.end()
+        os.remove(key_path(other))
+        other.options.append('-join=' + s.token())
+        for what in 'its Raft log', 'only its data':
+            c.ok(f'with {what}', exit_of(other) != 0 and 'another cluster' in other.last_log_text() and not key_of(other))
+            c.equal('the token has its use', len(s.machines()), 2)
+            other.wipe()
+        empty_directory(other.data)
+        c.ok('once both are empty it joins', other.start().wait('the key', lambda: (k := key_of(other)) and k.keys))
+
+
 checks = Checks()
 run_cases(checks, [one_machine_needs_no_token, a_token_has_a_count_and_a_lifetime, a_join_that_crashed_is_repeated,
                    node_tokens_make_three_masters, a_lost_file_opens_nothing, a_gateway_needs_its_file_too, a_second_disk_has_a_copy,
-                   a_lost_log_is_listed_again, a_stranger_gets_nothing], at_once=1)
+                   a_lost_log_is_listed_again, a_stranger_gets_nothing, a_rejected_token_leaves_no_role,
+                   a_machine_of_another_cluster_is_rejected], at_once=1)
 checks.done()

@@ -74,7 +74,7 @@ DIFFERENCES = [
     (r'key_file: master page /(cluster/(key|token|machine/report)|node/rm)', '401', 'only holders of the cluster key may manage it'),
     (r'master page /(cluster/(key|token|machine/)|node/rm)', '400', 'the same routes, and the request names nothing'),
     (r'key_file: master page /gateway/report', '401', 'only a holder of the cluster key may report that a gateway fails'),
-    (r'master page /(vol/(seal|move|restore|vacuum/run)|col/rm|(backup|gateway)/report|node/ok-to-stop)', '400',
+    (r'master page /(vol/(seal|move|restore|vacuum/run)|col/rm|(backup|gateway)/report|node/(ok-to-stop|reach))', '400',
      'administrative pages of dfs, and the request names nothing'),
     (r'master page /ec/encode', '400', 'the same, and the request names no volume'),
     (r'master page /ec/adopt', '200', 'an administrative page of dfs, which has nothing to adopt'),
