@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define SERVICE_USER "dfs"
+
 /* Reads UID:GID.  Returns false if it is invalid. */
 bool owner_parse(const char *text, uint32_t *uid, uint32_t *gid);
 /* The same, but it also takes the names USER and USER:GROUP of this host.  Blocks. */

@@ -61,44 +61,17 @@ bool key_agent_may_use(const struct shared_secrets *s)
     return keyring_count() == 0 || keyring_is_generated() || strcmp(s->adopted, keyring_id(0, id)) == 0;
 }
 
-/* Both have been looked up, and so may be lists. */
-static bool share_host(const struct addr *a, const struct addr *b)
-{
-    for (struct bytes of_a = bytes_str(a->host), x; bytes_split(&of_a, ',', &x);)
-        for (struct bytes of_b = bytes_str(b->host), y; bytes_split(&of_b, ',', &y);)
-            if (bytes_eq(x, y))
-                return true;
-    return false;
-}
-
-/* The socket tells clusters apart only by their ports.  Loopback stands for any other address of this machine. */
-static int is_master_of(struct bytes master, void *key)
-{
-    const struct shared_secrets *s = &((const struct dfs_key *)key)->shared;
-
-    for (const struct known_master *m = s->masters; m < s->masters + s->master_count; m++) {
-        struct addr given, known;
-
-        if (addr_parse(master, &given) != 0 || addr_parse(bytes_str(m->address), &known) != 0)
-            continue;
-        if (strcmp(given.host, known.host) == 0 || (addr_text_is_loopback(given.host) && !addr_text_is_loopback(known.host)) ||
-            (addr_look_up(&given) == 0 && addr_look_up(&known) == 0 && share_host(&given, &known)))
-            return 1;
-    }
-    return 0;
-}
-
 bool key_agent_copy_local(const char *masters, struct dfs_key *out)
 {
-    char path[PATH_MAX];
+    struct key_search s = {.masters = masters, .trust = TRUST_OF_DAEMON};
+    bool is_found = key_socket_find(&s) && key_file_fit(&s.key, masters) != 0;
 
-    if (!key_socket_find(masters, false, out, path) || addr_list_each(bytes_str(masters), is_master_of, out) != 1) {
-        sodium_memzero(out, sizeof *out);
-        return false;
-    }
-    log_info("taking the cluster key from '%s', which belongs to another daemon on this machine", path);
-    out->role = MACHINE_STORAGE;
-    return true;
+    if (is_found)
+        log_info("taking the cluster key from '%s', which belongs to another daemon on this machine", s.path);
+    s.key.role = MACHINE_STORAGE;
+    *out = is_found ? s.key : (struct dfs_key){0};
+    sodium_memzero(&s.key, sizeof s.key);
+    return is_found;
 }
 
 /* ---- the file ---- */

@@ -1,6 +1,6 @@
 /* A daemon tells other processes of its machine the path of its dfs.key.  It tells no secret, because an abstract socket also
- * reaches the containers on the host's network.  The socket is named after the port of a master, so nothing has to be configured or
- * cleaned up. */
+ * reaches the containers on the host's network.  It has one socket that is named after the port of a master, and one that is named
+ * after its current directory, so nothing has to be configured or cleaned up. */
 #ifndef DFS_CLI_MACHINE_KEY_SOCKET_H
 #define DFS_CLI_MACHINE_KEY_SOCKET_H
 
@@ -12,17 +12,41 @@
 
 /* Zeroed, it is closed. */
 struct key_socket {
-    struct event event;
+    struct event events[2];
+    uint32_t count; /* of those that listen */
     char path[PATH_MAX];
-    bool is_open;
 };
 
-/* Tells dfs_key_path() to those who ask for the first of these masters.  A failure is ignored.  On the loop's thread. */
+/* Tells dfs_key_path() to those who ask for the first of these masters, or in this directory.  A failure is ignored.  On the loop's
+ * thread. */
 void key_socket_open(struct key_socket *s, struct loop *loop, const char *masters);
 void key_socket_close(struct key_socket *s);
 
-/* Reads the dfs.key of a local daemon of these masters, or returns false.  It believes root and the caller's own user, and with
- * trusts_all any user who owns the file.  Blocks, for a second at most for each daemon; any thread. */
-bool key_socket_find(const char *masters, bool trusts_all, struct dfs_key *out, char path[PATH_MAX]);
+/* Whose daemons are believed.  Except for root, the user must also own the file. */
+enum key_trust {
+    TRUST_OF_COMMAND, /* the next, the service's user, and for root also who has run sudo, or owns the current directory */
+    TRUST_OF_DAEMON,  /* root and the caller's own user */
+    TRUST_OTHERS,     /* all whom a command does not believe, only to explain why no key was found */
+};
+
+/* The caller zeroes it, sets the first four fields, and wipes `key`. */
+struct key_search {
+    const char *masters;
+    bool are_default; /* nobody has named them, so the daemons of the current directory count too, and no cluster is preferred */
+    enum key_trust trust;
+    const char *own_file; /* NULL, or a dfs.key that counts as one more daemon */
+
+    struct dfs_key key;
+    char path[PATH_MAX];  /* of that key, or "" */
+    bool is_own_file;     /* no daemon has offered it */
+    char rival[PATH_MAX]; /* "MASTER (FILE)" of another cluster that fits as well, or "" */
+};
+
+/* Finds the dfs.key of the local cluster that fits the masters best.  Returns false if there is none, or a rival.  Blocks, for a
+ * second at most for each daemon; any thread. */
+bool key_socket_find(struct key_search *s);
+/* 2 if the file lists one of the masters, 1 if one is on loopback and may stand for another address that it lists, or 0.  Blocks.
+ */
+int key_file_fit(const struct dfs_key *k, const char *masters);
 
 #endif

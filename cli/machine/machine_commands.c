@@ -153,11 +153,10 @@ static bool is_removed(const json_t *response, const char *id)
 /* During an adoption the command has only the configured key, and gets the new one from a local daemon.  False: there is none. */
 static bool take_local_key(const struct tool_options *o)
 {
-    char path[PATH_MAX];
-    struct dfs_key k;
-    bool has_it = key_socket_find(o->server, true, &k, path) && key_agent_may_use(&k.shared) && dfs_key_use(&k) == 0;
+    struct key_search s = {.masters = o->server};
+    bool has_it = key_socket_find(&s) && key_agent_may_use(&s.key.shared) && dfs_key_use(&s.key) == 0;
 
-    sodium_memzero(&k, sizeof k);
+    sodium_memzero(&s.key, sizeof s.key);
     return has_it;
 }
 

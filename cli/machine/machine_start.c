@@ -20,6 +20,7 @@
 #include "master/raft/state_dir.h"
 #include "master/restore/seed.h"
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/address_forms.h"
 #include "net/client/address_file.h"
 #include "net/client/master_start.h"
@@ -74,23 +75,56 @@ void machine_default_path(char out[PATH_MAX])
         snprintf(out, PATH_MAX, SERVICE_STATE "/" DFS_KEY_NAME);
 }
 
-/* A user may be unable to read the service's file, and then has no key. */
-static int read_for_command(const char *masters, struct dfs_key *k, char path[PATH_MAX])
+/* Whether neither the command line, nor the environment, nor dfs.ini names other masters than the default. */
+static bool has_default_masters(const struct config *c, enum command_id cmd)
 {
+    return !are_masters_given(c, cmd) && strcmp(masters_of_command(c, cmd), DEFAULT_MASTER_ADDRESS) == 0;
+}
+
+/* Replaces `path`, which is the user's own file, by that of a daemon if one fits.  0, or -1 after a line on standard error.  With
+ * named masters it goes on without another user's key, so that nobody can block the commands of a cluster that has none. */
+static int choose_cluster(const struct config *c, enum command_id cmd, char path[PATH_MAX])
+{
+    const char *name = command_table[cmd].name;
+    struct key_search s = {.masters = masters_of_command(c, cmd), .are_default = has_default_masters(c, cmd), .own_file = path};
+    struct key_search foreign = {.masters = s.masters, .are_default = s.are_default, .trust = TRUST_OTHERS};
+    char shown[PATH_MAX];
+    int rc = 0;
+
+    if (key_socket_find(&s)) {
+        agent.writes_file = s.is_own_file;
+        memcpy(path, s.path, PATH_MAX);
+    } else if (keyring_count() == 0 && s.rival[0] != '\0') {
+        rc = config_error(name, NULL, "this machine has two clusters: %s (%s) and %s. Name one with -master or " KEY_PATH_VARIABLE,
+                          master_name(s.key.shared.masters[0].address).text, s.path, s.rival);
+    } else if (keyring_count() == 0 && (key_socket_find(&foreign) || foreign.rival[0] != '\0')) {
+        label_text(bytes_str(foreign.path), shown, sizeof shown);
+        config_error(name, shown, "not used, as another user's process offers it. If you trust it, name it in " KEY_PATH_VARIABLE);
+        rc = s.are_default ? -1 : 0;
+    }
+    sodium_memzero(&s.key, sizeof s.key);
+    sodium_memzero(&foreign.key, sizeof foreign.key);
+    return rc;
+}
+
+/* Sets *k, or zeroes it: a user may be unable to read the service's file.  0, or -1 after a line on standard error. */
+static int read_for_command(const struct config *c, enum command_id cmd, struct dfs_key *k, char path[PATH_MAX])
+{
+    bool is_named = path_variable()[0] != '\0';
+
     agent.writes_file = true;
     machine_default_path(path);
-    if (path_variable()[0] != '\0')
-        return dfs_key_read(path, k);
-    if (key_socket_find(masters, !exists(path), k, path)) {
-        agent.writes_file = false;
-        return 0;
-    }
-    machine_default_path(path);
-    if (!exists(path))
+    if (!is_named && !exists(path))
         snprintf(path, PATH_MAX, SERVICE_STATE "/" DFS_KEY_NAME);
+    if (!is_named && choose_cluster(c, cmd, path) != 0)
+        return -1;
     int rc = dfs_key_read(path, k);
 
-    return rc == DFS_ECORRUPT || rc == DFS_EVERSION || rc == 0 ? rc : DFS_ENOTFOUND;
+    if (rc != 0)
+        sodium_memzero(k, sizeof *k);
+    if (rc != 0 && keyring_count() == 0 && (is_named || rc == DFS_ECORRUPT || rc == DFS_EVERSION))
+        return config_error(command_table[cmd].name, NULL, "cannot read '%s': %s", path, dfs_err_text(rc));
+    return 0;
 }
 
 /* The settings of a node without a master may name none. */
@@ -101,7 +135,9 @@ static int default_to_known_masters(struct config *c, enum command_id cmd, const
 
     if (are_masters_given(c, cmd) || k->shared.master_count == 0 ||
         (k->role == MACHINE_MASTER && strcmp(masters_of_command(c, cmd), DEFAULT_MASTER_ADDRESS) != 0) ||
-        addr_parse(bytes_str(k->shared.masters[0].address), &first) != 0 || addr_text_is_loopback(first.host))
+        addr_parse(bytes_str(k->shared.masters[0].address), &first) != 0)
+        return 0;
+    if (addr_text_is_loopback(first.host) && (!has_default_masters(c, cmd) || first.port == DEFAULT_MASTER_PORT))
         return 0;
     shared_secrets_list_masters(&k->shared, list);
     const char *kept = config_keep(c, list, strlen(list));
@@ -117,11 +153,10 @@ static int start_command(struct config *c, enum command_id cmd, struct dfs_key *
 {
     const char *name = command_table[cmd].name;
     char path[PATH_MAX];
-    int rc = read_for_command(masters_of_command(c, cmd), k, path);
 
-    if (rc != 0 && keyring_count() == 0 && (rc != DFS_ENOTFOUND || path_variable()[0] != '\0'))
-        return config_error(name, NULL, "cannot read '%s': %s", path, dfs_err_text(rc));
-    if (rc != 0 || !key_agent_may_use(&k->shared) || (k->shared.keys.count == 0 && k->removed_s == 0))
+    if (read_for_command(c, cmd, k, path) != 0)
+        return -1;
+    if (!key_agent_may_use(&k->shared) || (k->shared.keys.count == 0 && k->removed_s == 0))
         return 0;
     dfs_key_set_path(path);
     if (default_to_known_masters(c, cmd, k) != 0)
@@ -139,18 +174,17 @@ static int start_command(struct config *c, enum command_id cmd, struct dfs_key *
 /* The command was typed together with the one that starts its cluster. */
 static bool take_late_key(void)
 {
-    char path[PATH_MAX];
-    struct dfs_key k;
-    bool is_found = key_socket_find(agent.masters, true, &k, path) && dfs_key_use(&k) == 0;
+    struct key_search s = {.masters = agent.masters};
+    bool is_found = key_socket_find(&s) && dfs_key_use(&s.key) == 0;
 
     if (is_found) {
-        dfs_key_set_path(path);
+        dfs_key_set_path(s.path);
         agent.writes_file = false;
         name_by_host();
         key_agent_configure(&agent);
         key_agent_resume();
     }
-    sodium_memzero(&k, sizeof k);
+    sodium_memzero(&s.key, sizeof s.key);
     return is_found;
 }
 
@@ -523,7 +557,7 @@ int machine_start_daemon(struct found_dirs *dirs, struct config *listed, enum pr
 
 static void open_socket(struct machine_watch *w)
 {
-    if (!w->socket.is_open && keyring_is_generated())
+    if (w->socket.count == 0 && keyring_is_generated())
         key_socket_open(&w->socket, w->loop, agent.masters);
 }
 

@@ -16,6 +16,7 @@
 #include "conf/ini.h"
 #include "conf/option_sources.h"
 #include "conf/own_address.h"
+#include "conf/owner.h"
 #include "conf/security/security_settings.h"
 #include "conf/settings_file.h"
 #include "master/machines/dfs_key.h"
@@ -30,7 +31,6 @@
 #include "net/text/text_buffer.h"
 
 #define UNIT          "dfs-server"
-#define SERVICE_USER  "dfs"
 #define INI_DIR       "/etc/dfs"
 #define DRAFT         INI_OF_SERVICE ".new"
 #define DROP_IN_DIR   "/etc/systemd/system/" UNIT ".service.d"

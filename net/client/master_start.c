@@ -51,7 +51,7 @@ static int needs_no_wait(struct bytes entry, void *arg)
     return 0;
 }
 
-static bool all_refuse(const char *addresses)
+bool servers_all_refuse(const char *addresses)
 {
     return addr_list_each(bytes_str(addresses), needs_no_wait, NULL) == 0;
 }
@@ -64,13 +64,13 @@ void server_await_port(const char *what, const char *addresses, uint32_t timeout
         patience_ms = timeout_ms;
     uint64_t until_ms = clock_mono_ms() + patience_ms;
 
-    if (!all_refuse(addresses))
+    if (!servers_all_refuse(addresses))
         return;
     if (isatty(STDERR_FILENO))
         fprintf(stderr, "dfs: waiting for %s to start at %s\n", what, addresses);
     do
         clock_sleep_ms(POLL_MS);
-    while (clock_mono_ms() < until_ms && all_refuse(addresses));
+    while (clock_mono_ms() < until_ms && servers_all_refuse(addresses));
 }
 
 static bool (*_Atomic key_finder)(void);

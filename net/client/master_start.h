@@ -7,9 +7,10 @@
 
 #include "net/client/sync_client.h"
 
-/* While every address of the comma-separated list refuses connections, waits for a few seconds, and says on a terminal
- * that it waits for `what`.  The command's `timeout_ms` limits that, unless it is 0.  The next request reports any
- * failure. */
+/* Whether every address of the comma-separated list refuses connections. */
+bool servers_all_refuse(const char *addresses);
+/* While that is so, waits for a few seconds, and says on a terminal that it waits for `what`.  The command's `timeout_ms`
+ * limits that, unless it is 0.  The next request reports any failure. */
 void server_await_port(const char *what, const char *addresses, uint32_t timeout_ms);
 
 /* The same for the masters.  Only the first call of a process waits. */

@@ -822,10 +822,9 @@ static void listen_on(const char *port)
 /* As a mount on a node does. */
 static void take_local_key(const char *masters)
 {
-    char path[PATH_MAX];
-    struct dfs_key k;
+    struct key_search s = {.masters = masters};
 
-    CHECK(!key_socket_find(masters, true, &k, path) || dfs_key_use(&k) == 0);
+    CHECK(!key_socket_find(&s) || dfs_key_use(&s.key) == 0);
 }
 
 int main(int argc, char **argv)
