@@ -21,6 +21,8 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
+#define COMPARISON_POLL_MS 100u
+
 /* ---- the target ---- */
 
 /* The part of the host before ".domain", or an empty text. */
@@ -132,12 +134,20 @@ static void run_handler(struct s3_request *r)
 }
 
 /* A key may lose its rights while its requests wait. */
-static void run_with_current_rights(struct s3_request *r)
+static void run_after_waiting(struct s3_request *r)
 {
-    if (s3_queued_ms(r) == 0)
-        run_handler(r);
+    if (s3_awaits_key_comparison(r))
+        s3_wait(r, COMPARISON_POLL_MS, run_after_waiting);
     else
         s3_preauthorize_again(r, run_handler);
+}
+
+static void run_with_current_rights(struct s3_request *r)
+{
+    if (s3_queued_ms(r) == 0 && !s3_awaits_key_comparison(r))
+        run_handler(r);
+    else
+        run_after_waiting(r);
 }
 
 static void await_cpu(struct s3_request *r)

@@ -2,13 +2,15 @@
 """The leader compares the configured keys of the daemons.  A wrong key is a fault, and the steps of a rotation are none.
 sim: yes
 tier: slow"""
+import contextlib
 import os
 import pathlib
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
+from kit.client import NoResponse, ask
 from kit.cluster import Cluster
 from kit.keys import Keys, write_private
 from kit.s3.servers import S3Gateway
@@ -102,6 +104,35 @@ def s3_keys_are_compared(c):
         c.equal('and encrypts', [put(a), put(last)], [200, 503])
 
 
+def nothing_is_encrypted_before_the_comparison(c):
+    """The gateway with the right key is frozen while the leader restarts, so the leader hears the wrong one first."""
+    def started(name, key):
+        s.extras.append(gateway := S3Gateway(o.dfs, s.masters, ['-keyFile=sse.keys', '-partitions=1'], name=name))
+        write_private(gateway.directory + '/sse.keys', key * 32)
+        return gateway.start()
+
+    def first_status(gateway):
+        def put():
+            with contextlib.suppress(NoResponse):
+                return gateway.client().put('state', 'a', b'x', {'x-amz-server-side-encryption': 'AES256'}).status
+        return s.wait('a response', put)
+
+    with Cluster(o.dfs, 1, 'server', OPTIONS).up() as s:
+        right = started('right', 'a1').wait_serving()
+        right.client().create_bucket('state')
+        c.equal('the first upload of the first gateway waits for it', first_status(right), 200)
+        c.equal('a wrong gateway', first_status(wrong := started('wrong', 'c3')), 503)
+        wrong.kill()
+        right.freeze()
+        s[0].restart()
+        s.up()
+        wrong.start()
+        s.wait('its report', lambda: ask(wrong.s3, '/-/healthy')[0] == 200)
+        time.sleep(0.5)
+        right.thaw()
+        c.equal('also under a new leader', first_status(wrong), 503)
+
+
 checks = Checks()
-run_cases(checks, [the_keys_of_a_gateway_are_compared, s3_keys_are_compared], at_once=2)
+run_cases(checks, [the_keys_of_a_gateway_are_compared, s3_keys_are_compared, nothing_is_encrypted_before_the_comparison], at_once=2)
 checks.done()

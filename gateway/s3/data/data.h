@@ -19,6 +19,8 @@ void s3_data_free(struct s3_data *d);
 /* The key of a body, in the request's arena.  Wherever one is expected, NULL means that the body is not encrypted. */
 struct s3_body_key;
 
+/* Whether the request should still wait, because it may need a master key, and the leader has not compared those yet. */
+bool s3_awaits_key_comparison(const struct s3_request *r);
 /* For a new object or upload: follows the request's encryption headers or the bucket's default, and sets object->cipher. */
 bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_key **key);
 /* For a copy that shares a body which is not encrypted, or is under SSE-S3: wraps its key with the newest master key. */

@@ -6,6 +6,7 @@
 #include "gateway/s3/data/key_agreement.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
@@ -13,6 +14,7 @@
 #define SSE "x-amz-server-side-encryption"
 #define SOURCE_SSE "x-amz-copy-source-server-side-encryption"
 #define ALGORITHM BYTES_LIT("AES256")
+#define COMPARISON_WAIT_MS 10000u
 
 /* The keys of a request for one body.  They are wiped when it ends. */
 struct request_keys {
@@ -95,9 +97,18 @@ static bool check_method(struct s3_request *r, struct bytes method, bool has_cus
     return true;
 }
 
+bool s3_awaits_key_comparison(const struct s3_request *r)
+{
+    return key_agreement_is_pending() && (r->http->head.method == HTTP_PUT || r->http->head.method == HTTP_POST) &&
+           r->bucket != NULL && (r->bucket->encrypts || s3_header(r, SSE).p != NULL) && r->key[0] != '\0' &&
+           clock_mono_ms() < r->http->start_ns / NS_PER_MS + COMPARISON_WAIT_MS;
+}
+
 /* Without a customer's key, the first master key that all gateways have wraps it. */
 static bool set_cipher(struct s3_request *r, S3__Object *object, const struct s3_body_key *key, const uint8_t *customer_key)
 {
+    if (customer_key == NULL && key_agreement_is_pending())
+        return s3_failf(r, S3_SERVICE_UNAVAILABLE, "SSE-S3 is not available until the leader has compared the gateways' keys.");
     uint32_t index = key_agreement_index();
 
     if (customer_key == NULL && index >= r->gateway->data->keys.count)

@@ -42,15 +42,15 @@ bool key_agreement_put(struct text_buffer *form)
     return true;
 }
 
-/* A leader of the previous release responds with 404, and one that has just begun with 204. */
+/* A leader that may not have heard all gateways yet responds with 204. */
 void key_agreement_take(int status, struct bytes body)
 {
     uint64_t index;
 
-    if (status == 200)
-        verdict = bytes_u64(body, &index) ? (uint32_t)min_u64(index, MASTER_KEYS_MAX) : OUTLIER;
-    if (status != 0 && status < 500)
-        is_pending = false;
+    if (status != 200)
+        return;
+    verdict = bytes_u64(body, &index) ? (uint32_t)min_u64(index, MASTER_KEYS_MAX) : OUTLIER;
+    is_pending = false;
 }
 
 uint32_t key_agreement_index(void)

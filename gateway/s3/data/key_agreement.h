@@ -8,7 +8,7 @@
 struct master_keys;
 struct text_buffer;
 
-/* The process will report, so a gateway with keys is pending until the leader has responded.  Before the gateway starts. */
+/* The process will report, so a gateway with keys is pending until the leader has compared them.  Before the gateway starts. */
 void key_agreement_expect(void);
 bool key_agreement_is_pending(void);
 /* Copies the ids.  Once, when the gateway starts. */
@@ -18,8 +18,8 @@ bool key_agreement_put(struct text_buffer *form);
 /* Takes the leader's response to that report. */
 void key_agreement_take(int status, struct bytes body);
 
-/* The index of the first key that all gateways have.  It is 0 until the leader has compared them, and above all indexes if there
- * is no such key. */
+/* The index of the first key that all gateways have.  It is above all indexes if there is no such key, and means nothing while the
+ * gateway is pending. */
 uint32_t key_agreement_index(void);
 /* NULL, or why the gateway is not ready. */
 const char *key_agreement_obstacle(void);
