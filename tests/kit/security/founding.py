@@ -1,6 +1,8 @@
 """Nodes that stand for separate machines: none finds another's dfs.key, and a command has only the key of the node that it runs on."""
 from kit.cluster import Cluster
 from kit.fixed_cluster import NET, PORTS
+from kit.fs.servers import FsGateway
+from kit.s3.servers import S3Gateway
 from kit.security.machines import NO_LOCAL_KEY, key_path
 from kit.system import json_in, run
 
@@ -54,3 +56,10 @@ class FixedMachines(Machines):
             node.use_ports(PORTS)
             node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')
         self.write_lists()
+
+    def s3_gateway(self) -> S3Gateway:
+        """A stopped gateway, which copies the file of a node, as does the next."""
+        return S3Gateway(self.dfs, self.masters, ['-partitions=1'])
+
+    def fs_gateway(self) -> FsGateway:
+        return FsGateway(self.dfs, self.masters)
