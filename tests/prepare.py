@@ -11,7 +11,7 @@ from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
 from kit.guest_host import host_files
 from kit.image.chart import helm_binary
-from kit.release import released_program_with_mount
+from kit.release import RELEASE_0_8_0, released_program, released_program_with_mount
 from kit.s3.programs import boto3_directory, duckdb_directory, nginx_program
 from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.systemd.guest import system_files
@@ -38,6 +38,7 @@ if tier != 'quick':
         helm_binary()
 if tier not in steps.GATE_TIERS:
     released_program_with_mount()
+    released_program(RELEASE_0_8_0)
     boto3_directory()
     duckdb_directory()
     nginx_program()

@@ -16,7 +16,7 @@ from kit.checks import Checks, arguments, seed_of
 from kit.cluster import Cluster
 from kit.dat import volume_of
 from kit.node import Node
-from kit.release import released_program, version_of
+from kit.release import commit_of, released_program
 from kit.system import preload, temp_dir
 from kit.wait import PATIENCE_S
 from kit.workload import Caller, Mix, Workers
@@ -127,7 +127,7 @@ def is_healthy_and_serving():
 
 
 def upgrade_node_by_node():
-    old, release = version_of(OLD), version_of(o.dfs)
+    old, release = commit_of(OLD), commit_of(o.dfs)
     for i, node in enumerate(s.nodes):
         node.end()
         node.dfs = o.dfs
@@ -137,7 +137,7 @@ def upgrade_node_by_node():
         is_healthy_and_serving()
         if i == 0:
             s.wait('a note about the versions', lambda: old in (text := dfs('status')[1]) and release in text)
-    s.wait('one release', lambda: [n.get('Release') for n in listed('node')] == [release] * 6, explain=lambda: listed('node'))
+    s.wait('one release', lambda: [n.get('Commit') for n in listed('node')] == [release] * 6, explain=lambda: listed('node'))
     s.wait('the end of the note', lambda: old not in dfs('status')[1])
 
 

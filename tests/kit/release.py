@@ -15,6 +15,7 @@ from kit import simulation
 from kit.system import ROOT, LeftOut, run
 
 LAST_RELEASE = '5be93346e'
+RELEASE_0_8_0 = 'b7796552c'  # it is rejected, and the last to write logs without replica sets and file systems of the first formats
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
 # Releases up to 0.8.0 need that option too, but their Makefiles lack it.
@@ -133,3 +134,8 @@ def released_program_with_mount():
 def version_of(program: str) -> str:
     """Such as 0.1.0."""
     return run([program, 'version'])[1].split()[1]
+
+
+def commit_of(program: str) -> str:
+    """It tells the last release from this program, which has the same number until the next one."""
+    return run([program, 'version'])[1].split()[-1]

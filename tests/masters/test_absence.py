@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A volume that the masters have not seen is not reported as absent while the Raft log says that it may exist.  With one volume server the
-log of the previous release has no replica sets, but it records the data directories.  When the log is lost, the directories know
+log of release 0.8.0 has no replica sets, but it records the data directories.  When the log is lost, the directories know
 their number.
 sim: yes"""
 import os
@@ -12,7 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
-from kit.release import released_program
+from kit.release import RELEASE_0_8_0, released_program
 from kit.system import run, temp_dir
 
 NEVER_ASSIGNED = '4000000,01637037d6'
@@ -134,7 +134,7 @@ def upgrade(s):
 
 def the_sets_begin_while_a_directory_is_missing(c):
     """An empty directory takes its place, as when a disk is not mounted."""
-    with ReplicaCluster(released_program(), servers=1) as s:
+    with ReplicaCluster(released_program(RELEASE_0_8_0), servers=1) as s:
         server = s.volume_nodes[0]
         server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
         both = server.disks
@@ -178,7 +178,7 @@ def the_only_server_is_late(c):
 
 
 def the_only_server_is_late_after_an_upgrade(c):
-    with ReplicaCluster(released_program(), servers=1).up() as s:
+    with ReplicaCluster(released_program(RELEASE_0_8_0), servers=1).up() as s:
         server, fid = s.volume_nodes[0], s.put(b'x', '000', 'collection=photos')
         upgrade(s)
         s[0].start()
@@ -218,7 +218,7 @@ def the_only_server_lacks_a_directory(c):
 
 
 def the_only_server_lacks_a_directory_after_an_upgrade(c):
-    with ReplicaCluster(released_program(), servers=1) as s:
+    with ReplicaCluster(released_program(RELEASE_0_8_0), servers=1) as s:
         fid, _ = lose_a_directory(c, s)
         status, _, body = ask(s[0].master, '/col/delete?collection=photos')
         c.ok('nor is the deletion of the collection', status == 500 and b'missing' in body, body)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A single server without a gateway tells a volume that is lost from one that was deleted, also on a directory of the previous release.
+"""A single server without a gateway tells a volume that is lost from one that was deleted, also on a directory of release 0.8.0.
 sim: yes"""
 import os
 import pathlib
@@ -12,7 +12,7 @@ from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
 from kit.full_store import take_free_space
 from kit.grpc_client import VOLUME, Peer, message
-from kit.release import released_program
+from kit.release import RELEASE_0_8_0, released_program
 from kit.system import run, small_disk, temp_dir
 
 o = arguments(__doc__)
@@ -56,7 +56,7 @@ def it_is_reported(c):
 
 
 def it_is_reported_after_an_upgrade(c):
-    with Cluster(released_program(), 1, 'server').up() as s:
+    with Cluster(released_program(RELEASE_0_8_0), 1, 'server').up() as s:
         fids = store_blobs(s)
         c.equal('the release keeps no sets', s.sets(), {})
         s[0].dfs = o.dfs
@@ -83,7 +83,7 @@ def an_upgrade_loses_no_volume_and_can_be_abandoned(c):
 
 
 def an_upgrade_needs_no_free_space(c):
-    with small_disk(256 << 20) as directory, Cluster(released_program(), 1, 'server') as s:
+    with small_disk(256 << 20) as directory, Cluster(released_program(RELEASE_0_8_0), 1, 'server') as s:
         s[0].mdir, s[0].data = os.path.join(directory, 'm'), os.path.join(directory, 'data')
         os.mkdir(s[0].data)
         photo, other = store_blobs(s.up())
@@ -99,11 +99,13 @@ def an_upgrade_needs_no_free_space(c):
 
 
 def an_upgrade_does_not_begin_to_balance_disks(c):
-    with ReplicaCluster(released_program(), servers=1) as s:
+    with ReplicaCluster(released_program(RELEASE_0_8_0), servers=1) as s:
         s.volume_nodes[0].use_disks(dict.fromkeys([temp_dir(), temp_dir()], 'hdd'))
         store_blobs(s.up())
-        s.dfs = s[0].dfs = o.dfs
-        s[0].restart()
+        s.end()
+        for x in s, *s.everybody():
+            x.dfs = o.dfs
+        s.up()
         c.ok('the status says so', s.wait('the note', lambda: 'Automatic balancing is off' in s.command('status')[1]))
 
 

@@ -11,7 +11,6 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.manual import commands
-from kit.release import released_program
 from kit.s3.client import ADMIN, Key, document
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
 from kit.s3.sts import allow, arn, assume, deny, policy, sts
@@ -199,22 +198,6 @@ def a_rolling_change_leaves_no_access(c):
             c.equal('its restart ends the access', new.client(late.key).get('abc').code, 'InvalidAccessKeyId')
 
 
-def a_holder_of_the_last_release_keeps_no_finding(c):
-    """The withdrawal waits for its upgrade, which waits for a good status."""
-    def has_finding():
-        return any(f['Kind'] == 's3_provision' for f in s.ask_leader('/cluster/health').get('Findings', []))
-
-    with ReplicaCluster(o.dfs, servers=1).up() as s, S3Gateway(released_program(), s.masters, ['-partitions=2']).up() as old:
-        declared = f'[key late]\nid = {old.new_key("obstacle").id}\nsecret = x\n'
-        with S3Gateway(o.dfs, s.masters, env={'DFS_S3_PROVISION_TEXT': declared}).up() as new:
-            for n in range(4):  # only a holder reports
-                new.client().create_bucket(f'bucket{n}')
-            s.wait('the finding', has_finding)
-            old.must('s3', 'key', 'remove', 'obstacle')
-            c.ok('it ends with its cause', eventually(lambda: not has_finding()))
-
-
 checks = Checks()
-run_cases(checks, [mistakes_end_the_start, declarations_are_applied, access_ends_with_its_declaration, a_rolling_change_leaves_no_access,
-                   a_holder_of_the_last_release_keeps_no_finding], 2)
+run_cases(checks, [mistakes_end_the_start, declarations_are_applied, access_ends_with_its_declaration, a_rolling_change_leaves_no_access], 2)
 checks.done()

@@ -264,8 +264,6 @@ def all_removes_the_absent(c):
 def a_configured_key_is_adopted(c):
     keys = Keys(o.dfs)
     options = [keys.option, '-whiteList=127.0.0.1']
-    with ReplicaCluster(o.dfs, 1, 1, [keys.option], [keys.option], keys.env).up() as s:  # an allowlist would be stored
-        c.equal('its log stays readable for the previous release', s.leader().group()['Level'], 10)
     with ReplicaCluster(o.dfs, 3, 2, options, options, keys.env).up() as s:
         def dfs(*words):
             return run([o.dfs, *words, keys.option, '-master=' + s.masters])

@@ -32,11 +32,9 @@ S3_STEPS = 300
 
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
-    'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false', 'defaultReplication default 000'],
-    'cluster': [r'dfs s3 bucket (site|bound) .*ImplicitDirs = False', 'dfs undo fs://team/missing .*exits with 0',
-                'dfs undo fs://team/web/restored .*exits with 1',  # a repeated undo is no failure
-                r'\.Acls = True'],  # -acl has no effect, because every mount enforces ACLs
-    's3': [r"'partNumber': \d+\}: (status: 400|Error/Code: InvalidPart)$"],  # a missing part gives 416
+    'usage': [],
+    'cluster': [],
+    's3': [],
 }
 # Whether a report has these depends on its moment.
 TRANSIENT = re.compile(r'\.Tasks\[\w|Rows\[\]\.Name = maintenance')
@@ -63,6 +61,7 @@ nbd create vm -size 64m +
 nbd key new vm -gateway 127.0.0.1:10809 -keyFile vm.key +
 s3 key set reader -expires 2100-01-01T00:00:00Z +
 s3 bucket tie site +
+token new admin +
 """
 LATER_CHANGES = """
 fs snapshot team@monday +
@@ -111,6 +110,10 @@ disk ls *
 volume ls *
 collection ls *
 cluster status *
+key status *
+token ls *
+du *
+du fs://team *
 ok-to-stop -rack b *
 balance *
 collection set -all -dryRun *
@@ -189,7 +192,7 @@ def require_only_additions(c, subject, record_of):
 def record_usage(dfs):
     """The release's dfs.ini has every key, with its default in a comment."""
     record, directory = Record(), temp_dir()
-    for command in re.findall(r'^  ([a-z]\S*(?: \S+)?)  +\S', run([OLD, 'help'])[1], re.M):
+    for command in re.findall(r'^  ([a-z]\S*(?: \S+)?)  +\S', run([OLD, 'help', '-all'])[1], re.M):
         record.command(f'dfs help {command}', [dfs, 'help', *command.split()], usage_facts)
     keys = pathlib.Path(OLD).parents[2].joinpath('conf/dfs.ini').read_text()
     pathlib.Path(directory, 'dfs.ini').write_text(re.sub(r'^;(?=\w)', '', keys, flags=re.M))

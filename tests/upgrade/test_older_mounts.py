@@ -14,7 +14,6 @@ from kit.release import released_program_with_mount
 
 o = arguments(__doc__)
 checks = Checks()
-os.environ['DFS_MASTER_GENERATEKEY'] = 'false'  # the older mount has no key, as in a cluster that is still open
 
 
 class MixedNemesis(BufferingNemesis):

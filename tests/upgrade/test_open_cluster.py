@@ -49,7 +49,7 @@ class Site(Machines):
         return self.serve().await_keys()
 
     def await_keys(self):
-        self.wait('the key', lambda: all(n.status().get('Security', {}).get('ClusterKeys') for n in self.nodes))
+        self.wait('the key', lambda: all(n.status().get('Security', {}).get('ClusterKeys') for n in self.awake()))
         return self
 
     def has_no_key(self):
@@ -57,7 +57,7 @@ class Site(Machines):
 
 
 def the_last_release_is_upgraded(c):
-    with Site(released_program(), 3, replication='002') as s:
+    with Site(released_program(), 3, [KEYLESS], '002') as s:
         s.dfs, release = o.dfs, s.dfs
         storage = VolumeServer(release, s.masters, options=['-max=5', '-minFreeSpace=0'], env=NO_LOCAL_KEY, wait=False)
         s.extras.append(storage)
@@ -66,10 +66,11 @@ def the_last_release_is_upgraded(c):
             n.end()
             n.dfs = o.dfs
             s.serve()
-        c.ok('no key is generated while the upgrade can be abandoned', s.has_no_key())
-        storage.end()
-        storage.dfs = o.dfs
-        storage.start()
+        c.ok('it keeps having no key', s.has_no_key())
+        for n in s.nodes:
+            n.end()
+            n.options.remove(KEYLESS)
+            s.serve()
         s.await_keys().wait('the volume server', lambda: s.listed(s[0]) == ['master'] * 3 + ['storage'])
         c.ok('the status is healthy, and says that the cluster is open', 'dfs key enforce' in s.must(None, 'status'))
         s.must(None, 's3', 'key', 'new', 'guest', '-admin')
@@ -154,9 +155,9 @@ def the_leader_dies_at_the_introduction(c):
         for n in s.nodes:
             n.options.remove(KEYLESS)
         leader = s.up().leader()
-        s.wait('the entry', lambda: leader.group().get('Level') > 10)
+        s.wait('the entry', lambda: 'generated the cluster key' in leader.log_text())
         leader.kill()
-        key = s.keys(s.leader())['Key']
+        key = s.await_keys().keys(s.leader())['Key']
         c.equal('all get the same key', {s.up().await_keys().keys(n)['Key'] for n in s.nodes}, {key})
         s.must(leader, 'key', 'enforce', '-force')
         c.ok('and enforce it', s.is_closed())

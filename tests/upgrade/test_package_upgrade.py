@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of the last release, journal directories, keys and TLS follow docs/upgrading.md, while clients
+"""Three nodes with the installed package of the last release, journal directories and a generated key follow docs/upgrading.md, while clients
 write and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The upgrade is abandoned once, after the
 first node.  No acknowledged write is lost, and the cluster is administered afterwards.
 tier: full"""
@@ -8,6 +8,7 @@ import json
 import os
 import random
 import re
+import ssl
 import sys
 import threading
 import time
@@ -17,14 +18,15 @@ from kit import nbd
 from kit.checks import Checks, arguments, seed_of
 from kit.client import NoResponse, json_of
 from kit.manual import commands
-from kit.release import released_program, version_of
+from kit.release import commit_of, released_program
 from kit.s3 import client as s3
 from kit.system import ROOT, temp_dir
 from kit.systemd.container import Container, output
-from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, released_tree, trust, write
+from kit.systemd.deployment import INI, Hosts, bring, call, fetch, released_package, released_tree, token_of, write
 from kit.wait import wait_for
 
-SOCKET = '/run/dfs-nbd/socket'
+SOCKET = '/srv/vm1.sock'
+JOURNAL = ' -journalDir /var/lib/dfs/journal'
 DEPLOYMENT = 'docs/deployment.md'
 BLOCK, BLOCKS = 4096, 4096
 
@@ -33,11 +35,11 @@ c = Checks()
 if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
     c.skip_all('containers with systemd need root, and the mount needs FUSE')
 try:
-    OLD = version_of(released_program())
+    OLD = commit_of(released_program())
 except LookupError as why:
     c.skip_all(why)
 seed = seed_of('package upgrade')
-NEW = version_of(o.dfs)
+NEW = commit_of(o.dfs)
 
 
 class Client:
@@ -160,8 +162,8 @@ class Mounts(Client):
         return self.judge(name, found == data, found)
 
 
-def running(node, unit='dfs-server'):
-    return node.type(f'/proc/{node.show("MainPID", unit)}/exe version').split()[1]
+def running(node):
+    return node.type(f'/proc/{node.show("MainPID")}/exe version').split()[-1]
 
 
 def level():
@@ -175,33 +177,32 @@ def released_step(heading, position=0):
 
 def install(node):
     bring(node, old_package.result())
-    node.type(released_step('4. Install the package'))
+    node.type('apt-get install -y ./dfs_*.deb')
 
 
-def configure(node):
-    """As in the guide, but with a socket for this script."""
-    copy_keys(first, node)
-    start = released_step('6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
-    node.type(released_step('5. Generate keys and certificates', 1) +
-              start.replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
+def admit_this_script(node):
+    node.type(f'sed -i "s/^whiteList = .*/&,10.0.0.1/" {INI}; systemctl reload dfs-server')
 
 
 def mount_team():
-    first.type(released_step('9. Mount a file system'))
+    first.type('dfs umount /mnt; dfs fs key new team')
     key_text = first.type('cat team.key')
     for node in nodes[:2]:
         node.path('/etc/dfs/team.key').touch(0o600)
         node.path('/etc/dfs/team.key').write_text(key_text + '\n')
-        node.type(released_step('9. Mount a file system', 1))
+        node.type(released_step('Mount a file system'))
 
 
 def set_up():
     """Returns the key of the S3 client."""
     list(pool.map(install, nodes))
-    first.type(released_step('5. Generate keys and certificates'))
-    list(pool.map(configure, nodes))
-    first.type('until dfs status; do sleep 1; done\n' + released_step('8. Connect an S3 client') +
-               released_step('10. Serve a virtual disk').partition('nbdinfo')[0])
+    init, join, _ = (line.partition('#')[0] for line in released_step('Set up three nodes').splitlines())
+    token = token_of(first.type(init + JOURNAL))
+    for node in nodes[1:]:
+        node.type(join.replace('TOKEN', token) + JOURNAL)
+    list(pool.map(admit_this_script, nodes))
+    first.type(released_step('Create a bucket, a file system and a disk').replace('modprobe nbd', '').rstrip() + ' -socket vm1.sock')
+    wait_for('three replicas', lambda: '3 verified replicas' in first.attempt('dfs status')[1])
     mount_team()
     c.equal('the old release runs', [running(node) for node in nodes], [OLD] * 3)
     return s3.Key(*first.type('. ./app.env; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY').split())
@@ -228,15 +229,14 @@ def upgrade():
     change_package(first, old_package, commands('docs/upgrading.md', 'Abandon an upgrade'), OLD)
     for node in nodes:
         change_package(node, new_package, script, NEW)
-    c.equal('the NBD gateway is still the old one', running(first, 'dfs-nbd'), OLD)
     under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
-    c.equal('the new NBD gateway, and the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 10))
+    c.equal('the feature version', level(), 12)
     c.equal('nodes without volumes in their journal directories',
             [node.host for node in nodes if not any(node.path('/var/lib/dfs/journal').glob('*.dat'))], [])
 
 
 def administer():
-    c.equal('one release', re.findall(r'"Release": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
+    c.equal('one release', re.findall(r'"Commit": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
     status = json.loads(first.type('until dfs status >/dev/null; do sleep 1; done; dfs status -json'))
     c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
     first.type('dfs fs create team/project -quota 1g; dfs fs snapshot team/project@first; dfs fs check team')
@@ -244,7 +244,8 @@ def administer():
     first.type('dfs s3 bucket site -fs team/project')
     first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
     disk.connection.disconnect()
-    first.type('dfs nbd release vm1; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')
+    first.type('dfs nbd detach vm1 -socket vm1.sock; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')
+    first.type('dfs nbd key new web1; dfs nbd attach web1 -keyFile web1.key -socket vm1.sock -wait 90s')
     disk.connection, disk.export = None, 'web1'
 
 
@@ -255,7 +256,8 @@ with Hosts() as network:
     new_package = pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), cwd=ROOT)
     first, *_ = nodes = [Container(network) for _ in range(3)]
     key = set_up()
-    gateways = [s3.Client(f'{node.host}:8333', key, trust[node.host]) for node in nodes]
+    trust = ssl.create_default_context(cafile=first.path('/srv/ca.crt'))
+    gateways = [s3.Client(f'{node.host}:8333', key, trust) for node in nodes]
     *_, disk = clients = [Files(), Objects(), Mounts(), Disk()]
     try:
         upgrade()
@@ -268,4 +270,5 @@ with Hosts() as network:
         client.verify()
     for node in nodes[:2]:
         node.type('umount /mnt/team')
+    first.type('dfs nbd detach web1 -socket vm1.sock')
 c.done()

@@ -1,9 +1,7 @@
-"""The cluster of docs/deployment.md in containers: its network, its packages, its tokens, the files that the reader of the last release
-copies, and a client for file ids."""
+"""The cluster of docs/deployment.md in containers: its network, its packages, its tokens, and a client for file ids."""
 import functools
 import re
 import shutil
-import ssl
 import subprocess
 
 from kit.client import ask, json_of
@@ -13,7 +11,6 @@ from kit.system import ROOT, temp_dir
 from kit.systemd.container import output
 
 INI = '/etc/dfs/dfs.ini'
-trust = {}  # the SSLContext for each host that serves HTTPS
 
 
 class Hosts(Namespaces):
@@ -52,17 +49,8 @@ def bring(node, package):
     shutil.copy(package, node.path('/srv'))
 
 
-def copy_keys(first, node):
-    """Gives a host the keys and the certificate that the first node has generated."""
-    if node is not first:
-        for name in 'cluster.key', 'security.toml':
-            shutil.copy(first.path('/etc/dfs/' + name), node.path('/etc/dfs'))
-        shutil.copytree(first.path('/etc/dfs/certs/' + node.host), node.path('/etc/dfs/tls'))
-    trust[node.host] = ssl.create_default_context(cafile=first.path('/etc/dfs/certs/ca.crt'))
-
-
 def call(address, *request):
-    return ask(address, *request, tls=trust.get(address.partition(':')[0]))
+    return ask(address, *request)
 
 
 def token_in(headers):
