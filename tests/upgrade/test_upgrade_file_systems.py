@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """File systems that release 0.8.0 has left in formats 1 and 2 get format 3.  The gateways, mounts and commands of the last release work
-beside the new ones.  A program that is too old prints why it is rejected.
+beside the new ones.  A program that is too old is rejected.
 tier: slow"""
 import json
 import os
@@ -81,8 +81,8 @@ def both_releases_work_together(c):
                 c.equal('the old gateway takes over again', (a / 'file').read_text(), 'b')
 
 
-def a_rejected_program_is_told_why(c):
-    """Release 0.8.0 cannot use a generated key."""
+def an_earlier_program_is_rejected(c):
+    """Release 0.8.0 cannot use a generated key, or print the reason."""
     key = f'-keyFile={temp_dir()}/key'
     with FsServer(o.dfs, ['-master.generateKey=false']).up() as s:
         s.must('key', 'new', s.create('home'), key)
@@ -91,9 +91,10 @@ def a_rejected_program_is_told_why(c):
                                      'a mount': tool(TOO_OLD, s, 'mount', 'home', mount_point()),
                                      'a mount with a key': run([TOO_OLD, 'mount', key, 'home', mount_point()]),
                                      'one of a snapshot': run([TOO_OLD, 'mount', key, 'home@monday', mount_point()])}.items():
-            c.ok(what, status == 1 and 'too old for the cluster' in text, text)
+            c.ok(what, status == 1 and 'Protocol not supported' in text, text)
+        c.ok('the gateway logs the reason', 'too old for the cluster' in s.log_text())
         c.equal('none has registered', json.loads(s.must('clients', 'home', '-json'))['Clients'], [])
 
 
-run_cases(checks, [a_stopped_upgrade_migrates_each, both_releases_work_together, a_rejected_program_is_told_why])
+run_cases(checks, [a_stopped_upgrade_migrates_each, both_releases_work_together, an_earlier_program_is_rejected])
 checks.done()

@@ -6,7 +6,6 @@
 #include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/array.h"
-#include "needle/label.h"
 #include "needle/order.h"
 #include "net/cluster/release.h"
 #include "net/sys/clock.h"
@@ -286,22 +285,19 @@ static bool may_be_from_gateway(const struct fs_txn *t)
     return t->call->release[0] == '\0' && (t->holder->is_snapshot ? t->key == NULL : t->holder->index != 0);
 }
 
-/* A registered mount is never rejected, because it may have buffered writes.  One of release 0.5.0 or earlier cannot print the
- * reason, so the gateway logs it. */
+/* A registered mount is never rejected, because it may have buffered writes.  A program of release 0.8.0 or earlier cannot print
+ * the reason, so the gateway logs it. */
 int fs_client_check_release(struct fs_txn *t)
 {
     static struct log_gate gate;
     const Fs__Call *call = t->call;
-    const Fs__Register *r = call->op_case == FS__CALL__OP_REGISTER_CLIENT ? call->register_client : NULL;
-    char host[HOST_MAX + 1];
+    bool registers = call->op_case == FS__CALL__OP_REGISTER_CLIENT;
     uint64_t suppressed;
 
-    if ((r == NULL && (call->client != 0 || may_be_from_gateway(t))) || !release_is_too_old(call->release))
+    if ((!registers && (call->client != 0 || may_be_from_gateway(t))) || !release_is_too_old(call->release))
         return 0;
-    if (r != NULL && log_every(&gate, REJECTION_LOG_MS, &suppressed)) {
-        label_text(bytes_str(r->host), host, sizeof host);
-        log_warning("rejected a mount on '%s': " RELEASE_REJECTION, host);
-    }
+    if (log_every(&gate, REJECTION_LOG_MS, &suppressed))
+        log_warning("rejected a mount or a command: " RELEASE_REJECTION);
     t->result.reason = (char *)RELEASE_REJECTION;
     return EPROTONOSUPPORT;
 }
