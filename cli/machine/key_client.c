@@ -166,7 +166,10 @@ static int read_cluster_of_data(struct bytes dir, void *cluster_id)
     struct cluster_mark mark;
 
     snprintf(path, sizeof path, "%.*s", (int)dir.n, dir.p);
-    return store_dir_read_cluster(path, &mark) && memcpy(cluster_id, mark.id, UUID_BYTES + 1) != NULL;
+    if (!store_dir_read_cluster(path, &mark))
+        return 0;
+    memcpy(cluster_id, mark.id, UUID_BYTES + 1);
+    return 1;
 }
 
 static int join(const struct join_request *r, struct join *j)

@@ -347,12 +347,8 @@ static void wait_or_exit(const char *what, const char *why)
 /* A token is left over if the machine has joined by it, or has a key and is rejected.  Any other one may follow a recovery. */
 static bool join(const struct config *c, struct dfs_key *k)
 {
-    const struct join_request r = {c->common.join_token,
-                                   dfs_key_path(),
-                                   agent.name,
-                                   agent.own_master[0] != '\0',
-                                   0,
-                                   command_is_gateway(c->cmd) || c->cmd == CMD_MASTER ? "" : c->common.dir};
+    const char *data_dirs = c->cmd == CMD_SERVER || c->cmd == CMD_VOLUME ? c->common.dir : "";
+    const struct join_request r = {c->common.join_token, dfs_key_path(), agent.name, agent.own_master[0] != '\0', 0, data_dirs};
     bool has_key = k->shared.keys.count != 0;
     char why[JOIN_WHY_MAX], id[KEYRING_ID_TEXT];
     struct join_token token;

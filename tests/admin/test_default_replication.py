@@ -10,47 +10,13 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
+from kit.default_replication import AUTO, SETTLE_S, dfs, of_a_new_collection, policies, replication_of, separate_servers, store
 from kit.network import make_network
 from kit.s3.servers import S3Cluster
 from kit.system import run, small_disk, temp_dir
 
 o = arguments(__doc__)
-AUTO = '-master.defaultReplication=auto'
 SMALL = [AUTO, '-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=20', '-volume.minFreeSpace=0']
-SETTLE_S = 8  # several sweeps of the leader, and a pause of the raise
-
-
-def dfs(s, *words):
-    return run([o.dfs, *words, '-master=' + s.masters])
-
-
-def policies(s):
-    return {p['Collection']: p['Policy'].get('Replication') for p in s.ask_leader('/col/policy')['Policies']}
-
-
-def store(s, query=''):
-    """Returns the id of a new blob."""
-    def attempt():
-        node = s.awake()[0]
-        assigned = node.assign(query)
-        return 'fid' in assigned and s.at(assigned['url']).write(assigned['fid'], b'blob') == 201 and assigned['fid']
-    return s.wait('an upload', attempt)
-
-
-def replication_of(s, fid):
-    return s.wait('its replica set', lambda: s.sets().get(volume_of(fid)))['Replication']
-
-
-def of_a_new_collection(s, name):
-    return replication_of(s, store(s, f'collection={name}'))
-
-
-def separate_servers(places, options=()):
-    """A master, and a volume server for each (rack, last byte of the host)."""
-    s = ReplicaCluster(o.dfs, 1, 0, ['-defaultReplication=auto', *options])
-    for rack, host in places:
-        s.add_server(rack, f'127.0.0.{host}')
-    return s
 
 
 def three_founders_survive_the_loss_of_one(c):
@@ -96,13 +62,13 @@ def a_single_node_grows(c):
 
 
 def the_servers_decide(c, places, expected, options=()):
-    with separate_servers(places, options).up() as s:
+    with separate_servers(o.dfs, places, options).up() as s:
         c.ok('the master has had time', s.holds(lambda: s.leader_now(), 2))
         c.equal('the replication', of_a_new_collection(s, 'new'), expected)
 
 
 def the_policy_of_an_operator_stays(c):
-    with separate_servers([('r1', 1), ('r1', 2)]).up() as s:
+    with separate_servers(o.dfs, [('r1', 1), ('r1', 2)]).up() as s:
         fids = [store(s, f'collection={name}') for name in ('kept', 'plain')]
         s.add_server('r1', '127.0.0.3').start()
         s.wait('a temporary policy', lambda: policies(s).get('kept') == '002')
@@ -114,7 +80,7 @@ def the_policy_of_an_operator_stays(c):
 
 
 def small_disks_do_not_count(c):
-    with separate_servers([('r1', 1)], ['-volumeSizeLimitMB=8']).up() as s, small_disk('20m') as second, small_disk('20m') as third:
+    with separate_servers(o.dfs, [('r1', 1)], ['-volumeSizeLimitMB=8']).up() as s, small_disk('20m') as second, small_disk('20m') as third:
         for _ in range(24):
             fid = s.put(os.urandom(1 << 20), '')
         s.wait('the sizes', lambda: 'All 24 blobs' in dfs(s, 'status')[1])
@@ -129,7 +95,7 @@ def small_disks_do_not_count(c):
 
 
 def found_volumes_keep_their_replication(c):
-    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)], ['-defaultReplication=000']).up() as s:
+    with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)], ['-defaultReplication=000']).up() as s:
         fid = store(s)
         s[0].wipe().options.append('-defaultReplication=auto')
         s.up()
@@ -138,7 +104,7 @@ def found_volumes_keep_their_replication(c):
 
 
 def a_lost_log_keeps_three_replicas(c):
-    with separate_servers([('r1', 1), ('r2', 2), ('r3', 3)]).up() as s:
+    with separate_servers(o.dfs, [('r1', 1), ('r2', 2), ('r3', 3)]).up() as s:
         c.equal('before the loss', of_a_new_collection(s, 'old'), '020')
         s[0].wipe()
         c.equal('after it', of_a_new_collection(s.up(), 'new'), '020')
@@ -146,7 +112,7 @@ def a_lost_log_keeps_three_replicas(c):
 
 def a_lost_log_is_judged_by_the_volumes(c, default, asked, expected, min_replicas):
     """Most volumes belong to collections that have asked for another replication than the default."""
-    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)], [f'-defaultReplication={default}']).up() as s:
+    with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)], [f'-defaultReplication={default}']).up() as s:
         store(s)
         others = [store(s, f'collection=c{i}&replication={x}') for i, x in enumerate(asked)]
         s[0].wipe().options.append('-defaultReplication=auto')
@@ -170,7 +136,7 @@ def the_value_follows_the_racks(c):
         s.wait(what, is_done, explain=lambda: f'{policies(s)} {s.sets()}')
         c.equal(what, of_a_new_collection(s, f'new{value}'), value)
 
-    with separate_servers([('r1', 1), ('r1', 2), ('r1', 3)]).up() as s:
+    with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)]).up() as s:
         fids = [store(s), store(s, 'collection=photos')]
         relabel(s, s.volume_nodes, ['a'])
         s.wait('the first conversion', lambda: '011' in policies(s).values())
@@ -178,39 +144,6 @@ def the_value_follows_the_racks(c):
         check('a rack is named during the conversion', '020')
         relabel(s, s.volume_nodes, ['r1', 'r1'])
         check('the names are taken back', '002')
-
-
-def a_rack_that_is_down_changes_nothing(c):
-    with separate_servers([('a', 1), ('a', 2), ('b', 3), ('c', 4)]).up() as s:
-        fid = store(s)
-        s.converge().volume_nodes[3].kill()
-        c.ok('while the leader knows its server', s.holds(lambda: not policies(s), SETTLE_S))
-        s[0].restart()
-        s.leader()
-        c.ok('and when it does not', s.holds(lambda: not policies(s), 15 + SETTLE_S))
-        c.equal('the replication', replication_of(s, fid), '020')
-
-
-def one_server_in_a_new_rack_changes_nothing(c):
-    with separate_servers([('r1', host) for host in range(1, 7)]).up() as s:
-        fid = store(s)
-        s.add_server('r2', '127.0.0.7').start()
-        c.ok('it would limit the whole cluster', s.holds(lambda: replication_of(s, fid) == '002', 2 * SETTLE_S))
-
-
-def the_gateways_follow_the_racks(c):
-    with S3Cluster(o.dfs, [AUTO]).up() as s:
-        with s[0].client() as s3:
-            s3.create_bucket('photos')
-            s3.put('photos', 'old', b'old' * 9000).must()
-        s.end()
-        for n in s.nodes:
-            n.options.append(f'-rack={n.name}')
-        s.up().wait('the conversion', lambda: {x['Replication'] for x in s.sets().values()} == {'020'} and not policies(s))
-        with s[1].client() as s3:
-            s.wait('an upload', lambda: s3.put('photos', 'new', b'new' * 9000).status == 200)
-        s.wait('a green status', lambda: dfs(s, 'status')[0] == 0, explain=lambda: dfs(s, 'status')[1])
-        c.equal('all volumes', {x['Replication'] for x in s.sets().values()}, {'020'})
 
 
 def only_servers_that_reach_each_other_count(c, caller):
@@ -261,8 +194,7 @@ def a_restored_cluster_chooses_again(c):
 checks = Checks()
 run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, the_policy_of_an_operator_stays,
                    found_volumes_keep_their_replication, a_lost_log_keeps_three_replicas, a_restored_cluster_chooses_again,
-                   small_disks_do_not_count, the_value_follows_the_racks, the_gateways_follow_the_racks,
-                   a_rack_that_is_down_changes_nothing, one_server_in_a_new_rack_changes_nothing,
+                   small_disks_do_not_count, the_value_follows_the_racks,
                    (a_lost_log_is_judged_by_the_volumes, 'auto', ['000', '000', '001'], '002', 'majority'),
                    (a_lost_log_is_judged_by_the_volumes, '000', ['002', '000'], '000', 'all'),
                    (the_servers_decide, [('r1', 1), ('r1', 1), ('r1', 1)], '000'),
