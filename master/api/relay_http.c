@@ -43,10 +43,10 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
-                                       "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER, ENCRYPTION_HEADER};
+                                       "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER};
     struct http_task *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
-    struct bytes token = http_header_get(head, "Authorization");
+    struct bytes token = http_header_get(head, "Authorization"), announcement = http_header_get(head, ENCRYPTION_HEADER);
 
     (void)call;
     h->response_length = head->has_length ? head->content_length : 0;
@@ -64,6 +64,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     /* The leader has not seen the client's headers. */
     if (token.p != NULL && gate_gives_tokens(&h->request.http->head))
         http_reply_header(h->request.http, "Authorization", token);
+    if (announcement.p != NULL && !gate_lacks_key(h->request.http))
+        http_reply_header(h->request.http, ENCRYPTION_HEADER, announcement);
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)
