@@ -110,6 +110,8 @@ struct file_error phrase_file_error(const char *dir, const char *path, int rc)
 
     snprintf(e.text, sizeof e.text, "%s", dfs_err_text(rc));
     snprintf(obstacle, sizeof obstacle, "%s", path);
+    if (find_obstacle(obstacle, &st) && strcmp(obstacle, path) != 0 && !S_ISDIR(st.st_mode))
+        return phrase_file_errno(dir, path, ENOTDIR);
     bool may_be_wrong_owner = rc == DFS_EACCES && geteuid() != 0;
 
     if (!may_be_wrong_owner || !find_obstacle(obstacle, &st) || st.st_uid == geteuid())
