@@ -186,6 +186,15 @@ static bool is_orphaned_versions(const struct listing *l, const char *name)
            base_path(l->loc, base, path) && !has_volume(path);
 }
 
+/* A crash has left it, and a volume without writes would keep it. */
+static bool is_unfinished_checkpoint(struct bytes name)
+{
+    struct bytes base, collection;
+
+    return name_strip_suffix(name, VOLUME_CHECKPOINT_SUFFIX ".tmp", &base) &&
+           volume_base_parse(base, &collection, &(uint32_t){0}) == 0;
+}
+
 static int on_side_file(const char *name, void *arg)
 {
     struct listing *l = arg;
@@ -197,7 +206,8 @@ static int on_side_file(const char *name, void *arg)
     arrival_files_recover(l->loc->dir, name);
     note_base(text, VOLUME_CHECKPOINT_SUFFIX, l->with_checkpoint);
     note_base(text, ".dat", l->with_dat);
-    if ((is_unfinished_versions(l->loc, name) || is_orphaned_versions(l, name)) && disk_location_path(l->loc, name, path) == 0)
+    if ((is_unfinished_checkpoint(text) || is_unfinished_versions(l->loc, name) || is_orphaned_versions(l, name)) &&
+        disk_location_path(l->loc, name, path) == 0)
         (void)disk_unlink(path);
     if (name_strip_suffix(text, SIDE_SUFFIX_NOTE, &base) && base_path(l->loc, base, path))
         (void)set_aside(l->loc, path);
