@@ -274,18 +274,35 @@ static bool consider_dir(const char *dir)
     return is_there;
 }
 
-static void choose_path(const struct found_dirs *dirs)
+/* Such a directory must not be created, because its parent could be the mount point of an absent disk. */
+static bool lacks_parent(const struct wanted_dir *w)
+{
+    char copy[PATH_MAX];
+
+    snprintf(copy, sizeof copy, "%s", w->path);
+    return w->role == ROLE_OF_DATA && !exists(dirname(copy));
+}
+
+/* Returns false if the file has no place because of lacks_parent(). */
+static bool choose_path(const struct found_dirs *dirs)
 {
     const struct config *c = &dirs->config;
     const struct discovery *d = dirs->discovery;
+    bool has_skipped = false;
 
     if (found_dirs_can_run(dirs, CMD_MASTER) && consider_dir(c->master.dir))
-        return;
-    for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++)
-        if ((w->role == ROLE_OF_DATA || w->role == ROLE_OF_GATEWAY) && !wanted_dir_is_missing(w) && consider_dir(w->path))
-            return;
+        return true;
+    for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++) {
+        if ((w->role != ROLE_OF_DATA && w->role != ROLE_OF_GATEWAY) || wanted_dir_is_missing(w))
+            continue;
+        if (lacks_parent(w))
+            has_skipped = true;
+        else if (consider_dir(w->path))
+            return true;
+    }
     if (c->common.service)
         consider_dir(SERVICE_STATE);
+    return !has_skipped || dfs_key_path()[0] != '\0';
 }
 
 bool machine_finds_key_file(const struct found_dirs *dirs)
@@ -294,20 +311,45 @@ bool machine_finds_key_file(const struct found_dirs *dirs)
     return exists(dfs_key_path());
 }
 
-/* A server with several disks must be able to start without any one of them. */
-static void choose_spare_path(const struct discovery *d)
+/* Of the directory, or of its parent if it is yet to be created. */
+static dev_t device_of(const struct wanted_dir *w)
 {
-    uint32_t data_dirs = 0;
+    char copy[PATH_MAX];
+    struct stat st = {0};
+
+    snprintf(copy, sizeof copy, "%s", w->path);
+    if (disk_stat(copy, &st) != 0)
+        (void)disk_stat(dirname(copy), &st);
+    return st.st_dev;
+}
+
+static void consider_spare(const struct wanted_dir *w)
+{
     char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%.*s/" DFS_KEY_NAME, PATH_MAX - (int)sizeof "/" DFS_KEY_NAME, w->path);
+    if (agent.spare_path[0] == '\0' && strcmp(path, dfs_key_path()) != 0)
+        memcpy(agent.spare_path, path, sizeof path);
+}
+
+/* A server with several disks must be able to start without any one of them, which may be the master's. */
+static void choose_spare_path(const struct found_dirs *dirs)
+{
+    const struct discovery *d = dirs->discovery;
+    const struct wanted_dir *master = found_dirs_of(dirs, CMD_MASTER);
+    bool lacks_master = master != NULL && wanted_dir_is_missing(master), has_master_disk = false;
+    uint32_t data_dirs = 0;
 
     for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++) {
         data_dirs += w->role == ROLE_OF_DATA;
-        snprintf(path, sizeof path, "%.*s/" DFS_KEY_NAME, PATH_MAX - (int)sizeof "/" DFS_KEY_NAME, w->path);
-        if (w->role == ROLE_OF_DATA && !wanted_dir_is_missing(w) && agent.spare_path[0] == '\0' &&
-            strcmp(path, dfs_key_path()) != 0)
-            memcpy(agent.spare_path, path, sizeof path);
+        if (w->role != ROLE_OF_DATA || wanted_dir_is_missing(w))
+            continue;
+        consider_spare(w);
+        has_master_disk |= master != NULL && (lacks_master || device_of(master) != device_of(w));
     }
-    if (data_dirs < 2 || strcmp(dfs_key_path(), SERVICE_STATE "/" DFS_KEY_NAME) == 0)
+    if (lacks_master) /* its copy must follow the rotations once it has returned */
+        consider_spare(master);
+    if ((data_dirs < 2 && !has_master_disk) || strcmp(dfs_key_path(), SERVICE_STATE "/" DFS_KEY_NAME) == 0)
         agent.spare_path[0] = '\0';
 }
 
@@ -538,8 +580,9 @@ int machine_start_daemon(struct found_dirs *dirs, struct config *listed, enum pr
 {
     struct dfs_key k;
 
-    choose_path(dirs);
-    choose_spare_path(dirs->discovery);
+    if (!choose_path(dirs)) /* the volume server reports it, and does not start */
+        return 0;
+    choose_spare_path(dirs);
     describe_daemon(dirs);
     int rc = start_daemon(dirs, listed, lack, &k);
 

@@ -19,7 +19,7 @@ bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum s
         finding_say(f.what, "The same is true of '%s'.", dir->path);
     finding_say(f.advice, "Add it to the end of -dir, and reload. If you have removed it on purpose, rename it or unmount its "
                           "disk, and restart the server. If it has a master's `state` and `raft`, first stop the server and "
-                          "move them to the first data directory.");
+                          "move them and `dfs.key` to the first data directory.");
     findings_add(e->out, &f);
     return true;
 }

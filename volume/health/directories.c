@@ -363,8 +363,8 @@ static void report_forgotten_master_dir(const struct wanted_dir *w, const char *
 
     finding_say(f.what, "%s was started without -master.dir=%s, which has the state of its master.", server, w->listed);
     finding_say(f.doing, "The master still uses that directory.");
-    finding_say(f.advice, "Set the option again. If you have removed it on purpose, stop the server, and move `state` and `raft` "
-                          "from there to the first data directory.");
+    finding_say(f.advice, "Set the option again. If you have removed it on purpose, stop the server, and move `state`, `raft` "
+                          "and `dfs.key` from there to the first data directory.");
     findings_add(out, &f);
 }
 
