@@ -97,7 +97,7 @@ def small_disks_do_not_count(c):
 def found_volumes_keep_their_replication(c):
     with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)], ['-defaultReplication=000']).up() as s:
         fid = store(s)
-        s[0].wipe().options.append('-defaultReplication=auto')
+        s[0].lose_log().options.append('-defaultReplication=auto')
         s.up()
         c.ok('the old volume', s.holds(lambda: replication_of(s, fid) == '000', SETTLE_S))
         c.equal('a new one', of_a_new_collection(s, 'new'), '000')
@@ -106,7 +106,7 @@ def found_volumes_keep_their_replication(c):
 def a_lost_log_keeps_three_replicas(c):
     with separate_servers(o.dfs, [('r1', 1), ('r2', 2), ('r3', 3)]).up() as s:
         c.equal('before the loss', of_a_new_collection(s, 'old'), '020')
-        s[0].wipe()
+        s[0].lose_log()
         c.equal('after it', of_a_new_collection(s.up(), 'new'), '020')
 
 

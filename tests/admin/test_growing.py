@@ -2,7 +2,6 @@
 """docs/growing.md, from the three nodes of docs/deployment.md to three others in three racks, while an S3 client writes.
 No shell can be simulated, so GrowingCluster interprets the few forms of command that the page uses.  In place of `dfs join`, it
 starts the node with -join.
-key: generated
 sim: yes
 tier: slow"""
 import os

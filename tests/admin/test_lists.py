@@ -199,7 +199,7 @@ def hostile_names_stay_text(c):
         for name in os.listdir(v.data):
             if name.startswith(f'plain_{volume}.'):
                 os.rename(os.path.join(v.data, name), os.path.join(v.data, markup + '\t' + name.removeprefix('plain')))
-        s[0].wipe().start()
+        s[0].lose_log().start()
         v.start()
         becomes(c, s, 'the collection', lambda: [e['Collection'] for e in entries(m, 'volume', f'-collection={markup}\t')], [markup + '%09'])
         c.equal('the path', [e['Path'].lower() for e in entries(m, 'disk', v.volume)], [f'{v.directory}/{markup}%ff%0a'.lower()])

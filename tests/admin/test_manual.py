@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """The manual's commands for everyday tasks, with loopback addresses and temporary directories in place of those on the pages.
-key: generated
 scale: full
 tier: quick"""
 import os

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """The Debian package passes lintian, names its release, has no dead link, and replaces that of the last release on a running node.
-It serves all four interfaces, and so does an installation under a prefix.
-key: generated"""
+It serves all four interfaces, and so does an installation under a prefix."""
 import gzip
 import os
 import pathlib

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """The three nodes of Getting started, command by command, at an address of the loopback network that nobody else uses.
-key: generated
 scale: full
 tier: quick"""
 import contextlib

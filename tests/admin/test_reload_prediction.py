@@ -100,7 +100,8 @@ def a_success_is_predicted(c):
 
 
 def security_settings_are_predicted(c):
-    with Cluster(o.dfs, 1, 'server') as s:
+    """Only a cluster without a key can enable one."""
+    with Cluster(o.dfs, 1, 'server', ['-generateKey=false']) as s:
         d = Daemon(s)
         d.write(d.dirs, '[security]\n' + TOKEN_KEY)
         c.ok('tokens can be enabled, but not by the check', 'would succeed' in d.check()[1] and s.put(b'without a token', '000'))

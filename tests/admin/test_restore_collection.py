@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """`dfs restore -collection` brings blobs back into a running cluster with their ids.  Each refusal changes nothing, and the step that
 it names leads on.
-key: generated
 sim: yes
 tier: slow"""
 import concurrent.futures

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Root has run a server in another user's directory.  That user's next start names the owner and the command that cures it, and
 advises no removal.  It needs root, and real time, because the simulation has only one user.
-tier: gate
-key: generated"""
+tier: gate"""
 import os
 import pathlib
 import re

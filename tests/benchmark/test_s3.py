@@ -73,7 +73,8 @@ def check_mistake(what, remedy, server, **how):
 def bad_input(server):
     check_mistake('a wrong secret', 'SignatureDoesNotMatch; the secret is not', server, AWS_SECRET_ACCESS_KEY='wrong')
     check_mistake('a wrong key', 'check AWS_ACCESS_KEY_ID', server, AWS_ACCESS_KEY_ID='wrong')
-    check_mistake('https for a port without TLS', 'begin -endpoint with http://', server, endpoint=f'https://{server.s3}')
+    with S3Server(o.dfs, ['-generateKey=false']).up() as plain:  # with a key, the port also serves HTTPS
+        check_mistake('https for a port without TLS', 'begin -endpoint with http://', plain, endpoint=f'https://{plain.s3}')
     status, output, _ = benchmark(server, endpoint=f'http://127.0.0.1:{free_port()}')
     c.ok('an endpoint where nothing listens is named', status == 1 and 'http://127.0.0.1' in output, output)
     for words in (['post'], ['get'], ['-prefix=a&b'], ['-endpoint=ftp://127.0.0.1:1'], ['-endpoint=http://127.0.0.1:1/path'], ['-mix=1']):

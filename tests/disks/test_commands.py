@@ -88,7 +88,8 @@ def create_waits_for_a_server_that_is_starting(c):
 
 def without_a_key_the_admin_port_is_found(c):
     port, nbd_port = free_port(), free_port()
-    node = Server(o.dfs, name='admin', options=[*OPTIONS, f'-master.port.admin={port}', '-nbd', f'-nbd.listen=127.0.0.1:{nbd_port}'])
+    node = Server(o.dfs, name='admin', options=[*OPTIONS, '-generateKey=false', f'-master.port.admin={port}', '-nbd',
+                                                f'-nbd.listen=127.0.0.1:{nbd_port}'])
     c.ok('the ordinary port rejects the calls', 'port.admin' in str(ask_registers(node.master, 'list')))
     for name, master in ('found', node.master), ('named', f'127.0.0.1:{port}'):
         status, text = Disks(o.dfs, master).run('create', '-size=1m', name)

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """The commands for disks in docs/getting-started.md and docs/disks.md, as a reader types them.
-Needs root, FUSE and a loop device.
-key: generated"""
+Needs root, FUSE and a loop device."""
 import os
 import sys
 

@@ -210,7 +210,7 @@ def a_snapshot_waits_for_its_volume(c):
     files = {x: x.replace('/dfs-data', '/absent') + '.away' for x in glob.glob(glob.escape(node.data) + '/dfs-data*')}
     for path, away in files.items():
         os.rename(path, away)
-    node.start()
+    node.start().wait_ready()  # a new gateway takes its key from the server
     with Gateway(o.dfs, node.master).start() as gateway, gateway.connect().greet() as client:
         client.ask_for('vm@old')
         c.ok('the client waits, and the log says why', gateway.says("cannot serve 'vm@old'") and not client.has_input())

@@ -18,6 +18,7 @@ from kit.keys import Keys, proof
 from kit.nbd import BLOCK, READ, Disks, Gateway
 from kit.node import Server
 from kit.page_cache import drop_pages
+from kit.proofs import proof_line
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
@@ -61,8 +62,8 @@ def evict(server):
 
 
 @contextlib.contextmanager
-def one_server(*options):
-    s = ReplicaCluster(o.dfs, servers=1, server_options=options)
+def one_server(*options, master_options=()):
+    s = ReplicaCluster(o.dfs, servers=1, master_options=master_options, server_options=options)
     server, = s.volume_nodes
     if simulation.ACTIVE:
         simulation.disk_at(server.directory)
@@ -132,7 +133,7 @@ def the_list_of_a_client_that_has_left_is_dropped(c):
         with contextlib.ExitStack() as stack:
             for _ in range(40):
                 connection = stack.enter_context(socket.create_connection(server.volume.split(':')))
-                connection.sendall(f'GET {target} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+                connection.sendall(f'GET {target} HTTP/1.1\r\nHost: x\r\n{proof_line(server.volume, 'GET', target)}\r\n'.encode())
             s.wait('the lists', lambda: metric(server.volume, 'dfs_volume_range_lists_total') == 40)
         s.wait('their end', lambda: listed(server) + listed(server, 'declined') == 40 * 16)
         c.ok('those that waited for their turns were not read', listed(server, 'declined') > 0)
@@ -216,7 +217,8 @@ def only_the_cluster_key_admits_a_list(c):
 
 
 def a_token_admits_no_list(c):
-    with one_server(*FAST) as (s, server, fid):
+    """A token opens a gateway's needle only in a cluster without a key."""
+    with one_server(*FAST, master_options=['-generateKey=false']) as (s, server, fid):
         server.end()
         server.start('-security=' + tokens.write_toml(temp_dir(), tokens.KEYS)).wait_loaded()
         headers = tokens.bearer(tokens.token(tokens.READ_KEY, fid))

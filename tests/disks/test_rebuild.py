@@ -74,7 +74,7 @@ def every_disk_is_found(c, loss):
             vm.write(disk, 30)
 
         for n in s.nodes[loss == 'recover':]:
-            n.wipe()
+            n.lose_log()
         s[0].start(*['-recover'] * (loss == 'recover'))
         s.start().settled()
         wait_readable(s.converge())

@@ -41,7 +41,7 @@ def lose_log(s, backup, *options, with_set_files, servers=None):
         server.kill()
         for path in pathlib.Path(server.data).glob('dfs.sets*') if with_set_files else ():
             path.unlink()
-    s[0].wipe()
+    s[0].lose_log()
     if backup:
         shutil.copytree(backup, s[0].mdir, dirs_exist_ok=True)
     s[0].start(*options)

@@ -94,7 +94,7 @@ def a_coded_volume_is_restored_and_coded_again(c):
         status, said = run([o.dfs, 'restore', '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir, backup])
         c.ok('the restore', status == 0, said)
         s.up().encode(volume_id)
-        s.wait_coded(volume_id, 2)
+        s.wait_coded(volume_id, 3)  # the restored cluster has three hosts
         c.equal('files', s.wrong_files(files), {})
 
 

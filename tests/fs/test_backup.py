@@ -298,7 +298,7 @@ def a_rebuild_keeps_every_closed_file(c):
         c.ok('a needless rebuild leaves the gateway alone', status == 1 and "partition 'fs/" in text, text)
         gateway.kill()
         s[0].kill()
-        s[0].wipe()
+        s[0].lose_log()
         s[0].start()
         s.settled()
         wait_readable(s)

@@ -108,7 +108,7 @@ def it_is_found_after_the_loss_of_the_log(c):
         c.equal('the journals', sorted((x['name'], x['kind']) for x in Registers(s).must('list')['registers']),
                 [('fs/0', KIND_FS), ('fs/1', KIND_FS)])
         s[0].end()
-        s[0].wipe()
+        s[0].lose_log()
         s[0].start()
         s.settled()
         wait_readable(s.converge())

@@ -211,7 +211,8 @@ def a_command_waits_for_a_slow_gateway_but_not_for_a_dead_one(c):
 
 
 def open_ports_are_logged(c):
-    with FsServer(o.dfs, ['-ip.bind=0.0.0.0']).up() as public:
+    """Only a cluster without a key has them."""
+    with FsServer(o.dfs, ['-ip.bind=0.0.0.0', '-generateKey=false']).up() as public:
         c.equal('only of a public server', ['delete every file system' in x.log_text() for x in (public, server)], [True, False])
 
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """The commands for file systems in docs/getting-started.md, docs/file-system.md, docs/file-buckets.md and docs/from-nfs.md,
-as a reader types them.  Needs root, FUSE and rsync.
-key: generated"""
+as a reader types them.  Needs root, FUSE and rsync."""
 import os
 import random
 import shlex

@@ -133,7 +133,8 @@ def problems_are_findings(c):
 
 
 def open_ports_are_one_finding(c):
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up() as s:
+    """Only a cluster without a key has them."""
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0', '-generateKey=false']).up() as s:
         holder = Holder(s)
         holder.registers.must('create', id='b0', name='vm1', kind=1, root=ROOT_ID)
         c.equal('with only a disk', finding(s, 'security', 'every disk')['Severity'], 'fine')

@@ -205,9 +205,11 @@ def only_root_and_the_owner_unmount(c):
     source = shutil.copytree(fill(pathlib.Path(temp_dir(), 'source')), path.parent / 'source')
     fails(c, "root's mount", dfs_umount(other.path, wrap=AS_USER, dfs=dfs), 1, 'another user has mounted it')
     fails(c, '-shutdown', dfs_umount('-shutdown', wrap=AS_USER, dfs=dfs), 1, 'only root')
+    server.must('key', 'new', 'home', f'-keyFile={(key := path.parent / "key")}')
+    os.chown(key, NOBODY, NOBODY)
     with own_devices():
         for who, wrap in ('the owner', AS_USER), ('root', []):
-            c.equal('a mount', run([*AS_USER, dfs, 'mount', '-master=' + server.masters, *WRITEBACK, 'home/users', path], cwd='/'), (0, ''))
+            c.equal('a mount', run([*AS_USER, dfs, 'mount', f'-keyFile={key}', *WRITEBACK, 'home/users', path], cwd='/'), (0, ''))
             run([*AS_USER, 'cp', '-r', source, path / who])
             c.equal(who, (dfs_umount(path, wrap=wrap, dfs=dfs), table_entry(path), clients(path)), ((0, ''), None, []))
             c.ok('its files', is_filled('users/' + who))

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A blob keeps the Cache-Control of its upload, however it is written and read, within the limits that a TTL, a token and a delete set.
-key: generated
 tier: slow"""
 import contextlib
 import email.utils

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Runs the blocks of docs/media.md against three nodes and a real nginx: uploads, thumbnails, ranges, revalidation, a killed node, a delete,
 and tokens.  Only the addresses, the cache's directory and the minute between revalidations are replaced.
-key: generated
 tier: slow"""
 import os
 import pathlib

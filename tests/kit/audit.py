@@ -13,7 +13,7 @@ from kit.workload import version_in
 
 DIRECTORY_FILES = {'dfs.lock', 'dfs.cluster', 'dfs.ballast', 'dfs.sets', 'dfs.sets.2', 'dfs.scrub', 'dfs.attic', 'dfs.collections',
                    'dfs.shard-scrub', 'dfs.issued-key', 'dfs.journal-mount', 'dfs.shards', 'dfs.directories', 'dfs.written', 'dfs.masters',
-                   'dfs.allowlist', 'dfs.protection', 'vol_dir.uuid'}
+                   'dfs.allowlist', 'dfs.key', 'dfs.protection', 'vol_dir.uuid'}
 VOLUME_FILE = re.compile(r'(?:\w+_)?(\d+)\.(dat|idx|vif|ckp|ver|ver-\d+|cut-\d+)')  # what an opening has cut off is kept on purpose
 OLDER_SOURCE_REMAINS = 2  # volume/engine/move/move_mark.h
 FINDINGS_TOLD, LINES_TOLD = 3, 20

@@ -7,6 +7,7 @@ import socket
 import urllib.error
 import urllib.request
 
+from kit import proofs
 from kit.wait import PATIENCE_S, eventually
 
 BINARY = {'Content-Type': 'application/octet-stream'}
@@ -23,27 +24,51 @@ def observe(addr, method, status, headers):
         observer(addr, method, status, headers)
 
 
+def with_proof(send, addr, method, target, body, headers):
+    """Returns the (status, headers, body) of send(further headers, SSLContext or None), which is called again if it needed the key."""
+    response = None
+    if proofs.is_open(target) or proofs.HEADER in (headers or ()):
+        response = status, received, data = send({}, None)
+        if proofs.HEADER in (headers or ()) or not proofs.asks_for_key(target, status, received, data):
+            return response
+    if not (key := proofs.key_at(addr)):
+        return response or send({}, None)
+    return send(proofs.header(key, addr, method, target, body, headers), proofs.tls_context(key) if proofs.is_remote(addr) else None)
+
+
 class Client:
     """One connection that is kept alive; a request that finds it closed is sent once more if it never got a response,
-    unless `repeats` is false."""
+    unless `repeats` is false.  kit.proofs says which requests get a proof of the cluster key."""
     plain_connection = http.client.HTTPConnection
 
     def __init__(self, addr, timeout=PATIENCE_S, tls=None, repeats=True):
         self.addr, self.timeout, self.tls, self.repeats, self.c = addr, timeout, tls or cluster_tls, repeats, None
+        self.encrypted = None  # the Client for proofs to another machine
 
     def close(self):
+        if self.encrypted:
+            self.encrypted.close()
         if self.c is not None:
             self.c.close()
             self.c = None
 
     def __call__(self, method, path, body=None, headers=None):
         """(status, headers with lower-case names, body); NoResponse when nothing responded."""
+        def send(proof, tls):
+            if tls and (not self.encrypted or self.encrypted.tls is not tls):
+                self.close()
+                self.encrypted = Client(self.addr, self.timeout, tls, self.repeats)
+            return (self.encrypted if tls else self).send(method, path, body, {**(headers or {}), **proof})
+        return with_proof(send, self.addr, method, path, body, headers)
+
+    def send(self, method, path, body, headers):
+        """The same without a proof."""
         fresh = self.c is None
         try:
             if fresh:
                 self.c = (http.client.HTTPSConnection(self.addr, timeout=self.timeout, context=self.tls) if self.tls else
                           self.plain_connection(self.addr, timeout=self.timeout))
-            self.c.request(method, path, body, headers or {})
+            self.c.request(method, path, body, headers)
             r = self.c.getresponse()
             data = r.read()
             if r.will_close:
@@ -51,7 +76,7 @@ class Client:
         except (OSError, http.client.HTTPException) as e:
             self.close()
             if self.repeats and not fresh and method in ('GET', 'HEAD'):
-                return self(method, path, body, headers)
+                return self.send(method, path, body, headers)
             raise NoResponse(f'{method} {self.addr}{path}: {e!r}') from e
         received = {k.lower(): v for k, v in r.getheaders()}
         observe(self.addr, method, r.status, received)
@@ -94,16 +119,18 @@ def raw(addr, data, seconds=PATIENCE_S, half_close=False):
 
 def get(url, timeout=PATIENCE_S, method='GET', data=None, headers=None):
     """(status, headers, body) of one request; status 0 when nothing responded."""
-    if cluster_tls:
-        url = url.replace('http:', 'https:', 1)
-    r = urllib.request.Request(url, data=data, method=method, headers=headers or {})
-    try:
-        with urllib.request.urlopen(r, timeout=timeout, context=cluster_tls) as f:
-            return f.status, dict(f.headers), f.read()
-    except urllib.error.HTTPError as e:
-        return e.code, dict(e.headers), e.read()
-    except (OSError, ValueError):
-        return 0, {}, b''
+    def send(proof, tls):
+        tls = tls or cluster_tls
+        r = urllib.request.Request(url.replace('http:', 'https:', 1) if tls else url, data, {**(headers or {}), **proof}, method=method)
+        try:
+            with urllib.request.urlopen(r, timeout=timeout, context=tls) as f:
+                return f.status, dict(f.headers), f.read()
+        except urllib.error.HTTPError as e:
+            return e.code, dict(e.headers), e.read()
+        except (OSError, ValueError):
+            return 0, {}, b''
+    addr, slash, target = url.partition('://')[2].partition('/')
+    return with_proof(send, addr, method, slash + target or '/', data, headers)
 
 
 def get_json(url, timeout=PATIENCE_S):

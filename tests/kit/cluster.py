@@ -14,6 +14,7 @@ An election may happen at any time, so ask for the leader whenever it is needed.
 import os
 import time
 
+from kit import exemptions
 from kit.client import ask, json_of, nodes_of, starting_nodes
 from kit.dat import key_of, volume_of
 from kit.node import Node, VolumeServer
@@ -27,11 +28,10 @@ SERVER_OPTIONS = ['-max=50', '-zeroAheadMB=0', '-minFreeSpace=0', '-pulseSeconds
 class Cluster:
     """`nodes` are the masters, each a `dfs master` or a `dfs server`; they have one another as peers unless there is only one.
     `volume_nodes` are the separate volume servers.  `extras` are processes that the cluster neither starts nor supervises.  Nothing runs
-    before start() or up().  Leaving a `with` block kills whatever still runs.  Several `dfs server`, and separate masters, keep one replica
-    unless the options say otherwise, so that a test knows which servers lack a volume, and no third host raises its replication."""
+    before start() or up().  Leaving a `with` block kills whatever still runs."""
 
     def __init__(self, dfs, count=3, kind='master', options=(), env=None, server_options=()):
-        if kind == 'server' and count != 1 and not any('defaultReplication' in option for option in options):
+        if 'replication' in exemptions.DECLARED:  # the last of repeated options wins
             options = ['-master.defaultReplication=000', *options]
         self.dfs, self.kind, self.options, self.env, self.server_options = dfs, kind, options, env, list(server_options)
         self.nodes, self.volume_nodes, self.extras, self.made = [], [], [], 0
@@ -54,8 +54,8 @@ class Cluster:
         """Adds a master and does not start it.  Every node gets the longer peer list at its next start."""
         self.made += 1
         kind, options = kind or self.kind, self.options
-        if kind == 'master':  # the last of repeated options wins
-            options = ['-defaultReplication=000', *(x.replace('-master.defaultReplication', '-defaultReplication') for x in options)]
+        if kind == 'master':
+            options = [x.replace('-master.defaultReplication', '-defaultReplication') for x in options]
         return self.enlist(self.nodes, Node(self.dfs, f'n{self.made}', kind, options, self.env, host))
 
     def add_server(self, place='r1', host='127.0.0.1'):

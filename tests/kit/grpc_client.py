@@ -11,6 +11,7 @@ import threading
 import time
 import urllib.parse
 
+from kit import proofs
 from kit.system import venv_with
 from kit.wait import PATIENCE_S, wait_for
 
@@ -311,11 +312,18 @@ class Peer:
     def close(self):
         self.connection.close(Code.CANCELLED)
 
+    def with_proof(self, path, metadata):
+        """Adds a proof of the cluster key, unless the caller has one of its own, or it would need TLS."""
+        metadata = list(metadata or ())
+        if proofs.HEADER in dict(metadata) or proofs.is_remote(self.addr) or not (key := proofs.key_at(self.addr)):
+            return metadata
+        return [*metadata, *proofs.header(key, self.addr, 'gRPC', path).items()]
+
     def new_call(self, path, timeout=PATIENCE_S, metadata=None):
         if not self.connection.takes_calls:
             self.connection = Connection(self.addr)
         headers = [(':method', 'POST'), (':scheme', 'http'), (':path', path), (':authority', self.addr), ('te', 'trailers'),
-                   ('content-type', 'application/grpc'), ('grpc-timeout', f'{int(timeout * 1000)}m'), *(metadata or ())]
+                   ('content-type', 'application/grpc'), ('grpc-timeout', f'{int(timeout * 1000)}m'), *self.with_proof(path, metadata)]
         return Call(self.connection, headers, timeout)
 
     def begin(self, path, request=b'', **more):

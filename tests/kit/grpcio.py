@@ -34,8 +34,8 @@ class Peer(grpc_client.Peer):
     def close(self):
         self.channel.close()
 
-    def begin(self, path, request=b'', timeout=PATIENCE_S, **more):
-        return self.channel.unary_unary(path, raw, raw).future(request, timeout=timeout, **more)
+    def begin(self, path, request=b'', timeout=PATIENCE_S, metadata=None, **more):
+        return self.channel.unary_unary(path, raw, raw).future(request, timeout, self.with_proof(path, metadata), **more)
 
-    def stream(self, path, requests, timeout=PATIENCE_S, **more):
-        return self.channel.stream_stream(path, raw, raw)(requests, timeout=timeout, **more)
+    def stream(self, path, requests, timeout=PATIENCE_S, metadata=None, **more):
+        return self.channel.stream_stream(path, raw, raw)(requests, timeout, self.with_proof(path, metadata), **more)

@@ -5,6 +5,7 @@ import pathlib
 import re
 import time
 
+from kit.proofs import tagged
 from kit.system import run, temp_dir
 
 
@@ -22,13 +23,8 @@ def keys_in(path):
 
 def proof(key, addr, method, target, age_s=0, body=b'', covered=False):
     """The header for the server at addr, as a dict."""
-    fixed = int(time.time() - age_s).to_bytes(8, 'big') + (hashlib.blake2b(body, digest_size=16).digest() if covered else bytes(16))
-    host, port = addr.rsplit(':', 1)
-    path, _, query = target.partition('?')
-    length = (0 if method == 'gRPC' else len(body)).to_bytes(8, 'big')
-    text = b'\n'.join([b'dfsproof', fixed, length, f'{port} {host}\n{method}\n{path}\n{query}\n'.encode()])
-    tag = hashlib.blake2b(hashlib.blake2b(text, digest_size=32).digest(), key=bytes.fromhex(key), digest_size=16)
-    return {'x-dfs-proof2': f'{fixed.hex()}{tag.hexdigest()} {port} {host}'}
+    digest = hashlib.blake2b(body, digest_size=16).digest() if covered else bytes(16)
+    return tagged(bytes.fromhex(key), addr, method, target, 0 if method == 'gRPC' else len(body), digest, age_s)
 
 
 def legacy_proof(key, method, target):

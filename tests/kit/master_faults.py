@@ -30,9 +30,9 @@ class MasterNemesis(Nemesis):
         time.sleep(self.rng.uniform(0, most_s))
 
     def go_on(self, *nodes):
-        """These must hand out more keys than a leader has in hand."""
+        """These must hand out more keys than a leader has in hand.  They are for one replica, since two volume servers may be down."""
         for n in nodes:
-            self.g.wait(f'an id from {n}', lambda: 'fid' in self.w.assign(n, 2 * KEY_BLOCK, timeout=5))
+            self.g.wait(f'an id from {n}', lambda: 'fid' in self.w.assign(n, 2 * KEY_BLOCK, timeout=5, replication='000'))
         self.pause()
 
     def steps_down(self, node):
@@ -205,7 +205,7 @@ class MasterNemesis(Nemesis):
         self.spares = self.spares or [self.network.add(g, 'master') for _ in range(2)]
         g.write_lists()
         for n in self.spares:
-            n.options = ['-defaultReplication=000']
+            n.options = []
         g.start().settled()
         leader.kill()
         a.kill()

@@ -42,7 +42,8 @@ class Load:
 
     def write(self, collection=''):
         calm_since, full = self.calm_since, self.full
-        a = self.w.assign(self.any_node(), self.rng.choice([1, 7, KEY_BLOCK, KEY_BLOCK, 3 * KEY_BLOCK]), collection, ASK_S)
+        a = self.w.assign(self.any_node(), self.rng.choice([1, 7, KEY_BLOCK, KEY_BLOCK, 3 * KEY_BLOCK]), collection, ASK_S,
+                          replication='000')  # only a fault of its own server excuses a failed write
         if 'fid' not in a:
             return
         server = next(n for n in self.g.nodes[:] if n.kind == 'server' and n.volume == a['url'])

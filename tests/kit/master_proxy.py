@@ -4,6 +4,7 @@ import http.server
 import threading
 
 from kit.client import ask
+from kit.key_socket import offered_key
 
 
 @contextlib.contextmanager
@@ -30,7 +31,7 @@ def master_proxy(node, respond):
         def log_message(self, *_):
             pass
 
-    with http.server.ThreadingHTTPServer(('127.0.0.1', 0), Handler) as server:
+    with http.server.ThreadingHTTPServer(('127.0.0.1', 0), Handler) as server, offered_key(server.server_port, node.key_file.path):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             yield f'127.0.0.1:{server.server_port}.{node.grpc}'

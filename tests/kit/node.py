@@ -17,9 +17,10 @@ STATUS_TIMEOUT_S = 3
 REPORTED_LOG_LINES = 20
 
 
-def empty_directory(path):
+def empty_directory(path, keep=None):
     for entry in os.scandir(path):
-        (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
+        if entry.name != keep:
+            (shutil.rmtree if entry.is_dir() else os.unlink)(entry.path)
 
 
 class Node(Process):
@@ -75,6 +76,7 @@ class Node(Process):
         assert not self.running, f'{self} is already running'
         self.started = time.monotonic()
         self.spawn(self.command_line(*options))
+        self.key_file.directories += self.disks
         return self
 
     def report_exit(self):
@@ -103,6 +105,11 @@ class Node(Process):
     def wipe(self):
         """Kills the daemon and empties its directory, which may be a mount point.  A `dfs server` keeps its volumes."""
         empty_directory(self.kill().data if self.kind == 'volume' else self.kill().mdir)
+        return self
+
+    def lose_log(self):
+        """wipe() for a master that keeps its dfs.key.  Without that file, the last master would found a cluster with another key."""
+        empty_directory(self.kill().mdir, keep='dfs.key')
         return self
 
     def get(self, path, timeout=PATIENCE_S):

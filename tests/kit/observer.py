@@ -1,12 +1,13 @@
 """A client of the masters that records every response for the checker."""
 import json
+import os
 import re
 import subprocess
 import threading
 import time
 import traceback
 
-from kit import checker
+from kit import checker, proofs
 from kit.checker import WRITTEN, Call, Grant, History, Holding, Status, Write
 from kit.client import ask, json_of, split_fid, volumes_of
 from kit.expected import ExpectedFiles
@@ -51,10 +52,11 @@ class Observer:
 
     @staticmethod
     def status_of(node):
+        """A master has no term during its first contact."""
         started, asked = node.started, time.monotonic()
         s = node.status()
         g = s.get('Group')
-        return g and Status(asked, started, node.name, s.get('IsLeader', False), g['Term'], g['LastIndex'], g['AppliedIndex'],
+        return g and 'Term' in g and Status(asked, started, node.name, s.get('IsLeader', False), g['Term'], g['LastIndex'], g['AppliedIndex'],
                             g['StateDigest'], int(g['KeyCeiling']), s.get('MaxVolumeId', 0), g['OpenPlans'])
 
     def watch(self, every_s=WATCH_S):
@@ -67,9 +69,9 @@ class Observer:
         self.every(every_s, look)
         return self
 
-    def assign(self, node, count=1, collection='', timeout=PATIENCE_S):
+    def assign(self, node, count=1, collection='', timeout=PATIENCE_S, replication=''):
         """Makes one attempt.  Returns the response, which has 'fid' or perhaps 'error'."""
-        a = node.assign(f'count={count}&collection={collection}&dataSize=1', timeout)
+        a = node.assign(f'count={count}&collection={collection}&dataSize=1&replication={replication}', timeout)
         if 'fid' in a:
             volume, key, _ = split_fid(a['fid'])
             self.history.grants.append(Grant(time.monotonic(), node.name, int(key, 16), a['count'], int(volume), collection))
@@ -122,9 +124,13 @@ class Observer:
         knows = json_of(ask(node.volume, '/status')[2])
         if knows['Term'] < 2:
             return
-        head = subprocess.run(['curl', '-sS', '--noproxy', '*', '--http2-prior-knowledge', '-D-', '-o/dev/null', '--data-binary', '@-',
-                               '-H', 'content-type: application/grpc', '-H', f"dfs-mandate: {knows['ClusterId']} {knows['Term'] - 1}",
-                               f'http://{node.host}:{node.vgrpc}/volume_server_pb.VolumeServer/DeleteCollection'],
+        address, path = f'{node.host}:{node.vgrpc}', '/volume_server_pb.VolumeServer/DeleteCollection'
+        proof = proofs.header(key, address, 'gRPC', path) if (key := proofs.key_at(address)) else {}
+        head = subprocess.run([*node.wrap, 'curl', '-sS', '--noproxy', '*', '--http2-prior-knowledge', '-D-', '-o/dev/null',
+                               '--data-binary', '@-', '-H', 'content-type: application/grpc',
+                               '-H', f"dfs-mandate: {knows['ClusterId']} {knows['Term'] - 1}",
+                               *(f'-H{name}: {value}' for name, value in proof.items()), f'http://{address}{path}'],
+                              env={**os.environ, 'SIM_HOST': node.host},  # on the node's machine, a proof needs no TLS
                               input=b'\0\0\0\0\6\n\4none', stdout=subprocess.PIPE, timeout=PATIENCE_S).stdout
         self.history.calls.append(Call(node.volume, knows['Term'] - 1, knows['Term'], FAILED_PRECONDITION not in head))
 

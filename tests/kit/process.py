@@ -9,7 +9,7 @@ import re
 import signal
 import subprocess
 
-from kit import simulation
+from kit import proofs, simulation
 from kit.system import ROOT, kill_at_exit, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -100,6 +100,7 @@ class Process:
             self.p = subprocess.Popen(argv, cwd=self.directory, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
                                       env=daemon_environment(self.env))
         kill_at_exit(self.p)
+        self.key_file = proofs.register(argv, self.directory)
         _starts.append((self, self.p, path, self.log_start))
         self.argv, self.running = argv, True
 

@@ -15,7 +15,7 @@ import sys
 import tempfile
 import threading
 
-from kit import simulation
+from kit import exemptions, simulation
 
 # A job in the background of a script is started with interrupts ignored, and so would be all that it starts.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -27,17 +27,8 @@ PROMETHEUS = os.path.join(ROOT, 'build/prometheus/usr/bin/prometheus')  # `make 
 RUFF_VERSION = '0.17.9'
 WEED_VERSION = '4.48'
 
-
-def uses_generated_keys():
-    """Whether the masters of this script have the real default of -generateKey.  Other scripts send their own requests to any route."""
-    main = sys.modules['__main__']
-    subject = os.path.basename(os.path.dirname(os.path.abspath(getattr(main, '__file__', '.'))))
-    is_declared = subject in ('bench', 'upgrade') or 'key: generated' in (main.__doc__ or '').splitlines()
-    return os.environ.get('GENERATE_KEY', '1' if is_declared else '0') == '1'
-
-
 os.environ.pop('DFS_MASTER_GENERATEKEY', None)
-if not uses_generated_keys():
+if 'key' in exemptions.DECLARED:
     os.environ['DFS_MASTER_GENERATEKEY'] = 'false'
 
 _given = collections.deque(maxlen=900)  # a lane has 1,000 ports, so a long script gets its oldest ones again

@@ -7,6 +7,7 @@ Each check_* function below is one check: it yields a line for each thing that i
 objects are (for `dfs help`, generated headers and nm).
 """
 import argparse
+import ast
 import concurrent.futures
 import fnmatch
 import functools
@@ -30,6 +31,7 @@ sys.path.append(os.path.join(ROOT, 'tests'))
 import durations  # noqa: E402
 import examples  # noqa: E402
 import steps  # noqa: E402
+from kit import exemptions  # noqa: E402
 from kit.system import ruff_binary  # noqa: E402
 
 MODULES = steps.MODULES
@@ -667,13 +669,17 @@ def check_python(t):
 
 
 def check_scripts(t):
-    """test scripts wait for a state and not for a log, and run every case that they define"""
+    """test scripts wait for a state and not for a log, run every case that they define, and give a reason for each exemption"""
     for path in glob.glob('tests/*/test_*.py', root_dir=ROOT) + glob.glob('tests/kit/*.py', root_dir=ROOT):
         with open(os.path.join(ROOT, path)) as f:
             text = f.read()
         yield from (f'{path}:{line}: waits for a log: wait for a state, then check the message' for line in script_rules.log_waits(text))
         if not path.startswith('tests/kit/'):
             yield from (f'{path}:{f.lineno}: {f.name}() is never run' for f in script_rules.unused_functions(text))
+            try:
+                exemptions.parse(ast.get_docstring(ast.parse(text), clean=False))
+            except ValueError as error:
+                yield f'{path}: {error}'
 
 
 def check_gate(_t):

@@ -118,7 +118,7 @@ def a_users_collection_keeps_its_name(c, log_is_lost):
         for name in ('dfs-log', 'dfs-data-2'):
             s.put(b'x', '000', 'collection=' + name)
         if log_is_lost:
-            s[0].wipe().start()
+            s[0].lose_log().start()
             c.equal('a new log cannot tell whose they are', r.result('enable'), 'rebuild')
             c.equal('the rebuild finds no journal', rebuild(r), {})
         c.equal('the names', r.must('enable')['collections'], {'log': 'dfs-log-3', 'data': 'dfs-data-3'})
@@ -136,7 +136,7 @@ def outdated_registers_are_not_served(c, how):
         if how in ('lost', 'restored'):
             s.put(b'x', '000', 'collection=dfs-log-2')
             s.wait('the server to store its id', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
-            s[0].wipe()
+            s[0].lose_log()
         if how == 'restored':
             shutil.copytree(backup, s[0].mdir, dirs_exist_ok=True)
         if how == 'holder':

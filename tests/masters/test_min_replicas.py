@@ -66,7 +66,7 @@ def a_cluster_that_has_lost_its_log_keeps_all(c):
     with ReplicaCluster(o.dfs, servers=3).up() as s:
         becomes(s, 'majority')
         s.put(b'x', '002')
-        s[0].wipe()
+        s[0].lose_log()
         all_joined(s.up()).converge()
         c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == 'all', 1), setting(s))
 
@@ -96,7 +96,7 @@ def the_status_recommends_the_defaults(c):
         s.put(b'x', '002')
         s.converge()
         c.equal('not to a new cluster', recommended(), (False, False))
-        s[0].wipe()
+        s[0].lose_log()
         s.up().wait('both notes', lambda: recommended() == (True, True))
         tool(s, 'balance', '-auto=off')
         s[0].restart('-minReplicas=all')
@@ -122,7 +122,7 @@ def a_recovered_cluster_keeps_its_value(c, servers, value):
         becomes(s, value)
         s.put(b'x')
         for n in s.nodes[1:]:
-            n.wipe()
+            n.lose_log()
         s[0].restart('-recover')
         s.start().settled()
         s.add_server().start()

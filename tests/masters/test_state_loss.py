@@ -81,7 +81,7 @@ def two_of_three_are_wiped(c):
         a = w.use()
         lost = g.others(survivor.kill())
         for n in lost:
-            n.wipe()
+            n.lose_log()
         for n in lost:
             n.start()
         c.ok('the two found no cluster', g.holds(lambda: all(n.group().get('Role', 'seeking') == 'seeking' for n in lost), 2))
@@ -262,7 +262,7 @@ def the_recovered_one_is_lost_too(c):
         g[1].kill()
         os.rmdir(obstacle)
         w.use()
-        g[0].wipe()
+        g[0].lose_log()
         g[1].start('-recover')
         w.use()
         g.start().settled()

@@ -16,7 +16,7 @@ from kit.client import ask, form
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.grpc_client import VOLUME, Peer, message
-from kit.node import Master, VolumeServer
+from kit.node import Master, VolumeServer, empty_directory
 from kit.system import temp_dir
 from kit.wait import wait_for
 
@@ -110,7 +110,7 @@ def nothing_is_given_out_twice(a, what, change):
 
 def the_state_is_lost_or_old(a):
     directory = os.path.join(a.m.directory, 'm')
-    nothing_is_given_out_twice(a, 'the folder is lost', lambda: shutil.rmtree(directory))
+    nothing_is_given_out_twice(a, 'the folder is lost', lambda: empty_directory(directory, keep='dfs.key'))
     nothing_is_given_out_twice(a, 'the file is lost', lambda: os.unlink(directory + '/raft/log'))
     shutil.copytree(directory, directory + '.backup')
     nothing_is_given_out_twice(a, 'a backup is put back', lambda: shutil.copytree(directory + '.backup', directory, dirs_exist_ok=True))
@@ -123,6 +123,7 @@ def a_server_of_another_cluster_is_rejected(a):
     wait_for('the directory to know its cluster', lambda: mark(b.v[0]))
     b.end()
     theirs = mark(b.v[0])
+    os.unlink(os.path.join(b.v[0].data, 'dfs.key'))  # so it gets our key, as by a token
     v = VolumeServer(o.dfs, a.m.full, directory=b.v[0].directory, ports=b.v[0].ports, options=VOLUMES, name='b0', wait=False)
     wait_for('the rejection', lambda: rejected(a.m))
     c.ok('the server logs the rejection', v.says('rejects this server'))

@@ -180,7 +180,7 @@ def lost_logs(c):
         vid, _ = write(g)
         cluster = g.wait('the mark', lambda: kept(v))[0]
         for n in g.nodes:
-            n.wipe()
+            n.lose_log()
         call(v, 'VolumeMarkWritable', vid, f'{cluster} 500')
         g[0].start()
         g[1].start()
@@ -208,8 +208,9 @@ def lost_logs(c):
 
 
 def two_leaders(c):
-    """Masters that know nothing of each other: the cluster's, one on a copy of its directory, and a new one."""
-    with Cluster(o.dfs, 3) as g:
+    """Masters that know nothing of each other: the cluster's, one on a copy of its directory, and a new one.
+    With keys, the server would not even talk to the new one."""
+    with Cluster(o.dfs, 3, options=['-generateKey=false']) as g:
         ours, copy, new = g.nodes
         for n in g.nodes:
             n.peers = []

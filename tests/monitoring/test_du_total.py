@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """The total of `dfs du` is that of `du -s` on the data directories in every state, and its rows agree with the status.
 tier: slow
-sim: yes
-key: generated"""
+sim: yes"""
 import contextlib
 import json
 import os

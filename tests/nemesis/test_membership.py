@@ -2,7 +2,7 @@
 """Machines found a cluster, join it, leave it and lose their keys, under a load and beside a stranger.  kit/membership/trial.py has the
 rules.  FOUNDING, EVENTS, KILLS and CLOCKS in the environment limit the choice of the seed (Plan in that file).  SHOW=1 prints the commands,
 the clients' errors, and after a failure the logs.
-key: generated
+proofs: none, because the stranger's requests must lack the key
 tier: slow
 sim: yes"""
 import dataclasses

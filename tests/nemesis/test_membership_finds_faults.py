@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The nemesis for machines and their key finds injected bugs of first contact, of tokens, of the gate and of rotations.
-key: generated
+proofs: none, because the stranger's requests must lack the key
 tier: slow
 sim: yes"""
 import os

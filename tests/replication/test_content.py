@@ -51,7 +51,7 @@ def replicas():
 
 
 def without_dfs(headers):
-    return {k: v for k, v in headers.items() if not k.startswith('x-dfs-')}
+    return {k: v for k, v in headers.items() if not k.startswith('x-dfs-') or k == 'x-dfs-proof2'}
 
 
 # ---- whole, whatever the bytes are ----

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Small puts share their requests to the peers and their flushes, and each keeps its own result.  The clock is virtual, so no count or time
 depends on the machine.
-key: generated
+proofs: none, because it checks that a group needs one
 tier: slow
 sim: yes"""
 import concurrent.futures

@@ -148,7 +148,7 @@ def the_newest_set_counts(c, log):
         delete_without(s, fid, b, a)
         generation = s.sets()[volume_of(fid)]['Generation']
         a.kill()
-        master.wipe()
+        master.lose_log()
         if log != 'lost':
             shutil.copytree(backup, master.mdir, dirs_exist_ok=True)
         master.start(*['-recover'] * (log == 'recovered'))

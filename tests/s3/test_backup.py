@@ -289,7 +289,7 @@ def a_rebuild_keeps_every_acknowledged_object(c):
             gateway.kill()
             s[0].kill()
             if loss == 'wipe':
-                s[0].wipe()
+                s[0].lose_log()
             s[0].start(*['-recover'] * (loss == 'recover'))
             gateway.start()
             s.settled()
@@ -308,7 +308,7 @@ def a_new_master_waits_for_offline_partitions(c):
         other = s.add_server().start()
         s.wait('the names of the collections', pathlib.Path(other.data, 'dfs.collections').exists)
         s.volume_nodes[0].kill()
-        s[0].wipe().start()
+        s[0].lose_log().start()
         c.equal('no partition can be created', Registers(s).result('enable', kind=2), 'rebuild')
         s.volume_nodes[0].start()
         s.settled()

@@ -114,7 +114,7 @@ def a_users_collection_stays_a_users(c):
             gateway.end()
         c.equal('another name is chosen', masters_name(s), 'dfs-s3')
         s[0].end()
-        s[0].wipe()
+        s[0].lose_log()
         s[0].start()
         rebuild(c, s)
         c.equal('it is found after the loss of the log', masters_name(s), 'dfs-s3')

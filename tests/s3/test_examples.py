@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""The S3 commands of the README, of docs/getting-started.md, and of docs/s3.md before its clients, as a reader types them.  Needs root.
-key: generated"""
+"""The S3 commands of the README, of docs/getting-started.md, and of docs/s3.md before its clients, as a reader types them.  Needs root."""
 import os
 import re
 import shlex

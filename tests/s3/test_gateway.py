@@ -236,8 +236,9 @@ def in_a_cluster_with_keys(c):
 
 
 def open_ports_are_logged(c):
+    """Only a cluster without a key has them."""
     for option, warns in (('-ip.bind=0.0.0.0', True), ('-s3.ip.bind=0.0.0.0', False)):
-        with S3Server(o.dfs, ['-s3.partitions=1', option]).up() as server:
+        with S3Server(o.dfs, ['-s3.partitions=1', '-generateKey=false', option]).up() as server:
             server.end()
             c.equal(option, 'create an admin key. To open only S3' in server.log_text(), warns)
 

@@ -80,8 +80,8 @@ def the_holders_report_their_buckets(c):
 
 
 def problems_are_findings(c):
-    """The test is the holder."""
-    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up() as s:
+    """The test is the holder.  Open ports are a problem only without a key."""
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0', '-generateKey=false']).up() as s:
         r, holder = Registers(s), {'id': 'a0', 'holder': 'a', 'address': '<b>:1'}
         c.equal('open ports are no finding without S3', findings(s, 'security'), [])
         s.wait('journals', lambda: r.result('enable', kind=2) == 'ok')

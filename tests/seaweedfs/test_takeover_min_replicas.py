@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A dfs master that takes over SeaweedFS's volumes keeps -minReplicas all, although its own directory is new.
-key: generated
 tier: full"""
 import os
 import sys

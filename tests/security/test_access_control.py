@@ -220,7 +220,7 @@ def other_keys_in_core_dumps(c):
 
 def passed_on_assigns(c):
     """The replication is none, so an assign that gets in does not wait for a volume server."""
-    for options, rejected in (([], 1), ([k.option], 0)):
+    for options, rejected in ((['-generateKey=false'], 1), ([k.option], 0)):
         m = Master(o.dfs, options=['-whiteList=127.0.0.1', *options])
         with Peer(f'127.0.0.1:{m.grpc}') as peer:
             codes = [peer.code(MASTER + 'Assign', message({2: 'none', 1071: client})) for client in ('127.0.0.1', '127.0.0.9')]
@@ -234,7 +234,8 @@ def warnings(c):
     for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no cluster key'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
                           (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):
-        one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_dir(), 'one')
+        one = Process(['unshare', '-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', o.dfs, 'server', *options], temp_dir(), 'one',
+                      {'DFS_MASTER_GENERATEKEY': 'false'})  # most warnings are about the lack of a key
         one.wait('its ports', lambda: one.listens(9333) and ('-volume=false' in options or one.listens(8080)))
         assert one.says('master at'), one.log_text()
         places = ['9333/cluster/status', *([] if '-volume=false' in options else ['8080/status'])]

@@ -2,7 +2,6 @@
 """The allowlist belongs to the cluster: the masters vote on it, the other daemons inherit it, and no join, restart, recovery, upgrade
 or lost file widens what a daemon admits in silence.
 tier: slow
-key: generated
 sim: yes"""
 import os
 import pathlib

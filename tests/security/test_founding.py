@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A new cluster generates its key: alone, by first contact, and when it grows by tokens.
-key: generated
 tier: slow
 sim: yes"""
 import json

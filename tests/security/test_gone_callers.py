@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """A holder of the key on a server's own machine that resets its connection is not reported as a stranger.  It runs in real time, because
 only the kernel forgets the other end of such a socket.
-key: generated
 tier: quick"""
 import os
 import socket

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Without a key file, the allowlist guards the gRPC calls, and the members of the cluster pass it.
-sim: yes"""
+sim: yes
+key: none, because the allowlist guards all calls only in such a cluster"""
 import os
 import sys
 

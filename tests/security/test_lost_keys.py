@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """No lost or damaged dfs.key makes a node start without protection, and root on one master always gets back in.
-key: generated
 tier: slow
 sim: yes"""
 import os

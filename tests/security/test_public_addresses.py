@@ -2,8 +2,7 @@
 """The README's cluster, on machines that have only public addresses: every route and gRPC call from a public address, from a private
 one and through a proxy.  A new route fails here unless it is closed to the public, or listed.  It runs in real time, in network
 namespaces of its own, because the simulation has no IPv6.
-tier: slow
-key: generated"""
+tier: slow"""
 import collections
 import contextlib
 import os

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """A restore and a promotion bring back the cluster's allowlist, so the new cluster admits no more than the old one.
-key: generated
 sim: yes
 tier: slow"""
 import os

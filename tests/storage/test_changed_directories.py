@@ -62,7 +62,7 @@ def a_directory_is_forgotten(c):
             c.ok(f'{how}: a finding names it', eventually(lambda: finding_with(s, f"-dir lacks '{dirs[1]}'").startswith('AT RISK')), status(s))
             c.equal('no command is suggested', advice_in(status(s)[1]), [])
             s.end()
-            empty_directory(s[0].mdir)
+            empty_directory(s[0].mdir, keep='dfs.key')
         s.start()
         c.ok('an operator can still give it up', eventually(lambda: s.command('repair', '-now') and status(s)[0] == 0), status(s))
         c.ok('which leaves a note', finding_with(s, dirs[1]).startswith('Note'), status(s))
@@ -110,11 +110,12 @@ def the_master_directory_is_forgotten(c, place):
         if place != 'alone':
             return
         original, node.data = node.data, shutil.copytree(node.data, os.path.join(temp_dir(), 'copy'))
+        shutil.copy(f'{state_dir}/dfs.key', node.data)
         s.up()
         c.ok('a copy of the data directory gets a state of its own', os.path.exists(f'{node.data}/state'))
         node.end()
         node.data = original
-        for name in 'state', 'raft':
+        for name in 'state', 'raft', 'dfs.key':
             shutil.move(f'{state_dir}/{name}', original)
         s.up()
         c.ok('the advice for a removal on purpose keeps the state', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
@@ -167,7 +168,8 @@ def every_master_lacks_its_disk(c):
     with Bays(3) as bays, Cluster(o.dfs, 3, 'server') as s:
         for node, path in zip(s.nodes, bays.dirs('master')):
             node.mdir = path
-        s.up().end()
+        s.up().wait('the copies of dfs.key', lambda: all(os.path.exists(f'{node.data}/dfs.key') for node in s.nodes))
+        s.end()
         disks = [bays.unmount(i) for i in range(3)]
         for node in s.nodes:
             node.start()

@@ -220,7 +220,7 @@ def a_plan_goes_on_after_a_rebuild(c):
         disks = Disks(o.dfs, s.masters)
         disks.create('vm')
         disks.must('set', 'vm', '-snapshotPlan=daily=2')
-        s[0].wipe()
+        s[0].lose_log()
         s.start().settled()
         wait_readable(s.converge())
         status, said = journal_command(o.dfs, s.masters, 'rebuild', '-now')

@@ -61,17 +61,17 @@ def body_nonce(header):
     return bytes([header[16] ^ 1]) + header[17:40]
 
 
-def ask_plainly(address, method, path, body=None):
-    """(status, body), without TLS even in a secured cluster.  The status is 0 if nothing responds."""
+def ask_plainly(address, method, path, body=None, proves=False):
+    """(status, body), without the certificates of a secured cluster.  The status is 0 if nothing responds."""
     with contextlib.closing(Client(address)) as client, contextlib.suppress(NoResponse):
         client.tls = None
-        return client(method, path, body)[::2]
+        return (client if proves else client.send)(method, path, body, {})[::2]
     return 0, b''
 
 
 class KeyClient:
     """A test may change `id`, `partition` and `version`."""
-    route = '/partitions'
+    route, has_cluster_key = '/partitions', False
 
     def __init__(self, key_file, gateway):
         lines = dict(x.split(' = ') for x in pathlib.Path(key_file).read_text().splitlines() if not x.startswith('#'))
@@ -93,7 +93,7 @@ class KeyClient:
 
     def post(self, request):
         """(kind, code, counter, payload) of the response's first entry, or the HTTP status if that is not 200."""
-        status, body = ask_plainly(self.address, 'POST', self.route, request)
+        status, body = ask_plainly(self.address, 'POST', self.route, request, proves=self.has_cluster_key)
         if status != 200:
             return status
         sealed, associated = body[56:], body[:40] + request[16:40]
@@ -125,6 +125,7 @@ class KeyClient:
 
 class SecretClient(KeyClient):
     """Has the secret of the service, as a command does."""
+    has_cluster_key = True
 
     def __init__(self, secret, gateway):
         self.id, self.partition, self.secret = 0, 0, secret

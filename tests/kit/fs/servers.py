@@ -84,10 +84,10 @@ class FsGateway(FsProcess, Process):
 
 
 class FsCluster(FsCommands, Cluster):
-    """Three FsServers that keep every needle on all three."""
+    """Three FsServers.  By default they keep every needle on all three."""
 
     def __init__(self, dfs, options=(), env=None):
-        super().__init__(dfs, 3, 'server', ['-master.defaultReplication=002', *options], env)
+        super().__init__(dfs, 3, 'server', options, env)
 
     def add(self, host='127.0.0.1', kind=None):
         self.made += 1

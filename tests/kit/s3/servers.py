@@ -119,10 +119,10 @@ class S3Gateway(S3Endpoint, Process):
 
 
 class S3Cluster(Cluster):
-    """Three S3Servers that keep every needle on all three."""
+    """Three S3Servers.  By default they keep every needle on all three."""
 
     def __init__(self, dfs, options=(), env=None):
-        super().__init__(dfs, 3, 'server', ['-master.defaultReplication=002', *options], env)
+        super().__init__(dfs, 3, 'server', options, env)
 
     def add(self, host='127.0.0.1', kind=None):
         self.made += 1

@@ -7,7 +7,6 @@
 
 Each node stands for a machine, so no process takes the key of another one through the local socket."""
 import collections
-import hashlib
 import json
 import os
 import struct
@@ -15,6 +14,7 @@ import subprocess
 
 from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, Cluster
 from kit.legacy_volumes import crc32c
+from kit.proofs import key_id as key_id
 from kit.wait import PATIENCE_S
 
 ROLES = ['node', 'master', 'storage', 'admin', 'backup']
@@ -23,11 +23,6 @@ NO_LOCAL_KEY = {'DFS_KEY_PATH': 'none'}
 
 # `masters` is [(address, public key)], and `other` holds the certificate authority.
 DfsKey = collections.namedtuple('DfsKey', 'secret role token_id removed_s generation phase optional keys adopted masters other')
-
-
-def key_id(key):
-    digits = hashlib.blake2b(b'dfs key id', key=key, digest_size=16).hexdigest()
-    return f'{digits[:4]}-{digits[4:8]}'
 
 
 def public_key_of(secret):

@@ -72,6 +72,7 @@ def enter() -> None:
     if ACTIVE:
         return
     env = {'SEED': DEFAULT_SEED, 'DFS_TEST_VERIFY': '1', **os.environ, 'PYTHONHASHSEED': '0', 'PYTHONUNBUFFERED': '1', 'DFS_TEST_LANE': '0'}
+    env.setdefault('OPENSSL_CONF', os.devnull)  # a system's own choice of curves can make the handshakes several times as expensive
     settings = [f'{name}={shlex.quote(env[name])}' for name in REPEATED_VARIABLES if name in env]
     env['SIM_REPEAT'] = ' '.join(['SIM=1', *settings, shlex.join(['python3', *sys.argv])])
     supervisor, library = built()
@@ -87,12 +88,15 @@ def paused():
         yield
         return
     home, os.environ['HOME'] = os.environ['HOME'], USER_HOME  # pip and git have their settings there
+    is_replaced = os.environ.get('OPENSSL_CONF') == os.devnull and os.environ.pop('OPENSSL_CONF')
     control.sim_pause(1)
     try:
         yield
     finally:
         control.sim_pause(0)
         os.environ['HOME'] = home
+        if is_replaced:
+            os.environ['OPENSSL_CONF'] = os.devnull
 
 
 def may_mount() -> bool:

@@ -4,6 +4,7 @@ import socket
 import subprocess
 import threading
 
+from kit.key_socket import offered_key
 from kit.wait import PATIENCE_S
 
 
@@ -26,7 +27,7 @@ def run_through_proxy(dfs, master, words, must_kill):
                 for direction in ((client, upstream), (upstream, client)):
                     threading.Thread(target=relay, args=direction, daemon=True).start()
 
-    with socket.create_server(('127.0.0.1', 0)) as listener:
+    with socket.create_server(('127.0.0.1', 0)) as listener, offered_key(listener.getsockname()[1], master.key_file.path):
         address = f'127.0.0.1:{listener.getsockname()[1]}.{master.grpc}'  # gRPC bypasses the proxy
         process = subprocess.Popen([dfs, *words, f'-master={address}'], stdout=subprocess.DEVNULL)
         threading.Thread(target=serve, daemon=True).start()

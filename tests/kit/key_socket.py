@@ -1,0 +1,25 @@
+"""Stands in for the socket of cli/machine/key_socket.h, where no daemon offers it for the port that a command is given."""
+import contextlib
+import socket
+import threading
+
+NUMBER = 7  # the last of a port's sockets, so that those of daemons come first
+
+
+@contextlib.contextmanager
+def offered_key(port, find_path):
+    """Tells the processes in this network namespace that find_path() is the dfs.key of the master at that port."""
+    def serve():
+        with contextlib.suppress(OSError):
+            while True:
+                with listener.accept()[0] as client, contextlib.suppress(OSError):
+                    client.sendall((find_path() or '').encode())
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(f'\0dfs-key/{port}/{NUMBER}')
+        listener.listen()
+        threading.Thread(target=serve, daemon=True).start()
+        try:
+            yield
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
