@@ -64,7 +64,9 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         rc = security_start(c, command_for_security(cmd, argc - *rest, argv + *rest));
     if (rc == 0)
         rc = security_check_https(c, cmd);
-    return rc != 0 ? rc : machine_start_command(c, cmd);
+    bool names_server = (cmd == CMD_DISK_CLEAR || cmd == CMD_DISK_REPLACE) && *rest < argc;
+
+    return rc != 0 ? rc : machine_start_command(c, cmd, names_server ? argv[*rest] : NULL);
 }
 
 static int command_main(enum command_id cmd, int argc, char **argv)

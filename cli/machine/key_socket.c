@@ -74,7 +74,7 @@ static void listen_at(struct key_socket *s, struct loop *loop, uint16_t port)
     event_add(&s->events[s->count++], NULL);
 }
 
-void key_socket_open(struct key_socket *s, struct loop *loop, const char *masters)
+void key_socket_open(struct key_socket *s, struct loop *loop, const char *masters, uint16_t server_port)
 {
     struct addr first;
 
@@ -86,6 +86,8 @@ void key_socket_open(struct key_socket *s, struct loop *loop, const char *master
     listen_at(s, loop, first.port);
     if (s->count != 0) /* otherwise the caller tries again */
         listen_at(s, loop, THIS_DIRECTORY);
+    if (s->count != 0 && server_port != 0)
+        listen_at(s, loop, server_port);
 }
 
 void key_socket_close(struct key_socket *s)

@@ -1,6 +1,6 @@
 /* A daemon tells other processes of its machine the path of its dfs.key.  It tells no secret, because an abstract socket also
- * reaches the containers on the host's network.  It has one socket that is named after the port of a master, and one that is named
- * after its current directory, so nothing has to be configured or cleaned up. */
+ * reaches the containers on the host's network.  Its sockets are named after the port of a master, its current directory, and the
+ * port of its volume server, so nothing has to be configured or cleaned up. */
 #ifndef DFS_CLI_MACHINE_KEY_SOCKET_H
 #define DFS_CLI_MACHINE_KEY_SOCKET_H
 
@@ -12,14 +12,14 @@
 
 /* Zeroed, it is closed. */
 struct key_socket {
-    struct event events[2];
+    struct event events[3];
     uint32_t count; /* of those that listen */
     char path[PATH_MAX];
 };
 
-/* Tells dfs_key_path() to those who ask for the first of these masters, or in this directory.  A failure is ignored.  On the loop's
- * thread. */
-void key_socket_open(struct key_socket *s, struct loop *loop, const char *masters);
+/* Tells dfs_key_path() to those who ask for the first of these masters, or in this directory, or for server_port unless
+ * that is 0.  A failure is ignored.  On the loop's thread. */
+void key_socket_open(struct key_socket *s, struct loop *loop, const char *masters, uint16_t server_port);
 void key_socket_close(struct key_socket *s);
 
 /* Whose daemons are believed.  Except for root, the user must also own the file. */

@@ -36,6 +36,7 @@
     "data"
 
 static struct key_agent_options agent;
+static uint16_t volume_port; /* 0 without a volume server */
 
 static const char *path_variable(void)
 {
@@ -83,10 +84,14 @@ static bool has_default_masters(const struct config *c, enum command_id cmd)
 
 /* Replaces `path`, which is the user's own file, by that of a daemon if one fits.  0, or -1 after a line on standard error.  With
  * named masters it goes on without another user's key, so that nobody can block the commands of a cluster that has none. */
-static int choose_cluster(const struct config *c, enum command_id cmd, char path[PATH_MAX])
+static int choose_cluster(const struct config *c, enum command_id cmd, const char *server, char path[PATH_MAX])
 {
-    const char *name = command_table[cmd].name;
-    struct key_search s = {.masters = masters_of_command(c, cmd), .are_default = has_default_masters(c, cmd), .own_file = path};
+    const char *name = command_table[cmd].name, *masters = masters_of_command(c, cmd);
+    char with_server[MACHINE_MASTERS_TEXT_MAX];
+
+    if (server != NULL && snprintf(with_server, sizeof with_server, "%s,%s", server, masters) < (int)sizeof with_server)
+        masters = with_server;
+    struct key_search s = {.masters = masters, .are_default = has_default_masters(c, cmd), .own_file = path};
     struct key_search foreign = {.masters = s.masters, .are_default = s.are_default, .trust = TRUST_OTHERS};
     char shown[PATH_MAX];
     int rc = 0;
@@ -108,7 +113,7 @@ static int choose_cluster(const struct config *c, enum command_id cmd, char path
 }
 
 /* Sets *k, or zeroes it: a user may be unable to read the service's file.  0, or -1 after a line on standard error. */
-static int read_for_command(const struct config *c, enum command_id cmd, struct dfs_key *k, char path[PATH_MAX])
+static int read_for_command(const struct config *c, enum command_id cmd, const char *server, struct dfs_key *k, char path[PATH_MAX])
 {
     bool is_named = path_variable()[0] != '\0';
 
@@ -116,7 +121,7 @@ static int read_for_command(const struct config *c, enum command_id cmd, struct 
     machine_default_path(path);
     if (!is_named && !exists(path))
         snprintf(path, PATH_MAX, SERVICE_STATE "/" DFS_KEY_NAME);
-    if (!is_named && choose_cluster(c, cmd, path) != 0)
+    if (!is_named && choose_cluster(c, cmd, server, path) != 0)
         return -1;
     int rc = dfs_key_read(path, k);
 
@@ -149,12 +154,12 @@ static int default_to_known_masters(struct config *c, enum command_id cmd, const
     return 0;
 }
 
-static int start_command(struct config *c, enum command_id cmd, struct dfs_key *k)
+static int start_command(struct config *c, enum command_id cmd, const char *server, struct dfs_key *k)
 {
     const char *name = command_table[cmd].name;
     char path[PATH_MAX];
 
-    if (read_for_command(c, cmd, k, path) != 0)
+    if (read_for_command(c, cmd, server, k, path) != 0)
         return -1;
     if (!key_agent_may_use(&k->shared) || (k->shared.keys.count == 0 && k->removed_s == 0))
         return 0;
@@ -188,13 +193,13 @@ static bool take_late_key(void)
     return is_found;
 }
 
-int machine_start_command(struct config *c, enum command_id cmd)
+int machine_start_command(struct config *c, enum command_id cmd, const char *server)
 {
     struct dfs_key k;
 
     if (masters_of_command(c, cmd) == NULL || strcmp(path_variable(), "none") == 0 || sodium_init() < 0)
         return 0;
-    int rc = start_command(c, cmd, &k);
+    int rc = start_command(c, cmd, server, &k);
 
     if (rc == 0 && keyring_count() == 0) {
         snprintf(agent.masters, sizeof agent.masters, "%s", masters_of_command(c, cmd));
@@ -360,6 +365,7 @@ static void describe_daemon(const struct found_dirs *dirs)
     bool has_volume = c->cmd == CMD_VOLUME || (c->cmd == CMD_SERVER && c->common.run_volume);
     const char *masters = command_is_gateway(c->cmd) ? config_gateway(c, c->cmd)->masters : c->volume.masters;
 
+    volume_port = has_volume ? c->volume.port : 0;
     agent.is_daemon = agent.writes_file = true;
     agent.copies_local_file = !has_master && strcmp(path_variable(), "none") != 0;
     agent.own_master[0] = '\0';
@@ -597,7 +603,7 @@ int machine_start_daemon(struct found_dirs *dirs, struct config *listed, enum pr
 static void open_socket(struct machine_watch *w)
 {
     if (w->socket.count == 0 && keyring_is_generated())
-        key_socket_open(&w->socket, w->loop, agent.masters);
+        key_socket_open(&w->socket, w->loop, agent.masters, volume_port);
 }
 
 static void on_period(void *arg)

@@ -9,8 +9,9 @@
 
 /* Where a command of this user stores a new file. */
 void machine_default_path(char out[PATH_MAX]);
-/* For a command that calls masters; it also makes those of the file the default.  0, or -1 after a line on standard error. */
-int machine_start_command(struct config *c, enum command_id cmd);
+/* For a command that calls masters; it also makes those of the file the default.  0, or -1 after a line on standard error.
+ * `server` is the volume server of a command that calls no master, or NULL. */
+int machine_start_command(struct config *c, enum command_id cmd, const char *server);
 
 /* For a restore: gives the new master the certificate authority of this machine's dfs.key, if there is one, and no cluster key.
  * Logs a failure. */

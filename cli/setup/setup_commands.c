@@ -65,7 +65,7 @@ static int open_admin(struct admin *a, struct config *c, const struct service *s
 {
     c->tool.server = masters;
     if (setenv(KEY_PATH_VARIABLE, s->key_path, true) != 0 || security_start(c, CMD_TOKEN) != 0 ||
-        machine_start_command(c, CMD_TOKEN) != 0)
+        machine_start_command(c, CMD_TOKEN, NULL) != 0)
         return 2;
     return admin_open(a, s->tool, &c->tool);
 }
