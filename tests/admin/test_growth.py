@@ -60,6 +60,7 @@ def the_manual_grows_one_node_to_three(c):
         s.write_lists()
         for node in s.nodes:
             node.options = [*node.options, '-master.defaultReplication=002']
+        first.up()  # the others take its key
         s.up()
         found = s.wait('the warning', lambda: (f := warning(s)) and '3 blobs, S3 data and virtual disk data' in f['What'] and f,
                        explain=lambda: str(report(s)))
@@ -136,6 +137,7 @@ def the_leader_raises_when_it_can(c):
         first.end()
         s.write_lists()
         second.options = third.options = first.options
+        first.up()  # the others take its key
         s.up()
         raised = {'scratch': '000', **dict.fromkeys(['limited', 's3', 'dfs-log', 'dfs-data'], '002')}
         s.wait('the policies', lambda: policies(s) == raised, explain=lambda: str(policies(s)))

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """On a machine with several clusters, a command uses the one that was named, or refuses.  It believes only some users' daemons.
 The script has its own network, so that its servers can have the default port, and its own list of users.
-key: generated
 tier: slow"""
 import contextlib
 import os

@@ -89,7 +89,7 @@ def a_placeholder_does_not_pass_for_a_late_server(c):
         fid, _ = lose_the_log(s)
         s.add_server().start()
         s.wait('the sets', s.sets)
-        s.wait('the release', lambda: tool(s, 'disk', 'replace', first.volume, spare, '-wait=false')[0] == 0)
+        s.wait('the release', lambda: run([o.dfs, 'disk', 'replace', first.volume, spare, '-wait=false'])[0] == 0)
         s.wait('the master to see it', lambda: 'missing' in tool(s, 'disk', 'ls')[1])
         s.put(b'x', '001', 'collection=later')  # its set needs the server's placeholder in the log
         first.restart()

@@ -121,7 +121,7 @@ def a_rejected_certificate_is_reported(c):
 def a_protected_directory_does_not_open(c):
     keys = Keys(o.dfs)
     whole = pathlib.Path(keys.toml).read_text()
-    with Cluster(o.dfs, 1, 'server') as s:
+    with Cluster(o.dfs, 1, 'server', env={'DFS_MASTER_GENERATEKEY': 'false'}) as s:  # it is first open, and then has a configured key
         serve_once(s, [NO_FILE])
         serve_once(s, [keys.option])
         c.equal('without its file', exit_status(s[0], [NO_FILE]), 2)

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """TLS with the cluster key works under each policy of the system that leaves it a suite, and with the alerts of each OpenSSL.
 tier: slow
-key: generated
 sim: yes"""
 import contextlib
 import os

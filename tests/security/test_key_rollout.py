@@ -2,7 +2,8 @@
 """The cluster key and tokens are switched on node by node under load, by SIGHUP and by restarts, and no request is rejected.
 scale: every
 sim: yes
-tier: gate"""
+tier: gate
+key: none, because it begins without one"""
 import os
 import sys
 

@@ -182,10 +182,10 @@ def leveldb_leaves_descriptors_for_clients(c):
         server, = s.volume_nodes
         limit_files(server, 300)
         fid = s.up().put(b'first', '000')
-        s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=many')
+        s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=dfs-data')  # blobs leave the last slots to gateways
         s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
         for _ in range(6):
-            s[0].get('/vol/grow?count=1&collection=many')
+            s[0].get('/vol/grow?count=1&collection=dfs-data')
         c.equal('they leave 128 descriptors', len(server.dats()), (300 - 128) // 6)
         c.equal('which is no failure', dfs(s, 'status')[0], 0)
         limit_files(server, 128)

@@ -17,6 +17,7 @@ ENTRY = struct.Struct('>BBBBIQQ')
 sodium = ctypes.CDLL(ctypes.util.find_library('sodium'))
 size = ctypes.c_ulonglong
 LABEL = re.compile(rb'dfsM\0\0\0\x01.{1,3}?[\x24\x50]\0[\x01\x02]..(.{32})', re.DOTALL)  # finds the secrets in a volume
+RELEASE = {400: b'0.9.0'}  # of the sender of a Call
 REGISTRATION = {50: 1, 130: 1}  # the Register of a mount
 
 
@@ -114,7 +115,7 @@ class KeyClient:
 
     def call(self, fields):
         """The fields of the Result."""
-        _, code, _, result = self.send(CALL, message(fields))
+        _, code, _, result = self.send(CALL, message({**fields, **RELEASE}))
         assert code == 0, code
         return fields_of(result)
 

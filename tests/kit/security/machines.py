@@ -14,7 +14,7 @@ import subprocess
 
 from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, Cluster
 from kit.legacy_volumes import crc32c
-from kit.proofs import key_id as key_id
+from kit.proofs import key_id  # noqa: F401
 from kit.wait import PATIENCE_S
 
 ROLES = ['node', 'master', 'storage', 'admin', 'backup']
