@@ -1,11 +1,10 @@
-/* The pins of a backup, which are named backup:ID:RUN[:SUFFIX].  One thread. */
+/* The pins of a backup, in the cluster and in the saved roots.  One thread. */
 #ifndef DFS_CLI_BACKUP_BACKUP_PINS_H
 #define DFS_CLI_BACKUP_BACKUP_PINS_H
 
 #include "cli/backup/saved.h"
 #include "cli/journal/journal_admin.h"
-
-#define BACKUP_PIN_PREFIX "backup:"
+#include "gateway/journal/backup_pin.h"
 
 /* The id of the backup directory that owns the pin; not NUL-terminated.  NULL for other pins. */
 const char *backup_pin_owner(const struct journal_pin *pin);

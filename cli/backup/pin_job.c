@@ -53,7 +53,8 @@ static void on_changed(struct pin_change *p, int rc)
 {
     struct pin_job *j = p->arg;
 
-    if (rc == 0 || rc == DFS_ENOTFOUND) /* the root shows whether the journal is removed or gone */
+    /* The root shows whether the journal is removed or gone.  A run can do without the copy, as at the limit of pins. */
+    if (rc == 0 || rc == DFS_ENOTFOUND || p->request.kind == JOURNAL_REQUEST_COPY_PIN)
         read_root(j);
     else
         finish(j, rc, p->error);
@@ -63,6 +64,10 @@ static void change_pin(struct pin_job *j, enum journal_request_kind kind, const 
 {
     j->change = (struct pin_change){.journal_id = j->reg.id, .request.kind = kind, .arg = j, .done = on_changed};
     memcpy(j->change.request.name, name, JOURNAL_NAME_MAX);
+    if (kind == JOURNAL_REQUEST_COPY_PIN) {
+        memcpy(j->change.request.source, j->wanted, JOURNAL_NAME_MAX);
+        j->has_asked_for_copy = true;
+    }
     int rc = pin_change_start(&j->jobs->admin->client, &j->change);
     if (rc != 0)
         finish(j, rc, "");
@@ -132,7 +137,7 @@ static const struct journal_pin *find_stray(const struct pin_job *j)
     if (j->task == PIN_TASK_READ)
         return NULL;
     for (const struct journal_pin *pin = pins->v; pin < pins->v + pins->count; pin++) {
-        bool is_wanted = j->task == PIN_TASK_PIN && strcmp(pin->name, j->wanted) == 0;
+        bool is_wanted = j->task == PIN_TASK_PIN && (strcmp(pin->name, j->wanted) == 0 || strcmp(pin->name, j->running) == 0);
 
         if (!backup_pin_belongs_to(pin, j->jobs->backup_id) || is_wanted || strcmp(pin->name, j->kept) == 0)
             continue;
@@ -171,15 +176,19 @@ static void on_read(struct root_read *r, int rc)
         return;
     }
     const struct journal_pin *stray = find_stray(j);
+    bool needs_pin = j->task == PIN_TASK_PIN && !r->root.is_removed;
+
     j->reads++;
     if (j->reads > READS_MAX)
         finish(j, DFS_EBUSY, "its pin is dropped as soon as it is set; the cluster may be full");
     else if (stray != NULL)
         change_pin(j, JOURNAL_REQUEST_UNPIN, stray->name);
-    else if (j->task != PIN_TASK_PIN || r->root.is_removed || journal_pins_find(&r->root.pins, j->wanted) != NULL)
-        finish(j, 0, "");
-    else
+    else if (needs_pin && journal_pins_find(&r->root.pins, j->wanted) == NULL)
         pin_or_reuse(j);
+    else if (needs_pin && j->running[0] != '\0' && !j->has_asked_for_copy)
+        change_pin(j, JOURNAL_REQUEST_COPY_PIN, j->running);
+    else
+        finish(j, 0, "");
 }
 
 static void read_root(struct pin_job *j)

@@ -17,8 +17,9 @@ struct pin_job {
     /* The caller zeroes the job, and sets these. */
     struct journal_register reg;
     enum pin_task task;
-    char kept[JOURNAL_NAME_MAX];   /* "" for none */
-    char wanted[JOURNAL_NAME_MAX]; /* becomes `kept` if that pin is used again */
+    char kept[JOURNAL_NAME_MAX];    /* "" for none */
+    char wanted[JOURNAL_NAME_MAX];  /* becomes `kept` if that pin is used again */
+    char running[JOURNAL_NAME_MAX]; /* a copy of a new `wanted`, which keeps that from expiring; "" for none */
     bool may_reuse;
     struct journal_pins saved; /* borrowed; the pins that the saved state names, which are never dropped */
 
@@ -26,6 +27,7 @@ struct pin_job {
     int rc; /* DFS_ENOTFOUND: the journal is gone */
     char error[JOURNAL_ERROR_MAX];
     struct root_read read;
+    bool has_asked_for_copy; /* `running` may exist */
 
     /* private */
     struct pin_jobs *jobs;

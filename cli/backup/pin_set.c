@@ -1,4 +1,4 @@
-/* Keeps one pin in each journal for the newest point, and a second one while a run lasts. */
+/* Keeps one pin in each journal for the newest point, and further ones while a run lasts. */
 #include "cli/backup/pin_set.h"
 
 #include <inttypes.h>
@@ -20,6 +20,7 @@
 #define CHECK_MS      2000u
 #define CHECK_PAUSE   100u
 #define RECHECK_PAUSE 10u
+#define REUSE_S       3600u /* a single run replaces an older pin, which would expire before the next run */
 
 struct pinned_journal {
     struct journal_root root; /* as it would be saved; valid if is_pinned */
@@ -139,19 +140,25 @@ static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_
 {
     const struct journal_root *previous = saved_journals_find(&s->previous, reg->id);
     struct pin_job *j = &s->jobs[index];
+    uint64_t now_s = clock_wall_s(), age_s = 0;
 
     j->reg = *reg;
     if (previous != NULL)
         j->saved = previous->pins;
-    snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run,
-             s->is_mirror ? PIN_SUFFIX_MIRROR : "");
     for (uint32_t i = 0; previous != NULL && i < previous->pins.count; i++) {
         if (!backup_pin_belongs_to(&previous->pins.v[i], s->id))
             continue;
         memcpy(j->kept, previous->pins.v[i].name, sizeof j->kept);
+        age_s = now_s - min_u64(now_s, previous->pins.v[i].created_s);
         j->may_reuse = journal_pin_has_suffix(&previous->pins.v[i], PIN_SUFFIX_MIRROR) == s->is_mirror &&
-                       !journal_pin_has_suffix(&previous->pins.v[i], PIN_SUFFIX_POINTS);
+                       !journal_pin_has_suffix(&previous->pins.v[i], PIN_SUFFIX_POINTS) && (s->is_mirror || age_s < REUSE_S);
     }
+    const char *suffix = age_s > NIGHTLY_PIN_S ? PIN_SUFFIX_WEEKLY : "";
+
+    snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run,
+             s->is_mirror ? PIN_SUFFIX_MIRROR : suffix);
+    if (!s->is_mirror)
+        snprintf(j->running, sizeof j->running, BACKUP_PIN_PREFIX "%s:%08" PRIx32 PIN_SUFFIX_RUNNING, s->id, run);
     s->journals[index].has_previous_pin = reg->usage.pins > 0;
 }
 
@@ -568,7 +575,7 @@ int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_re
 void pin_set_describe(const struct pin_set *s)
 {
     if (journal_counts_sum(s->counts) > 0)
-        printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
+        printf("The backup has %s. The cluster pins their data for the next run, under the backup id %s.\n",
                journal_phrase(s->counts).text, s->id);
 }
 
@@ -589,7 +596,7 @@ static void plan_unpin(struct pin_set *s, uint32_t index, bool has_new_point)
         has_other_pin = (p->has_previous_pin && !is_reused) || (previous != NULL && backup_pins_have_earlier(previous));
         memcpy(j->kept, j->wanted, sizeof j->kept);
     }
-    if (has_other_pin && !p->is_gone)
+    if ((has_other_pin || j->has_asked_for_copy) && !p->is_gone)
         j->task = PIN_TASK_UNPIN;
     j->rc = 0;
 }

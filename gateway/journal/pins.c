@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/backup_pin.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
@@ -16,7 +17,6 @@
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 #define UNDO_PINS_MAX (JOURNAL_PINS_MAX / 4) /* so that frequent rollbacks leave room for snapshots and backups */
 #define REVIEW_MS     1000u
-#define MIRROR_PIN_S  86400u
 #define SUPERSEDED_MS 600000u /* a mirror may use an old pin again, and needs time to replace it after the next write */
 
 uint32_t journal_pin_count(const struct journal *j)
@@ -124,18 +124,18 @@ void pins_step(struct journal *j)
 
     if (!journal_may_commit(j) || j->commit.has_pins || now_ms < state->next_review_ms)
         return;
+    bool is_full = journal_room_bytes(j) == 0;
+
     state->next_review_ms = now_ms + REVIEW_MS;
     state->superseded_since_ms = 0;
     for (uint32_t i = 0; i < j->root.pins.count && j->root.pins.v[i].checkpoint < j->checkpoint.committed; i++) {
         const struct journal_pin *pin = &j->root.pins.v[i];
 
-        if (!journal_pin_has_suffix(pin, PIN_SUFFIX_MIRROR) && !journal_pin_has_suffix(pin, PIN_SUFFIX_POINTS))
+        if (!backup_pin_has_expired(&j->root.pins, pin, is_full))
             continue;
         state->superseded_since_ms = since_ms;
-        if (journal_room_bytes(j) == 0)
+        if (is_full || now_ms - since_ms >= clock_interval_ms(SUPERSEDED_MS))
             expire_pin(j, pin, 0);
-        else if (now_ms - since_ms >= clock_interval_ms(SUPERSEDED_MS))
-            expire_pin(j, pin, MIRROR_PIN_S);
     }
 }
 

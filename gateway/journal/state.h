@@ -149,8 +149,8 @@ struct pin_requests {
         uint64_t last_record; /* that a new pin must cover */
     } *v;
     uint32_t count, cap;
-    uint64_t next_review_ms;      /* of the mirrors' pins */
-    uint64_t superseded_since_ms; /* since when one of those is older than the checkpoint; 0: none is */
+    uint64_t next_review_ms;      /* of the backups' pins */
+    uint64_t superseded_since_ms; /* since when an expired one is older than the checkpoint; 0: none is */
 };
 
 struct plans {
@@ -410,7 +410,7 @@ void checkpoint_stop(struct journal *j);
 
 /* Queues a request about a pin. */
 void pins_request(struct journal *j, const struct journal_request *request);
-/* Drops the pins of mirrors that keep garbage for too long, or in a full store. */
+/* Drops the expired pins of backups that keep garbage. */
 void pins_step(struct journal *j);
 /* Whether the oldest request needs a checkpoint first. */
 bool pins_need_checkpoint(const struct journal *j);

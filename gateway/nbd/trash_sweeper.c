@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/backup_pin.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/nbd/disk_names.h"
@@ -35,7 +36,7 @@ enum benefit {
     BENEFIT_CERTAIN,
 };
 
-/* An undo pin, or with the time 0 the leftover of a command. */
+/* An undo pin, or with the time 0 the leftover of a command, such as a backup's expired pin. */
 struct entry {
     uint64_t id, created_s;
     uint64_t import_epoch; /* one more than that of an unfinished import; otherwise 0 */
@@ -233,7 +234,8 @@ static void add_entry(struct trash_sweeper *s, const struct root_read *r, const 
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }
 
-/* Dropping any pin, also one that does not exist, finishes the removal of a journal that has none. */
+/* Dropping any pin, also one that does not exist, finishes the removal of a journal that has none.  A holder drops the pins of
+ * backups itself, but a disk that is idle or removed has none. */
 static void list_disk(struct trash_sweeper *s, uint64_t id)
 {
     struct root_read r = {.id = id};
@@ -244,9 +246,13 @@ static void list_disk(struct trash_sweeper *s, uint64_t id)
         add_entry(s, &r, JOURNAL_UNDO_PREFIX, 0, 0);
     if (rc == 0 && r.lease_left_ms == 0 && disk_is_import(r.reg.name))
         add_entry(s, &r, "", 0, r.reg.epoch + 1);
-    for (uint32_t i = 0; rc == 0 && i < pins->count; i++)
-        if (journal_pin_is_undo(pins->v[i].name))
-            add_entry(s, &r, pins->v[i].name, pins->v[i].created_s, 0);
+    for (const struct journal_pin *pin = pins->v; rc == 0 && pin < pins->v + pins->count; pin++) {
+        if (journal_pin_is_undo(pin->name))
+            add_entry(s, &r, pin->name, pin->created_s, 0);
+        else if (r.lease_left_ms == 0 && pin->checkpoint < r.root.checkpoint &&
+                 backup_pin_has_expired(pins, pin, benefit_of(s, &r.reg) != BENEFIT_NONE))
+            add_entry(s, &r, pin->name, 0, 0);
+    }
     root_read_release(&r);
 }
 

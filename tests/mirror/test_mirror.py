@@ -131,6 +131,50 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
                 c.ok('the points before and after are whole', stamps_of(disk) == want)
 
 
+def the_pins_of_an_unused_directory_expire(c):
+    """Disks that nobody has open, one of them removed, get the pins of a single backup, of a weekly one, and of a run that hangs."""
+    def pins_after(hours):
+        gateway.end()
+        s.end()
+        clock.set(hours * 3600)
+        s.up()
+        gateway.start()
+        time.sleep(15)  # the masters doubt the downtime for a hundredth of five minutes, and the sweeper pauses for five seconds
+        return set(re.findall(r'^Backup (\w+)', journal_command(o.dfs, s.masters, 'unpin')[1], re.M))
+
+    def back_up(m):
+        return re.search(r'backup id (\w+)', m.command(env=clock.env)[1])[1]
+
+    def write():
+        with gateway.attach('vm') as disk:
+            vm.write(disk, 5)
+        s.wait('the release', lambda: disks.run('release', 'vm')[0] == 0)
+
+    clock = WallClock()
+    with cluster(clock.env, masters=3) as s, Gateway(o.dfs, s.masters, ['-undoDays=0'], env=clock.env).start() as gateway:
+        for master in s.nodes:
+            master.env = {**master.env, 'DFS_TEST_TIMER_FACTOR': '100'}
+        disks, vm, (single, weekly, hung) = Disks(o.dfs, s.masters), History(128), (Mirror(o.dfs, s.masters) for _ in range(3))
+        for name in 'vm', 'removed':
+            disks.create(name, '512k')
+        write()
+        ids = [back_up(weekly)]
+        pins_after(48)
+        back_up(weekly)
+        ids.append(back_up(single))
+        hung.env, trace = stopping_at(1, '*; * */dfs.points/*[0-9]-*')
+        with hung.start():
+            s.wait('the run to stop', lambda: calls_in(trace) > 0)
+        write()
+        disks.must('rm', 'removed', '-permanently')
+        c.equal('after 26 hours, all stay for the next night', len(pins := pins_after(48 + 26)), 3)
+        c.equal('after two days, that of the single backup is gone', pins_after(48 + 48), pins - {ids[1]})
+        c.equal('after nine days, all are, with the removed disk', (pins_after(11 * 24), disks.ls()['Removed']), (set(), []))
+        c.equal('the next run', single.command(env=clock.env)[0], 0)
+        with single.restored() as r, Gateway(o.dfs, r.masters).start() as other, other.attach('vm') as disk:
+            c.ok('the next point is whole', stamps_of(disk) == vm.state())
+
+
 def a_clock_that_is_a_year_ahead_expires_nothing(c):
     with cluster() as s:
         m = Mirror(o.dfs, s.masters)
@@ -304,7 +348,8 @@ def a_kill_before_each_step_loses_nothing(c):
 
 checks = Checks()
 run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
-                   a_gateway_drops_the_pin_of_a_dead_mirror, a_clock_that_is_a_year_ahead_expires_nothing,
+                   a_gateway_drops_the_pin_of_a_dead_mirror, the_pins_of_an_unused_directory_expire,
+                   a_clock_that_is_a_year_ahead_expires_nothing,
                    a_clock_that_is_a_year_behind_loses_no_point, a_passing_fault_after_a_pause_makes_no_damaged_point,
                    *((a_point_from_the_future_does_not_prolong_the_wait, x) for x in (True, False)),
                    *((a_mirror_that_was_never_complete_is_not_promoted_after_a_wait, x) for x in (True, False)),

@@ -13,7 +13,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat, simulation
 from kit.backup.fixed_site import FixedSite, unpack
-from kit.backup.mirror import Mirror, fetched_bytes, files_of, is_killed_before
+from kit.backup.mirror import Mirror, files_of, is_killed_before
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.servers import S3Gateway
 from kit.system import FIXTURES, run, temp_dir
@@ -56,8 +56,10 @@ def it_goes_on_as_it_is_configured(c):
         g.change(FIDS['first'], None)
         g.change(FIDS['second'], 'changed')
         blobs = without(SAVED, 'first') | {FIDS['second']: b'changed'}
+        objects = {x: x.stat().st_size for x in m.path.glob('s3_*.dat')}
         text = m.must(g.security)
-        c.ok('the run fetches little, and keeps the dropped volume', fetched_bytes(text) < len(OBJECT) and 'It is kept' in text, text)
+        c.ok('the run stores no object again, and keeps the dropped volume',
+             objects and objects == {x: x.stat().st_size for x in objects} and 'It is kept' in text, text)
         check_restore(c, 'after it', m, blobs)
         m.must(g.security, '-prune')
         c.equal('one state is kept', (len(m.points()), list(m.path.glob('dropped_*'))), (1, []))
