@@ -2,6 +2,7 @@
  * and to which server, and follows its replication.  The leader keeps no state for a restore, so each request may be repeated.
  * cli/backup/DESIGN.md has the rules. */
 #include "master/api/master_req.h"
+#include "master/base/emptied_volumes.h"
 #include "master/growth/volume_growth.h"
 #include "master/lookup/lookup.h"
 #include "master/repair/accept.h"
@@ -149,7 +150,7 @@ static void reply_missing(struct master_req *q, const struct restore_query *p)
         return;
     else if (!s.awaits_restore && lookup_may_exist_without_set(q->api->lookups, id))
         master_reply_rejected(q, 409, "offline", "it may be in a data directory that is missing: `dfs status` names that");
-    else if (id_table_find(&state->emptied, id) != NULL && !http_params_bool(&q->params, "accept", false))
+    else if (emptied_volumes_was_empty(state, id) && !http_params_bool(&q->params, "accept", false))
         reply_state(q, "emptied", "");
     else
         reply_target(q, p);

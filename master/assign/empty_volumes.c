@@ -398,7 +398,7 @@ static void on_recorded(void *arg, int rc, const char *why)
 
 static void after_asking(struct empty_volumes *e)
 {
-    if (find_removable(e) != NULL && emptied_volumes_record(e->assigner->emptied, e->volume_id, on_recorded, e) == 0)
+    if (find_removable(e) != NULL && emptied_volumes_record(e->assigner->emptied, e->volume_id, false, on_recorded, e) == 0)
         e->stage = RECORDING;
     else
         end_visit(e);

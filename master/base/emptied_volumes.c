@@ -11,6 +11,8 @@
 /* For so long a recorded volume may remain in the topology, until its servers have reported the removal. */
 #define REMOVAL_MS            15000u
 #define WITHDRAWALS_PER_SWEEP 64u
+/* From this serial on, an odd one marks a volume that was dropped with live files.  Release 0.9.0 has stored only lower ones. */
+#define MARKING_SERIAL        (UINT32_C(1) << 31)
 
 /* A row of emptied_volumes.removals. */
 struct removal {
@@ -18,21 +20,28 @@ struct removal {
     uint64_t until_ms;
 };
 
-static int propose_record(struct raft_cluster *raft, uint32_t volume_id, raft_done_fn *done, void *arg)
+static int propose_record(struct raft_cluster *raft, uint32_t volume_id, bool has_files, raft_done_fn *done, void *arg)
 {
-    uint32_t serial = raft_cluster_fsm(raft)->emptied_serial + 1;
+    uint32_t serial = (raft_cluster_fsm(raft)->emptied_serial | MARKING_SERIAL | 1) + 1 + has_files;
 
     return raft_cluster_propose(raft, &ENTRY_EMPTIED(volume_id, serial), done, arg);
 }
 
-int emptied_volumes_record(struct emptied_volumes *emptied, uint32_t volume_id, raft_done_fn *done, void *arg)
+bool emptied_volumes_was_empty(const struct fsm *state, uint32_t volume_id)
+{
+    const struct fsm_emptied *e = id_table_find(&state->emptied, volume_id);
+
+    return e != NULL && (e->serial < MARKING_SERIAL || e->serial % 2 == 0);
+}
+
+int emptied_volumes_record(struct emptied_volumes *emptied, uint32_t volume_id, bool has_files, raft_done_fn *done, void *arg)
 {
     struct removal *r = id_table_get(&emptied->removals, volume_id, sizeof *r);
 
     if (r == NULL)
         return DFS_ENOMEM;
     r->until_ms = loop_now_ms(emptied->loop) + REMOVAL_MS;
-    return propose_record(emptied->raft, volume_id, done, arg);
+    return propose_record(emptied->raft, volume_id, has_files, done, arg);
 }
 
 void emptied_volumes_end_removal(struct emptied_volumes *emptied, uint32_t volume_id)
@@ -61,18 +70,24 @@ void emptied_volumes_note_deletion(struct emptied_volumes *emptied, const struct
     if (!is_last_replica || !master_leads(emptied->self))
         return;
     if (id_table_find(&emptied->removals, volume_id) == NULL && is_emptied(v))
-        (void)propose_record(emptied->raft, volume_id, NULL, NULL);
+        (void)propose_record(emptied->raft, volume_id, false, NULL, NULL);
     emptied_volumes_end_removal(emptied, volume_id);
 }
 
+/* A volume whose servers are offline has only its set, and a new one has no set yet. */
 void emptied_volumes_note_drop(struct emptied_volumes *emptied, const char *collection)
 {
+    uint64_t hash = fsm_collection_hash(collection);
+
+    for (struct set_record set = {0}; fsm_sets_next(&raft_cluster_fsm(emptied->raft)->sets, set.volume_id, &set);)
+        if (set.collection == hash && !(set.flags & SET_IS_DELETED) && topology_find(emptied->topology, set.volume_id) == NULL)
+            (void)emptied_volumes_record(emptied, set.volume_id, true, NULL, NULL);
     TOPOLOGY_FOREACH_NODE (n, emptied->topology) {
         for (uint32_t i = 0; i < n->volume_count; i++) {
             const struct topo_volume *v = n->volumes[i];
 
-            if (v->replicas[0].node == n && strcmp(v->layout->collection, collection) == 0 && is_emptied(v))
-                (void)emptied_volumes_record(emptied, v->id, NULL, NULL);
+            if (v->replicas[0].node == n && strcmp(v->layout->collection, collection) == 0)
+                (void)emptied_volumes_record(emptied, v->id, !is_emptied(v), NULL, NULL);
         }
     }
 }
@@ -99,8 +114,12 @@ void emptied_volumes_sweep(struct emptied_volumes *emptied)
     if (!master_leads(emptied->self))
         return;
     for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id)) {
+        struct set_record set;
+
         if (topology_find(emptied->topology, e->volume_id) == NULL || id_table_find(&emptied->removals, e->volume_id) != NULL)
             continue;
+        if (fsm_sets_find(&raft_cluster_fsm(emptied->raft)->sets, e->volume_id, &set) && (set.flags & SET_IS_DROPPED))
+            continue; /* a server that was offline has yet to remove its replica */
         (void)raft_cluster_propose(emptied->raft, &ENTRY_EMPTIED(e->volume_id, 0), NULL, NULL);
         if (++withdrawn == WITHDRAWALS_PER_SWEEP)
             return;

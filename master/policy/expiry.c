@@ -133,7 +133,7 @@ static void on_all_responded(struct policies *policies)
     if (x->why[0] == '\0' && x->is_deleting) {
         log_info("volume %u is deleted: its last write is older than the ttl of its collection", x->volume_id);
         x->deleted++;
-        (void)emptied_volumes_record(policies->emptied, x->volume_id, NULL, NULL);
+        (void)emptied_volumes_record(policies->emptied, x->volume_id, false, NULL, NULL);
     } else if (x->why[0] == '\0' && call_replicas(policies, true)) {
         return;
     }

@@ -67,7 +67,7 @@ def blobs_keep_their_properties(c):
 
         s.erase()
         time.sleep(1)  # -at takes whole seconds
-        s.save('-prune')
+        s.save()
         is_refused(c, 'a point after the removal lacks it', s.restore(), '-at')
         is_refused(c, 'a mistyped name', s.restore(name='video'), 'does not have it')
         c.equal('-overwrite is a mistake', s.restore('-overwrite')[0], 2)

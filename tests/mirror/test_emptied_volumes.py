@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A backup drops a volume that has left the cluster empty, and keeps every other one.
+"""A backup drops a volume that has left the cluster empty or with its collection, and keeps every other one.
 sim: yes"""
 import os
 import pathlib
@@ -44,10 +44,10 @@ class BackedUp(ReplicaCluster):
         self.succeed('rm', self.fid)
         self.put(b'new', '000', 'collection=new')
 
-    def restored(self):
+    def restored(self, *options):
         """The collections that a restore gives, or its error."""
         target = pathlib.Path(temp_dir())
-        status, said = run([o.dfs, 'restore', self.backup, f'-dir={target}'])
+        status, said = run([o.dfs, 'restore', self.backup, f'-dir={target}', *options])
         return said if status != 0 else sorted(path.name.partition('_')[0] for path in target.glob('*.dat'))
 
 
@@ -60,10 +60,13 @@ def the_record_outlasts_the_masters(c, masters, mode):
         c.equal('the restore', s.restored(), ['kept', 'new'])
 
 
-def a_volume_that_returns_and_is_lost_stays(c):
+def a_volume_that_returns_and_is_lost_stays(c, was_dropped):
     with BackedUp() as s:
-        s.reuse_slot()
-        s.succeed('undo', s.fid)
+        if was_dropped:
+            s.succeed('collection', 'rm', 'old')
+        else:
+            s.reuse_slot()
+        s.succeed('undo', '-collection=old' if was_dropped else s.fid)
         s.server.end()
         for path in pathlib.Path(s.server.data).glob('old_*'):
             path.unlink()
@@ -73,14 +76,27 @@ def a_volume_that_returns_and_is_lost_stays(c):
         c.ok('the backup has it', any(pathlib.Path(s.backup).glob('old_*.dat')))
 
 
-def a_dropped_collection_stays_unless_it_was_empty(c):
-    with BackedUp() as s:
+def a_dropped_collection_is_only_in_earlier_points(c):
+    with BackedUp(mode=POINTS) as s:
         s.succeed('rm', s.fid)
+        before = int(time.time())
+        time.sleep(2)
         for name in 'old', 'kept':
             ask(s[0].master, f'/col/delete?collection={name}')
         s.put(b'new', '000', 'collection=new')
+        s.succeed('backup', s.backup)
+        c.equal('the restores', [s.restored(), s.restored(f'-at={before}')], [['new'], ['kept', 'old']])
+
+
+def a_collection_is_dropped_while_its_server_is_offline(c):
+    with BackedUp() as s:
+        s.server.end()
+        s.wait('its absence', lambda: not s.listed(volume_of(s.fid)))
+        s.wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=old')[0] == 204)
+        s[0].kill()
+        s.up().wait('the removal', lambda: volume_of(s.fid) not in s.server.dats())
         s.back_up()
-        c.equal('the restore', s.restored(), ['kept', 'new'])
+        c.equal('the restore', s.restored(), ['kept'])
 
 
 def an_expired_volume_stays_deleted(c):
@@ -115,7 +131,8 @@ def a_kill_during_the_removal_leaves_a_whole_backup(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [*((the_record_outlasts_the_masters, *x) for x in ((1, PLAIN), (3, PLAIN), (1, POINTS))),
-                   a_volume_that_returns_and_is_lost_stays, a_dropped_collection_stays_unless_it_was_empty,
+                   *((a_volume_that_returns_and_is_lost_stays, x) for x in (False, True)),
+                   a_dropped_collection_is_only_in_earlier_points, a_collection_is_dropped_while_its_server_is_offline,
                    an_expired_volume_stays_deleted, a_rejected_request_for_the_record_fails_the_run,
                    a_kill_during_the_removal_leaves_a_whole_backup])
 checks.done()

@@ -63,20 +63,20 @@ def a_lost_volume_outlasts_the_points(c):
     """It is too small to stop their expiry as a mass delete."""
     with ReplicaCluster(o.dfs, servers=1).up() as s:
         s.put(bytes(10000), '000')
-        fid, m, pruned = s.put(b'only copy', '000', 'collection=lost'), Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
+        fid, m, repeating = s.put(b'only copy', '000', 'collection=lost'), Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
 
         def a_run_after(days, *options):
             for node in s.everybody():
                 node.end()
             time.sleep(days * DAY_S)
             s.up()
-            for backup, words in (m, options), (pruned, ['-keep=7d']):
+            for backup, words in (m, options), (repeating, ['-keep=7d']):
                 s.wait('a run', lambda backup=backup, words=words: backup.command(*words)[0] == 0)
         a_run_after(0)
         name, = lose_volumes(s, 'lost')
         a_run_after(8, '-keep=170h')
-        c.equal('only a repeated time implies -prune',
-                [(len(x.points()), (x.path / name).exists()) for x in (m, pruned)], [(1, True), (1, False)])
+        c.equal('-keep does not imply -prune',
+                [(len(x.points()), (x.path / name).exists()) for x in (m, repeating)], [(1, True), (1, True)])
         a_run_after(8)
         with m.restored() as r:
             c.equal('without it, the newest point has the blob', files_of(r, [fid]), {fid: b'only copy'})

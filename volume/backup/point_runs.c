@@ -33,7 +33,6 @@ struct point_runs {
     struct point_verifier verifier;
     struct mirror_figures figures;
     bool is_foreign, has_verified;
-    bool repeats_keep; /* the command line names the time that the directory has already, which implies -prune */
     uint64_t next_retry_ms, next_say_ms;
 };
 
@@ -233,9 +232,6 @@ static void list_outdated(const struct point_runs *m, const struct run *r, char 
 static bool may_prune(struct point_runs *m, struct run *r, uint32_t volume_id)
 {
     bool was_emptied;
-
-    if (m->repeats_keep)
-        return true;
     int rc = catalog_was_emptied(&r->catalog, volume_id, &was_emptied);
 
     if (rc != 0)
@@ -437,7 +433,6 @@ static int run_in(struct point_runs *m, const char *dir)
         return 1;
     if (m->every_s != 0 && m->dir.keep_s == 0)
         return console_error(&m->console, "'%s' keeps only its newest state, so -every needs -keep", dir);
-    m->repeats_keep = m->options->keep_s != 0 && m->options->keep_s == m->dir.backup_dir.info.keep_s;
     m->figures.has_point = newest->number != 0;
     m->figures.point_ms = mono_ms_at(newest->time_s);
     m->figures.complete_ms = mono_ms_at(newest->complete_s != 0 ? newest->complete_s : newest->time_s);
