@@ -1265,6 +1265,8 @@ const struct option option_table[] = {
      "Restore to this address instead of the old one. For file ids, the word new assigns new ids.", NULL},
     {"overwrite", NULL, IN(RESTORE), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
      "Replace the objects, files and disks that differ from the backup, or have lost their content.", NULL},
+    {"permanently", NULL, IN(RESTORE), OPTION_BOOL, TOOL(is_permanent), 0, 0, 0, NULL, "false", NULL,
+     "With -overwrite, replace a disk even if the cluster is too low on space to keep it in the trash.", NULL},
     {"replication", NULL, IN(RESTORE), OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz",
      "Replica placement of a disk, or of blobs with new ids. If empty, that in the backup is used.", check_replication},
     {"collection", NULL, IN(RESTORE), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",

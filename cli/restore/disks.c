@@ -1,6 +1,7 @@
 /* Restores and lists nbd:// addresses.  cli/nbd/disk_restore.c does the copying. */
 #include <stdio.h>
 
+#include "cli/journal/disk_removal.h"
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/restore/kinds.h"
@@ -48,7 +49,9 @@ static int check_replaceable(struct worker *w, uint64_t id, char collection[JOUR
     struct register_call now;
     int rc = 0;
 
-    if (journal_admin_await_detached(admin, id, &now) != 0 || journal_admin_read(admin, &read) != 0)
+    admin->needs_trash = !w->run->options->is_permanent;
+    if (journal_admin_await_detached(admin, id, &now) != 0 || journal_admin_check_trash(admin, &now) != 0 ||
+        journal_admin_read(admin, &read) != 0)
         rc = worker_call_failed(w);
     for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
         if (pin_is_snapshot(read.root.pins.v[i].name))

@@ -162,7 +162,7 @@ static int look_up(struct worker *w, const struct tree_restore *t, const struct 
 static bool looks_the_same(const Fs__Inode *a, const Fs__Inode *b)
 {
     return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid && a->size == b->size && a->mtime_s == b->mtime_s &&
-           a->mtime_ns == b->mtime_ns && a->device == b->device && a->xattrs == b->xattrs &&
+           a->mtime_ns == b->mtime_ns && a->live_bytes == b->live_bytes && a->device == b->device && a->xattrs == b->xattrs &&
            bytes_eq(fs_bytes(a->target), fs_bytes(b->target));
 }
 
@@ -205,8 +205,9 @@ static int compare_metadata(struct worker *w, const struct tree_restore *t, cons
     return rc != 0 ? rc : info_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &n->is_same);
 }
 
-/* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
- * it is certain to be the same.  What a clone has was written by an earlier run from the same source. */
+/* A program can change or replace a file and set its mtime back, so the bytes are compared unless the inode is unchanged.  A lost
+ * volume changes no metadata, so -overwrite spares only an unchanged inode that can be read.  What a clone has was written by an
+ * earlier run from the same source. */
 static int examine(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *n)
 {
     Fs__Inode *present;
@@ -220,10 +221,16 @@ static int examine(struct worker *w, const struct tree_restore *t, const Fs__Ino
     n->present_links = present->links;
     if (!looks_the_same(saved->inode, present))
         return 0;
-    if (!w->run->options->overwrite || w->run->is_clone)
-        return compare_metadata(w, t, saved, n);
-    n->is_same = is_unchanged(saved->inode, present) && is_readable(w, t, saved->inode);
-    return 0;
+    bool is_untouched = is_unchanged(saved->inode, present);
+
+    if (w->run->options->overwrite && !w->run->is_clone) {
+        n->is_same = is_untouched && is_readable(w, t, saved->inode);
+        return 0;
+    }
+    rc = compare_metadata(w, t, saved, n);
+    if (rc != 0 || !n->is_same || is_untouched || w->run->is_clone || saved->inode->live_bytes == 0)
+        return rc;
+    return inode_has_saved_data(w, &t->copy, saved, n->present_id, &n->is_same);
 }
 
 /* *id is the inode in the target that equals the saved one, or 0 as long as there is none. */

@@ -7,9 +7,11 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cli/restore/cluster_range.h"
 #include "cli/restore/info_copy.h"
 #include "gateway/fs/base/conflict_name.h"
 #include "gateway/fs/base/id_source.h"
+#include "gateway/fs/mount/layout.h"
 #include "gateway/fs/store/xattr_rows.h"
 #include "gateway/service/outcome.h"
 #include "needle/check.h"
@@ -413,9 +415,12 @@ static bool blocks_are_intact(const struct backup_range *range)
     return fs_blocks_are_intact(range->buffer, *content_bytes, range->fid.key, range->offset / FS_STORED_BLOCK_BYTES);
 }
 
-/* Reads only the blocks that the extent uses. */
-static int read_extent(struct worker *w, const Fs__ExtentRow *e, struct arena *a, struct bytes *out)
+/* Reads only the blocks that the extent uses.  ENODATA: the extent is the target's, and cannot be read. */
+static int read_extent(struct worker *w, const Fs__ExtentRow *e, bool is_of_target, struct arena *a, struct bytes *out)
 {
+    *out = fs_bytes(e->data);
+    if (e->needle == NULL)
+        return 0;
     uint32_t start = e->needle_offset / FS_BLOCK_BYTES * FS_BLOCK_BYTES;
     uint32_t end = (e->needle_offset + e->length + FS_BLOCK_BYTES - 1) / FS_BLOCK_BYTES * FS_BLOCK_BYTES;
     uint32_t content_bytes = (uint32_t)min_u64(end, e->needle->size) - start;
@@ -429,9 +434,9 @@ static int read_extent(struct worker *w, const Fs__ExtentRow *e, struct arena *a
 
     if (range.buffer == NULL || data == NULL)
         return DFS_ENOMEM;
-    int rc = worker_read_range(w, &range);
+    int rc = is_of_target ? cluster_range_read(&w->cluster.client.admin, &range) : worker_read_range(w, &range);
     if (rc != 0)
-        return rc;
+        return is_of_target ? ENODATA : rc;
     fs_blocks_read(range.buffer, e->needle_offset - start, data, e->length);
     *out = bytes_of(data, e->length);
     return 0;
@@ -448,9 +453,8 @@ static int copy_extent(void *arg, struct arena *a, struct saved_row row)
         return rc;
     if (e.start < b->end || e.end > b->pair.saved->size)
         return DFS_ECORRUPT;
-    struct bytes data = fs_bytes(e.row->data);
-    if (e.row->needle != NULL)
-        rc = read_extent(b->pair.worker, e.row, a, &data);
+    struct bytes data;
+    rc = read_extent(b->pair.worker, e.row, false, a, &data);
     if (rc != 0)
         return rc;
     return add_bytes(c, e.start, data);
@@ -478,6 +482,60 @@ static int copy_content(const struct inode_pair *p, uint64_t content)
     batch_free(c.open);
     batch_free(c.sent);
     return rc;
+}
+
+/* Compares the beginning of `data` with the target's extent at that offset, and returns how much that was.  ENODATA: it differs. */
+static int compare_part(const struct inode_pair *p, struct arena *a, uint64_t offset, struct bytes data, uint32_t *compared)
+{
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = p->id, .offset = offset, .extent_limit = 1);
+    struct file_layout *layout = NULL;
+    struct bytes present;
+    Fs__Result *result;
+    int rc = tree_call(p->worker, p->tree, FS_CALL(GET_INODE, get_inode, get), 0, &result);
+
+    if (rc == 0)
+        rc = file_layout_decode(result->layout, offset, &layout); /* which validates it */
+    free(layout);
+    if (rc != 0)
+        return rc;
+    const Fs__Extent *e = result->layout->n_extents != 0 ? result->layout->extents[0] : NULL;
+
+    if (e == NULL || e->offset > offset || offset - e->offset >= e->length)
+        return ENODATA;
+    uint32_t skipped = (uint32_t)(offset - e->offset);
+    Fs__ExtentRow part = {.length = (uint32_t)min_u64(e->length - skipped, data.n), .needle_offset = e->needle_offset + skipped};
+
+    if (e->needle != 0)
+        part.needle = result->layout->needles[e->needle - 1];
+    else
+        part.data = (ProtobufCBinaryData){.data = e->data.data + skipped, .len = part.length};
+    *compared = part.length;
+    rc = read_extent(p->worker, &part, true, a, &present);
+    return rc == 0 && memcmp(present.p, data.p, part.length) != 0 ? ENODATA : rc;
+}
+
+static int compare_extent(void *arg, struct arena *a, struct saved_row row)
+{
+    const struct inode_pair *p = arg;
+    struct bytes data = {0};
+    struct fs_extent e;
+    int rc = fs_extent_decode(a, row.key, row.value, &e);
+
+    if (rc == 0)
+        rc = read_extent(p->worker, e.row, false, a, &data);
+    for (uint32_t at = 0, n = 0; rc == 0 && at < data.n; at += n)
+        rc = compare_part(p, a, e.start + at, bytes_of(data.p + at, data.n - at), &n);
+    return rc;
+}
+
+int inode_has_saved_data(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, uint64_t id, bool *out)
+{
+    struct inode_pair p = {.worker = w, .tree = t, .saved = saved->inode, .id = id};
+    struct row_key k;
+    int rc = saved_map_each(t->source.rows, row_of_number(&k, FS_ROW_EXTENT, saved->content), compare_extent, &p);
+
+    *out = rc == 0;
+    return rc == ENODATA ? 0 : rc;
 }
 
 /* ---- names ---- */

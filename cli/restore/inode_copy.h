@@ -45,6 +45,8 @@ int inode_link(struct worker *w, const struct tree_copy *t, uint64_t id, struct 
 
 /* Whether an inode of the target has all the saved xattrs with their values.  It may have others too. */
 int inode_has_saved_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id, bool *out);
+/* Whether a regular file of the target has the saved one's bytes outside its holes.  A file that cannot be read differs. */
+int inode_has_saved_data(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, uint64_t id, bool *out);
 
 /* Marks a directory of the target as unfinished, and gives it the saved attributes and xattrs. */
 int directory_adopt(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);

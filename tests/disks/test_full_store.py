@@ -7,6 +7,7 @@ import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.parts import PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -27,7 +28,7 @@ def content(offset, length):
 class FullStore(contextlib.ExitStack):
     """The disk 'old' has BALLAST_MB.  The disk 'vm' is written from its start in pieces of `length` until a write waits."""
 
-    def fill(self, length, removes_old=False):
+    def fill(self, length, removes_old=False, backs_up=False):
         self.cluster = s = ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=1024'])
         self.server, self.length, self.written = s.volume_nodes[0], length, 0
         self.server.data = self.enter_context(small_disk(f'{STORE_MB}m'))
@@ -40,6 +41,8 @@ class FullStore(contextlib.ExitStack):
             for i in range(BALLAST_MB):
                 old.write(i * MB, NOISE[:MB])
         self.cluster.wait('the release', lambda: self.disks.run('release', 'old')[0] == 0)
+        if backs_up:
+            self.backup = PartSource(o.dfs, s.masters, 'plain').take()
         if removes_old:
             self.disks.must('rm', 'old')
         self.writer = self.enter_context(self.gateway.attach('vm'))
@@ -82,8 +85,11 @@ def a_trim_frees_space(c):
 
 
 def a_removal_frees_space(c):
+    """The disk has the pin of a backup."""
     with FullStore() as f:
-        f.fill(MB)
+        f.fill(MB, backs_up=True)
+        f.backup.fails(c, 1, '-permanently', 'nbd://old', '-overwrite')
+        f.backup.must_restore('nbd://old', '-overwrite', '-permanently', '-dryRun')
         f.cluster.wait('the removal', lambda: f.disks.run('rm', 'old', '-permanently')[0] == 0)
         f.take_reply()
         f.check(c, f.writer)

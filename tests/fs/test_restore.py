@@ -103,7 +103,7 @@ def nothing_is_overwritten_unless_asked(c, mode):
         backup.fails(c, 1, 'is a directory', 'fs://team/top/a/1', '-to=fs://team/top', '-overwrite')
         backup.fails(c, 1, 'not a directory', 'fs://team/top/a', '-to=fs://team/top/link', '-overwrite')
         status, text = backup.restore('fs://team')
-        c.ok('conflicts are counted', status == 1 and 'restored 1 file' in text and '3 differ' in text, text)
+        c.ok('conflicts are counted', status == 1 and 'restored 1 file' in text and '4 differ' in text, text)
         now = tree_of(server, 'team')
         c.equal('what has changed stays', (now['top/a/4096']['size'], now['top/a']['mode']), (5, 'drwx------'))
         backup.must_restore('fs://team', '-overwrite')
@@ -118,6 +118,32 @@ def nothing_is_overwritten_unless_asked(c, mode):
         c.ok('a corrupt file is named', status == 1 and re.search('fs://copy/top/a/100000: .*corrupt', text), text)
         c.equal('and only it is missing', trees.differences(tree_of(server, 'copy'), before), ["'top/a/100000' is missing"])
         check_rows(c, server)
+
+
+def the_bytes_decide_whether_a_file_is_there(c):
+    """Each script keeps the size and the mtime."""
+    same = {'touched': 'true', 'copied': 'cp -p $f t; mv t $f', 'rewritten': 'dd if=$f of=$f bs=3000 skip=1 seek=1 count=1 conv=notrunc'}
+    changed = {'patched': 'printf x | dd of=$f bs=1 seek=8999 conv=notrunc', 'replaced': 'tr a b <$f >t; mv t $f'}
+    with site('plain') as (server, backup), Mount(server, 'team') as mount:
+        def run_scripts(scripts):
+            lines = [f'f={name}{size}; {script}; touch -d 2001-02-03 $f; sync $f' for name, script in scripts.items() for size in sizes]
+            status, text = run(['sh', '-ec', '; '.join(lines)], cwd=mount.path)
+            assert status == 0, text
+
+        def differing():
+            status, text = backup.restore('fs://team')
+            return status, set(re.findall(r'fs://team/(\w+)', text))
+        sizes = 9000, 300000
+        run_scripts(dict.fromkeys(same | changed, 'yes abc | head -c $(echo $f | tr -d a-z) >$f'))
+        backup.take()
+        run_scripts(same)
+        c.equal('files with the saved bytes are there', differing(), (0, set()))
+        for what in 'saved', 'restored':
+            run_scripts(changed)
+            c.equal(f'changes to the {what} files', differing(), (1, {f'{name}{size}' for name in changed for size in sizes}))
+            backup.must_restore('fs://team', '-overwrite')
+            mount.wait('the restore', lambda: all((mount / f'{name}{size}').read_bytes() == (b'abc\n' * size)[:size]
+                                                  for name in changed for size in sizes))
 
 
 def later_attributes_are_named_or_removed(c):
@@ -273,6 +299,7 @@ def three_nodes_with_keys_and_tls(c):
 
 CASES = (a_tree_returns_as_it_was, nothing_is_overwritten_unless_asked, a_killed_restore_is_finished)
 run_cases(checks, [*((case, mode) for case in CASES for mode in MODES), a_full_cluster_stops_it, three_nodes_with_keys_and_tls,
+                   the_bytes_decide_whether_a_file_is_there,
                    directories_above_the_address_keep_their_protection,
                    later_attributes_are_named_or_removed, only_the_result_needs_quota, a_slash_names_a_directory_and_omissions_are_named])
 checks.done()
