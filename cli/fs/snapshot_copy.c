@@ -1,5 +1,6 @@
 /* Walks a tree a page at a time, and reaches each directory of the copy only by its descriptor.  In a directory that existed, a
- * file gets its name only when it is whole.  A new directory is private until it is complete. */
+ * file gets its name only when it is whole.  A new directory or file is private until it is complete.  It also has the sticky bit
+ * meanwhile, which has no other use in such a mode, and tells a later run to finish it. */
 #include "cli/fs/snapshot_copy.h"
 
 #include <fcntl.h>
@@ -12,10 +13,13 @@
 #include "cli/admin/tool_run.h"
 #include "cli/files/kept_file.h"
 #include "gateway/fs/store/rows.h"
+#include "needle/crc.h"
 #include "needle/order.h"
-#include "net/sys/rand.h"
 
-#define TOOL "get"
+#define TOOL                 "get"
+#define BLOCK_BYTES          4096u /* the smallest hole */
+#define UNFINISHED_FILE      (S_ISVTX | 0600)
+#define UNFINISHED_DIRECTORY (S_ISVTX | 0700)
 
 struct item {
     int dir_fd;
@@ -90,20 +94,38 @@ static int fetch(struct snapshot_copy *c, const char *after, uint64_t offset, st
 
 /* ---- contents and attributes ---- */
 
+/* The length of the first blocks of a part that are all zeros, or that all are not. */
+static size_t run_bytes(struct bytes part, uint64_t offset, bool of_zeros)
+{
+    size_t at = 0;
+
+    for (size_t n; at < part.n; at += n) {
+        n = min_u64(part.n - at, BLOCK_BYTES - (offset + at) % BLOCK_BYTES);
+        if ((part.p[at] == '\0' && memcmp(part.p + at, part.p + at + 1, n - 1) == 0) != of_zeros)
+            break;
+    }
+    return at;
+}
+
+/* A part without a pointer stands for zeros. */
 static bool write_part(struct snapshot_copy *c, int fd, struct bytes part, bool may_have_holes)
 {
-    off_t end = (off_t)(c->written_bytes + part.n);
+    static char zeros[1u << 16];
+    uint64_t end = c->written_bytes + part.n;
 
-    if (may_have_holes && part.n != 0 && part.p[0] == '\0' && memcmp(part.p, part.p + 1, part.n - 1) == 0) {
-        c->written_bytes = (uint64_t)end;
-        return ftruncate(fd, end) == 0 && lseek(fd, end, SEEK_SET) != -1;
-    }
-    for (ssize_t n; part.n != 0; part = bytes_of(part.p + n, part.n - (size_t)n)) {
-        if ((n = write(fd, part.p, part.n)) == -1)
+    for (ssize_t n; part.n != 0; part = bytes_of(part.p != NULL ? part.p + n : NULL, part.n - (size_t)n)) {
+        struct bytes next = part.p != NULL ? part : bytes_of(zeros, min_u64(part.n, sizeof zeros));
+        size_t hole_bytes = !may_have_holes ? 0 : part.p != NULL ? run_bytes(part, end - part.n, true) : part.n;
+
+        if (hole_bytes != 0)
+            n = lseek(fd, (off_t)hole_bytes, SEEK_CUR) != -1 ? (ssize_t)hole_bytes : -1;
+        else
+            n = write(fd, next.p, may_have_holes ? run_bytes(next, end - part.n, false) : next.n);
+        if (n == -1)
             return false;
         c->has_written = true;
     }
-    c->written_bytes = (uint64_t)end;
+    c->written_bytes = end;
     return true;
 }
 
@@ -122,9 +144,15 @@ static int write_content(struct snapshot_copy *c, const struct item *e, int fd, 
             status = fail_to_read(c, "cannot decode the response");
         if (status == 0 && !write_part(c, fd, fs_bytes(part->value), may_have_holes))
             status = fail_to_write(c);
+        const Fs__Layout *hole = status == 0 ? part->layout : NULL;
+
+        if (hole != NULL && hole->start == c->written_bytes && hole->start < hole->end && hole->end <= e->inode->size &&
+            !write_part(c, fd, bytes_of(NULL, hole->end - hole->start), may_have_holes))
+            status = fail_to_write(c);
         arena_release(&arena);
     }
-    return status;
+    off_t size = (off_t)c->written_bytes;
+    return status == 0 && may_have_holes && lseek(fd, 0, SEEK_END) != size && ftruncate(fd, size) != 0 ? fail_to_write(c) : status;
 }
 
 #define TIMES_OF(inode) ((const struct timespec[]){{(inode)->atime_s, (inode)->atime_ns}, {(inode)->mtime_s, (inode)->mtime_ns}})
@@ -153,17 +181,18 @@ static int create_file(struct snapshot_copy *c, const struct item *e, const char
 {
     bool is_regular = S_ISREG(e->inode->mode);
 
-    if (!is_regular && mkfifoat(e->dir_fd, name, 0600) != 0)
+    if (!is_regular && mkfifoat(e->dir_fd, name, UNFINISHED_FILE) != 0)
         return fail_to_write(c);
-    int fd =
-        openat(e->dir_fd, name, (is_regular ? O_WRONLY | O_CREAT | O_EXCL : O_RDONLY | O_NONBLOCK) | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(e->dir_fd, name, (is_regular ? O_WRONLY | O_CREAT | O_EXCL : O_RDONLY | O_NONBLOCK) | O_NOFOLLOW | O_CLOEXEC,
+                    UNFINISHED_FILE);
 
     if (fd == -1)
         return fail_to_write(c);
     int status = is_regular ? write_content(c, e, fd, true) : 0;
 
-    set_permissions(c, fd, e->inode);
     (void)futimens(fd, TIMES_OF(e->inode));
+    if (status == 0)
+        set_permissions(c, fd, e->inode);
     if (status == 0 && is_regular && !e->is_in_new_directory && fsync(fd) != 0) /* it may replace a file */
         status = fail_to_write(c);
     if (close(fd) != 0 && status == 0)
@@ -220,6 +249,20 @@ static int note_first_copy(struct snapshot_copy *c, const struct item *e)
     return found != NULL ? 0 : fail_to_read(c, strerror(ENOMEM));
 }
 
+/* Moves two files of equal size past the hole that both have at their position. */
+static bool skip_common_hole(const int fds[2])
+{
+    off_t at = lseek(fds[0], 0, SEEK_CUR), next = lseek(fds[0], 0, SEEK_END);
+
+    for (int i = 0; i < 2; i++) {
+        off_t data = lseek(fds[i], at, SEEK_DATA);
+
+        if (data != -1 || errno != ENXIO)
+            next = data == -1 ? at : data < next ? data : next;
+    }
+    return lseek(fds[0], next, SEEK_SET) != -1 && lseek(fds[1], next, SEEK_SET) != -1;
+}
+
 static bool have_same_bytes(int dir_fd, const char *const names[2], bool are_links)
 {
     static char parts[2][1u << 16];
@@ -233,7 +276,7 @@ static bool have_same_bytes(int dir_fd, const char *const names[2], bool are_lin
         for (int i = 0; i < 2; i++)
             n[i] = are_links ? readlinkat(dir_fd, names[i], parts[i], sizeof parts[i]) : read(fds[i], parts[i], sizeof parts[i]);
         is_same = n[0] != -1 && n[0] == n[1] && memcmp(parts[0], parts[1], (size_t)n[0]) == 0;
-    } while (is_same && !are_links && n[0] != 0);
+    } while (is_same && !are_links && n[0] != 0 && (is_same = skip_common_hole(fds)));
     for (int i = 0; i < 2; i++)
         if (fds[i] != -1)
             close(fds[i]);
@@ -258,19 +301,25 @@ static int keep_present_file(const struct snapshot_copy *c, const struct item *e
     return kept_file_rename(TOOL, e->dir_fd, e->name, show(c, c->destination).text);
 }
 
-/* A file that has not changed stays, with its owner, ACL and other names. */
+/* A file that has not changed stays, with its owner, ACL and other names.  The temporary name is the same in each run, which
+ * thereby removes what an interrupted one has left.  A symbolic link always needs it, because it has no mode for a mark. */
 static int copy_file(struct snapshot_copy *c, const struct item *e)
 {
     char part[32];
-    const char *name = e->is_in_new_directory ? e->name : part;
+    const char *name = e->is_in_new_directory && !S_ISLNK(e->inode->mode) ? e->name : part;
     struct stat st;
+    bool exists = !e->is_in_new_directory && fstatat(e->dir_fd, e->name, &st, AT_SYMLINK_NOFOLLOW) == 0;
     int status = 0;
 
-    if (name == part && fstatat(e->dir_fd, e->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(st.st_mode)) {
+    if (exists && S_ISDIR(st.st_mode)) {
         errno = EISDIR;
         return fail_to_write(c);
     }
-    snprintf(part, sizeof part, ".dfs-download-%016llx", (unsigned long long)rand_u64());
+    if (exists && (st.st_mode & ALLPERMS) == UNFINISHED_FILE && st.st_mode != e->inode->mode)
+        (void)unlinkat(e->dir_fd, e->name, 0);
+    snprintf(part, sizeof part, ".dfs-download-%08x%08x", crc32c(0, e->name, strlen(e->name)), geteuid());
+    if (!e->is_in_new_directory)
+        (void)unlinkat(e->dir_fd, part, 0);
     if (!link_to_first_copy(c, e, name))
         status = S_ISLNK(e->inode->mode) ? create_symbolic_link(c, e, name) : create_file(c, e, name);
     if (status == 0 && name == part && !is_unchanged(e, part) &&
@@ -329,15 +378,29 @@ static int open_directory(const struct snapshot_copy *c, const struct item *e, b
     if (!e->is_in_new_directory && fstatat(e->dir_fd, e->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(st.st_mode) &&
         (c->overwrites ? unlinkat(e->dir_fd, e->name, 0) : keep_present_file(c, e)) != 0)
         return -1;
-    *is_new = mkdirat(e->dir_fd, e->name, 0700) == 0;
+    *is_new = mkdirat(e->dir_fd, e->name, UNFINISHED_DIRECTORY) == 0;
     return *is_new || errno == EEXIST ? openat(e->dir_fd, e->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+}
+
+/* Whether an earlier run has left the directory unfinished.  The caller's copy of a read-only one is marked again, because files
+ * cannot even be compared in it otherwise. */
+static bool resume_directory(int fd, const Fs__Inode *inode)
+{
+    struct stat st;
+
+    if (fstatat(fd, "", &st, AT_EMPTY_PATH) != 0)
+        return false;
+    if (st.st_mode == inode->mode && !(st.st_mode & S_IWUSR) && geteuid() != 0 &&
+        (st.st_gid == inode->gid || st.st_uid != inode->uid))
+        return fchmod(fd, UNFINISHED_DIRECTORY) == 0;
+    return (st.st_mode & (S_ISVTX | ACCESSPERMS)) == UNFINISHED_DIRECTORY;
 }
 
 /* One that existed keeps its permissions, which may have been narrowed since the snapshot. */
 static int copy_directory(struct snapshot_copy *c, const struct item *e)
 {
     char after[FS_NAME_MAX + 1] = "";
-    bool has_more = true, is_new = false;
+    bool has_more = true, is_new = false, is_unfinished = false;
     int fd = -1, status = 0;
 
     while (has_more && !c->is_stopped) {
@@ -347,6 +410,8 @@ static int copy_directory(struct snapshot_copy *c, const struct item *e)
 
         if (failure == 0 && fd == -1 && (fd = open_directory(c, e, &is_new)) == -1)
             failure = fail_to_write(c);
+        if (failure == 0 && after[0] == '\0')
+            is_unfinished = is_new || resume_directory(fd, e->inode);
         if (relative_path(c)[0] == '\0')
             c->top_fd = fd;
         status |= failure != 0 ? failure : copy_page(c, fd, is_new, page);
@@ -360,9 +425,9 @@ static int copy_directory(struct snapshot_copy *c, const struct item *e)
     }
     if (fd == -1)
         return status;
-    if (is_new)
-        set_permissions(c, fd, e->inode);
     (void)futimens(fd, TIMES_OF(e->inode));
+    if (is_unfinished && !c->is_stopped)
+        set_permissions(c, fd, e->inode);
     close(fd);
     return status;
 }

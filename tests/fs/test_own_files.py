@@ -403,6 +403,43 @@ def a_tree_is_merged(c):
         c.equal('no link is followed, and no directory is opened again', (os.listdir(outside), (m / 'p').stat().st_mode & 0o777), ([], 0o700))
 
 
+def holes_are_kept_and_skipped(c):
+    """A copy that visits each part of the hole would take hours."""
+    blocks = {at: rng.randbytes(4096) for at in (0, 1 << 20, (2 << 20) - 100, 5 << 20)}
+    must('fs', 'create', 'sparse')
+    with mount('sparse') as m:
+        for name, size, more in ('small', 9 << 20, {}), ('huge', 1 << 40, {1 << 39: b'far'}):
+            with open(m / name, 'wb') as f:
+                for at, data in (blocks | more).items():
+                    os.pwrite(f.fileno(), data, at)
+                f.truncate(size)
+        must('fs', 'snapshot', 'sparse@s')
+        copy, small = pathlib.Path(temp_dir()), (m / 'small').read_bytes()
+        for what in 'a copy', 'its repetition':
+            do(0, m, f'dfs get -snapshot s . -o {copy}')
+            c.equal(f'{what} has the sizes, and takes little space',
+                    {x.name: (x.stat().st_size, x.stat().st_blocks < 1000) for x in copy.iterdir()},
+                    {'small': (9 << 20, True), 'huge': (1 << 40, True)})
+        with open(copy / 'huge', 'rb') as f:
+            c.ok('and the bytes', (copy / 'small').read_bytes() == small == f.read(9 << 20) and os.pread(f.fileno(), 4, 1 << 39) == b'far\0')
+        c.equal('a pipe gets the zeros', shell(0, m, 'dfs get -snapshot s small -o - | cmp - small'), (0, ''))
+
+
+def a_repeated_copy_finishes_a_killed_one(c):
+    """A limit on the size of files kills it in the middle of one."""
+    must('fs', 'create', 'again', f'-owner={ALICE}:{ALICE}')
+    with mount('again') as m:
+        do(ALICE, m, 'mkdir -p p/a p/b/c p/d; cd p; echo x >a/f; ln -s f a/link; chmod 555 a; yes | head -c 300k >b/c/large; ln a/f d/hard')
+        must('fs', 'snapshot', 'again@s')
+        for uid in 0, ALICE:
+            command = f'dfs get -snapshot s p -o {public}/again{uid}'
+            for _ in range(2):
+                c.ok('the run is killed', shell(uid, m, f'prlimit --core=0 --fsize=100000 env --default-signal=XFSZ {command}')[0] > 128)
+            c.equal('the next one has nothing to report', shell(uid, m, command), (0, ''))
+            c.equal('and the copy is whole', tree_of(public / f'again{uid}'), tree_of(m / 'p'))
+            c.equal('with its top', [(x.st_mode, x.st_uid) for x in [(public / f'again{uid}').stat()]], [(0o40755, ALICE)])
+
+
 def only_different_versions_are_listed(c):
     must('fs', 'create', 'versions', f'-owner={ALICE}:{ALICE}')
     with mount('versions') as m:
@@ -466,6 +503,6 @@ with Server(o.dfs, [SECURITY]).up() as server:
                        present_acls_apply_to_a_snapshot, a_damaged_file_does_not_hide_its_directory,
                        an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
                        a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, a_read_marks_the_snapshot_of_a_plan,
-                       an_undo_outlasts_its_gateway])
+                       holes_are_kept_and_skipped, a_repeated_copy_finishes_a_killed_one, an_undo_outlasts_its_gateway])
     checks.equal('the file systems are intact', server.fs('check')[0], 0)
 checks.done()

@@ -45,6 +45,7 @@ struct user_call {
     Fs__Result *result; /* of the snapshot, which waits for the present permissions and for the bytes of files */
     struct file_layout **layouts;
     size_t layout_count;
+    Fs__Layout hole;           /* that follows the bytes of a file */
     char *contents, *response; /* from the mount's pool */
     uint32_t response_bytes;
     struct assembly assembly;
@@ -78,7 +79,7 @@ static void respond(struct user_call *u, Fs__Result *result)
     result->feed = NULL;
     result->usage = NULL;
     result->subvolume_usage = NULL;
-    result->layout = NULL;
+    result->layout = u->hole.start < u->hole.end ? &u->hole : NULL;
     result->n_way = 0;
     for (size_t i = 0; i < result->n_entries; i++)
         result->entries[i]->layout = NULL;
@@ -209,6 +210,20 @@ static int append_content(struct user_call *u, const Fs__Layout *layout, uint64_
     return 0;
 }
 
+/* Leaves out the hole at the end of this part of a file.  The response names it as a layout without extents, so that the command
+ * can skip it.  The value has at least one byte, because an empty one means the end of the file. */
+static int append_until_hole(struct user_call *u, const Fs__Layout *l, uint64_t offset, uint64_t size)
+{
+    uint64_t data_end = offset + 1;
+    size_t i = 0;
+
+    for (; i < l->n_extents && l->extents[i]->offset < offset + VALUE_BYTES_MAX; i++)
+        data_end = max_u64(data_end, l->extents[i]->offset + l->extents[i]->length);
+    u->hole =
+        *FS_MESSAGE(Layout, layout, .start = data_end, .end = min_u64(size, i < l->n_extents ? l->extents[i]->offset : l->end));
+    return append_content(u, l, offset, min_u64(size, data_end));
+}
+
 static void read_contents(struct user_call *u)
 {
     Fs__Result *result = u->result;
@@ -221,7 +236,7 @@ static void read_contents(struct user_call *u)
     int rc = u->contents != NULL && u->layouts != NULL ? 0 : DFS_ENOMEM;
 
     if (rc == 0 && result->layout != NULL && result->n_inodes != 0 && offset < result->inodes[0]->size)
-        rc = append_content(u, result->layout, offset, result->inodes[0]->size);
+        rc = append_until_hole(u, result->layout, offset, result->inodes[0]->size);
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         Fs__DirectoryEntry *e = result->entries[i];
 
