@@ -91,6 +91,15 @@ def the_framing_is_removed(c, kind):
             c.equal('the checksum of the trailer is stored', got.headers.get('x-amz-checksum-crc32'), crc32_of(data))
 
 
+def an_announced_checksum_may_be_in_a_header(c):
+    s3 = server.client()
+    for data, want in (b'x', 200), (b'y', 400):
+        headers = {'x-amz-trailer': 'x-amz-checksum-crc32', 'x-amz-checksum-crc32': crc32_of(b'x')}
+        c.equal(f'with the content {data}', s3.send(with_length(chunked(s3, 'announced', data, SIGNED, headers=headers))).status, want)
+    c.equal('a trailer must agree with it',
+            s3.send(with_length(chunked(s3, 'announced', b'x', UNSIGNED_TRAILER, headers=headers, checksum=crc32_of(b'y')))).status, 400)
+
+
 def only_the_digest_header_announces_chunks(c):
     s3, framed = server.client(), b'1\r\nx\r\n0\r\n\r\n'
     s3.put(B, 'plain', framed, {'content-encoding': 'aws-chunked'}).must()
@@ -179,7 +188,8 @@ def with_options(c, transport):
         server.up().client().create_bucket(B, {'x-amz-acl': 'public-read-write'})
         server.client().create_bucket('private')
         run_cases(c, [the_body_is_drained_after_an_error, *((the_framing_is_removed, x) for x in (SIGNED, SIGNED_TRAILER, UNSIGNED_TRAILER)),
-                      only_the_digest_header_announces_chunks, plain_http_chunks, a_bad_body_leaves_the_old_object, expectations], at_once=2)
+                      only_the_digest_header_announces_chunks, plain_http_chunks, a_bad_body_leaves_the_old_object, expectations,
+                      an_announced_checksum_may_be_in_a_header], at_once=2)
         c.equal('the server exits with 0', server.end(), 0)
 
 

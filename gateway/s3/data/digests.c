@@ -147,9 +147,9 @@ bool digests_verify(struct digests *d, struct s3_request *r)
     if (d->is_in_trailer) {
         struct bytes text = s3_trailer(r, type->header);
 
-        if (text.p == NULL)
+        if (text.p == NULL && !d->expects_checksum) /* some clients announce one that they send as a header */
             return s3_failf(r, S3_MALFORMED_TRAILER, "The trailer %s was announced, but is missing.", type->header);
-        if (!expect_checksum(d, r, d->kind, text))
+        if (text.p != NULL && !expect_checksum(d, r, d->kind, text))
             return false;
     }
     if (d->expects_checksum && memcmp(d->checksum_value, d->expected_checksum, type->bytes) != 0)
