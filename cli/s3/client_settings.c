@@ -12,9 +12,8 @@
 #include "net/sys/disk.h"
 #include "net/tls/cluster_ca.h"
 
-#define TOOL        "s3 key"
-#define HTTP_SCHEME "http://"
-#define NAME_BYTES  sizeof "ca-5be10a77.crt"
+#define TOOL       "s3 key"
+#define NAME_BYTES sizeof "ca-5be10a77.crt"
 
 /* DFS_EEXIST: the file has other content, such as another CA. */
 static int write_unless_present(const char *name, const char *certificate)
@@ -51,22 +50,13 @@ static void save_ca(const char *certificate)
         printf("# %.*s\n", n, line);
         line += n;
     }
-    printf("export AWS_CA_BUNDLE=\"$PWD/%s\"\n", name);
-}
-
-/* A client on the gateway's machine needs no CA, and one of an operator's certificate needs another. */
-static bool needs_ca(const char *url)
-{
-    struct addr a;
-
-    return cluster_ca_is_known() && strncmp(url, HTTP_SCHEME, strlen(HTTP_SCHEME)) == 0 &&
-           addr_parse(bytes_str(url + strlen(HTTP_SCHEME)), &a) == 0 && !addr_text_is_loopback(a.host);
+    printf("export AWS_CA_BUNDLE=\"$PWD/%s\"\n" CLUSTER_CA_SHELL_LINES, name);
 }
 
 /* With other keys, scripts that read the output may have set another endpoint before. */
 void client_settings_show(struct command_run *run)
 {
-    char url[sizeof "https://" + ADDR_TEXT_MAX], certificate[CLUSTER_CA_BYTES_MAX];
+    char url[CLUSTER_CA_URL_MAX], certificate[CLUSTER_CA_BYTES_MAX];
     S3__Name name = S3__NAME__INIT;
     S3__Result *result;
 
@@ -77,9 +67,8 @@ void client_settings_show(struct command_run *run)
         tool_complain(TOOL, "warning: the gateway's URL is not known: %s", run->client.admin.error);
         return;
     }
-    bool has_ca = needs_ca(result->url);
+    bool has_ca = cluster_ca_client_url(result->url, url);
 
-    snprintf(url, sizeof url, "%s%s", has_ca ? "https://" : "", result->url + (has_ca ? strlen(HTTP_SCHEME) : 0));
     cluster_ca_certificate(certificate);
     if (run->options->json) {
         jsonw_put_str(&run->json, "Url", url);

@@ -14,13 +14,16 @@
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/ui/ui.h"
 #include "needle/check.h"
+#include "net/health/advice.h"
 #include "net/sys/await.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
+#include "net/tls/cluster_ca.h"
 
 #define KEY_FILE "admin.env"
-#define FILE_BYTES_MAX 1024u
+#define CA_FILE "ca.crt"
+#define FILE_BYTES_MAX 4096u
 #define ID_LINE "export AWS_ACCESS_KEY_ID="
 #define RETRY_MS 1000u
 #define LOG_INTERVAL_MS 30000u
@@ -30,7 +33,7 @@ struct admin_key {
     const struct s3_server_options *options;
     void (*done)(void *arg);
     void *arg;
-    char path[PATH_MAX];
+    char path[PATH_MAX], url[CLUSTER_CA_URL_MAX]; /* of the file, and in it */
 
     struct fiber fiber;
 
@@ -55,7 +58,7 @@ static void log_usage(const struct admin_key *a)
     } else if (a->is_saved || a->has_older) {
         log_info("serving S3 at %s; %s in '%s', for example:", a->gateway->url,
                  a->is_saved ? "the new admin key is" : "an earlier start has saved the admin key", a->path);
-        log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->gateway->url);
+        log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->is_saved ? a->url : a->gateway->url);
     } else {
         log_info("serving S3 at %s with the keys of the cluster; `dfs s3 key new NAME` creates another", a->gateway->url);
         if (a->older_id[0] != '\0')
@@ -66,16 +69,30 @@ static void log_usage(const struct admin_key *a)
 
 /* ---- the file, on a thread of its own ---- */
 
+/* Writes the CA beside the key's file, and appends the lines that name it to the text of that. */
+static int save_ca(const struct admin_key *a, char text[FILE_BYTES_MAX])
+{
+    char path[PATH_MAX], certificate[CLUSTER_CA_BYTES_MAX];
+    size_t used = strlen(text);
+
+    snprintf(path, sizeof path, "%.*s" CA_FILE, (int)(strlen(a->path) - strlen(KEY_FILE)), a->path);
+    snprintf(text + used, FILE_BYTES_MAX - used, "export AWS_CA_BUNDLE=%s\n" CLUSTER_CA_SHELL_LINES,
+             advice_command("%s", path).text);
+    cluster_ca_certificate(certificate);
+    return disk_replace_file(path, certificate, strlen(certificate));
+}
+
 static void save_file(struct work *w)
 {
     struct admin_key *a = CONTAINER_OF(w, struct admin_key, work);
     char text[FILE_BYTES_MAX];
+    bool has_ca = cluster_ca_client_url(a->gateway->url, a->url);
 
     snprintf(text, sizeof text,
              ID_LINE "%s\nexport AWS_SECRET_ACCESS_KEY=%s\nexport AWS_DEFAULT_REGION=%.255s\nexport AWS_ENDPOINT_URL=%s\n"
                      "export AWS_REGION=%.255s\n", /* the SDKs for Java and JavaScript read only this one */
-             a->generated.id, a->generated.secret, a->options->service.region, a->gateway->url, a->options->service.region);
-    a->is_saved = disk_replace_private_file(a->path, text, strlen(text)) == 0;
+             a->generated.id, a->generated.secret, a->options->service.region, a->url, a->options->service.region);
+    a->is_saved = (!has_ca || save_ca(a, text) == 0) && disk_replace_private_file(a->path, text, strlen(text)) == 0;
     a->save_errno = errno;
     sodium_memzero(text, sizeof text);
 }

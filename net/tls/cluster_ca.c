@@ -9,7 +9,6 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
-#include "net/addr.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/text/text_buffer.h"
@@ -19,6 +18,8 @@
 
 #define VALID_DAYS      90u
 #define RENEWAL_S       (30u * 86400)
+#define RELIST_MS       20u /* a burst of handshakes lists the addresses once */
+#define HTTP_SCHEME     "http://"
 #define HOSTS_BYTES_MAX 2000u /* further addresses are left out */
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
 
@@ -28,7 +29,8 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static char *pem; /* from sodium_malloc(), so no core dump has it; or NULL */
 static atomic_bool is_known;
 static struct tls_context *issued; /* or NULL */
-static uint64_t issued_s;
+static uint64_t issued_s, next_list_ms;
+static struct text_buffer current_hosts;
 
 /* ---- the authority ---- */
 
@@ -78,6 +80,17 @@ const char *cluster_ca_certificate(char out[CLUSTER_CA_BYTES_MAX])
     return out;
 }
 
+/* A client on the gateway's machine needs no CA, and one of an operator's certificate needs another. */
+bool cluster_ca_client_url(const char *gateway_url, char out[CLUSTER_CA_URL_MAX])
+{
+    struct addr a;
+    bool has_ca = is_known && strncmp(gateway_url, HTTP_SCHEME, strlen(HTTP_SCHEME)) == 0 &&
+                  addr_parse(bytes_str(gateway_url + strlen(HTTP_SCHEME)), &a) == 0 && !addr_text_is_loopback(a.host);
+
+    snprintf(out, CLUSTER_CA_URL_MAX, "%s%s", has_ca ? "https://" : "", gateway_url + (has_ca ? strlen(HTTP_SCHEME) : 0));
+    return has_ca;
+}
+
 /* ---- this process's certificate ---- */
 
 void cluster_ca_set_names(const char *ip, const char *bind, const char *domain)
@@ -117,15 +130,30 @@ static void list_hosts(struct text_buffer *hosts)
         text_printf(hosts, ",%s", own_bind);
 }
 
+/* Returns whether they have changed, as when the machine has taken over a floating address. */
+static bool update_hosts_locked(void)
+{
+    struct text_buffer earlier = current_hosts;
+
+    if (clock_mono_ms() < next_list_ms && issued != NULL)
+        return false;
+    current_hosts = (struct text_buffer){0};
+    list_hosts(&current_hosts);
+    next_list_ms = clock_mono_ms() + RELIST_MS;
+    bool have_changed = !bytes_eq(bytes_of(earlier.data, earlier.len), bytes_of(current_hosts.data, current_hosts.len));
+
+    text_release(&earlier);
+    return have_changed;
+}
+
 static struct tls_context *issue_locked(void)
 {
     struct tls_context *c = tls_context_new_bare(true);
     struct identity ca = {0}, own = {0};
-    struct text_buffer hosts = {0};
 
-    list_hosts(&hosts);
-    if (c == NULL || hosts.failed || !ca_parse(&ca, pem) || !ca_issue_for_server(&ca, hosts.data, VALID_DAYS, &own) ||
-        SSL_CTX_use_certificate(c->ssl, own.cert) != 1 || SSL_CTX_use_PrivateKey(c->ssl, own.key) != 1) {
+    if (c == NULL || current_hosts.failed || !ca_parse(&ca, pem) ||
+        !ca_issue_for_server(&ca, current_hosts.data, VALID_DAYS, &own) || SSL_CTX_use_certificate(c->ssl, own.cert) != 1 ||
+        SSL_CTX_use_PrivateKey(c->ssl, own.key) != 1) {
         static struct log_gate gate;
 
         if (log_every(&gate, 60000, &(uint64_t){0}))
@@ -135,7 +163,6 @@ static struct tls_context *issue_locked(void)
     }
     identity_release(&own);
     identity_release(&ca);
-    text_release(&hosts);
     return c;
 }
 
@@ -144,7 +171,7 @@ struct tls_context *cluster_ca_context(void)
     pthread_mutex_lock(&lock);
     uint64_t now_s = clock_wall_s();
 
-    if (pem != NULL && (issued == NULL || now_s < issued_s || now_s - issued_s >= RENEWAL_S)) {
+    if (pem != NULL && (update_hosts_locked() || issued == NULL || now_s < issued_s || now_s - issued_s >= RENEWAL_S)) {
         tls_context_put(issued);
         issued = issue_locked();
         issued_s = now_s;

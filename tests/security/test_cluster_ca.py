@@ -5,12 +5,14 @@ sim: yes"""
 import os
 import pathlib
 import re
+import shlex
 import socket
 import ssl
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.network import make_network
 from kit.s3.client import Client, Key
 from kit.s3.servers import S3Server
@@ -19,6 +21,7 @@ from kit.system import json_in, run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
+NO_KEY = {'AWS_ACCESS_KEY_ID': '', 'AWS_SECRET_ACCESS_KEY': ''}
 
 
 def dfs(*words):
@@ -51,6 +54,7 @@ def a_new_key_has_all_that_a_client_needs(c):
     settings = new_key('app')
     c.equal('the settings', [settings['AWS_' + x] for x in ('ENDPOINT_URL', 'REGION', 'CA_BUNDLE')],
             [f'https://{s.s3}', 'north', '$PWD/ca.crt'])
+    c.equal('Node.js gets the CA too', settings.get('NODE_EXTRA_CA_CERTS'), '$AWS_CA_BUNDLE')
     c.ok('the file has no key', b'PRIVATE' not in (home / 'ca.crt').read_bytes())
     key = Key(settings['AWS_ACCESS_KEY_ID'], settings['AWS_SECRET_ACCESS_KEY'])
     Client(s.s3, key, trust('ca.crt')).create_bucket('box')
@@ -58,6 +62,17 @@ def a_new_key_has_all_that_a_client_needs(c):
     c.equal('the names', [bool(certificate(trust('ca.crt'), x)) for x in (socket.gethostname(), 'box.s3.test', 'other.test')],
             [True, True, False])
     c.equal('JSON has the CA', json_in(dfs('s3', 'key', 'new', 'json', '-json'))['CaCertificate'], (home / 'ca.crt').read_text())
+
+
+def the_admin_key_has_the_same_settings(c):
+    with S3Server(o.dfs, ['-generateKey'], NO_KEY, 'server', network.new_host()) as first:
+        network.connect(first)
+        first.start().wait('readiness', lambda: ask(first.s3, '/-/ready')[0] == 200)
+        text = pathlib.Path(first.data, 'dfs.s3', 'admin.env').read_text()
+        settings = dict(word.split('=', 1) for word in shlex.split(text, comments=True) if '=' in word)
+        c.equal('its URL', settings['AWS_ENDPOINT_URL'], f'https://{first.s3}')
+        key = Key(settings['AWS_ACCESS_KEY_ID'], settings['AWS_SECRET_ACCESS_KEY'])
+        c.equal('its CA', Client(first.s3, key, trust(settings['AWS_CA_BUNDLE'])).get('').status, 200)
 
 
 def each_start_issues_a_certificate(c):
@@ -85,6 +100,6 @@ with make_network() as network:
     with S3Server(o.dfs, ['-generateKey', '-s3.region=north', '-s3.domain=s3.test'], None, 'server', network.new_host()) as s:
         network.connect(s)
         s.up()
-        run_cases(checks, [a_new_key_has_all_that_a_client_needs, each_start_issues_a_certificate,
+        run_cases(checks, [a_new_key_has_all_that_a_client_needs, the_admin_key_has_the_same_settings, each_start_issues_a_certificate,
                            a_theft_replaces_the_ca_and_the_secrets])
 checks.done()

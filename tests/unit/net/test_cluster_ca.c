@@ -1,4 +1,4 @@
-/* A process issues its certificate again after 30 days, when its clock goes back, and when the CA changes. */
+/* A process issues its certificate again after 30 days, when its clock goes back, and when the CA or its addresses change. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -59,6 +59,21 @@ static void test_renewal(void **state)
     assert_int_not_equal(serial_number(), serial);
 }
 
+static void test_further_address(void **state)
+{
+    static char bind[] = "192.0.2.1";
+
+    (void)state;
+    cluster_ca_set_names("localhost", bind, "");
+    use_new_ca();
+    uint64_t serial = serial_number();
+    now_s++;
+    assert_int_equal(serial_number(), serial);
+    bind[strlen(bind) - 1] = '2';
+    now_s++;
+    assert_int_not_equal(serial_number(), serial);
+}
+
 static void test_without_a_usable_ca(void **state)
 {
     (void)state;
@@ -72,7 +87,8 @@ static void test_without_a_usable_ca(void **state)
 int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = wall_ns, .mono_ns = wall_ns};
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_renewal), cmocka_unit_test(test_without_a_usable_ca)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_renewal), cmocka_unit_test(test_further_address),
+                                       cmocka_unit_test(test_without_a_usable_ca)};
 
     clock_set_ops(&ops);
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL);
