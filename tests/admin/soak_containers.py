@@ -96,8 +96,12 @@ def one_node_of_compose(c):
         shell(f'{SINGLE} -f disks.yaml up --wait')
         c.equal('a new container has the object', missing('127.0.0.1:8333', key, ['a']), [])
         shell(f'{SINGLE} exec dfs dfs nbd create vm1 -size 1g')
-        status, text = run(['qemu-io', '-f', 'raw', '-c', 'write -P 7 0 1m', '-c', 'read -P 7 0 1m', 'nbd://127.0.0.1/vm1'])
-        c.ok('the host uses a disk', status == 0, text)
+        shell(f'mkdir -p psk; {SINGLE} exec -T dfs dfs nbd key new vm1 -psk >psk/keys.psk')
+        user, io = (top / 'psk/keys.psk').read_text().partition(':')[0], ['qemu-io', '-c', 'write -P 7 0 1m', '-c', 'read -P 7 0 1m']
+        status, text = run([*io, '--object', f'tls-creds-psk,id=key,endpoint=client,dir={top}/psk,username={user}', '--image-opts',
+                            'driver=nbd,server.type=inet,server.host=127.0.0.1,server.port=10809,export=vm1,tls-creds=key'])
+        c.ok('the host uses a disk with its key', status == 0, text)
+        c.ok('and not without', run([*io, '-f', 'raw', 'nbd://127.0.0.1/vm1'])[0] != 0)
 
 
 def webhooks_use_the_ca_bundle(c):

@@ -1,5 +1,5 @@
-"""NFS-Ganesha with the export of docs/nfs.md, and the programs of libnfs as its clients.  Debian's packages are only unpacked, because
-installing them would start services."""
+"""NFS-Ganesha with the export of docs/nfs.md, and the programs of libnfs as its clients, which run as root and are not squashed.
+Debian's packages are only unpacked, because installing them would start services."""
 import fcntl
 import functools
 import os
@@ -105,7 +105,7 @@ class Ganesha(Process):
                                    directory=self.directory)
         export = commands('docs/nfs.md', 'NFS-Ganesha').replace('/srv/dfs/team', f'"{self.exported}"')
         self.configuration = pathlib.Path(self.directory, 'ganesha.conf')
-        self.configuration.write_text(settings + export.replace('10.0.0.0/24', '127.0.0.1'))
+        self.configuration.write_text(settings + export.replace('10.0.0.0/24', '127.0.0.1').replace('Squash = Root', 'Squash = None'))
 
     def __enter__(self):
         self.spawn([self.files / 'usr/bin/ganesha.nfsd', '-F', '-f', self.configuration, '-L', 'STDERR', '-p', f'{self.directory}/pid'])
