@@ -73,8 +73,11 @@ def a_bucket_loses_a_volume(c, option):
         s3.delete('old', 'k').must()
         gateway.must('purge', 's3://old')
         time.sleep(EXPIRY_S)
-        m.must(*option.split())
-        c.equal('the volume goes when nothing needs it', [x for x in lost if (m.path / x).exists()], [])
+        m.must('-prune')
+        if option == KEEP:
+            time.sleep(EXPIRY_S)
+            m.must()
+        c.equal('with -prune, the volume goes when nothing needs it', [x for x in lost if (m.path / x).exists()], [])
 
 
 def each_loss_keeps_the_point_before_it(c):
