@@ -279,10 +279,11 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
 }
 
 /* A gateway names no release in its own calls.  It makes none of them to the list of file systems, with which every command begins,
- * or to a snapshot with a key. */
+ * or to a snapshot with a key.  A mount names none either when it browses a snapshot for a user. */
 static bool may_be_from_gateway(const struct fs_txn *t)
 {
-    return t->call->release[0] == '\0' && (t->holder->is_snapshot ? t->key == NULL : t->holder->index != 0);
+    return t->call->release[0] == '\0' &&
+           (t->holder->is_snapshot ? t->key == NULL || t->call->op_case == FS__CALL__OP_BROWSE : t->holder->index != 0);
 }
 
 /* A registered mount is never rejected, because it may have buffered writes.  A program of release 0.8.0 or earlier cannot print
