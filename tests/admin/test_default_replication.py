@@ -115,7 +115,7 @@ def a_lost_log_is_judged_by_the_volumes(c, default, asked, expected, min_replica
     with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)], [f'-defaultReplication={default}']).up() as s:
         store(s)
         others = [store(s, f'collection=c{i}&replication={x}') for i, x in enumerate(asked)]
-        s[0].wipe().options.append('-defaultReplication=auto')
+        s[0].lose_log().options.append('-defaultReplication=auto')
         c.equal('a new blob', of_a_new_collection(s.up(), 'new'), expected)
         c.equal('-minReplicas', s.leader().group()['MinReplicas'], min_replicas)
         c.ok('the others keep theirs', s.holds(lambda: [replication_of(s, x) for x in others] == asked, SETTLE_S))

@@ -355,7 +355,7 @@ def an_imported_collection_keeps_its_blobs(c):
     with MixedDisks(o.dfs, servers=1, master_options=['-defaultReplication=000']).up() as s:
         fid = s.put(b'a blob', '000', 'collection=photos')
         s.end()
-        empty_directory(s[0].mdir)
+        empty_directory(s[0].mdir, keep='dfs.key')
         for path in pathlib.Path(s.volume_nodes[0].directory).glob('*/photos_*'):
             path.rename(path.with_name(path.name.replace('photos', 's3@x')))
         with S3Gateway(o.dfs, s.up().masters, ['-partitions=1']).up() as gateway:

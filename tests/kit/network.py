@@ -18,7 +18,9 @@ import pathlib
 import shutil
 import subprocess
 
-from kit import simulation
+from kit import exemptions, simulation
+from kit.key_socket import offered_key
+from kit.node import start_observers
 from kit.system import preload, run, small_disk, temp_dir
 
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
@@ -79,7 +81,8 @@ class Network(contextlib.ExitStack):
 
 class Namespaces(Network):
     """A network namespace for each node, on a bridge.  This process first moves into a network and a mount namespace of its own, so
-    nothing of the machine's is touched and nothing outlives it."""
+    nothing of the machine's is touched and nothing outlives it.  Every namespace gets the key of each master, as all hosts of the
+    simulation do, so the script needs no tokens."""
     NET = '10.92.2.'
 
     def __init__(self):
@@ -91,6 +94,20 @@ class Namespaces(Network):
            f'address add {self.NET}1/24 dev hub\nlink set hub up\n')
         self.handles = self.enter_context(small_disk('1m'))
         self.deaf = set()
+        self.namespaces, self.masters, self.offers = [None], {}, set()
+        if exemptions.DECLARED.isdisjoint({'key', 'proofs'}):
+            start_observers.append(self.note_start)
+            self.callback(start_observers.remove, self.note_start)
+
+    def note_start(self, node):
+        if node.kind != 'volume':
+            self.masters[node.port] = node
+            self.offer_keys()
+
+    def offer_keys(self):
+        for port, namespace in set(itertools.product(self.masters, self.namespaces)) - self.offers:
+            self.offers.add((port, namespace))
+            self.enter_context(offered_key(port, lambda port=port: self.masters[port].key_file.path(), namespace))
 
     @staticmethod
     def possible():
@@ -106,6 +123,8 @@ class Namespaces(Network):
         node.wrap = ['nsenter', f'--net={handle}']
         sh(*node.wrap, 'ip', '-batch', '-', script=f'link set lo up\naddress add {node.host}/24 dev eth0\nlink set eth0 up\n')
         sh(*node.wrap, 'nft', 'add table ip cuts; add chain ip cuts arriving { type filter hook input priority 0; }')
+        self.namespaces.append(handle)
+        self.offer_keys()
 
     def cut(self, a, b, ports=()):
         matches = [f'tcp {end} {port}' for port in ports for end in ('sport', 'dport')] or ['']

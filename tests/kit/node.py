@@ -15,6 +15,7 @@ from kit.wait import PATIENCE_S
 
 STATUS_TIMEOUT_S = 3
 REPORTED_LOG_LINES = 20
+start_observers = []  # each is called with every Node that has been started
 
 
 def empty_directory(path, keep=None):
@@ -77,6 +78,8 @@ class Node(Process):
         self.started = time.monotonic()
         self.spawn(self.command_line(*options))
         self.key_file.directories += self.disks
+        for observer in start_observers:
+            observer(self)
         return self
 
     def report_exit(self):

@@ -21,12 +21,14 @@ from kit.cluster import Cluster
 from kit.master_faults import fill_until_felt
 from kit.network import make_network
 from kit.observer import KEY_BLOCK, Observer
+from kit.security.machines import give_key
 from kit.system import run
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 checks = Checks()
 SEED = seed_of('bad input')
+KEYLESS = '-generateKey=false'  # only then does -key guard the Raft port
 LOG_OF_FORMAT_99 = b'dfs-log\n' + bytes.fromhex('00000063 291a017b')  # with its checksum: master/raft/raftlog.h
 
 
@@ -63,7 +65,7 @@ def bad_lists(c, kind):
 
 
 def one_is_unlike(c, how):
-    with Cluster(o.dfs, 3, 'server', ['-master.key=secret-one-of-the-group']) as g, Observer(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', [KEYLESS, '-master.key=secret-one-of-the-group']) as g, Observer(g).watch() as w:
         odd = g[2]
         if how == 'list':
             odd.peers = odd.peers[1:]
@@ -126,8 +128,9 @@ def a_newer_directory(c):
 
 def the_raft_port_is_in_use(c, kind):
     with Cluster(o.dfs, 3, kind) as g, socket.create_server((g[0].host, g[0].raft)):
+        give_key(g.nodes)  # the first contact comes before the Raft port
         rejected(c, 'a member', g[0], 1, f'{g[0].raft}.*raftPort')
-        g[0].peers = []
+        g[0].wipe().peers = []
         g.leader([g[0].start(f'-raftPort={g[0].raft}')])
         c.equal('a single master does not need it', g.end(), {})
 
@@ -181,7 +184,10 @@ def full_disks(c):
     for count in (1, 3):
         with Cluster(o.dfs, 0, 'server') as g, Observer(g).watch() as w:
             for _ in range(count):
-                network.fill(network.add(g))
+                network.add(g)
+            give_key(g.nodes)  # a master that cannot store its key does not start
+            for n in g.nodes:
+                network.fill(n)
             g.start()
             rejects_ids(c, w, f'{count} at the first start')
             network.heal()
@@ -213,7 +219,7 @@ def overheard(g, listener):
 
 def bad_bytes_at_the_raft_port(c):
     rng = random.Random(SEED)
-    with Cluster(o.dfs, 3, 'server', ['-master.key=key-of-our-group']).start() as g, Observer(g).watch() as w:
+    with Cluster(o.dfs, 3, 'server', [KEYLESS, '-master.key=key-of-our-group']).start() as g, Observer(g).watch() as w:
         g.settled()
         w.use()
         away = next(n for n in g.followers() if n is not g[0]).kill()

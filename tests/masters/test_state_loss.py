@@ -16,6 +16,7 @@ from kit.system import temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
+KEYLESS = '-generateKey=false'  # only then does -key guard the Raft port, and can separate clusters meet
 
 
 def member_id(g, node):
@@ -57,6 +58,7 @@ def one_is_replaced(c, lists):
         w.use()
         g.drop(old)
         new = g.add().start()
+        g.wait('its key', new.key_file.key)
         if lists == 'new lists':
             for n in g.others(new):
                 n.restart()
@@ -145,7 +147,7 @@ def recover_without_need(c):
 
 def clusters_meet(c, used):
     """Three masters have run alone."""
-    with Cluster(o.dfs, 1, 'server' if used == 'one used' else 'master') as g, Observer(g) as w:
+    with Cluster(o.dfs, 1, 'server' if used == 'one used' else 'master', [KEYLESS]) as g, Observer(g) as w:
         g.add(kind='master')
         g.add(kind='master')
         for n in g.nodes:
@@ -166,7 +168,7 @@ def clusters_meet(c, used):
 
 
 def used_clusters_meet(c):
-    with Cluster(o.dfs, 1, 'server').start() as g, Cluster(o.dfs, 1, 'server').start() as other:
+    with Cluster(o.dfs, 1, 'server', [KEYLESS]).start() as g, Cluster(o.dfs, 1, 'server', [KEYLESS]).start() as other:
         both, observers = [g[0], other[0]], [Observer(g), Observer(other)]
         for w, volumes in zip(observers, (2, 3)):
             for i in range(volumes):
@@ -217,6 +219,7 @@ def the_founder_from_a_backup_has_run_alone(c):
     with Cluster(o.dfs, 1).up() as g:
         founder, restore = g[0], backup_of(g[0])
         witness, _ = g.add(), g.add()
+        g.leader([founder.start()])  # the others take its key
         g.up().end()
         restore()
         for _ in range(3):
@@ -270,9 +273,9 @@ def the_recovered_one_is_lost_too(c):
 
 
 def recover_without_the_key(c):
-    with Cluster(o.dfs, 3, options=['-key=what the others know']).start() as g:
+    with Cluster(o.dfs, 3, options=[KEYLESS, '-key=what the others know']).start() as g:
         cluster = cluster_id(g, g.settled())
-        g[0].options = []
+        g[0].options = [KEYLESS]
         g[0].restart('-recover')
         c.ok('it is not done', g[0].says('-recover is ignored: a master with a different key'))
         c.equal('the others go on', cluster_id(g, g.leader(g.nodes[1:])), cluster)

@@ -231,7 +231,7 @@ def all_ssds_are_lost(c, count, with_masters, how='emptied'):
         for node in site.nodes:
             empty_directory(node.ssd)
             if with_masters:
-                empty_directory(node.mdir)
+                empty_directory(node.mdir, keep='dfs.key')
         if snapshot:
             snapshot.roll_back()
         follow_advice(site.up())
@@ -384,7 +384,7 @@ def undrained_writes_lose_all_ssds(c, nodes):
         site.stop()
         for node in site.nodes:
             empty_directory(node.ssd)
-            empty_directory(node.mdir)
+            empty_directory(node.mdir, keep='dfs.key')
         follow_advice(site.up())
         kept = queued_bytes(site) // DEFERRED_BYTES
         c.ok('only writes of the last minute are lost', 0 <= (count - 1 - kept) * pause_s < LOSS_MAX_S, kept)
