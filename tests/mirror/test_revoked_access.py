@@ -8,6 +8,7 @@ import re
 import shlex
 import subprocess
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import time_text
@@ -117,6 +118,44 @@ def an_undo_gives_no_withdrawn_right(c):
         c.equal('the printed command gives it', rights(s, keys)['app'], 'rw')
 
 
+def an_undo_gives_no_withdrawn_access(c):
+    """A declared bucket is created again at a start, so `data` and `again` have successors when their access ends."""
+    def restart(text):
+        s.end()
+        s.env['DFS_S3_PROVISION_TEXT'] = text
+        s.up()
+
+    rules = pathlib.Path(temp_dir(), 'policy.json')
+    rules.write_bytes(for_anybody('k'))
+    key, public = '[key app]\nsecret = x\n', '[bucket open]\npublic = true\n[bucket again]\npublic = true\n'
+    with S3Server(o.dfs, env={'DFS_S3_PROVISION_TEXT': f'{public}[bucket policy]\npolicyFile = {rules}\n[bucket data]\n{key}write = data\n'}).up() as s:
+        buckets = 'open', 'again', 'policy', 'manual', 'data'
+        keys = {'app': Key('app', 'x'), **{name: s.new_key(name, data='read') for name in ('same', 'revoked')}}
+        s.must('s3', 'bucket', 'manual', '-public')
+        for bucket in buckets:
+            s.client().put(bucket, 'k', b'data').must()
+        c.equal('at first', [x for x in buckets if s.client(None).get(x, 'k').status == 200], list(buckets[:-1]))
+        since = f'-since=@{int(time.time())}'
+        for bucket in buckets:
+            delete_bucket(s, bucket)
+        restart(f'[bucket again]\npublic = true\n[bucket data]\n{key}write = data\n')
+        s.must('s3', 'allow', 'revoked', 'data', 'none')
+        restart(key)
+        for bucket in 'again', 'data':
+            s.client().delete(bucket).must()
+        s.must('undo', since, *(f's3://{x}' for x in buckets))
+        c.equal('the objects return', [s.client().get(x, 'k').body for x in buckets], [b'data'] * len(buckets))
+        c.equal('only what a command has published is public', [x for x in buckets if s.client(None).get(x, 'k').status == 200], ['manual'])
+        c.equal('the rights', rights(s, keys), {'app': '', 'same': 'r', 'revoked': ''})
+        for name in 'kept', 'closed':
+            s.client().put('data', name, b'data', {'x-amz-acl': 'public-read'}).must()
+        for acl in 'public-read', 'private':
+            s.client().put('data', 'closed', b'', {'x-amz-acl': acl}, acl='').must()
+            s.client().delete_many('data', ['kept', 'closed']).must()
+            s.must('undo', since, 's3://data')
+        c.equal('an object that was made private between two undos', [s.client(None).get('data', x).status for x in ('kept', 'closed')], [200, 403])
+
+
 def an_earlier_point_gets_what_the_newest_has(c):
     def key_ids(server, *words):
         return set(re.findall(r'\b[0-9a-f]{16}\b', server.must(*words)))
@@ -178,6 +217,6 @@ def the_operator_gets_a_new_admin_key(c):
 
 
 checks = Checks()
-run_cases(checks, [a_bucket_gets_what_it_had_last, an_undo_gives_no_withdrawn_right, an_earlier_point_gets_what_the_newest_has,
-                   the_operator_gets_a_new_admin_key])
+run_cases(checks, [a_bucket_gets_what_it_had_last, an_undo_gives_no_withdrawn_right, an_undo_gives_no_withdrawn_access,
+                   an_earlier_point_gets_what_the_newest_has, the_operator_gets_a_new_admin_key])
 checks.done()

@@ -149,24 +149,41 @@ static int end_key_policy(struct s3_caller c, const S3__Declared *ended)
     return s3_admin_set_key_policy(c, ended->key, key->policy, NULL);
 }
 
-static int end_bucket_access(struct s3_caller c, const S3__Declared *ended)
+static int end_access_to(struct s3_caller c, const S3__Declared *ended, const S3__Bucket *bucket, bool is_deleted)
 {
     S3__Bucket values = S3__BUCKET__INIT;
-    S3__Result *stored = NULL;
-    int rc = s3_admin_find_bucket(c, ended->bucket, &stored);
+    char *rest = bucket->policy;
+    bool becomes_private = ended->is_public && bucket->public_get;
+    int rc = end_policy(c, ended, &rest);
 
-    if (rc == 0 && ended->is_public && stored->bucket->public_get) {
+    values.public_get = bucket->public_get && !becomes_private;
+    values.policy = rest != NULL ? rest : bucket->policy;
+    if (rc == 0 && becomes_private)
         log_info("%s no longer declares the bucket '%s' as public, so it becomes private", ended->place, ended->bucket);
-        rc = s3_admin_set_bucket(c, stored->bucket->entry, S3__SETTING__PUBLIC, &values, NULL);
-    }
-    if (rc == 0) {
-        values.policy = stored->bucket->policy;
-        rc = end_policy(c, ended, &values.policy);
-    }
-    if (rc == 0 && values.policy != NULL) {
+    if (rc == 0 && rest != NULL)
         log_info("%s no longer declares the policy of the bucket '%s', so that allows nothing", ended->place, ended->bucket);
-        rc = s3_admin_set_bucket(c, stored->bucket->entry, S3__SETTING__POLICY, &values, NULL);
-    }
+    if (rc == 0 && is_deleted && (becomes_private || rest != NULL))
+        return s3_caller_call(c, bucket->entry, S3_CALL(SET_DELETED_ACCESS, set_deleted_access, &values), NULL);
+    if (rc == 0 && becomes_private)
+        rc = s3_admin_set_bucket(c, bucket->entry, S3__SETTING__PUBLIC, &values, NULL);
+    return rc != 0 || rest == NULL ? rc : s3_admin_set_bucket(c, bucket->entry, S3__SETTING__POLICY, &values, NULL);
+}
+
+/* It begins with the deleted buckets of that name, because an undo would give their access back, and may do so meanwhile. */
+static int end_bucket_access(struct s3_caller c, const S3__Declared *ended)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *stored = NULL;
+    S3__Bucket *deleted;
+
+    name.name = ended->bucket;
+    int rc = s3_caller_call(c, NULL, S3_CALL(LIST_DELETED, list_deleted, &name), &stored);
+
+    for (size_t i = 0; (rc == 0 || (rc == S3_NO_SUCH_BUCKET && i != 0)) && i < stored->n_deleted_buckets; i++)
+        if ((rc = s3_admin_read_deleted_bucket(c, stored->deleted_buckets[i]->entry, &deleted)) == 0)
+            rc = end_access_to(c, ended, deleted, true);
+    if ((rc == 0 || rc == S3_NO_SUCH_BUCKET) && (rc = s3_admin_find_bucket(c, ended->bucket, &stored)) == 0)
+        rc = end_access_to(c, ended, stored->bucket, false);
     return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }
 

@@ -92,7 +92,6 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
         map_delete(t->map, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id));
         bucket = deleted;
         bucket->entry = entry;
-        bucket->restored_ms = t->rows.date_ms;
     } else {
         rc = prepare_new(t, bucket);
     }
@@ -122,6 +121,19 @@ int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call)
 
     (void)call;
     return rc == 0 && t->result.bucket == NULL ? S3_NO_SUCH_BUCKET : rc;
+}
+
+int s3_serve_set_deleted_access(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Bucket *b = NULL;
+    struct row_key k;
+    int rc = bucket_find_deleted(t, &b);
+
+    if (rc != 0 || b == NULL || b->entry == NULL)
+        return rc != 0 ? rc : S3_NO_SUCH_BUCKET;
+    b->public_get = call->set_deleted_access->public_get;
+    rc = policy_replace_in_bucket(t, b, call->set_deleted_access->policy);
+    return rc != 0 ? rc : s3_txn_put(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &b->base);
 }
 
 static int set_collections(struct s3_txn *t, const S3__Bucket *values)

@@ -17,6 +17,7 @@ int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_usage(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call);
+int s3_serve_set_deleted_access(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call);
 int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/store/buckets.h"
@@ -593,6 +594,20 @@ int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
     return rc;
 }
 
+/* For a key that loses its right to a bucket: keeps an undo of a deleted one of that name from giving it back. */
+static int reset_rights(struct s3_txn *t, S3__AccessKey *key, struct bytes bucket, bool is_deleted)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = is_deleted ? 0 : s3_txn_scan(t, row_of_key_prefix(&k, ROW_REMOVED_ENTRY, 0, bucket), &cursor);
+
+    if (rc != 0 || (!is_deleted && (rc = map_next(cursor, &row, &value)) != 0))
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    key->rights_reset = map_unique(t->map);
+    return save_key(t, key, s3_key_secret(key));
+}
+
 int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Permit *permit = call->set_permit->permit;
@@ -612,6 +627,8 @@ int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
         rc = declared_check_lowering(t, key, name, permit->right);
     if (rc == 0 && (uint64_t)permit->right > present)
         rc = rights_stamp_next(t, &stamp);
+    else if (rc == 0 && ((uint64_t)permit->right < present || permit->right == S3__RIGHT__NO_RIGHT))
+        rc = name.n <= S3_BUCKET_NAME_MAX ? reset_rights(t, key, name, false) : DFS_ECORRUPT;
     if (rc == 0)
         permit_set(t, key->number, permit->bucket, permit->right, stamp);
     return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
@@ -628,12 +645,8 @@ int permit_withdraw(struct s3_txn *t, const S3__Declared *declared)
     if (rc != 0 || (key->trust != NULL) != declared->is_role)
         return rc < 0 ? rc : 0;
     rc = s3_txn_get(t, row_of_text(&k, ROW_ENTRY, bytes_str(declared->bucket)), &s3__bucket_entry__descriptor, &entry);
-    if (rc != 0)
+    if (rc != 0 || (rc = reset_rights(t, key, bytes_str(declared->bucket), entry == NULL)) != 0 || entry == NULL)
         return rc;
-    if (entry == NULL) { /* an undo of the bucket would give the right back */
-        key->rights_reset = map_unique(t->map);
-        return save_key(t, key, s3_key_secret(key));
-    }
     rc = s3_txn_get_number(t, row_of_pair(&k, ROW_PERMIT, key->number, entry->id), &present);
     if (rc == 0 && present <= (uint64_t)declared->right)
         permit_set(t, key->number, entry->id, S3__RIGHT__NO_RIGHT, 0);

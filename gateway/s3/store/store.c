@@ -79,6 +79,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
     [S3__CALL__OP_GET_DELETED_BUCKET] = {s3_serve_get_deleted_bucket, BUCKET_ID, false},
+    [S3__CALL__OP_SET_DELETED_ACCESS] = {s3_serve_set_deleted_access, BUCKET_ID, false},
     [S3__CALL__OP_GET_USAGE] = {s3_serve_get_usage, OBJECTS, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
     [S3__CALL__OP_SET_BUCKET_LIMIT] = {s3_serve_set_bucket_limit, BUCKET, false},
