@@ -20,7 +20,7 @@
 #include "net/text/reporter.h"
 
 #define CENSUS_PAUSE_MS 200u
-/* The ages of the parts of the trash in which a single file or a run of removals is looked for first. */
+/* The ages of the parts of the trash in which a single file is looked for first. */
 #define RECENT_MS       120000u
 #define RECENT_GROWTH   16u
 #define RECENT_MAX_MS   86400000u
@@ -34,6 +34,7 @@ struct command {
 
     /* Of the present target. */
     struct fs_address target;
+    const char *argument;            /* that names it */
     uint64_t since_s, given_since_s; /* the first may be the start of the last run of removals */
     struct user_access *access;      /* with a path inside a mount or a -keyFile; `admin` then only has the arena and the error */
     uint64_t done, failed, bytes;
@@ -42,8 +43,10 @@ struct command {
     bool has_match, lacks_path, is_undone, is_directory;
     struct removal_run undone_run; /* of the directory */
     struct removals removals;
-    bool names_subvolume;    /* one that exists, or is removed and still kept */
-    bool has_restored_whole; /* a file system or a subvolume */
+    uint64_t removed_ns;          /* of the latest of those; 0 if the holder does not say */
+    struct removal_choice choice; /* empty with a -since */
+    bool names_subvolume;         /* one that exists, or is removed and still kept */
+    bool has_restored_whole;      /* a file system or a subvolume */
 };
 
 /* A visit of the subvolumes that the present target names. */
@@ -293,40 +296,51 @@ static int find_recent_entry(struct command *c, const Fs__Entry *entry, Fs__Undo
     return 0;
 }
 
+/* The order is that of the clients' clocks.  A directory that has changed during a pause in the removals has got a new name. */
 static void note_removal(struct command *c, const Fs__Change *change)
 {
-    if (!change->was_truncated && !change->was_replaced)
-        removals_add(&c->removals, change->deleted_ms, change->deleted_ms);
+    uint64_t removed_ns = change->removed_ns, written_ns = change->written_ns <= removed_ns ? change->written_ns : 1;
+    uint64_t recent_ns = removed_ns - REMOVAL_PAUSE_MS * NS_PER_MS, ms = change->deleted_ms;
+    bool is_young = written_ns > recent_ns;
+    bool is_pending = !change->replaces && change->error != EALREADY && change->error != ECANCELED;
+
+    if (change->was_truncated || change->was_replaced)
+        return;
+    if (change->path.len > strlen(c->target.path) && change->directory_ns > c->removed_ns && change->directory_ns <= recent_ns)
+        removals_add(&c->removals, (struct removal){.written = change->directory_ns});
+    c->removed_ns = max_u64(c->removed_ns, removed_ns);
+    removals_add(&c->removals, (struct removal){{ms, ms}, removed_ns, written_ns, is_young, !is_young, is_pending, false, 0});
+}
+
+/* For an unknown number of files. */
+static void note_run(struct command *c, struct removal_run run, bool is_undone)
+{
+    removals_add(
+        &c->removals,
+        (struct removal){.times = run, .order = run.first_ms * NS_PER_MS, .old = 2, .pending = !is_undone, .is_undone = is_undone});
 }
 
 static int note_removed_subvolume(void *arg, const Fs__Subvolume *s)
 {
     if (s->state == FS__STATE__REMOVED)
-        removals_add(&((struct subvolume_visit *)arg)->command->removals, s->removed_ms, s->removed_ms);
+        note_run(((struct subvolume_visit *)arg)->command, (struct removal_run){s->removed_ms, s->removed_ms}, false);
     return 0;
 }
 
-/* Sets c->since_s to the start of the directory's last run of removals, which an undo may have reverted already.  ENOENT. */
+/* Sets c->choice and c->since_s for the directory's last run of removals, which an undo may have reverted already.  ENOENT. */
 static int find_last_run(struct command *c, const Fs__Entry *entry)
 {
-    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .is_dry = true);
-    uint64_t now_ms = clock_wall_ns() / NS_PER_MS;
-    struct removal_run run = {0};
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1, .is_dry = true);
+    int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, note_removal);
 
-    for (uint64_t age_ms = RECENT_MS; undo->since_ms != 1 && run.first_ms < undo->since_ms + REMOVAL_PAUSE_MS;
-         age_ms *= RECENT_GROWTH) {
-        undo->since_ms = age_ms <= RECENT_MAX_MS && age_ms < now_ms ? now_ms - age_ms : 1;
-        int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, note_removal);
-
-        if (rc == 0 && c->access == NULL && c->target.path[0] == '\0')
-            rc = visit_subvolumes(&(struct subvolume_visit){.command = c, .entry = entry}, note_removed_subvolume);
-        removals_add(&c->removals, c->undone_run.first_ms, c->undone_run.last_ms);
-        if (removals_finish(&c->removals, &run) != 0 && rc == 0)
-            rc = fs_admin_fail(&c->admin, ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-        if (rc != 0)
-            return rc;
-    }
-    c->since_s = run.first_ms / 1000;
+    if (rc == 0 && c->access == NULL && c->target.path[0] == '\0')
+        rc = visit_subvolumes(&(struct subvolume_visit){.command = c, .entry = entry}, note_removed_subvolume);
+    note_run(c, c->undone_run, true);
+    if (removals_finish(&c->removals, c->o->overwrite, &c->choice) != 0 && rc == 0)
+        rc = fs_admin_fail(&c->admin, ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    if (rc != 0)
+        return rc;
+    c->since_s = c->choice.run.first_ms / 1000;
     if (c->since_s == 0)
         return fs_admin_fail(
             &c->admin, ENOENT, "the trash has no removal below this directory%s. %s. For replaced files, add -since and -overwrite",
@@ -408,21 +422,25 @@ static int undo_since(struct command *c, const Fs__Entry *entry)
 {
     Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
                                 .overwrites = c->o->overwrite);
+    Fs__RemovalRun *run = FS_MESSAGE(RemovalRun, removal_run, .first_ms = c->choice.run.first_ms, .last_ms = c->choice.run.last_ms);
 
+    undo->run = c->removed_ns != 0 ? run : NULL; /* a holder of release 0.9.0 would reject it */
+    undo->until_ms = c->choice.until_ms;
     c->withheld = 0;
     int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
 
     if (c->versions != 0)
-        tool_say(c->o,
-                 "Left in the trash: %s. To put files back as they were at that time, add -overwrite, or name each one "
-                 "with -since.\n",
-                 phrase_count(c->versions, "earlier version", "earlier versions").text);
+        undo_say_left(c->o, phrase_count(c->versions, "earlier version", "earlier versions").text,
+                      "To put files back as they were at that time, add -overwrite", c->argument, c->since_s, true);
+    if (c->choice.left != 0)
+        undo_say_left(c->o, phrase_count(c->choice.left, "file of another removal", "files of other removals").text,
+                      "To restore those too, run", c->argument, c->choice.left_ms / 1000, false);
     if (c->journals != 0)
         tool_say(c->o, "Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
                  phrase_count(c->journals, "old journal", "old journals").text);
     if (c->withheld != 0)
-        tool_say(c->o, "Left in the trash: %s that your permissions do not allow you to restore.\n",
-                 phrase_files(c->withheld).text);
+        FAIL(c, "the trash keeps %s that your permissions do not allow you to restore; an owner or an operator can",
+             phrase_files(c->withheld).text);
     if (rc == EDQUOT)
         return fail_for_quota(c);
     if (rc == 0)
@@ -678,9 +696,11 @@ static void announce_time(const struct command *c)
         tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->given_since_s).text);
 }
 
-static void begin_target(struct command *c)
+static void begin_target(struct command *c, const char *argument)
 {
-    c->done = c->failed = c->bytes = c->versions = c->journals = 0;
+    c->argument = argument;
+    c->choice = (struct removal_choice){0};
+    c->done = c->failed = c->bytes = c->versions = c->journals = c->removed_ns = 0;
     c->has_restored_whole = c->names_subvolume = c->is_directory = false;
     c->since_s = c->given_since_s;
     c->undone_run = (struct removal_run){0};
@@ -690,7 +710,7 @@ static void undo_for_user(struct command *c, const char *text)
 {
     struct user_access access;
 
-    begin_target(c);
+    begin_target(c, text);
     c->access = &access;
     int rc = user_access_open(&access, c->tool, c->o, text);
 
@@ -737,7 +757,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     wipe_begin(&c->wipe, c->o, &c->admin.client.admin, JOURNAL_KIND_FS);
     for (int i = 0; i < argc; i++) {
         (void)fs_address_parse(argv[i], &c->target);
-        begin_target(c);
+        begin_target(c, argv[i]);
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(c, path_of(&c->target)).text, c->admin.client.admin.error);
         arena_release(&c->admin.arena);

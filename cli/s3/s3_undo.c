@@ -31,11 +31,12 @@ struct command {
     /* Of the present target. */
     struct s3_address target;
     uint64_t done, failed, bytes;
-    uint64_t markers;      /* that an undo has restored */
+    uint64_t markers, versions; /* that an undo has restored, and that -overwrite would */
     uint64_t copied;       /* purged versions that shared their content */
     uint64_t retention_ms; /* of the trash; 0: unknown */
     bool existed, has_reported_lock, is_undone, has_run;
     struct removals removals;
+    struct removal_choice choice;
 };
 
 #define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
@@ -57,8 +58,13 @@ static struct shown_key shown(const char *key)
 
 static void note_removals(struct command *c, const S3__TrashItem *item)
 {
-    for (size_t i = 0; i < item->n_removals_ms; i++)
-        removals_add(&c->removals, item->removals_ms[i], item->removals_ms[i]);
+    removals_add(&c->removals, (struct removal){.written = item->written_number});
+    for (size_t i = 0; i < item->n_removals_ms; i++) {
+        uint64_t ms = item->removals_ms[i], order = i < item->n_removal_numbers ? item->removal_numbers[i] : 0;
+        bool is_young = ms < (item->written_s + 1) * 1000 + REMOVAL_PAUSE_MS, is_old = !is_young && item->written_s != 0;
+
+        removals_add(&c->removals, (struct removal){{ms, ms}, order, item->written_number, is_young, is_old, 0, false, 0});
+    }
 }
 
 /* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take().  After an Undo without changes
@@ -112,7 +118,7 @@ static int call_undo(struct command *c, const S3__BucketEntry *bucket, const str
     return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
 }
 
-/* Reverts the removals under a prefix.  Without a time, it only adds theirs to c->removals. */
+/* Reverts the removals under a prefix.  Without a time, it only adds theirs to c->removals.  A time of 1 is a dry run for all. */
 static int call_undo_removals(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t, uint64_t since_s,
                               bool (*take)(struct command *c, const S3__Change *change))
 {
@@ -122,7 +128,8 @@ static int call_undo_removals(struct command *c, const S3__BucketEntry *bucket, 
     undo.is_prefix = true;
     undo.removals_since_s = max_u64(since_s, 1);
     undo.lists_removals = since_s == 0;
-    undo.is_dry = since_s == 0 || c->o->dry_run;
+    undo.removals_until_ms = since_s > 1 ? c->choice.until_ms : 0;
+    undo.is_dry = since_s <= 1 || c->o->dry_run;
     return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
 }
 
@@ -315,40 +322,74 @@ static void print_total(const struct command *c)
              c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
 }
 
-/* NULL if it cannot be read.  It then counts as an ordinary bucket, whose holder reports the cause. */
-static const S3__Bucket *read_bucket(struct command *c, const S3__BucketEntry *bucket)
+/* Adds the writes of the first page of the versions that exist.  A bucket that a dry run leaves deleted has none. */
+static int note_writes(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
 {
-    S3__Result *result = NULL;
-    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    S3__List list = S3__LIST__INIT;
+    S3__Result *page;
 
-    return rc == 0 ? result->bucket : NULL;
+    list.listing = S3__LISTING__VERSIONS;
+    list.prefix = (char *)t->key;
+    list.limit = S3_PAGE_MAX;
+    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(LIST, list, &list), &page);
+
+    for (size_t i = 0; rc == 0 && i < page->n_items; i++)
+        if (page->items[i]->object != NULL && !page->items[i]->object->is_marker)
+            removals_add(&c->removals, (struct removal){.written = page->items[i]->object->version});
+    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
+}
+
+static bool count_left(struct command *c, const S3__Change *change)
+{
+    struct removal_choice *x = &c->choice;
+    uint64_t ms = change->deleted_s * 1000;
+
+    if (!change->is_marker && (ms + 1000 <= x->run.first_ms || (x->until_ms != 0 && ms > x->run.last_ms)))
+        x->left_ms = x->left++ == 0 ? ms : min_u64(x->left_ms, ms);
+    return true;
+}
+
+static bool count_replacement(struct command *c, const S3__Change *change)
+{
+    c->versions += change->replaced_s != 0;
+    return true;
+}
+
+static int report_left(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
+{
+    uint64_t since_s = c->choice.run.first_ms / 1000;
+    int rc = c->o->overwrite ? 0 : call_undo(c, bucket, t, since_s, true, count_replacement);
+
+    if (rc == 0)
+        rc = call_undo_removals(c, bucket, t, 1, count_left);
+    if (rc == 0 && c->versions != 0)
+        undo_say_left(c->o, phrase_count(c->versions, "earlier version", "earlier versions").text,
+                      "To put objects back as they were at that time, run", t->url, since_s, false);
+    if (rc == 0 && c->choice.left != 0)
+        undo_say_left(c->o, phrase_count(c->choice.left, "object of another removal", "objects of other removals").text,
+                      "To restore those too, and revert all overwrites since then, run", t->url, c->choice.left_ms / 1000, false);
+    return rc;
 }
 
 /* Sets c->has_run if the prefix has lost any object. */
 static int undo_last_run(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
 {
-    struct removal_run run;
     int rc = call_undo_removals(c, bucket, t, 0, take_restored);
 
-    if (removals_finish(&c->removals, &run) != 0 && rc == 0)
+    if (rc == 0)
+        rc = note_writes(c, bucket, t);
+    if (removals_finish(&c->removals, c->o->overwrite, &c->choice) != 0 && rc == 0)
         rc = journal_admin_fail(&c->client.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    if (rc != 0 || run.last_ms == 0)
+    if (rc != 0 || c->choice.run.last_ms == 0)
         return rc;
-    const S3__Bucket *whole = t->key[0] == '\0' ? read_bucket(c, bucket) : NULL;
-    uint64_t since_s = run.first_ms / 1000;
+    uint64_t since_s = c->choice.run.first_ms / 1000;
 
     c->has_run = true;
     tool_say(c->o, "The last run of removals under %s %s.\n", shown(t->url).text, undo_words_of_run(since_s).text);
-    c->is_undone = whole != NULL && whole->restored_ms >= run.last_ms;
-    if (c->is_undone)
-        return 0;
     rc = c->o->overwrite ? call_undo(c, bucket, t, since_s, c->o->dry_run, take_restored)
                          : call_undo_removals(c, bucket, t, since_s, take_restored);
     print_total(c);
-    if (rc == 0 && !c->o->overwrite)
-        tool_say(c->o, "Each key has what it has lost last, unless it exists. To put objects back as they were at that time, "
-                       "add -overwrite.\n");
-    return rc;
+    return rc != 0 ? rc : report_left(c, bucket, t);
 }
 
 static int undo_address(struct command *c, const S3__BucketEntry *bucket, const struct s3_address *t)
@@ -442,11 +483,12 @@ static void advise_on_nothing(const struct command *c)
                  advice_command("dfs undo -master %s -dryRun -since %s %s", c->o->server, c->o->since, bucket).text);
 }
 
+/* One that cannot be read counts as an ordinary bucket, whose holder reports the cause. */
 static bool serves_files(struct command *c, const S3__BucketEntry *bucket)
 {
-    const S3__Bucket *found = read_bucket(c, bucket);
+    S3__Result *result;
 
-    return found != NULL && found->binding != NULL;
+    return s3_admin_read_bucket(holder_caller(&c->client, &c->arena), bucket, &result) == 0 && result->bucket->binding != NULL;
 }
 
 static int undo_target(struct command *c)
@@ -472,15 +514,12 @@ static int undo_target(struct command *c)
     if (is_displaced && (c->since_s != 0 || t->key[0] == '\0'))
         FAIL(c, "cannot restore the bucket '%s' that was deleted at %s, because a new bucket has its name. Delete that one, and "
              "run this again with a -since before that time", t->bucket, phrase_time(deleted->time_ms / 1000).text);
-    if (t->key[0] == '\0' && c->since_s == 0 && (is_restored || is_displaced)) {
-        if (is_restored)
-            tool_say(c->o, "It is empty. To restore its objects, add -since.\n");
+    if (t->key[0] == '\0' && c->since_s == 0 && is_displaced)
         return 0;
-    }
     rc = undo_objects(c, bucket);
     if (rc == 0 && c->is_undone)
         tool_say(c->o, "%s " UNDO_WORDS_UNDONE, shown(t->url).text);
-    if (c->is_undone || c->has_run)
+    if (c->is_undone || c->has_run || (is_restored && t->key[0] == '\0' && c->since_s == 0))
         return rc;
     if (rc == 0 && t->is_prefix && c->since_s == 0)
         return journal_admin_fail(&c->client.admin, S3_NO_SUCH_KEY,
@@ -601,7 +640,8 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     wipe_begin(&c->wipe, o, &c->client.admin, JOURNAL_KIND_MAP);
     for (int i = 0; i < argc; i++) {
         (void)s3_address_parse(argv[i], o->is_prefix, &c->target);
-        c->done = c->failed = c->bytes = c->markers = c->copied = 0;
+        c->done = c->failed = c->bytes = c->markers = c->copied = c->versions = 0;
+        c->choice = (struct removal_choice){0};
         c->existed = c->has_reported_lock = c->is_undone = c->has_run = false;
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(argv[i]).text, c->client.admin.error);

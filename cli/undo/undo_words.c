@@ -7,7 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cli/admin/tool_run.h"
 #include "needle/label.h"
+#include "net/health/advice.h"
 #include "net/text/reporter.h"
 
 struct label {
@@ -83,6 +85,19 @@ struct undo_words undo_words_of_run(uint64_t since_s)
 
     append(&out, "began at %s. For another time, add -since; this one is -since @%" PRIu64, phrase_time(since_s).text, since_s);
     return out;
+}
+
+void undo_say_left(const struct tool_options *o, const char *things, const char *advice, const char *address, uint64_t since_s,
+                   bool overwrites)
+{
+    struct advice_command reach = {""}; /* a path inside a mount needs neither */
+
+    if (o->key_file[0] != '\0')
+        reach = advice_command(" -keyFile %s", o->key_file);
+    else if (strstr(address, "://") != NULL)
+        reach = advice_command(" -master %s", o->server);
+    tool_say(o, "Left in the trash: %s. %s: dfs undo%s -since @%" PRIu64 "%s%s%s\n", things, advice, reach.text, since_s,
+             o->is_prefix ? " -prefix" : "", overwrites ? " -overwrite" : "", advice_command(" %s", address).text);
 }
 
 struct undo_words undo_words_of_retention(const char *things, uint64_t retention_ms)

@@ -19,6 +19,9 @@ struct undo_words undo_words_of_remover(const struct undone *item);
 const char *undo_words_of_reversal(const struct tool_options *o, const struct undone *item);
 /* What follows "The last run of removals under ADDRESS", without the full stop. */
 struct undo_words undo_words_of_run(uint64_t since_s);
+/* Says that `things` stay in the trash, then the advice, and then the command for the address since that time. */
+void undo_say_left(const struct tool_options *o, const char *things, const char *advice, const char *address, uint64_t since_s,
+                   bool overwrites);
 /* How long the trash keeps `things`, as a sentence without its full stop.  0 ms: the gateway has not said. */
 struct undo_words undo_words_of_retention(const char *things, uint64_t retention_ms);
 

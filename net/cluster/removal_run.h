@@ -7,8 +7,10 @@
 
 #include "needle/bytes.h"
 
-/* A pause of this length ends a run.  So the whole second in which a run begins has no removal of the one before it. */
-#define REMOVAL_PAUSE_MS 2000u
+/* A shorter pause never ends a run.  So the whole second in which a run begins has no removal of the one before it. */
+#define REMOVAL_PAUSE_MS      2000u
+/* This one always does, and one between the two only if something was written (cli/undo/removals.c). */
+#define REMOVAL_LONG_PAUSE_MS 300000u
 
 /* Unix times.  Zeroed, it is empty. */
 struct removal_run {

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Draws histories of uploads, removals, changes of versioning and undos for files, objects, disks and blobs.  Every undo is compared
-with one model, and is then repeated, which must change nothing.
+with one model, and is then repeated, which must change nothing.  It also draws removals with pauses, restarts and retries in them,
+between the work of programs.
 sim: yes
 tier: slow"""
 import collections
@@ -8,6 +9,8 @@ import contextlib
 import itertools
 import os
 import random
+import re
+import shlex
 import sys
 import time
 import urllib.parse
@@ -21,34 +24,38 @@ from kit.s3.trash import page
 
 o = arguments(__doc__)
 SEED = seed_of('undo histories')
-EPISODES, PAUSE_S = 24, 2
-Loss = collections.namedtuple('Loss', 'name content time is_removal')
+EPISODES, PAUSE_S, LONG_PAUSE_S = 24, 2, 300
+Loss = collections.namedtuple('Loss', 'name content time is_removal is_young')
 
 
 class Model:
     """A time is that of an episode, which is either an undo, or changes without a pause."""
 
     def __init__(self):
-        self.live, self.losses, self.undone = {}, [], set()
+        self.live, self.losses, self.undone, self.written = {}, [], set(), {}
 
     def change(self, name, content, now, is_undo=False):
         """A content of None removes the name."""
         if self.live.get(name) == content:
             return
         if name in self.live:
-            self.losses.append(Loss(name, self.live.pop(name), now, content is None))
+            lost = self.live.pop(name)
+            self.losses.append(Loss(name, lost, now, content is None, self.written[lost] == now))
         if content is not None:
             self.live[name] = content
+            self.written.setdefault(content, now)
         (self.undone.add if is_undo else self.undone.discard)(name)
-
-    def last_run(self):
-        return max((x.time for x in self.losses if x.is_removal), default=None)
 
     def after_undo_of_name(self, name):
         return {x.name: x.content for x in self.losses if x.name == name and name not in self.undone}
 
-    def after_undo_of_run(self):
-        return {x.name: x.content for x in self.losses if x.is_removal and x.time == self.last_run() and x.name not in self.live}
+    def after_undo_of_run(self, since):
+        """The possible outcomes, because the run may end before the episodes that have removed only what they had written."""
+        removals = [x for x in self.losses if x.is_removal]
+        ends = [end for end in sorted({x.time for x in removals}, reverse=True)
+                if end >= since and all(x.is_young for x in removals if x.time > end)]
+        assert ends or not removals, f'the run begins after the last removal, at {since}'
+        return [{x.name: x.content for x in removals if since <= x.time <= end and x.name not in self.live} for end in ends] or [{}]
 
     def after_undo_since(self, since):
         return {x.name: x.content for x in reversed(self.losses) if x.time >= since}
@@ -66,6 +73,9 @@ class Place:
 
     def undo_run(self, *options):
         return server.command('undo', self.address, *options)
+
+    def start_of_run(self):
+        return next(map(int, re.findall(r'this one is -since @(\d+)', self.undo_run('-dryRun')[1])), float('inf'))
 
     def undo_since(self, since):
         return self.undo_run(f'-since=@{since}', '-overwrite')
@@ -136,14 +146,12 @@ class Objects(Place):
 
 
 class ObjectsInTheWebUi(Objects):
-    """It restores a directory with the requests of gateway/s3/ui/history.js."""
+    """It restores a directory with the requests of gateway/s3/ui/history.js, from the time that the command would choose."""
 
     def undo_run(self, *options):
         if options:
             return super().undo_run(*options)
-        times = sorted(map(int, page(self.s3, self.bucket, prefix='d/', removals_since='1').must().texts('Deleted/RemovalMs')))
-        starts = [ms for before, ms in zip([0, *times], times) if ms - before >= 1000 * PAUSE_S]
-        since = str(max(starts, default=1000) // 1000)
+        since = str(min(self.start_of_run(), int(time.time())))
         listed = page(self.s3, self.bucket, prefix='d/', removals_since=since).must()
         for key, entry in zip(listed.texts('Deleted/Key'), listed.texts('Deleted/Id')):
             self.s3.post(self.bucket, urllib.parse.unquote(key), headers={'x-amz-dfs-value': entry},
@@ -243,12 +251,14 @@ class History:
         self.notes.append(f'{name}={content and content.decode()}')
         self.model.change(name, content, self.now)
 
-    def undo(self, what, restored, command):
+    def undo(self, what, outcomes, command):
         self.notes.append(f'undo {what}')
-        want = self.model.live | restored
-        is_change = want != self.model.live
         for run in ('the undo', 'its repetition'):
             status, output = command()
+            if run == 'the undo':
+                restored = next((x for x in outcomes[1:] if self.model.live | x == self.place.contents()), outcomes[0])
+                want = self.model.live | restored
+                is_change = want != self.model.live
             if self.place.contents() != want or (is_change and status != 0 and (run == 'the undo' or not isinstance(self.place, Disk))):
                 raise Mismatch(f'{" ".join(self.notes)}: {run} exits with {status} and leaves {self.place.contents()}, not {want}:\n{output}')
         for name, content in restored.items():
@@ -256,14 +266,14 @@ class History:
         self.times, self.restored = [self.now], self.restored + is_change
 
     def undo_since(self, since):
-        self.undo(f'since {(since - self.now) // (PAUSE_S + 2)}', self.model.after_undo_since(since), lambda: self.place.undo_since(since))
+        self.undo(f'since {(since - self.now) // (PAUSE_S + 2)}', [self.model.after_undo_since(since)], lambda: self.place.undo_since(since))
 
     def undo_run(self):
         """The advice of the command, to add -overwrite, must reach the earlier versions."""
-        since, times = self.model.last_run(), self.times
-        self.undo('run', self.model.after_undo_of_run(), self.place.undo_run)
+        since, times = self.place.start_of_run(), self.times
+        self.undo('run', self.model.after_undo_of_run(since), self.place.undo_run)
         if since in times and self.rng.random() < .5:
-            self.undo('run -overwrite', self.model.after_undo_since(since), lambda: self.place.undo_run('-overwrite'))
+            self.undo('run -overwrite', [self.model.after_undo_since(since)], lambda: self.place.undo_run('-overwrite'))
 
     def empty_and_undo(self):
         self.notes.append('empty')
@@ -282,7 +292,7 @@ class History:
         kind = self.rng.choice(('changes',) * 5 + ('name', 'since', 'run', 'run', 'empty'))
         if kind == 'name' or (kind == 'run' and not self.place.has_runs):
             name = self.rng.choice(self.place.names)
-            self.undo(name, self.model.after_undo_of_name(name), lambda: self.place.undo_name(name))
+            self.undo(name, [self.model.after_undo_of_name(name)], lambda: self.place.undo_name(name))
         elif kind == 'since':
             self.undo_since(self.rng.choice(self.times))
         elif kind == 'run':
@@ -311,8 +321,106 @@ def every_undo_agrees_with_the_model(c, kind, count):
     c.ok(f'{restored} undos have restored something', restored > 0)
 
 
+class InterruptedRemoval:
+    """A mistake, with the removals around it that an undo must leave and count."""
+
+    def __init__(self, place, rng, has_long_pause):
+        self.place, self.rng, self.has_long_pause = place, rng, has_long_pause
+        self.notes, self.files, self.left = [], {}, set()
+
+    def draws(self, what, share=.5):
+        is_drawn = self.rng.random() < share
+        self.notes += [what] * is_drawn
+        return is_drawn
+
+    def write(self, *names):
+        for name in names:
+            self.files[name] = name.encode() * 100
+            self.place.upload(name, self.files[name])
+
+    def discard(self, name):
+        self.place.remove(name)
+        self.left.add(name)
+
+    def churn(self, stem):
+        for number in range(self.rng.choice((1, 3))):
+            self.write(f'{stem}{number}')
+            self.discard(f'{stem}{number}')
+
+    def prepare(self):
+        self.write('first', 'earlier', *(f'f{x}' for x in range(self.rng.randint(3, 6))))
+        if self.has_long_pause or self.draws('a deliberate removal'):
+            time.sleep(4)
+            self.discard('earlier')
+            if self.has_long_pause:
+                time.sleep(LONG_PAUSE_S + 1)
+            else:
+                self.write('successor')
+            time.sleep(3)
+        if not self.has_long_pause and self.draws('work before'):
+            self.churn('lock')
+            time.sleep(3)
+
+    def remove(self, names):
+        """The first was written first, because the removal of only what was just written looks like work."""
+        pauses = [0, *self.rng.sample(range(1, len(names) - 1), 1)]
+        for number, name in enumerate(names):
+            self.place.remove(name)
+            if number not in pauses[self.rng.randrange(2):]:
+                continue
+            if self.draws('a restart', .3):
+                server.end()
+                time.sleep(3)
+                server.up()
+            else:
+                time.sleep(self.rng.choice((2.1, 3, 15)))
+            if isinstance(self.place, Objects) and self.draws('a retry'):
+                self.place.s3.delete(self.place.bucket, 'd/' + name).must()
+
+    def run(self, c, label):
+        def check(what, result, status, names, left):
+            counts = [int(x) for x in re.findall(r'Left in the trash: (\d+) \w+ of (?:an)?other removal', result[1])]
+            c.ok(f'{label}: {what}', (result[0], self.place.contents(), counts) == (status, {x: self.files[x] for x in names}, left),
+                 f'{self.notes}: exits with {result[0]}, and leaves {list(self.place.contents())}, not {names}:\n{result[1]}')
+            return result[1]
+
+        self.prepare()
+        kept = [x for x in self.files if x not in self.left]
+        doomed = [kept[0], *self.rng.sample(kept[1:], len(kept) - 1)]
+        stays = [doomed.pop()] if self.draws('one stays') else []
+        self.remove(doomed)
+        if stays and self.draws('work afterwards', .8):
+            time.sleep(3)
+            self.churn('temporary')
+        time.sleep(3)
+        left = [len(self.left)] if self.left else []
+        check('the dry run', self.place.undo_run('-dryRun'), 0, stays, left)
+        if isinstance(self.place, Objects) and not self.place.is_versioned and self.draws('a quota'):
+            server.must('s3', 'bucket', self.place.bucket, '-quota=1')
+            check('a full quota', self.place.undo_run(), 1, stays, left)
+            server.must('s3', 'bucket', self.place.bucket, '-quota=0')
+        for what in ('the undo', 'its repetition'):
+            output = check(what, self.place.undo_run(), 0, kept, left)
+        for command in re.findall(r'those too.* run: dfs (.*)', output):
+            check('the printed command', server.command(*shlex.split(command)), 0, list(self.files), [])
+
+
+def an_undo_takes_the_whole_removal(c, kind, count):
+    for number in range(count):
+        label = f'{kind.lower()}-removal-{number}'
+        rng = random.Random(f'{SEED} {label}')
+        with contextlib.ExitStack() as stack:
+            place = globals()[kind](label, rng, stack)
+            place.is_versioned = kind == 'Objects' and number % 3 != 0
+            if place.is_versioned:
+                place.s3.set_versioning(place.bucket, ('Enabled', 'Suspended')[number % 3 - 1])
+            place.names = ''  # so that it deletes no missing keys
+            InterruptedRemoval(place, rng, has_long_pause=number == 0 and (kind == 'Files') == (SEED % 2 == 0)).run(c, label)
+
+
 checks = Checks()
 with FileBucketServer(o.dfs, ['-s3.partitions=1']).up() as server:
+    run_cases(checks, [(an_undo_takes_the_whole_removal, 'Files', 5), (an_undo_takes_the_whole_removal, 'Objects', 6)])
     run_cases(checks, [(every_undo_agrees_with_the_model, *x)
-                       for x in (('Files', 6), ('Objects', 10), ('ObjectsInTheWebUi', 6), ('Blobs', 3), ('Disk', 2))])
+                       for x in (('Files', 6), ('Objects', 8), ('ObjectsInTheWebUi', 4), ('Blobs', 3), ('Disk', 2))])
 checks.done()

@@ -137,8 +137,10 @@ def permissions_limit_an_undo(c):
         do(0, shared, 'echo x >program; chmod 4755 program; rm program')
         do(BOB, sticky, 'echo x >taken; rm taken')
         do(ALICE, sticky, 'echo hers >taken')
-        c.equal('outside the group, only an ACL counts', set(trash(do(BOB, m, 'dfs undo . -since 1h -overwrite -dryRun -json'))), {'acl/open'})
-        output = do(BOB, m, 'dfs undo . -since 1h -overwrite', [TEAM])
+        c.equal('outside the group, only an ACL counts',
+                set(trash(shell(BOB, m, 'dfs undo . -since 1h -overwrite -dryRun -json')[1])), {'acl/open'})
+        status, output = shell(BOB, m, 'dfs undo . -since 1h -overwrite', [TEAM])
+        c.equal('what the user may not restore fails the undo', status, 1)
         c.ok('the others are counted, but not named', 'do not allow you to restore' in output and 'secret' not in output, output)
         c.equal('a member restores what it could read', {str(x.relative_to(m)): x.read_text() for x in m.path.glob('*/*')},
                 {'acl/open': 'x\n', 'team/open': 'x\n', 'team/opened': 'new\n', 'tmp/taken': 'hers\n'})
@@ -156,7 +158,7 @@ def what_was_private_stays_so(c):
             do(ALICE, top, 'for x in opened/f opened/d/f listed/f linked relinked; do echo x >$x; done; ln linked relinked private')
             do(ALICE, top, 'rm -r opened/* listed/f linked relinked; echo later | tee private/linked private/relinked; rm private/relinked')
             do(ALICE, top, 'chmod 777 opened listed')
-            c.equal('another user restores only what it could read then', list(trash(do(BOB, top, 'dfs undo . -since 1h -json'))),
+            c.equal('another user restores only what it could read then', list(trash(shell(BOB, top, 'dfs undo . -since 1h -json')[1])),
                     [f'{i}/listed/f'])
             do(ALICE, top, 'dfs undo . -since 1h')
             c.ok('the owner restores the rest', all((top / x).exists() for x in ('opened/f', 'opened/d/f', 'linked', 'relinked')))
@@ -175,7 +177,7 @@ def the_directories_above_count_as_they_were(c):
             do(ALICE, top, 'chmod 777 opened team; mv moved/d out; chmod 755 public')
             do(ALICE, top, 'echo old >saved; (umask 077; echo new >next); mv next saved')
             c.equal('another user restores only what was within reach then, and has no private successor',
-                    set(trash(do(BOB, top, 'dfs undo . -since 1h -overwrite -json', [TEAM]))),
+                    set(trash(shell(BOB, top, 'dfs undo . -since 1h -overwrite -json', [TEAM])[1])),
                     {f'{x}/d/{y}' for x in ('public', 'team') for y in ('removed', 'cut')})
             do(ALICE, top, 'dfs undo . -since 1h -overwrite')
             c.equal('the owner restores the rest', do(ALICE, top, 'cat opened/d/* out/* saved'), 'x\n' * 4 + 'old\n')

@@ -128,7 +128,8 @@ def an_undo_gives_no_withdrawn_access(c):
     rules = pathlib.Path(temp_dir(), 'policy.json')
     rules.write_bytes(for_anybody('k'))
     key, public = '[key app]\nsecret = x\n', '[bucket open]\npublic = true\n[bucket again]\npublic = true\n'
-    with S3Server(o.dfs, env={'DFS_S3_PROVISION_TEXT': f'{public}[bucket policy]\npolicyFile = {rules}\n[bucket data]\n{key}write = data\n'}).up() as s:
+    declared = f'{public}[bucket policy]\npolicyFile = {rules}\n[bucket data]\n{key}write = data\n'
+    with S3Server(o.dfs, env={'DFS_S3_PROVISION_TEXT': declared}).up() as s:
         buckets = 'open', 'again', 'policy', 'manual', 'data'
         keys = {'app': Key('app', 'x'), **{name: s.new_key(name, data='read') for name in ('same', 'revoked')}}
         s.must('s3', 'bucket', 'manual', '-public')
@@ -153,7 +154,8 @@ def an_undo_gives_no_withdrawn_access(c):
             s.client().put('data', 'closed', b'', {'x-amz-acl': acl}, acl='').must()
             s.client().delete_many('data', ['kept', 'closed']).must()
             s.must('undo', since, 's3://data')
-        c.equal('an object that was made private between two undos', [s.client(None).get('data', x).status for x in ('kept', 'closed')], [200, 403])
+        c.equal('an object that was made private between two undos',
+                [s.client(None).get('data', x).status for x in ('kept', 'closed')], [200, 403])
 
 
 def an_earlier_point_gets_what_the_newest_has(c):

@@ -178,8 +178,10 @@ def a_deleted_bucket_returns(c):
     discard(s3, b, 'before')
     grant('undone', b, 'write')
     discard(s3, b, 'after')
+    s3.put(b, 'other').must()
+    s3.delete(b, 'other').must()
     s3.delete(b).must()
-    server.must('undo', 's3://' + b)
+    server.must('undo', f's3://{b}/other')  # which leaves the two in the trash
     server.wait('the right', lambda: app.get(b).status == 200)
     expect(c, 'with the times of its rights', app, b, 'after')
 

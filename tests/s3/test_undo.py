@@ -82,6 +82,28 @@ def an_emptied_key_gets_its_newest_version(c):
     c.equal('a purge leaves them, with the right counters', (contents(b), check(server)['Clean']), ({'few': b'2', 'many': b'299'}, True))
 
 
+def a_key_gets_the_versions_of_its_whole_removal(c):
+    b = s3.create_bucket('paused')
+    s3.set_versioning(b)
+    s3.delete(b, 'key', versionId=s3.put(b, 'key', b'earlier').must().version).must()
+    versions = [s3.put(b, 'key', content).must().version for content in (b'old', b'new')]
+    for version in reversed(versions):
+        time.sleep(3)
+        s3.delete(b, 'key', versionId=version).must()
+    server.must('undo', f's3://{b}/key')
+    c.equal('across a pause, but not across a write', s3.get(b, versions='').must().texts('Version/VersionId'), versions[::-1])
+
+
+def markers_in_the_trash_are_not_counted(c):
+    b = s3.create_bucket('counted')
+    s3.set_versioning(b)
+    s3.put(b, 'dir/a', b'a').must()
+    s3.delete(b, 'dir/a').must()
+    server.must('undo', f's3://{b}/dir/')
+    c.equal('after an undo', s3.head(b, '', {'x-dfs-usage': 'true'}).must().headers['x-dfs-trash-objects'], '0')
+    server.must('purge', f's3://{b}')
+
+
 def a_version_returns_above_a_later_one(c):
     b = s3.create_bucket('later')
     s3.put(b, 'null', b'lost').must()
@@ -149,7 +171,10 @@ def a_deleted_bucket_returns(c):
     reader.close()
     s3.delete(b, 'key').must()
     s3.delete(b).must()
-    c.equal('without a time it stays empty', [(server.command('undo', f's3://{b}')[0], s3.keys(b)) for _ in 'ab'], [(0, [])] * 2)
+    output = server.must('undo', f's3://{b}', '-dry')
+    c.ok('without a time, a dry run names its object too', f's3://{b}/key would be' in output and s3.head(b).status == 404, output)
+    c.equal('and that returns', [(server.command('undo', f's3://{b}')[0], s3.keys(b)) for _ in 'ab'], [(0, ['key'])] * 2)
+    s3.delete(b, 'key').must()
     s3.delete(b).must()
     server.must('purge', f's3://{b}')
     c.equal('but not after a purge', server.command('undo', f's3://{b}', since)[0], 1)
@@ -233,7 +258,8 @@ with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3
     checks.equal('partitions that were never used count as empty', check(server)['Clean'], True)
     run_cases(checks, [undo_restores_deleted_and_replaced_objects, wrong_commands_are_rejected, undo_respects_the_quota,
                        a_deleted_bucket_returns, purge_frees_the_needles, the_check_is_right_while_clients_write,
-                       an_emptied_key_gets_its_newest_version, a_version_returns_above_a_later_one,
+                       an_emptied_key_gets_its_newest_version, a_key_gets_the_versions_of_its_whole_removal,
+                       markers_in_the_trash_are_not_counted, a_version_returns_above_a_later_one,
                        a_hidden_null_version_replaces_no_new_object, the_check_finds_lost_and_stray_needles])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -17,6 +17,7 @@
 #include "gateway/fs/store/viewer.h"
 #include "gateway/service/outcome.h"
 #include "net/cluster/removal_run.h"
+#include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
@@ -40,7 +41,7 @@ struct walk {
     uint64_t top;                   /* the directory at which paths begin */
     const struct fs_viewer *viewer; /* of a user's undo; otherwise NULL */
     struct bytes path;
-    uint64_t since_ms;
+    uint64_t since_ms, until_ms; /* the second is 0 if there is no limit */
     bool is_dry, is_single, overwrites;
     Fs__Position *position;
     int (*visit)(struct walk *w, const struct fs_garbage *g, struct bytes path);
@@ -183,6 +184,11 @@ static bool has_room(const struct walk *w)
     return w->txn->result.n_changes < CHANGES_MAX && w->path_bytes < CHANGE_PATH_BYTES_MAX && fs_txn_has_room(w->txn);
 }
 
+static bool is_removal(const struct fs_garbage *g)
+{
+    return g->row->kind == FS__GARBAGE__KIND__INODE && !g->row->was_replaced;
+}
+
 /* `row` is that of the inode, or the truncated one. */
 static int report(struct walk *w, const struct fs_garbage *g, struct bytes path, const Fs__InodeRow *row, bool replaces, int error)
 {
@@ -204,6 +210,14 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
     change->deleted_ms = g->time_ms;
     change->replaces = replaces;
     change->error = (uint32_t)error;
+    if (w->is_dry && is_removal(g)) { /* the ctime is that of the removal, unless the file has had a further name */
+        const Fs__Inode *n = row->inode;
+
+        change->removed_ns =
+            row->trash_number == g->number ? (uint64_t)n->ctime_s * NS_PER_S + n->ctime_ns : (g->time_ms + 1) * NS_PER_MS;
+        change->written_ns = S_ISDIR(n->mode) ? 1 : (uint64_t)n->mtime_s * NS_PER_S + n->mtime_ns;
+        change->directory_ns = (uint64_t)g->row->directory_mtime_s * NS_PER_S + g->row->directory_mtime_ns;
+    }
     w->path_bytes += change->path.len;
     return txn_append(&t->rows, &t->result.changes, &t->result.n_changes, change);
 }
@@ -356,9 +370,12 @@ static void mark_restored(struct fs_node *n, const struct fs_garbage *g)
 static int note_undone_in(struct fs_txn *t, struct fs_node *n, uint64_t removed_ms)
 {
     const Fs__RemovalRun *old = n->row->undone_run != NULL ? n->row->undone_run : FS_MESSAGE(RemovalRun, removal_run);
-    struct removal_run run =
-        removal_run_last((struct removal_run){old->first_ms, old->last_ms}, (struct removal_run){removed_ms, removed_ms});
+    const Fs__RemovalRun *chosen = fs_call_is_undo(t->call) ? t->call->undo->run : NULL; /* user_undo has the same place */
+    struct removal_run run = {removed_ms, removed_ms};
 
+    if (chosen != NULL && chosen->first_ms <= removed_ms && removed_ms <= chosen->last_ms)
+        run = (struct removal_run){min_u64(chosen->first_ms, t->rows.date_ms), min_u64(chosen->last_ms, t->rows.date_ms)};
+    run = removal_run_last((struct removal_run){old->first_ms, old->last_ms}, run);
     if (run.first_ms == old->first_ms && run.last_ms == old->last_ms)
         return 0;
     if (!fs_txn_has_room(t))
@@ -385,11 +402,6 @@ int fs_note_undone(struct fs_txn *t, uint64_t directory, uint64_t removed_ms)
         directory = n->row->directory;
     }
     return 0;
-}
-
-static bool is_removal(const struct fs_garbage *g)
-{
-    return g->row->kind == FS__GARBAGE__KIND__INODE && !g->row->was_replaced;
 }
 
 /* Gives the entry's name to `n`, in place of `present` if that is not NULL. */
@@ -861,7 +873,7 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
     bool is_journal = database_of(w, g, path).n != 0;
 
     w->position->has_journals |= is_journal;
-    if (is_journal != w->position->is_at_journals)
+    if (is_journal != w->position->is_at_journals || (w->until_ms != 0 && g->time_ms >= w->until_ms))
         return 0;
     int rc;
 
@@ -871,7 +883,7 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
         rc = restore_key(w, g, path);
     else
         rc = restore_name(w, g, path);
-    w->txn->result.withheld += rc == EACCES;
+    w->txn->result.withheld += rc == EACCES && (is_removal(g) || may_overwrite(w, path));
     return rc == EACCES ? 0 : rc;
 }
 
@@ -958,6 +970,8 @@ static int describe_path(const struct walk *w, struct undone *undone)
     } else if (!t->result.lacks_path && (rc = fs_viewer_check_access(t, w->viewer, n, R_OK | X_OK)) == 0) {
         t->result.undone_run = n->row->undone_run != NULL ? n->row->undone_run : FS_NEW(t, removal_run);
         rc = t->result.undone_run != NULL ? 0 : DFS_ENOMEM;
+        if (rc == 0 && !w->is_dry && t->call->undo->run != NULL && (rc = fs_viewer_check_access(t, w->viewer, n, W_OK)) == 0)
+            rc = note_undone_in(t, n, min_u64(t->call->undo->run->first_ms, t->rows.date_ms)); /* contents note nothing */
     }
     return rc == EACCES || rc == ENOTDIR ? 0 : rc;
 }
@@ -969,6 +983,7 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
                      .viewer = viewer,
                      .path = fs_bytes(undo->path),
                      .since_ms = undo->since_ms,
+                     .until_ms = undo->until_ms,
                      .is_dry = undo->is_dry,
                      .is_single = undo->since_ms == 0,
                      .overwrites = undo->overwrites};

@@ -90,6 +90,12 @@ static void write_item(const struct s3_request *r, struct xml_writer *w, const S
             s3_write_remover(r, w, item->remover);
         for (size_t i = 0; i < item->n_removals_ms; i++)
             xml_number(w, "RemovalMs", item->removals_ms[i]);
+        for (size_t i = 0; i < item->n_removal_numbers; i++)
+            xml_number(w, "RemovalOrder", item->removal_numbers[i]);
+        if (item->written_number != 0) {
+            xml_number(w, "WrittenOrder", item->written_number);
+            xml_number(w, "WrittenSeconds", item->written_s);
+        }
     }
     xml_close(w, element);
 }

@@ -56,7 +56,7 @@ static int save_usage(struct s3_txn *t)
 
     if (t->usage == NULL)
         return 0;
-    S3__Usage plain = *t->usage, whole = plain;
+    S3__Usage plain = *t->usage, whole = plain, *old;
 
     plain.restored_objects = plain.restored_bytes = 0;
     struct bytes key = row_of_number(&k, ROW_USAGE, t->bucket_id), value = arena_pack(&t->arena, &plain.base);
@@ -64,8 +64,9 @@ static int save_usage(struct s3_txn *t)
     int rc = value.p != NULL ? map_get(t->map, key, &stored) : DFS_ENOMEM;
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return rc;
-    if (bytes_eq(value, rc == 0 ? stored : BYTES_NONE))
-        return 0;
+    if (bytes_eq(value, rc == 0 ? stored : BYTES_NONE) &&
+        ((rc = s3_txn_get_usage(t, t->bucket_id, &old)) != 0 || old == NULL || old->restored_objects == whole.restored_objects))
+        return rc;
     sweep_note_totals(t->holder);
     if (value.n != 0)
         map_put(t->map, key, value);

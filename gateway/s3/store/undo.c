@@ -30,7 +30,7 @@ struct undo {
     struct bytes wanted; /* the key or the prefix */
     bool is_prefix, is_dry;
     bool is_for_removals, lists_removals;
-    uint64_t since_s;
+    uint64_t since_s, last_ms; /* no later removal is reverted */
     uint32_t visited;
     uint32_t too_old;     /* of the visited rows of the trash */
     bool is_between_keys; /* the scan has stopped at the first row of a key */
@@ -46,6 +46,7 @@ static int begin(struct undo *u, const char *key, const S3__Position *position)
     struct s3_txn *t = u->t;
 
     u->wanted = bytes_str(key);
+    u->last_ms = UINT64_MAX;
     if (u->wanted.n > S3_KEY_MAX)
         return S3_KEY_TOO_LONG;
     t->result.changes = arena_array(&t->arena, 2 * CALL_ROWS + 2, sizeof(S3__Change *));
@@ -166,6 +167,60 @@ static bool is_by_undo(const S3__Remover *remover)
     return remover != NULL && remover->is_undo;
 }
 
+/* Whether the row is of the kind that a search looks for. */
+typedef bool trash_test(const struct undo *u, const S3__Trash *trash, uint64_t version);
+
+/* Finds the newest row that has entered the key's trash since the time and before `below`, and passes the test.  Sets *number to
+ * that of its stamp, or to 0. */
+static int search_trash(struct undo *u, struct bytes key, struct trash_stamp below, trash_test *test, uint64_t version,
+                        uint64_t *number)
+{
+    struct s3_txn *t = u->t;
+    struct row_key from, prefix, end;
+    struct map_cursor *cursor;
+    struct row_fields fields;
+    struct bytes row, value;
+
+    *number = 0;
+    row_of_trash(&from, ROW_TRASH, t->bucket_id, key, below);
+    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&end, row_of_key_prefix(&prefix, ROW_TRASH, t->bucket_id, key)),
+                      &cursor);
+    while (rc == 0 && *number == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        struct arena arena = {0}; /* any number of rows may come first */
+
+        rc = row_parse(row, &fields);
+        if (rc != 0 || fields.stamp.time_ms / 1000 < u->since_s)
+            return rc;
+        const S3__Trash *trash = arena_unpack(&arena, &s3__trash__descriptor, value);
+        if (trash == NULL || trash->object == NULL)
+            rc = DFS_ECORRUPT;
+        else if (test(u, trash, version))
+            *number = fields.stamp.number;
+        arena_release(&arena);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static bool is_private_version(const struct undo *, const S3__Trash *trash, uint64_t version)
+{
+    return trash->object->version == version && trash->object->acl == S3__ACL__PRIVATE;
+}
+
+/* A row that was restored before still has its public ACL, although the version may have been made private and deleted again. */
+static int follow_acl(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
+{
+    struct row_key k;
+    uint64_t number = 0;
+    int rc = 0;
+
+    if (trash->is_restored && trash->object->acl != S3__ACL__PRIVATE)
+        rc = search_trash(u, key, NEWEST_STAMP, is_private_version, trash->object->version, &number);
+    if (rc != 0 || number <= stamp.number)
+        return rc;
+    trash->object->acl = S3__ACL__PRIVATE;
+    return s3_txn_put(u->t, row_of_trash(&k, ROW_TRASH, u->t->bucket_id, key, stamp), &trash->base);
+}
+
 /* As with versioning, a version that the bucket's encryption settings forbid can return after a delete, but not after an
  * overwrite.  Otherwise S3_INVALID_REQUEST. */
 static int restore_from_trash(struct undo *u, struct bytes key, struct trash_stamp stamp, const S3__Trash *trash)
@@ -191,7 +246,7 @@ static int restore_from_trash(struct undo *u, struct bytes key, struct trash_sta
     if (is_overwrite && encryption_check(u->t, object, FROM_OLD_VERSION) != 0)
         return report(u, key, object, change, S3_INVALID_REQUEST);
     rc = version_check(u->t, object, FROM_TRASH, replaced);
-    if (rc == 0 && !u->is_dry && (rc = version_restore(u->t, key, stamp)) == 0)
+    if (rc == 0 && !u->is_dry && (rc = follow_acl(u, key, stamp, trash)) == 0 && (rc = version_restore(u->t, key, stamp)) == 0)
         rc = keep_in_trash(u->t, key, stamp, trash);
     return report(u, key, object, change, rc);
 }
@@ -205,22 +260,31 @@ static bool has_same_content(const S3__Object *a, const S3__Object *b)
     return is_same;
 }
 
+/* Sets *out to the version or marker that precedes this marker of the bucket, or to NULL. */
+static int find_below(struct s3_txn *t, struct bytes key, const S3__Object *marker, S3__Object **out)
+{
+    struct row_key k, prefix, end;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = map_scan(t->map, row_of_version(&k, t->bucket_id, key, marker->version - 1),
+                      row_after(&end, row_of_key_prefix(&prefix, ROW_VERSION, t->bucket_id, key)), &cursor);
+
+    *out = NULL;
+    if (rc != 0 || (rc = map_next(cursor, &row, &value)) != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    return s3_txn_decode(t, value, &s3__object__descriptor, out);
+}
+
 /* For a version that the bucket's encryption does not allow to be written again: makes it current by deleting `marker`, the newest
  * version, if no other lies between the two.  Otherwise S3_INVALID_REQUEST. */
 static int uncover(struct undo *u, struct bytes key, S3__Object *marker, const S3__Object *object)
 {
-    struct s3_txn *t = u->t;
-    struct row_key k, end;
-    struct map_cursor *cursor;
-    struct bytes row, value;
-    int rc = map_scan(t->map, row_of_version(&k, t->bucket_id, key, marker->version - 1),
-                      row_of_version(&end, t->bucket_id, key, object->version - 1), &cursor);
+    S3__Object *below;
+    int rc = find_below(u->t, key, marker, &below);
 
-    if (rc != 0 || (rc = map_next(cursor, &row, &value)) != 0)
-        return rc;
-    if (!bytes_eq(row, row_of_version(&k, t->bucket_id, key, object->version)))
-        return S3_INVALID_REQUEST;
-    return u->is_dry ? 0 : version_uncover(t, key, marker);
+    if (rc != 0 || below == NULL || below->version != object->version)
+        return rc != 0 ? rc : S3_INVALID_REQUEST;
+    return u->is_dry ? 0 : version_uncover(u->t, key, marker);
 }
 
 /* Writes a noncurrent version again, like a copy onto its own key, so without its lock.  The versions in between stay. */
@@ -259,9 +323,6 @@ static int make_current(struct undo *u, struct bytes key, const S3__Object *obje
 
 /* ---- choosing by time ---- */
 
-/* Whether the row is of the kind that a search looks for.  Only one that is newer than `version` is. */
-typedef bool trash_test(const struct undo *u, const S3__Trash *trash, uint64_t version);
-
 static bool is_null_object(const struct undo *u, const S3__Trash *trash, uint64_t version)
 {
     (void)u;
@@ -274,37 +335,6 @@ static bool is_earlier_marker(const struct undo *u, const S3__Trash *trash, uint
     const S3__Object *object = trash->object;
 
     return object->is_marker && object->time_s < u->since_s && object->version > version && !is_by_undo(trash->remover);
-}
-
-/* Finds the newest row that has entered the key's trash since the time and before `below`, and passes the test.  Sets *number to
- * that of its stamp, or to 0. */
-static int search_trash(struct undo *u, struct bytes key, struct trash_stamp below, trash_test *test, uint64_t version,
-                        uint64_t *number)
-{
-    struct s3_txn *t = u->t;
-    struct row_key from, prefix, end;
-    struct map_cursor *cursor;
-    struct row_fields fields;
-    struct bytes row, value;
-
-    *number = 0;
-    row_of_trash(&from, ROW_TRASH, t->bucket_id, key, below);
-    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&end, row_of_key_prefix(&prefix, ROW_TRASH, t->bucket_id, key)),
-                      &cursor);
-    while (rc == 0 && *number == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
-        struct arena arena = {0}; /* any number of rows may come first */
-
-        rc = row_parse(row, &fields);
-        if (rc != 0 || fields.stamp.time_ms / 1000 < u->since_s)
-            return rc;
-        const S3__Trash *trash = arena_unpack(&arena, &s3__trash__descriptor, value);
-        if (trash == NULL || trash->object == NULL)
-            rc = DFS_ECORRUPT;
-        else if (test(u, trash, version))
-            *number = fields.stamp.number;
-        arena_release(&arena);
-    }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 /* Sets *marker to the number of the bucket's delete marker that hid the key at the time, or to 0. */
@@ -348,14 +378,14 @@ static int restore_removed(struct undo *u, struct bytes key, struct trash_stamp 
     S3__Object *present = NULL;
     uint64_t newest = 0;
 
-    if (object->is_marker && !is_earlier_marker(u, trash, 0))
+    if (stamp.time_ms > u->last_ms || (object->is_marker && !is_earlier_marker(u, trash, 0)))
         return 0;
     int rc = object->is_null ? find_null_version(u->t, key, &present) : 0;
 
     if (rc != 0 || (present != NULL && !present->is_marker))
         return rc;
     if (object->is_null)
-        rc = search_trash(u, key, NEWEST_STAMP, is_null_object, 0, &newest);
+        rc = search_trash(u, key, (struct trash_stamp){u->last_ms, UINT64_MAX}, is_null_object, 0, &newest);
     return rc != 0 || (newest != 0 && newest != stamp.number) ? rc : restore_from_trash(u, key, stamp, trash);
 }
 
@@ -374,36 +404,30 @@ static int restore_first_loss(struct undo *u, struct bytes key, struct trash_sta
     return restore_from_trash(u, key, stamp, trash);
 }
 
+static uint64_t time_of_marker(const S3__Object *marker)
+{
+    return marker->time_s * 1000 + marker->marker_ms;
+}
+
 /* Deletes the key's newest version if that is this marker, and if only markers since the time lie between it and an object.  The
  * last of them reports the object, or in a dry run the first. */
 static int remove_marker(struct undo *u, struct bytes key, S3__Object *marker)
 {
     struct s3_txn *t = u->t;
-    struct row_key k, prefix, end;
-    struct map_cursor *cursor;
-    struct bytes row, value;
     struct version newest;
     S3__Object *below = marker;
+    S3__Change change = S3__CHANGE__INIT;
     uint32_t markers = 0;
     int rc = version_find(t, key, NULL, &newest);
 
-    if (rc != 0 || newest.object == NULL || newest.object->version != marker->version)
+    if (rc != 0 || newest.object == NULL || newest.object->version != marker->version || time_of_marker(marker) > u->last_ms)
         return rc;
-    rc = map_scan(t->map, row_of_version(&k, t->bucket_id, key, marker->version - 1),
-                  row_after(&end, row_of_key_prefix(&prefix, ROW_VERSION, t->bucket_id, key)), &cursor);
-    for (; rc == 0 && below->is_marker; markers++) {
-        if (below->time_s < u->since_s || markers == CALL_ROWS)
-            return 0;
-        rc = map_next(cursor, &row, &value);
-        if (rc == 0)
-            rc = s3_txn_decode(t, value, &s3__object__descriptor, &below);
+    for (; below->is_marker; markers++) {
+        change.deleted_s = below->time_s;
+        if (below->time_s < u->since_s || markers == CALL_ROWS || (rc = find_below(t, key, below, &below)) != 0 || below == NULL)
+            return rc;
     }
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
-    S3__Change change = S3__CHANGE__INIT;
-
     change.version = below->is_null ? 0 : below->version;
-    change.deleted_s = marker->time_s;
     change.remover = marker->remover;
     change.locked_until_s = default_retention_ms(t, below) / 1000;
     rc = u->is_dry ? 0 : version_uncover(t, key, marker);
@@ -423,19 +447,33 @@ static int list_item(struct undo *u, struct bytes key, struct trash_stamp stamp,
     item->time_ms = stamp.time_ms;
     item->number = stamp.number;
     item->size = object->size;
-    item->was_replaced = trash->was_replaced;
+    item->was_replaced = trash->was_replaced && !trash->by_marker;
     item->rights_stamp = trash->rights_stamp;
     item->remover = trash->remover;
     if (!u->lists_removals)
         return 0;
-    item->removals_ms = arena_array(&t->arena, 2, sizeof *item->removals_ms);
+    item->removals_ms = arena_array(&t->arena, 4, sizeof *item->removals_ms);
     if (item->removals_ms == NULL)
         return DFS_ENOMEM;
-    if (stamp.time_ms != 0 && !trash->was_replaced && !is_by_undo(trash->remover))
+    item->removal_numbers = item->removals_ms + 2;
+    if (stamp.time_ms != 0 && !item->was_replaced && !is_by_undo(trash->remover)) {
         item->removals_ms[item->n_removals_ms++] = stamp.time_ms;
-    if (object->is_marker)
-        item->removals_ms[item->n_removals_ms++] = object->time_s * 1000 + object->marker_ms;
-    return 0;
+        item->removal_numbers[item->n_removal_numbers++] = stamp.number;
+    }
+    if (object->is_marker) {
+        item->removals_ms[item->n_removals_ms++] = time_of_marker(object);
+        item->removal_numbers[item->n_removal_numbers++] = object->version;
+    }
+    S3__Object *written = trash->object;
+    int rc = stamp.time_ms == 0 && !object->is_null ? find_below(t, key, object, &written) : 0;
+
+    if (written != NULL && !written->is_marker) {
+        item->written_number = written->version;
+        item->written_s = written->time_s;
+    } else if (is_by_undo(trash->remover) && !trash->was_replaced) { /* as long ago, so that a repetition takes the same run */
+        item->written_number = item->written_s = 1;
+    }
+    return rc;
 }
 
 /* Restores the row that was chosen for the key that the scan has left, if it still exists. */
@@ -796,8 +834,8 @@ static int restore_previous(struct undo *u, struct trash_stamp stamp, const S3__
     return rc != 0 || hidden == NULL ? rc : make_current(u, u->wanted, hidden->object);
 }
 
-/* A key that has lost all its versions may have lost the newest one first.  So every object returns that no pause separates from
- * the row of next->choice_ms. */
+/* A key that has lost all its versions may have lost the newest one first.  So every object returns that is in one run with
+ * the row of next->choice_ms.  next->choice_number is the latest write of those. */
 static int restore_last_run(struct undo *u)
 {
     struct map_cursor *cursor;
@@ -807,12 +845,18 @@ static int restore_last_run(struct undo *u)
     int rc = open_cursor(u, ROW_TRASH, &cursor);
 
     while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0 && !stops_at(u, row)) {
-        if ((rc = row_parse(row, &fields)) != 0 || fields.stamp.time_ms + REMOVAL_PAUSE_MS <= u->next->choice_ms)
+        if ((rc = row_parse(row, &fields)) != 0)
+            break;
+        uint64_t pause_ms = u->next->choice_number > fields.stamp.number ? REMOVAL_PAUSE_MS : REMOVAL_LONG_PAUSE_MS;
+
+        if (fields.stamp.time_ms + pause_ms <= u->next->choice_ms)
             break;
         u->next->choice_ms = min_u64(u->next->choice_ms, fields.stamp.time_ms);
         rc = trash_decode(u->t, value, &trash);
-        if (rc == 0 && !trash->object->is_marker)
-            rc = restore_removed(u, u->wanted, fields.stamp, trash);
+        if (rc != 0 || trash->object->is_marker)
+            continue;
+        u->next->choice_number = max_u64(u->next->choice_number, trash->object->version);
+        rc = restore_removed(u, u->wanted, fields.stamp, trash);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
@@ -854,6 +898,7 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
         u.since_s = undo->removals_since_s;
         u.is_for_removals = true;
         u.lists_removals = undo->lists_removals;
+        u.last_ms = undo->removals_until_ms - 1; /* 0 becomes the maximum */
     }
     if (rc == 0 && t->bucket == NULL && u.is_dry)
         rc = s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &s3__bucket__descriptor, &t->bucket);

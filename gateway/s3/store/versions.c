@@ -239,18 +239,21 @@ static int flip_version(struct s3_txn *t, struct bytes key, struct version v)
     return link_version(t, key, v);
 }
 
-static int trash_version(struct s3_txn *t, struct bytes key, struct version v, bool was_replaced)
+/* `successor` is NULL unless the version is replaced. */
+static int trash_version(struct s3_txn *t, struct bytes key, struct version v, const S3__Object *successor)
 {
     struct trash_stamp stamp = {.time_ms = t->rows.date_ms, .number = map_unique(t->map)};
     S3__Trash trash = S3__TRASH__INIT;
     S3__Garbage garbage = S3__GARBAGE__INIT;
     struct row_key k;
 
-    CHECK(!was_replaced || !version_is_locked(t, v.object, false));
+    CHECK(successor == NULL || !version_is_locked(t, v.object, false));
     unlink_version(t, key, v);
     trash.object = v.object;
+    trash.is_restored = v.object->is_marker;
     usage_add_trash(t->usage, &trash);
-    trash.was_replaced = was_replaced;
+    trash.was_replaced = successor != NULL;
+    trash.by_marker = successor != NULL && successor->is_marker;
     trash.rights_stamp = t->rights_stamp;
     trash.remover = &t->remover;
     garbage.kind = S3__GARBAGE__KIND__TRASH;
@@ -293,7 +296,7 @@ static int admit(struct s3_txn *t, struct bytes key, S3__Object *object, enum ve
         (rc = block_public_acl(t, object, origin)) != 0)
         return rc;
     apply_default_retention(t, object);
-    return replaced.object != NULL ? trash_version(t, key, replaced, true) : 0;
+    return replaced.object != NULL ? trash_version(t, key, replaced, object) : 0;
 }
 
 static int link_newest(struct s3_txn *t, struct bytes key, struct version previous, S3__Object *object)
@@ -387,7 +390,7 @@ static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
         return v.object->body != 0 ? garbage_queue_drop_reference(t, v.object) : 0;
     }
     count_rows(t, key, v.object);
-    return trash_version(t, key, v, false);
+    return trash_version(t, key, v, NULL);
 }
 
 /* A marker frees no row, and one that hides no object is only a further name. */
