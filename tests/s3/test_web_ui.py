@@ -462,8 +462,9 @@ def each_state_of_versioning(c):
                         s3.put(bucket, key, state.encode()).must()
                         contents[key] = state.encode()
                 s3.delete(bucket, 'q1/earlier').must()
+                s3.put(bucket, 'q1/always', contents['q1/always']).must()  # a write and a pause end a run of removals
                 del contents['q1/earlier'], contents['other']
-            time.sleep(3)  # a pause of two seconds ends a run of removals
+            time.sleep(3)
             sign_in(origin=origin)
             for bucket, contents in prepared.items():
                 delete_directory(bucket, contents)
@@ -478,6 +479,71 @@ def each_state_of_versioning(c):
                 check_restored('the list', bucket, contents)
                 b.look(c, 's3-restored-' + bucket)
             c.equal('a download works too', (go(bucket), download('other')[1]), (['q1/', 'other'], b'Suspended'))
+
+
+def restoring_what_is_shown(c):
+    for bucket in ('filtered', 'untouched'):
+        s3.create_bucket(bucket)
+        for key in ('earlier', 'log-1', 'log-2', 'report'):
+            s3.put(bucket, key, b'x').must()
+    s3.delete_many('filtered', ['log-1', 'log-2', 'report']).must()
+    s3.delete('untouched', 'earlier').must()
+    for number in range(3):
+        s3.put('untouched', f'lock-{number}').must()
+        s3.delete('untouched', f'lock-{number}').must()
+    for key in ('log-1', 'log-2', 'report'):
+        time.sleep(3.1)
+        s3.delete('untouched', key).must()
+    time.sleep(2.1)
+    s3.put('untouched', 'temporary').must()
+    s3.delete('untouched', 'temporary').must()
+    sign_in()
+    go('filtered')
+    show('trash')
+    c.equal('a prefix filters the trash', len(wait_for_list(lambda: enter('#find input', 'log'))), 2)
+    enter('#restore-all')
+    pick('#restoring [name=age]', '3600')
+    enter('#restoring .primary')
+    expect(c, '#done', 'Restored 2 objects of log')
+    c.equal('only those that were shown return', s3.keys('filtered'), ['earlier', 'log-1', 'log-2'])
+    go('untouched')
+    show('trash')
+    enter('#restore-all')
+    c.equal('the dialog starts from its default', b.each('#restoring [name=age]', 'value'), [''])
+    enter('#restoring .primary')
+    expect(c, '#done', 'Restored 3 objects of untouched', 'left 5 objects to restore')
+    b.look(c, 's3-restored-run')
+    c.equal('that takes a removal with pauses, but not the work around it', s3.keys('untouched'), ['log-1', 'log-2', 'report'])
+
+
+def the_trash_with_versioning(c):
+    bucket = s3.create_bucket('changing')
+    for key, content in (('f', b'old'), ('f', b'new'), ('dir/a', b'a'), ('dir/b', b'b')):
+        s3.put(bucket, key, content).must()
+    s3.set_versioning(bucket)
+    s3.delete(bucket, 'f').must()
+    sign_in()
+    go(bucket)
+    show('trash')
+    restore('f,')
+    expect(c, '#done', 'Only an old version of f is back', 'still deleted')
+    c.equal('as it says', (s3.get(bucket, 'f').status, s3.get(bucket, 'f', versionId='null').body), (404, b'old'))
+    go(bucket)
+    click('Delete the directory dir/')
+    enter('#delete')
+    expect(c, '#done', 'Deleted 2 objects')
+    enter('#undo')
+    expect(c, '#done', 'Restored 2 objects')
+    sign_in()
+    c.ok('the count of the trash has no delete markers', eventually(lambda: any(
+        x.startswith(bucket) and '\t1 (3 B)' in x for x in b.each('tbody tr', 'innerText'))), b.text('tbody'))
+    s3.set_versioning(bucket, 'Suspended')
+    go(bucket)
+    click('Delete the directory dir/')
+    enter('#delete')
+    expect(c, '#done', 'Deleted 2 objects')
+    go(bucket, 'dir/')
+    c.equal('what a delete marker has replaced was deleted', show('trash'), ['adeleted by admin', 'bdeleted by admin'])
 
 
 def creating_a_directory(c):
@@ -536,6 +602,8 @@ def emptying_a_bucket(c):
     enter('#undo')
     expect(c, '#done', 'Restored 1 object of used')
     c.equal('the versions were in the trash, and what was deleted before stays so', (s3.get('used', 'k').body, s3.keys('used')), (b'2', ['k']))
+    history = s3.get('used', versions='', prefix='odd', **{'encoding-type': 'url'})
+    c.equal('with its history', [len(history.texts(x + '/VersionId')) for x in ('Version', 'DeleteMarker')], [1, 1])
     empty('used')
     expect(c, '#done', 'versions of used')
     delete('used')
@@ -742,8 +810,8 @@ with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
-                       share_links, deleting_a_directory, restoring_a_directory, each_state_of_versioning, creating_a_directory,
-                       emptying_a_bucket, a_file_bucket, the_status_page])
+                       share_links, deleting_a_directory, restoring_a_directory, each_state_of_versioning, restoring_what_is_shown,
+                       the_trash_with_versioning, creating_a_directory, emptying_a_bucket, a_file_bucket, the_status_page])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

@@ -1,12 +1,12 @@
 // The lists of a bucket's versions and of its trash, and restoring from them.  DESIGN.md describes the requests for the trash.
 
-// Asks first.  `request` restores the key as it was at some time.
+// Asks first.  `request` restores the key as it was at some time, and may resolve to the words that say what it has done.
 function restore(key, when, consequence, request) {
   ask(['Restore ', nameElement(key), '?'], [`This is the version that was ${when}. ${consequence}`], 'Restore',
       () => attempt(['Cannot restore ', nameElement(key)], async () => {
-        await request();
+        const words = await request();
         await showList();
-        $('#done').replaceChildren('Restored ', nameElement(key), '.');
+        $('#done').replaceChildren(...words ?? ['Restored ', nameElement(key), '.']);
         $('#path').focus();
       }), false);
 }
@@ -85,10 +85,29 @@ function retentionText(seconds) {
   return seconds >= 86400 ? amountText(Math.floor(seconds / 86400), 'day') : amountText(Math.ceil(seconds / 3600), 'hour');
 }
 
+// What tells the key's current version from others.  It is null if the key has no object, and undefined if the bucket has no
+// versions or the request fails.
+const currentVersion = (bucket, key) => client.request('HEAD', {bucket, key}).then(
+    ({header}) => header('x-amz-version-id') ? ['x-amz-version-id', 'etag', 'last-modified'].map(header).join() : undefined,
+    error => error.status === 404 ? null : undefined);
+
+// With versioning, the entry may return below a newer version or a delete marker.
+async function restoreEntry(bucket, key, id) {
+  const before = await currentVersion(bucket, key);
+  await client.request('POST', restoreOptions(bucket, key, id));
+  const after = await currentVersion(bucket, key);
+  if (after === undefined || after !== null && after !== before)
+    return undefined;
+  return [
+    'Only an old version of ', nameElement(key), ` is back: ${after ? 'a newer one is still current' : 'the object is still deleted'}. `,
+    'To make it current, restore it under Versions.',
+  ];
+}
+
 function trashRow(node, {bucket, directory}) {
   const key = keyOf(node), time = timeText(textOf(node, 'Time'));
   const event = textOf(node, 'WasReplaced') === 'true' ? 'overwritten' : 'deleted';
-  const request = () => client.request('POST', restoreOptions(bucket, key, textOf(node, 'Id')));
+  const request = () => restoreEntry(bucket, key, textOf(node, 'Id'));
   const consequence = 'An object that it replaces goes to the trash. With versioning, it returns to its place among the versions.';
   return [
     [keyElement(key, directory), element('small', {}, event, ...removerWords(node))], [sizeText(Number(textOf(node, 'Size')))], [time],
@@ -121,7 +140,7 @@ async function listTrash(place, signal) {
 
 // ---- restoring a directory ----
 
-const REMOVAL_PAUSE_MS = 2000; // as in net/cluster/removal_run.h
+const REMOVAL_PAUSE_MS = 2000, REMOVAL_LONG_PAUSE_MS = 300000; // as in net/cluster/removal_run.h
 
 // The entries of the trash and the delete markers since that time, in the order in which the gateway must judge them.
 async function listRemovals(bucket, prefix, sinceS, signal) {
@@ -133,18 +152,47 @@ async function listRemovals(bucket, prefix, sinceS, signal) {
     if (!textOf(xml, 'RemovalsSince'))
       throw new Error('This needs all gateways to be upgraded.');
     for (const node of xml.querySelectorAll('Deleted')) {
-      const timesMs = Array.from(node.querySelectorAll('RemovalMs'), time => Number(time.textContent));
-      found.push({key: keyOf(node), id: textOf(node, 'Id'), timesMs});
+      const numbers = name => Array.from(node.querySelectorAll(name), x => Number(x.textContent));
+      const [written] = numbers('WrittenOrder'), [writtenS] = numbers('WrittenSeconds');
+      found.push({key: keyOf(node), id: textOf(node, 'Id'), timesMs: numbers('RemovalMs'), orders: numbers('RemovalOrder'), written, writtenS});
     }
     next = textOf(xml, 'NextContinuationToken');
   } while (next);
   return found;
 }
 
-// When the last run of removals began, or undefined.
-async function findLastRun(bucket, prefix, signal) {
-  const timesMs = (await listRemovals(bucket, prefix, 1, signal)).flatMap(item => item.timesMs).sort((a, b) => b - a);
-  return timesMs.find((ms, i) => i + 1 === timesMs.length || ms - timesMs[i + 1] >= REMOVAL_PAUSE_MS);
+// The groups of removals without a pause, the oldest first.
+function burstsOf(items) {
+  const bursts = [], removals = items.flatMap(item => item.timesMs.map((ms, i) => ({...item, ms, order: item.orders[i] ?? 0})));
+  for (const {ms, order, written, writtenS} of removals.sort((a, b) => a.ms - b.ms)) {
+    if (!(ms - bursts.at(-1)?.lastMs < REMOVAL_PAUSE_MS))
+      bursts.push({firstMs: ms, order, young: 0, old: 0, written: Infinity, lastWritten: 0});
+    const burst = Object.assign(bursts.at(-1), {lastMs: ms, order: Math.min(bursts.at(-1).order, order)});
+    if (!written)
+      continue;
+    burst[ms < (writtenS + 1) * 1000 + REMOVAL_PAUSE_MS ? 'young' : 'old']++;
+    Object.assign(burst, {written: Math.min(burst.written, written), lastWritten: Math.max(burst.lastWritten, written)});
+  }
+  return bursts;
+}
+
+// The last run of removals as {sinceMs, untilMs}, or undefined, by the rules of cli/undo/removals.c.  Of the objects that exist,
+// only the seconds of their writes are known here.
+function chooseRun(items, objects) {
+  const bursts = burstsOf(items), writes = [...new Set(items.map(item => item.written).filter(order => order > 1))];
+  const before = order => writes.filter(x => x < order).length, isTemporary = b => b.young > 0 && b.old === 0;
+  const isChurn = (i, b = bursts[i]) =>
+      isTemporary(b) && (i === 0 || b.written > bursts[i - 1].order) && (b.young === 1 || b.lastWritten > b.order);
+  const continues = (b, next) => b.order > 0 && next.firstMs < b.lastMs + REMOVAL_LONG_PAUSE_MS &&
+      before(next.order) <= before(b.order) && !objects.some(({timeMs}) => timeMs > b.firstMs && timeMs + 1000 <= next.firstMs) &&
+      !(isTemporary(b) && before(b.written) > 0 && before(b.order) <= before(b.written) + b.young);
+  const startOf = last => bursts.findLastIndex((b, i) => i <= last && (i === 0 || !continues(bursts[i - 1], b)));
+  if (bursts.length === 0)
+    return undefined;
+  let last = bursts.findLastIndex((_, i) => !isChurn(i));
+  if (last < 0 || bursts[last].young + bursts[last].old === 1 && startOf(last) === last)
+    last = bursts.length - 1;
+  return {sinceMs: bursts[startOf(last)].firstMs, untilMs: bursts[last + 1]?.firstMs};
 }
 
 // How many of those keys have an object.
@@ -157,9 +205,9 @@ async function countObjects(bucket, prefix, keys, signal) {
 
 // The gateway decides about each item as it does for `dfs undo`.  A stop takes effect between two keys.  tally.done becomes the
 // number of objects that have returned, so neither older versions nor delete markers count.
-async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report) {
+async function restoreSteps(bucket, prefix, {sinceMs, untilMs = Infinity}, tally, signal, report) {
   const sinceS = Math.max(Math.floor(sinceMs / 1000), 1);
-  const items = (await listRemovals(bucket, prefix, sinceS, signal)).filter(({key}) => !skippedKeys.has(key));
+  const items = (await listRemovals(bucket, prefix, sinceS, signal)).filter(({timesMs}) => timesMs.every(ms => ms < untilMs));
   const keys = new Set(items.map(({key}) => key)), before = await countObjects(bucket, prefix, keys, signal);
   try {
     for (const [i, {key, id}] of items.entries()) {
@@ -174,19 +222,31 @@ async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal,
   }
 }
 
+// Restores the last run of removals, and returns the sentences that say what that was and what is left.
+async function restoreLastRun(bucket, prefix, tally, signal, report) {
+  const items = await listRemovals(bucket, prefix, 1, signal);
+  const run = chooseRun(items, (await pagesOfObjects(bucket, prefix, signal).next()).value);
+  if (!run)
+    return '';
+  await restoreSteps(bucket, prefix, run, tally, signal, report);
+  const isOutside = ({written, timesMs}) => written && timesMs.some(ms => ms < run.sinceMs || ms >= run.untilMs);
+  const others = new Set(items.filter(isOutside).map(({key}) => key));
+  const left = others.size - await countObjects(bucket, prefix, others, signal);
+  return ` The last run of deletions began at ${timeText(new Date(run.sinceMs).toISOString())}.` +
+      (left > 0 ? ` Other deletions have left ${amountText(left, 'object')} to restore; for those, choose a time.` : '');
+}
+
 // Without sinceMs it takes the last run of removals.
-async function restoreAll(bucket, prefix, sinceMs, skippedKeys = new Set()) {
+async function restoreAll(bucket, prefix, sinceMs) {
   const tally = {done: 0, kept: 0}, name = () => nameElement(prefix || bucket);
   let chosen = '';
   clearMessages();
   await attempt(['Cannot restore all of ', name()], async () => {
     await withProgress(['Restoring ', name()], tally, async (signal, report) => {
-      const startMs = sinceMs ?? await findLastRun(bucket, prefix, signal);
-      if (startMs === undefined)
-        return;
       if (sinceMs === undefined)
-        chosen = ` The last run of deletions began at ${timeText(new Date(startMs).toISOString())}.`;
-      await restoreSteps(bucket, prefix, startMs, skippedKeys, tally, signal, report);
+        chosen = await restoreLastRun(bucket, prefix, tally, signal, report);
+      else
+        await restoreSteps(bucket, prefix, {sinceMs}, tally, signal, report);
     });
     if (tally.kept > 0)
       throw new Error(`${amountText(tally.kept, 'version')} could not be restored. ${tally.reason}`);
@@ -200,6 +260,7 @@ async function restoreAll(bucket, prefix, sinceMs, skippedKeys = new Set()) {
 }
 
 function restoreDirectory(bucket, prefix) {
+  $('#restoring').reset();
   edit('#restoring', ['Restore ', nameElement(prefix || bucket)],
        async ({age}) => () => restoreAll(bucket, prefix, age.value ? client.now() - 1000 * Number(age.value) : undefined));
 }

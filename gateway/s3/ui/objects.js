@@ -58,7 +58,7 @@ async function* pagesOfObjects(bucket, prefix, signal) {
     const query = {'list-type': 2, 'encoding-type': 'url', 'continuation-token': token, prefix};
     const {xml} = await client.request('GET', {bucket, query, signal});
     token = textOf(xml, 'NextContinuationToken');
-    yield Array.from(xml.querySelectorAll('Contents'), node => ({key: keyOf(node)}));
+    yield Array.from(xml.querySelectorAll('Contents'), node => ({key: keyOf(node), timeMs: Date.parse(textOf(node, 'LastModified'))}));
   } while (token);
 }
 
@@ -71,7 +71,6 @@ async function* pagesOfVersions(bucket, prefix, signal) {
     yield previous;
     previous = Array.from(xml.querySelectorAll('Version, DeleteMarker'), node => ({
       key: keyOf(node), versionId: textOf(node, 'VersionId'), isMarker: node.localName === 'DeleteMarker',
-      isLatest: textOf(node, 'IsLatest') === 'true',
     }));
     const key = textOf(xml, 'NextKeyMarker');
     markers = key && {'key-marker': decodeURIComponent(key), 'version-id-marker': textOf(xml, 'NextVersionIdMarker') || undefined};
@@ -81,15 +80,9 @@ async function* pagesOfVersions(bucket, prefix, signal) {
 
 // All versions, and then the delete markers of the keys that have none left.  So no stop and no lock uncovers a deleted object.
 async function* pagesToEmpty(bucket, prefix, signal) {
-  let key, hiddenKey, markers = [];
-  for await (const items of pagesOfVersions(bucket, prefix, signal)) {
-    for (const item of items) {
-      if (item.isMarker && item.isLatest)
-        hiddenKey = item.key;
-      item.isHidden = item.key === hiddenKey;
-    }
+  let key, markers = [];
+  for await (const items of pagesOfVersions(bucket, prefix, signal))
     yield items.filter(item => !item.isMarker);
-  }
   for await (const items of pagesOfVersions(bucket, prefix, signal)) {
     const lone = [];
     for (const item of items) {
@@ -169,17 +162,17 @@ async function withProgress(title, tally, work) {
 // Counts the items first, so that the bar can show a share.  A stop takes effect after the page that is being deleted.
 async function deleteAll({bucket, prefix, files}, pages, noun) {
   const tally = {done: 0, kept: 0}, name = () => nameElement(prefix || bucket);
-  const hidden = new Set(); // the keys that were deleted before, and that an undo must not bring back
-  const sinceMs = Math.floor(client.now() / 1000) * 1000, command = undoCommand({bucket, files}, prefix, true);
+  let sinceMs, command;
   await attempt(['Cannot delete all of ', name()], async () => {
     await withProgress(['Deleting ', name()], tally, async (signal, report) => {
       let total = 0;
+      await new Promise(resolve => setTimeout(resolve, 1000)); // an undo since a whole second must leave what was deleted before
       for await (const items of pages(bucket, prefix, signal))
         report(`Counting the ${noun}s: ${countText(total += items.length)}`);
+      [sinceMs, command] = [Math.floor(client.now() / 1000) * 1000, undoCommand({bucket, files}, prefix, true)];
       for await (const items of pages(bucket, prefix, signal)) {
         total = Math.max(total, tally.done + items.length); // the count has left out the markers that hide a version
         report(`Deleted ${countText(tally.done)} of ${amountText(total, noun)}`, (tally.done + tally.kept) / Math.max(total, 1));
-        items.filter(item => item.isHidden).forEach(({key}) => hidden.add(key));
         await deleteItems(bucket, items, tally);
       }
     });
@@ -188,7 +181,7 @@ async function deleteAll({bucket, prefix, files}, pages, noun) {
   });
   await showList();
   const outcome = `${tally.wasStopped ? 'Stopped after deleting' : 'Deleted'} ${amountText(tally.done, noun)} of `;
-  const undo = files ? [] : [' ', element('button', {id: 'undo', onclick: () => restoreAll(bucket, prefix, sinceMs, hidden)}, 'Restore them')];
+  const undo = files ? [] : [' ', element('button', {id: 'undo', onclick: () => restoreAll(bucket, prefix, sinceMs)}, 'Restore them')];
   const remedy = [...undo, ' The command for an operator is ', element('code', {className: 'name'}, command)];
   if (tally.done > 0 || tally.wasStopped || tally.kept === 0 && !$('#error').hasChildNodes())
     $('#done').replaceChildren(outcome, name(), '.', ...tally.done > 0 ? remedy : []);

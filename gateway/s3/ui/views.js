@@ -361,7 +361,7 @@ $('#refresh').onclick = () => {
 };
 $('#choose').onclick = () => $('#files').click();
 $('#new-directory').onclick = createDirectory;
-$('#restore-all').onclick = () => restoreDirectory(currentPlace().bucket, currentPlace().directory);
+$('#restore-all').onclick = () => restoreDirectory(currentPlace().bucket, currentPlace().prefix);
 $('#keep').onclick = () => $('#confirmation').close();
 $('#sign-out').onclick = () => location.replace(location.pathname);
 addEventListener('dragover', onDrag);
