@@ -453,7 +453,7 @@ const struct command command_table[CMD_COUNT] = {
                         .mixed = true},
     [CMD_NODE_RM] = {.name = "node rm",
                      .args = "HOST | HOST:PORT | ID",
-                     .summary = "remove a machine from the cluster, and rotate the cluster key",
+                     .summary = "drain a machine, remove it from the cluster, and rotate the cluster key",
                      .example = "dfs node rm 10.0.0.13",
                      .group = GROUP_SERVERS,
                      .mixed = true,

@@ -1206,7 +1206,7 @@ const struct option option_table[] = {
     {"force", NULL, IN(KEY_ENFORCE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Enforce the key although callers or volume servers would be cut off.", NULL},
     {"force", NULL, IN(NODE_RM), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
-     "Remove the machine although its volume server is not drained.", NULL},
+     "Treat the machine as lost: do not wait for its drain, and rebuild its replicas from the others.", NULL},
     {"file", NULL, IN(KEY), OPTION_TEXT, COMMON(key_file), 0, 0, 0, NULL, "cluster.key", "file", "Path of the cluster key file.",
      NULL},
 

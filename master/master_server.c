@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/admin/machine_upkeep.h"
 #include "master/api/follower_ids.h"
 #include "master/api/keep_connected.h"
 #include "master/assign/assign.h"
@@ -108,6 +109,7 @@ static void on_sweep(void *arg)
     admin_locks_sweep(&m->locks);
     planned_stops_sweep(&m->stops);
     machines_sweep(&m->machines);
+    machines_upkeep(&m->machines, m->repair);
     if (machines_expect_masters(&m->machines))
         raft_cluster_listen(m->raft);
     membership_check_masters(&m->heartbeats);

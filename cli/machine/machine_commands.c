@@ -18,8 +18,9 @@
 #include "net/text/reporter.h"
 #include "net/text/text_buffer.h"
 
-#define ID_TEXT sizeof "5be10a77"
-#define POLL_MS 250u
+#define ID_TEXT       sizeof "5be10a77"
+#define POLL_MS       250u
+#define DRAIN_POLL_MS 2000u
 
 /* ---- tokens ---- */
 
@@ -185,6 +186,25 @@ static bool follow(struct admin *a, bool has_file)
     return response != NULL;
 }
 
+/* Repeats the request while it drains a volume server, and prints the progress.  Returns the last response. */
+static json_t *await_drain(struct admin *a, const struct admin_target *target)
+{
+    json_t *response, *printed = NULL;
+
+    while (json_is_true(json_object_get(response = admin_post(a, target), "Draining"))) {
+        const json_t *story = json_object_get(response, "Story");
+
+        for (size_t i = 0; !json_equal(response, printed) && json_is_string(json_array_get(story, i)); i++)
+            tool_say(a->options, "%s\n", json_string_value(json_array_get(story, i)));
+        fflush(stdout);
+        json_decref(printed);
+        printed = response;
+        clock_sleep_ms(DRAIN_POLL_MS);
+    }
+    json_decref(printed);
+    return response;
+}
+
 /* A machine that removes itself loses the key on the way, and so cannot see the end. */
 static int change_key(const char *tool, const struct tool_options *o, struct admin_target *target)
 {
@@ -198,13 +218,9 @@ static int change_key(const char *tool, const struct tool_options *o, struct adm
     own_id(id);
     admin_target_text(target, "caller", id);
     admin_target_flag(target, "machines", true);
-    json_t *response = admin_post(&a, target);
-    const json_t *servers = json_object_get(response, "RemovedServers");
-    bool keeps_key = json_array_size(servers) > 0 && admin_judge_done(response) == ADMIN_DONE;
+    json_t *response = await_drain(&a, target);
+    bool keeps_key = json_object_get(response, "Machines") == NULL;
 
-    for (size_t i = 0; json_is_string(json_array_get(servers, i)); i++)
-        tool_say(o, "The volume server %s is removed, and the masters reject its data directories. Stop it if it still runs.\n",
-                 json_string_value(json_array_get(servers, i)));
     if (response != NULL && !keeps_key && !is_removed(response, id)) {
         json_decref(response);
         response = follow(&a, id[0] != '\0') ? admin_post(&a, &final) : NULL;
@@ -360,5 +376,6 @@ int tool_node_rm(const struct tool_options *o, int argc, char **argv)
         return tool_usage("node rm", "expected one machine: its host, the address of one of its daemons, or its id");
     admin_target_text(&target, "node", argv[0]);
     admin_target_flag(&target, "force", o->force);
+    admin_target_flag(&target, "drain", true);
     return change_key("node rm", o, &target);
 }

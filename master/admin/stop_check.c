@@ -373,7 +373,7 @@ static void note_master(const struct check *c, const struct raft_member *member,
 
     if (is_stopping && c->is_permanent && raft_view(c->checker->raft)->member_count > 1)
         add_line(c->out->notes, "It also runs the master %s. To retire that, add another master, and then run: %s", name,
-                 advice_command("dfs cluster remove -master %s %s", c->checker->self->address, name).text);
+                 advice_command("dfs node rm -master %s %s", c->checker->self->address, name).text);
     else if (is_stopping)
         add_line(c->out->notes, "This includes the master %s.", name);
     else if (may_be_inside && member->voter && node_health_beside_master(c->checker->topology, name) == NULL)

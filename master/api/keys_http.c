@@ -1,26 +1,20 @@
-/* The requests of `dfs token`, `dfs key status`, `dfs key rotate`, `dfs key enforce` and `dfs node rm`.  Each may be repeated. */
+/* The requests of `dfs token`, `dfs key status`, `dfs key rotate` and `dfs key enforce`.  Each may be repeated. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 
 #include "master/api/master_req.h"
-#include "master/health/health.h"
-#include "master/heartbeat/admission.h"
-#include "master/inventory/node_state.h"
 #include "master/machines/machines.h"
 #include "master/machines/removed_directories.h"
-#include "master/raft/members.h"
-#include "master/repair/drain.h"
+#include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 #include "needle/array.h"
 #include "needle/err.h"
-#include "net/address_forms.h"
-#include "net/sys/log.h"
+#include "net/sys/loop.h"
 #include "net/sys/rand.h"
 
-#define TOKEN_LIFE_S           3600u
-#define MASTERS_PATIENCE_MS    10000u /* a master with a full disk never confirms a generation */
-#define UNKNOWN_PROCESSES_TEXT "the leader does not know yet which machines are running: try again"
+#define TOKEN_LIFE_S        3600u
+#define MASTERS_PATIENCE_MS 10000u /* a master with a full disk never confirms a generation */
 
 struct id_text {
     char text[sizeof "5be10a77"];
@@ -255,31 +249,7 @@ static void put_machines(const struct machines *m, struct jsonw *w)
     jsonw_array_end(w);
 }
 
-/* Whether the name is that address, or its host. */
-static bool names_address(const char *name, const char *address)
-{
-    char host[ADDR_TEXT_MAX];
-    uint16_t port;
-
-    return strcmp(name, address) == 0 || (address_split(bytes_str(address), host, &port) && strcmp(name, host) == 0);
-}
-
-/* Lists the removed volume servers without the key that have this name, each once. */
-static void put_removed_servers(const struct fsm_machines *list, const char *name, struct jsonw *w)
-{
-    jsonw_put_array(w, "RemovedServers");
-    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
-        bool is_due = machine_is_removed_directory(record) && names_address(name, record->name);
-
-        for (const struct fsm_machine *earlier = list->all; is_due && earlier < record; earlier++)
-            is_due = !machine_is_removed_directory(earlier) || strcmp(earlier->name, record->name) != 0;
-        if (is_due)
-            jsonw_string(w, bytes_str(record->name));
-    }
-    jsonw_array_end(w);
-}
-
-static void reply_status(struct master_req *q)
+void master_reply_key_status(struct master_req *q)
 {
     static const char *const phases[] = {"single", "adopted", "staged", "switched"};
     struct machines *m = q->api->machines;
@@ -301,19 +271,8 @@ static void reply_status(struct master_req *q)
     jsonw_put_bool(&w, "Done", !vault_is_rotating(v) && machines_knows_processes(m) && machines_count_lagging(m, NULL) == 0);
     if (asks(q, "machines"))
         put_machines(m, &w);
-    if (text_of(q, "node")[0] != '\0')
-        put_removed_servers(machines_list(m), text_of(q, "node"), &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
-}
-
-static void put_removed(struct master_req *q, const struct fsm_machine *record)
-{
-    struct fsm_machine removed = *record;
-
-    log_warning("removing the machine %s (%s) from the cluster", record->name, id_text(machine_id(record->public_key)).text);
-    removed.removed_s = loop_wall_s(q->api->loop);
-    machines_put(q->api->machines, &removed);
 }
 
 /* The command's own machine may not have reported yet. */
@@ -324,7 +283,7 @@ static void remove_absent_machines(struct master_req *q)
     for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
         if (record->removed_s == 0 && machines_process_of(q->api->machines, record->public_key) == NULL &&
             strcmp(id_text(machine_id(record->public_key)).text, text_of(q, "caller")) != 0)
-            put_removed(q, record);
+            machines_remove(q->api->machines, record);
 }
 
 /* A request during a rotation only follows that one, so that it can be repeated. */
@@ -340,7 +299,7 @@ static void rotate(struct master_req *q)
     if (asks(q, "all") && v != NULL && !machines_knows_processes(m)) {
         master_reply_rejected(q, 503, "starting", UNKNOWN_PROCESSES_TEXT);
     } else if (!asks(q, "all") && v != NULL && vault_is_rotating(v)) {
-        reply_status(q);
+        master_reply_key_status(q);
     } else {
         if (asks(q, "all")) {
             remove_absent_machines(q);
@@ -348,218 +307,8 @@ static void rotate(struct master_req *q)
         }
         if (v != NULL)
             machines_start_rotation(m);
-        master_req_commit_machines(q, reply_status);
+        master_req_commit_machines(q, master_reply_key_status);
     }
-}
-
-/* ---- removing a node ---- */
-
-/* Whether that machine is or runs the daemon at the address, as `matches` compares them. */
-static bool has_daemon(const struct machines *m, const struct fsm_machine *record, const char *text,
-                       bool (*matches)(const char *text, const char *daemon))
-{
-    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
-        if (memcmp(p->public_key, record->public_key, MACHINE_KEY_BYTES) == 0 &&
-            (matches(text, p->name) || matches(text, p->master)))
-            return true;
-    return matches(text, record->name);
-}
-
-static bool is_target(const struct master_req *q, const struct fsm_machine *record)
-{
-    const char *node = text_of(q, "node");
-
-    return strcmp(node, id_text(machine_id(record->public_key)).text) == 0 ||
-           has_daemon(q->api->machines, record, node, names_address);
-}
-
-/* A machine that does not run may be known only by its master's address, so the volume server is then found by the host. */
-static bool is_on_host_of(const char *server, const char *daemon)
-{
-    char host[ADDR_TEXT_MAX];
-    uint16_t port;
-
-    return address_split(bytes_str(daemon), host, &port) && names_address(host, server);
-}
-
-static bool is_same(const char *server, const char *daemon)
-{
-    return strcmp(server, daemon) == 0;
-}
-
-static bool may_hold_data(const struct master_req *q, const struct fsm_location *l)
-{
-    const struct data_node *n = topology_find_node(q->api->topology, bytes_str(l->server));
-
-    if (n == NULL || !n->up)
-        return !fsm_location_server_drains(l);
-    return (state_of_server(q->api->inventory, health_findings(q->api->monitor), n).states & STATE_BIT(NODE_DRAINED)) == 0;
-}
-
-static void reject_undrained(struct master_req *q, const char *server)
-{
-    http_reply_error(q->http, 409, "%s may still hold data: run `dfs volume drain %s` first, or add -force if it is lost", server,
-                     server);
-}
-
-/* Returns a volume server of the machine that may still hold data, or NULL. */
-static const char *find_undrained(const struct master_req *q, const struct fsm_machine *record)
-{
-    const struct fsm *state = raft_cluster_fsm(q->api->raft);
-    bool runs = machines_process_of(q->api->machines, record->public_key) != NULL;
-
-    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
-        const struct data_node *n = topology_find_node(q->api->topology, bytes_str(l->server));
-        bool is_up = n != NULL && n->up;
-
-        if (l->use == LOCATION_REPLACED || record->role > MACHINE_STORAGE ||
-            !has_daemon(q->api->machines, record, l->server, runs || is_up ? is_same : is_on_host_of))
-            continue;
-        if (may_hold_data(q, l))
-            return l->server;
-    }
-    return NULL;
-}
-
-static void on_master_removed(void *arg, int rc, const char *why)
-{
-    struct master_req *q = arg;
-
-    if (rc == DFS_EDENIED)
-        http_reply_error(q->http, 409, "%s", why);
-    else
-        master_reply_rejected(q, 503, "changing", "%s", rc != 0 ? why : "its master has left the Raft cluster: try again");
-    http_req_drop(q->http);
-}
-
-/* Returns whether the machine runs a member of the Raft cluster.  The client is then told to repeat its request. */
-static bool removes_master_first(struct master_req *q, const struct fsm_machine *record)
-{
-    const struct known_master *master = shared_secrets_master(&q->api->machines->next->shared, record->public_key);
-
-    if (master == NULL || member_named(raft_view(q->api->raft), master->address) == NULL)
-        return false;
-    if (raft_cluster_remove(q->api->raft, master->address, on_master_removed, q) == 0)
-        http_req_hold(q->http);
-    else
-        master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
-    return true;
-}
-
-static bool keeps_a_master(const struct master_req *q)
-{
-    const struct shared_secrets *shared = &q->api->machines->next->shared;
-
-    for (const struct known_master *master = shared->masters; master < shared->masters + shared->master_count; master++) {
-        const struct fsm_machine *record = fsm_machines_find(machines_list(q->api->machines), master->public_key);
-
-        if (record != NULL && !is_target(q, record) && member_named(raft_view(q->api->raft), master->address) != NULL)
-            return true;
-    }
-    return false;
-}
-
-/* Returns false after responding.  *count is the number of targets that are not removed yet. */
-static bool check_targets(struct master_req *q, uint32_t *count)
-{
-    const struct fsm_machines *list = machines_list(q->api->machines);
-    bool is_known = false;
-
-    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
-        bool is_due = is_target(q, record) && record->removed_s == 0;
-        const char *server = is_due && !asks(q, "force") ? find_undrained(q, record) : NULL;
-
-        if (server != NULL) {
-            reject_undrained(q, server);
-            return false;
-        }
-        is_known |= is_target(q, record);
-        *count += is_due;
-    }
-    if (!is_known)
-        http_reply_error(q->http, 404, "no machine has that name or id; `dfs key status` and `dfs node ls` list them");
-    else if (!keeps_a_master(q))
-        http_reply_error(q->http, 409, "that would remove every master; `dfs key status` shows the id of each machine");
-    return is_known && keeps_a_master(q);
-}
-
-/* Whether the request names that directory's server, which lacks the key.  A removed machine has left such directories too. */
-static bool is_keyless_target(const struct master_req *q, const struct fsm_location *l)
-{
-    const struct fsm *state = raft_cluster_fsm(q->api->raft);
-    const struct data_node *n = topology_node_at(q->api->topology, bytes_str(l->server));
-
-    if (l->use == LOCATION_REPLACED || !names_address(text_of(q, "node"), l->server) ||
-        directory_is_removed(&state->machines, l->uuid, l->server))
-        return false;
-    return !admission_address_has_key(q->api->machines, l->server) &&
-           ((n != NULL && n->claim.is_keyless) || !fsm_machines_have_removed(&state->machines, l->server));
-}
-
-/* Returns whether the request names volume servers without the key instead of a machine, and so has been served.  They know no
- * secret, so no rotation follows.  The drain makes repair stop waiting for one that is lost. */
-static bool removes_keyless_servers(struct master_req *q)
-{
-    const struct fsm *state = raft_cluster_fsm(q->api->raft);
-    const struct fsm_location *end = state->locations + state->location_count;
-    bool has_target = false;
-
-    for (const struct fsm_machine *record = state->machines.all; record < state->machines.all + state->machines.count; record++)
-        if (record->removed_s == 0 && is_target(q, record))
-            return false;
-    for (const struct fsm_location *l = state->locations; l < end; l++) {
-        if (is_keyless_target(q, l) && !asks(q, "force") && may_hold_data(q, l)) {
-            reject_undrained(q, l->server);
-            return true;
-        }
-    }
-    for (const struct fsm_location *l = state->locations; l < end; l++) {
-        if (!is_keyless_target(q, l))
-            continue;
-        struct fsm_machine record = removed_directory_record(l, loop_wall_s(q->api->loop));
-
-        log_warning("removing the volume server %s (directory %s) from the cluster", l->server, l->uuid);
-        if (!fsm_location_server_drains(l))
-            (void)drain_set(q->api->repair, l->server, true, NULL, NULL); /* otherwise repair begins after its delay */
-        machines_put(q->api->machines, &record);
-        has_target = true;
-    }
-    if (has_target)
-        master_req_commit_machines(q, reply_status);
-    return has_target;
-}
-
-void master_node_remove(struct master_req *q)
-{
-    struct machines *m = q->api->machines;
-    const struct fsm_machines *list = machines_list(m);
-    char why[RAFT_TEXT_MAX];
-    uint32_t count = 0;
-
-    if (text_of(q, "node")[0] == '\0') {
-        http_reply_error(q->http, 400, "node is required");
-        return;
-    }
-    if (!machines_knows_processes(m) && machines_vault(m) != NULL) {
-        master_reply_rejected(q, 503, "starting", UNKNOWN_PROCESSES_TEXT);
-        return;
-    }
-    if (!master_req_has_begun(q, machines_begin(m, why), why))
-        return;
-    if ((gate_admits_keyless() && removes_keyless_servers(q)) || !check_targets(q, &count))
-        return;
-    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
-        if (is_target(q, record) && removes_master_first(q, record))
-            return;
-    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
-        if (is_target(q, record) && record->removed_s == 0)
-            put_removed(q, record);
-    if (count == 0) {
-        reply_status(q);
-        return;
-    }
-    machines_start_rotation(m);
-    master_req_commit_machines(q, reply_status);
 }
 
 /* ---- enforcing an optional key ---- */
@@ -570,14 +319,12 @@ static bool is_kept(const struct master_req *q, const struct fsm_machine *record
     return record->removed_s == 0 && strstr(text_of(q, "keep"), id_text(machine_id(record->public_key)).text) != NULL;
 }
 
+/* A server that is up and does not report may only share the host of a machine. */
 static bool will_have_key(const struct master_req *q, const struct data_node *n)
 {
-    const struct fsm_machines *list = machines_list(q->api->machines);
+    const struct fsm_machine *record = machine_at(q->api->machines, n->url);
 
-    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
-        if (is_kept(q, record) && has_daemon(q->api->machines, record, n->url, is_same))
-            return true;
-    return false;
+    return record != NULL && is_kept(q, record) && (!n->up || machines_process_of(q->api->machines, record->public_key) != NULL);
 }
 
 /* The volumes of a server that is down are not known. */
@@ -613,7 +360,7 @@ static void enforce(struct master_req *q)
     if (!master_req_has_begun(q, machines_begin(m, why), why))
         return;
     if (!m->next->shared.is_optional) {
-        reply_status(q);
+        master_reply_key_status(q);
         return;
     }
     if (has_lagging_daemon(q)) {
@@ -629,20 +376,20 @@ static void enforce(struct master_req *q)
     }
     for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
         if (record->removed_s == 0 && !is_kept(q, record))
-            put_removed(q, record);
+            machines_remove(q->api->machines, record);
     if (m->next->shared.master_count == 0) {
         http_reply_error(q->http, 409, "that would remove every master");
         return;
     }
     m->next->shared.is_optional = false;
     machines_start_rotation(m);
-    master_req_commit_machines(q, reply_status);
+    master_req_commit_machines(q, master_reply_key_status);
 }
 
 void master_key(struct master_req *q)
 {
     if (has_action(q, "status"))
-        reply_status(q);
+        master_reply_key_status(q);
     else if (has_action(q, "rotate"))
         rotate(q);
     else if (has_action(q, "enforce"))

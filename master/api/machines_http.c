@@ -9,7 +9,6 @@
 #include "master/machines/machines.h"
 #include "needle/err.h"
 #include "needle/label.h"
-#include "net/address_forms.h"
 #include "net/sys/log.h"
 
 #define MASTERS_WANTED    3u
@@ -55,22 +54,11 @@ static const struct vault_token *open_request(const struct master_req *q, const 
     return NULL;
 }
 
-/* A master without a token is named by its master's port, and an applicant by that of its volume server. */
-static bool is_same_machine(const struct master_req *q, const struct fsm_machine *m, const char *name)
-{
-    char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];
-    uint16_t port;
-
-    return strcmp(m->name, name) == 0 ||
-           (m->token_id == 0 && address_split(bytes_str(m->name), host, &port) && address_split(bytes_str(name), other, &port) &&
-            strcmp(host, other) == 0 && machines_knows_processes(q->api->machines) &&
-            machines_process_of(q->api->machines, m->public_key) == NULL);
-}
-
 /* A master that has lost its file joins again under its name, and must not be its own third. */
 static bool lacks_masters(const struct master_req *q, const struct vault *v, const char *name)
 {
     const struct fsm_machines *list = machines_list(q->api->machines);
+    const struct fsm_machine *same = machine_at(q->api->machines, name);
     uint32_t count = 0;
 
     for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++) {
@@ -78,7 +66,7 @@ static bool lacks_masters(const struct master_req *q, const struct vault *v, con
                       (shared_secrets_master(&v->shared, m->public_key) != NULL ||
                        loop_wall_s(q->api->loop) < m->joined_s + MASTER_EXPECTED_S);
 
-        if (counts && is_same_machine(q, m, name))
+        if (counts && m == same && (machine_is_named(m, name) || machines_knows_processes(q->api->machines)))
             return true;
         count += counts;
     }

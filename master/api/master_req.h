@@ -103,14 +103,18 @@ void master_machine_grant(struct master_req *q);
 void master_machine_report(struct master_req *q);
 
 /* ---- keys_http.c ---- */
-/* /cluster/token, /cluster/key and /node/rm, on the leader. */
+/* /cluster/token and /cluster/key, on the leader. */
 void master_token(struct master_req *q);
 void master_key(struct master_req *q);
-void master_node_remove(struct master_req *q);
+/* Responds with the state of the key, and with the list of machines if the request asks for that. */
+void master_reply_key_status(struct master_req *q);
 /* Responds to a failure of machines_begin(), if rc is one.  Returns whether it is 0. */
 bool master_req_has_begun(struct master_req *q, int rc, const char *why);
 /* Commits the change of the machines, and then calls `reply`, or responds with the error. */
 void master_req_commit_machines(struct master_req *q, void (*reply)(struct master_req *q));
+
+/* ---- node_removal_http.c: /node/rm, on the leader ---- */
+void master_node_remove(struct master_req *q);
 
 /* ---- moves_http.c ---- */
 /* /disk/drain and /vol/move, on the leader. */

@@ -6,11 +6,12 @@
 #include "master/base/planned_stops.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/faulty_nodes.h"
-#include "master/machines/removed_directories.h"
+#include "master/machines/machines.h"
 #include "master/raft/members.h"
 #include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
 #include "net/health/advice.h"
+#include "net/keyring.h"
 #include "net/tls/encryption.h"
 
 /* How long an offline server that no file depends on remains a note. */
@@ -38,18 +39,34 @@ static bool may_drain(const struct cluster_check *e, const struct data_node *n)
 /* `n` is NULL for a server that this master has never seen. */
 static void say_remedy(const struct cluster_check *e, const struct data_node *n, struct finding *f)
 {
-    if (n != NULL && encryption_has_other_key(n->addr.host)) {
+    const struct repair_node *d = e->stats != NULL ? repair_nodes_find(&e->monitor->repair->repair_nodes, f->server) : NULL;
+    bool is_removed = server_is_removed(e->monitor->machines, f->server);
+    bool is_given_up = d != NULL && d->last.draining && f->severity == SEVERITY_AT_RISK;
+
+    if (is_removed)
+        finding_say(f->what, "It was removed from the cluster.");
+    if (!is_removed && n != NULL && encryption_has_other_key(n->addr.host)) {
         finding_say(f->advice, "Its host responds, but has another cluster key: give it the key of this cluster, or a token.");
         return;
     }
-    finding_say(f->advice, "Start it again, or fix its network.");
+    if (is_given_up)
+        finding_say(f->doing, "Its replicas are rebuilt as far as the other servers can take them.");
+    else if (is_removed)
+        finding_say(f->advice, "To use its data again, start it with -join and a token from `dfs token new`.");
+    else
+        finding_say(f->advice, "Start it again, or fix its network.");
     if (f->severity == SEVERITY_UNREADABLE)
         finding_say(f->advice, "If its disks are lost, restore a backup (docs/backup.md).");
     if (e->stats == NULL || f->severity != SEVERITY_AT_RISK || !may_drain(e, n))
         return;
-    finding_say(f->advice, "To replace it, start a new machine with the same address and empty disks.");
-    finding_say(f->advice, "If it is permanently lost, and no other machine will take its address: %s",
-                advice_command("dfs volume drain -master %s %s", e->monitor->self->address, f->server).text);
+    if (keyring_is_generated())
+        finding_say(f->advice, "To replace it, %sjoin a machine with a token from `dfs token new`.",
+                    is_given_up ? "" : "remove it, and then ");
+    else
+        finding_say(f->advice, "To replace it, start a new machine with the same settings and empty disks.");
+    if (!is_given_up)
+        finding_say(f->advice, "If it is permanently lost: %s",
+                    advice_command("dfs node rm -force -master %s %s", e->monitor->self->address, f->server).text);
 }
 
 /* False if those files have appeared on another server, or were written off. */
@@ -122,7 +139,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
 
-    if (!n->up && !a.lacks_replicas && server_is_removed(raft_cluster_fsm(e->monitor->raft), n->url))
+    if (!n->up && !a.lacks_replicas && server_is_removed(e->monitor->machines, n->url))
         return;
     if (faulty_node_describe(e, n, &f)) {
         a.severity = a.severity != SEVERITY_FINE ? a.severity : SEVERITY_AT_RISK;
@@ -249,7 +266,7 @@ static void report_domain(const struct cluster_check *e, const struct rack_censu
     if (f.severity != SEVERITY_FINE)
         finding_say(f.advice, "Check its power and its network, and start its servers again.");
     if (e->stats != NULL && f.severity == SEVERITY_AT_RISK)
-        finding_say(f.advice, "If they are permanently lost, run `dfs volume drain` for each.");
+        finding_say(f.advice, "If they are permanently lost, run `dfs node rm -force` for each.");
     findings_add(e->out, &f);
 }
 

@@ -241,7 +241,8 @@ static void check_optional_key(const struct cluster_check *e)
     uint64_t now_s = loop_wall_s(e->monitor->loop), since_s = now_s;
 
     for (uint32_t i = 0; i < list->count; i++)
-        since_s = min_u64(since_s, list->all[i].joined_s);
+        if (list->all[i].removed_s == 0)
+            since_s = min_u64(since_s, list->all[i].joined_s);
     struct finding f =
         finding_of(FINDING_SECURITY, harm != NULL && now_s >= since_s + OPEN_GRACE_S ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
 

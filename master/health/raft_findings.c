@@ -7,6 +7,7 @@
 
 #include "net/health/advice.h"
 #include "net/health/events.h"
+#include "net/keyring.h"
 
 /* ---- members ---- */
 
@@ -118,8 +119,8 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
             finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
         }
         if (v->leader[0] != '\0')
-            finding_say(advice, "If it is permanently lost, and no other machine will take its address: %s",
-                        advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
+            finding_say(advice, "If it is permanently lost: %s",
+                        advice_command("dfs node rm -force -master %s %s", master_name(v->leader).text, name.text).text);
     } else if (m->cannot_write) {
         finding_say(f->what, "The master %s cannot write to its -mdir.", name.text);
         finding_say(advice, "Free some space on %s, or fix its disk. The master then resumes automatically.", name.text);
@@ -141,7 +142,7 @@ static void say_tolerance(const struct raft_view *v, const struct reporter *s)
     else if (left < 0)
         reportf(s, "Too few masters can write: new blobs are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
-        reportf(s, "It is the only master: while it is down, %s. With three (-master.peers), any one may fail.",
+        reportf(s, "It is the only master: while it is down, %s. With three, any one may fail.",
                 majority_loss_effects());
     else if (t.voters == 1)
         reportf(s, "Only one master votes: while it is down, %s.", majority_loss_effects());
@@ -326,7 +327,8 @@ void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out)
     if (v->member_count != 2 || !takes_part(v))
         return;
     finding_say(pair.what, "There are two masters, and they cannot take over from each other.");
-    finding_say(pair.advice, "Start a third on an empty directory, with the same -master.peers on all. Then any one may fail.");
+    finding_say(pair.advice, "Start a third on an empty directory, with %s. Then any one may fail.",
+                keyring_is_generated() ? "-join and a token from `dfs token new master`" : "the same -master.peers on all");
     findings_add(out, &pair);
 }
 

@@ -219,9 +219,9 @@ static void check_expected_back(const struct cluster_check *e)
     finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, s->url);
     finding_say(f.what, "%s tombstones and expired blobs until %s%s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
-    if (!lacks_dir && (n == NULL || !n->up)) /* the masters may reject the drain of a server that is up */
+    if (!lacks_dir && (n == NULL || !n->up))
         finding_say(f.advice, "Start that server. If it is permanently lost: %s",
-                    advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
+                    advice_command("dfs node rm -force -master %s %s", e->stats->master, s->url).text);
     findings_add(e->out, &f);
 }
 
@@ -244,8 +244,8 @@ void check_shrunken_replicas(const struct cluster_check *e)
     if (n != NULL && n->up)
         finding_say(f.advice, "Mount or repair its disk. If that is lost, replace it.");
     else
-        finding_say(f.advice, "Start that server. If it is permanently lost, and no other machine will take its address: %s",
-                    advice_command("dfs volume drain -master %s %s", e->monitor->self->address, d.awaited_server).text);
+        finding_say(f.advice, "Start that server. If it is permanently lost: %s",
+                    advice_command("dfs node rm -force -master %s %s", e->monitor->self->address, d.awaited_server).text);
     findings_add(e->out, &f);
 }
 

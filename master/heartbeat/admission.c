@@ -12,7 +12,6 @@
 #include "master/topology/topology.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
-#include "net/address_forms.h"
 #include "net/auth/gate.h"
 #include "net/local_peer.h"
 #include "net/sys/log.h"
@@ -40,10 +39,11 @@ static bool is_from_master(const struct heartbeats *heartbeats, struct grpc_call
     return addr_numeric(host, 0, &peer, &length) == 0 && peer_is_local(grpc_call_fd(call), &peer);
 }
 
-/* The directories of a removed machine stay in use, because its data may still be needed. */
-static bool is_of_member(const struct fsm *fsm, const struct fsm_location *l)
+static bool is_removed(struct grpc_call *call, const char *url)
 {
-    return l->use == LOCATION_IN_USE && !fsm_machines_have_removed(&fsm->machines, l->server);
+    const struct fsm_machine *record = machine_at(grpc_receivers_of(call)->machines, url);
+
+    return record != NULL && record->removed_s != 0;
 }
 
 /* Once a key is enforced, the address of a node that has it gives nothing to the other users of that machine. */
@@ -56,13 +56,12 @@ static bool is_from_member(struct grpc_call *call)
     if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) != 0)
         return false;
     TOPOLOGY_FOREACH_NODE (n, heartbeats->topology)
-        if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host) &&
-            !fsm_machines_have_removed(&fsm->machines, n->url))
+        if (n->stream != NULL && !n->has_key && has_host(grpc_call_peer(n->stream), peer.host) && !is_removed(call, n->url))
             return true;
     if (gate_admits_keyless())
         return false;
     for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
-        if (has_host(l->server, peer.host) && is_of_member(fsm, l))
+        if (has_host(l->server, peer.host) && l->use == LOCATION_IN_USE && !is_removed(call, l->server))
             return true;
     return is_from_master(heartbeats, call, peer.host);
 }
@@ -96,12 +95,14 @@ static bool brings_volumes(const MasterPb__Heartbeat *hb)
 }
 
 /* A drained directory counts until it is empty, and after that only for a caller that passes the allowlist. */
-static bool has_known_directory(const struct fsm *fsm, const char *url, const MasterPb__Heartbeat *hb, bool is_listed)
+static bool has_known_directory(struct grpc_call *call, const char *url, const MasterPb__Heartbeat *hb, bool is_listed)
 {
+    const struct fsm *fsm = raft_cluster_fsm(grpc_receivers_of(call)->heartbeats->raft);
+
     for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++) {
         bool counts = l->use == LOCATION_IN_USE || (l->use != LOCATION_REPLACED && (is_listed || brings_volumes(hb)));
 
-        if (counts && has_location(hb, url, l) && !fsm_machines_have_removed(&fsm->machines, l->server))
+        if (counts && has_location(hb, url, l) && !is_removed(call, l->server))
             return true;
     }
     return false;
@@ -110,18 +111,16 @@ static bool has_known_directory(const struct fsm *fsm, const char *url, const Ma
 static bool has_removed_directory(const struct fsm *fsm, const char *url, const MasterPb__Heartbeat *hb)
 {
     for (size_t i = 0; i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++)
-        if (directory_is_removed(&fsm->machines, hb->location_uuids[i], url))
+        if (removed_directory(&fsm->machines, hb->location_uuids[i], url) != NULL)
             return true;
-    return hb->n_location_uuids == 0 && directory_is_removed(&fsm->machines, "", url);
+    return hb->n_location_uuids == 0 && removed_directory(&fsm->machines, "", url) != NULL;
 }
 
 /* After the Raft log was lost, only the server's own record shows that it was a member. */
-static bool names_this_cluster(const struct heartbeats *heartbeats, const char *url, const MasterPb__Heartbeat *hb)
+static bool names_this_cluster(const struct heartbeats *heartbeats, const MasterPb__Heartbeat *hb)
 {
     const char *ours = sequencer_cluster_id(heartbeats->sequencer);
 
-    if (fsm_machines_have_removed(&raft_cluster_fsm(heartbeats->raft)->machines, url))
-        return false;
     for (size_t i = 0; i < hb->n_cluster_ids && i < DATA_NODE_UUIDS_MAX; i++)
         if (ours[0] != '\0' && (strcmp(ours, hb->cluster_ids[i]) == 0 || uuid_succeeds(ours, hb->cluster_ids[i])))
             return true;
@@ -174,37 +173,16 @@ static bool claims_running_server(struct topology *t, const char *url, const Mas
     return claims;
 }
 
-/* A machine may be listed under its host or its master's address.  While it runs, it reports its volume server itself. */
-static bool may_have_run(const struct machines *machines, const struct fsm_machine *m, const char *url, const char *host)
+/* Whether the volume server at that address has the key, and has not been removed.  Only the list of machines can say so of one
+ * that this master has not seen. */
+static bool address_has_key(const struct machines *machines, const char *url)
 {
-    char other[ADDR_HOST_MAX + 1];
-    uint16_t port;
-
-    if (strcmp(m->name, url) == 0)
-        return true;
-    if (machines_process_of(machines, m->public_key) != NULL)
-        return false;
-    return strcmp(m->name, host) == 0 || (address_split(bytes_str(m->name), other, &port) && strcmp(host, other) == 0);
-}
-
-bool admission_address_has_key(const struct machines *machines, const char *url)
-{
-    const struct fsm_machines *list = &raft_cluster_fsm(machines->raft)->machines;
     const struct data_node *n = topology_node_at(machines->topology, bytes_str(url));
-    char host[ADDR_HOST_MAX + 1];
-    uint16_t port;
+    const struct fsm_machine *record = machine_at(machines, url);
 
-    if (fsm_machines_have_removed(list, url) || !address_split(bytes_str(url), host, &port))
+    if (record != NULL && record->removed_s != 0)
         return false;
-    if (n != NULL && (n->up || n->away))
-        return n->has_key;
-    for (const struct machine_process *p = machines->processes; p < machines->processes + machines->process_count; p++)
-        if (p->has_key_pair && fsm_machines_find(list, p->public_key) != NULL && strcmp(p->name, url) == 0)
-            return true;
-    for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++)
-        if (m->role <= MACHINE_STORAGE && m->removed_s == 0 && may_have_run(machines, m, url, host))
-            return true;
-    return false;
+    return n != NULL && (n->up || n->away) ? n->has_key : record != NULL;
 }
 
 /* The node's directories would count as lost.  With one of them, the caller is that node, which has lost its key or has been
@@ -221,7 +199,7 @@ static bool claims_offline_server(const struct machines *machines, const char *u
             return false;
         is_in_use |= l->use != LOCATION_REPLACED && !fsm_location_server_drains(l);
     }
-    return is_in_use && admission_address_has_key(machines, url);
+    return is_in_use && address_has_key(machines, url);
 }
 
 static void reject_removed(struct grpc_call *call, const char *url)
@@ -251,7 +229,8 @@ static bool admit_keyless(struct heartbeats *heartbeats, struct grpc_call *call,
 {
     const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
     bool is_listed = gate_lists_host(heartbeats->gate, host);
-    bool is_expected = addr_text_is_loopback(host) || brings_volumes(hb) || names_this_cluster(heartbeats, url, hb);
+    bool is_expected =
+        addr_text_is_loopback(host) || brings_volumes(hb) || (names_this_cluster(heartbeats, hb) && !is_removed(call, url));
 
     if (hb->keeps_sets && loop_now_ms(heartbeats->loop) < heartbeats->self->start_ms + LOCAL_KEY_MS)
         grpc_call_finish(call, GRPC_UNAVAILABLE, "this master has just started, and its key may still reach this server");
@@ -262,7 +241,7 @@ static bool admit_keyless(struct heartbeats *heartbeats, struct grpc_call *call,
         grpc_call_finish(call, GRPC_UNAUTHENTICATED,
                          "%s has the address or a directory of a server that needs the cluster key: join it with `dfs token new`",
                          url);
-    else if (gate_names_host(heartbeats->gate, host) || (is_listed && is_expected) || has_known_directory(fsm, url, hb, is_listed))
+    else if (gate_names_host(heartbeats->gate, host) || (is_listed && is_expected) || has_known_directory(call, url, hb, is_listed))
         return true;
     else
         reject_new(heartbeats, call, url, host, hb->keeps_sets);
@@ -280,7 +259,7 @@ bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, cons
 
     addr_format(addr, url);
     if (!gate_admits_keyless())
-        return gate_lists_host(heartbeats->gate, host) || has_known_directory(raft_cluster_fsm(heartbeats->raft), url, hb, false) ||
+        return gate_lists_host(heartbeats->gate, host) || has_known_directory(call, url, hb, false) ||
                gate_admits_call(heartbeats->gate, call, false, is_from_member);
     bool has_lost_key = grpc_call_proof(call).n != 0; /* a rotation has ended since the call began */
 
@@ -295,12 +274,12 @@ bool admission_keeps(struct heartbeats *heartbeats, const struct data_node *n)
     if (!n->claim.is_keyless)
         return true;
     for (uint32_t i = 0; i < max_u64(n->uuid_count, 1); i++) {
-        if (directory_is_removed(machines, i < n->uuid_count ? n->uuids[i].text : "", n->url)) {
+        if (removed_directory(machines, i < n->uuid_count ? n->uuids[i].text : "", n->url) != NULL) {
             reject_removed(n->stream, n->url);
             return false;
         }
     }
-    return !fsm_machines_have_removed(machines, n->url) || gate_admits_call(heartbeats->gate, n->stream, false, is_from_member);
+    return !is_removed(n->stream, n->url) || gate_admits_call(heartbeats->gate, n->stream, false, is_from_member);
 }
 
 /* While a gateway's volume is offline, only the log knows its id. */

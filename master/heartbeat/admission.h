@@ -13,17 +13,12 @@
 /* A keyless server cannot raise the volume ids beyond this, or it could use them all up. */
 #define KEYLESS_VOLUME_ID_MAX (1u << 31)
 
-struct machines;
-
 /* For gate_admits_call(): whether the call comes from the address of a member.  A heartbeat passes until admission_admit(). */
 bool admission_may_be_member(struct grpc_call *call);
 /* Checks a heartbeat with the directories of the server at that address.  False: the call was finished with the reason. */
 bool admission_admit(struct heartbeats *heartbeats, struct grpc_call *call, const struct addr *addr, const MasterPb__Heartbeat *hb);
 /* Checks a registered server again: no rotation ends the stream of a keyless one that is removed.  False as above. */
 bool admission_keeps(struct heartbeats *heartbeats, const struct data_node *n);
-/* Whether the volume server at that address has the key, and has not been removed.  One that this master has not seen counts as
- * keyed if a machine is listed under its address, or is on its host and may have run it, and is down too. */
-bool admission_address_has_key(const struct machines *machines, const char *url);
 /* Whether a keyless server may report that volume. */
 bool admission_takes_volume(const struct heartbeats *heartbeats, uint32_t volume_id, const char *collection);
 /* The same for all of SeaweedFS's shards in the heartbeat. */

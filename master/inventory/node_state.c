@@ -80,10 +80,11 @@ static uint32_t states_of_server(const struct inventory *inventory, const struct
 
         states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(inventory->repair) ? NODE_DRAINING : NODE_DRAINED);
     }
-    /* A removed server that nothing depends on has no state, and so appears in no list. */
-    bool is_spent = states == (STATE_BIT(NODE_DOWN) | STATE_BIT(NODE_DRAINED));
+    /* A server that has moved, or a removed one that nothing depends on, has no state, and so appears in no list. */
+    bool is_spent =
+        states == (STATE_BIT(NODE_DOWN) | STATE_BIT(NODE_DRAINED)) || (states == STATE_BIT(NODE_DOWN) && !n->away && n->up_ms != 0);
 
-    return is_spent && server_is_removed(raft_cluster_fsm(inventory->raft), n->url) ? 0 : states;
+    return is_spent && !has_directory_at(raft_cluster_fsm(inventory->raft), n->url, false) ? 0 : states;
 }
 
 static const char *words_of_server(const struct loop *loop, const struct data_node *n, const struct finding *worst)

@@ -1,16 +1,19 @@
 /* Opens the vault, proposes changes, and does the leader's periodic work. */
 #include "master/machines/machines.h"
 
+#include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "master/machines/machine_bugs.h"
+#include "master/machines/removed_directories.h"
 #include "master/raft/members.h"
 #include "master/topology/topology.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/address_forms.h"
 #include "net/sys/log.h"
 #include "net/sys/loop.h"
 #include "net/sys/rand.h"
@@ -212,6 +215,15 @@ void machines_put(struct machines *m, const struct fsm_machine *record)
         drop_master(&m->next->shared, master);
 }
 
+void machines_remove(struct machines *m, const struct fsm_machine *record)
+{
+    struct fsm_machine removed = *record;
+
+    log_warning("removing the machine %s (%08" PRIx32 ") from the cluster", record->name, machine_id(record->public_key));
+    removed.removed_s = loop_wall_s(m->loop);
+    machines_put(m, &removed);
+}
+
 void machines_start_rotation(struct machines *m)
 {
     struct shared_secrets *s = &m->next->shared;
@@ -317,17 +329,21 @@ const struct machine_process *machines_process_of(const struct machines *m, cons
     return NULL;
 }
 
-static const struct fsm_machine *record_of(const struct machines *m, const struct machine_process *p)
+const struct fsm_machine *machines_record_of(const struct machines *m, const struct machine_process *p)
 {
     return p->has_key_pair ? fsm_machines_find(machines_list(m), p->public_key) : NULL;
 }
 
-static bool has_reported(const struct machines *m, const char *name)
+/* After a restart with another key pair, two processes claim one address until the earlier one is forgotten. */
+static const struct machine_process *process_at(const struct machines *m, const char *address)
 {
+    const struct machine_process *latest = NULL;
+
     for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
-        if (strcmp(p->name, name) == 0)
-            return true;
-    return false;
+        if ((strcmp(p->name, address) == 0 || strcmp(p->master, address) == 0) &&
+            (latest == NULL || p->reported_ms > latest->reported_ms))
+            latest = p;
+    return latest;
 }
 
 static bool must_report(const struct data_node *n)
@@ -355,7 +371,7 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
     uint32_t count = 0;
 
     for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++) {
-        const struct fsm_machine *record = record_of(m, p);
+        const struct fsm_machine *record = machines_record_of(m, p);
 
         if (p->generation >= shared->generation || (record != NULL ? record->removed_s != 0 : !adopts))
             continue;
@@ -363,7 +379,7 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
             reportf(s, "%s has not taken this step%s%s.", p->name, p->trouble[0] != '\0' ? ": " : " yet", p->trouble);
     }
     for (const struct data_node *n = are_servers_silent(m) ? m->topology->nodes : NULL; n != NULL; n = n->next)
-        if (must_report(n) && !has_reported(m, n->url) && count++ < NAMED_MAX && s != NULL)
+        if (must_report(n) && process_at(m, n->url) == NULL && !server_is_removed(m, n->url) && count++ < NAMED_MAX && s != NULL)
             reportf(s, "%s runs, but has not reported its key: it has just started, or its disk hangs.", n->url);
     return count;
 }
@@ -371,6 +387,70 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
 uint64_t machines_generation_age_ms(const struct machines *m)
 {
     return m->generation == m->secrets->opened.shared.generation ? loop_now_ms(m->loop) - m->generation_since_ms : 0;
+}
+
+/* ---- addresses ---- */
+
+bool is_same_host(const char *a, const char *b)
+{
+    char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];
+    uint16_t port;
+
+    return address_split(bytes_str(a), host, &port) && address_split(bytes_str(b), other, &port) && strcmp(host, other) == 0;
+}
+
+/* A host's name is not enough, because an NBD gateway with a record of its own has that too. */
+bool machine_is_named(const struct fsm_machine *record, const char *address)
+{
+    struct sockaddr_storage numeric;
+    socklen_t length;
+
+    return record->role <= MACHINE_STORAGE && is_same_host(record->name, address) &&
+           (strcmp(record->name, address) == 0 || addr_numeric(record->name, 0, &numeric, &length) == 0);
+}
+
+static bool supersedes(const struct fsm_machine *a, const struct fsm_machine *b)
+{
+    return b == NULL || ((a->removed_s == 0) != (b->removed_s == 0) ? a->removed_s == 0 : a->joined_s > b->joined_s);
+}
+
+const struct fsm_machine *machine_at(const struct machines *m, const char *address)
+{
+    const struct fsm_machines *list = machines_list(m);
+    const struct shared_secrets *s = &m->secrets->opened.shared;
+    const struct machine_process *p = process_at(m, address);
+    const struct fsm_machine *reported = p != NULL ? machines_record_of(m, p) : NULL, *found = NULL, *removed = NULL,
+                             *offline = NULL;
+    uint32_t listed = 0, offline_count = 0;
+
+    if (reported != NULL && reported->removed_s == 0)
+        return reported;
+    for (uint32_t i = 0; m->is_open && i < s->master_count; i++)
+        if (strcmp(master_name(s->masters[i].address).text, address) == 0)
+            return fsm_machines_find(list, s->masters[i].public_key);
+    for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++) {
+        if (record->role > MACHINE_STORAGE || !is_same_host(record->name, address))
+            continue;
+        if (machine_is_named(record, address) && supersedes(record, found))
+            found = record;
+        listed += record->removed_s == 0;
+        if (record->removed_s != 0) {
+            removed = record;
+        } else if (machines_process_of(m, record->public_key) == NULL) {
+            offline = record;
+            offline_count++;
+        }
+    }
+    return found != NULL ? found : listed == 0 ? removed : offline_count == 1 ? offline : NULL;
+}
+
+bool server_is_removed(const struct machines *m, const char *server)
+{
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+    const struct fsm_machine *record = machine_at(m, server);
+
+    return (record != NULL && record->removed_s != 0) ||
+           (has_directory_at(state, server, true) && !has_directory_at(state, server, false));
 }
 
 /* ---- the leader's work ---- */
@@ -423,31 +503,19 @@ static bool list_new_machines(struct machines *m)
 {
     if (vault_is_rotating(m->next) && m->next->shared.phase != KEY_ADOPTED) {
         for (struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
-            p->has_key_pair = record_of(m, p) != NULL;
+            p->has_key_pair = machines_record_of(m, p) != NULL;
         return false;
     }
     for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++) {
         struct fsm_machine record = {.role = MACHINE_STORAGE, .joined_s = loop_wall_s(m->loop)};
 
-        if (!p->has_key_pair || record_of(m, p) != NULL || machines_list(m)->count == FSM_MACHINES_MAX)
+        if (!p->has_key_pair || machines_record_of(m, p) != NULL || machines_list(m)->count == FSM_MACHINES_MAX)
             continue;
         memcpy(record.public_key, p->public_key, sizeof record.public_key);
         memcpy(record.name, p->name, sizeof record.name);
         machines_put(m, &record);
     }
     return m->records.n != 0;
-}
-
-/* After a restart with another key pair, two processes claim one address until the earlier one is forgotten. */
-static const struct machine_process *process_of_member(const struct machines *m, const struct raft_member *member)
-{
-    const struct master_name name = master_name(member->address);
-    const struct machine_process *latest = NULL;
-
-    for (const struct machine_process *p = m->processes; p < m->processes + m->process_count; p++)
-        if (strcmp(p->master, name.text) == 0 && (latest == NULL || p->reported_ms > latest->reported_ms))
-            latest = p;
-    return latest;
 }
 
 /* Whether that master was listed later under another address. */
@@ -472,8 +540,8 @@ static bool follow_members(struct machines *m)
         has_changed = true;
     }
     for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
-        const struct machine_process *p = process_of_member(m, member);
-        const struct fsm_machine *listed = p != NULL ? record_of(m, p) : NULL;
+        const struct machine_process *p = process_at(m, master_name(member->address).text);
+        const struct fsm_machine *listed = p != NULL ? machines_record_of(m, p) : NULL;
 
         if (listed == NULL || listed->removed_s != 0 || !put_master(s, member->address, p->public_key))
             continue;
@@ -495,7 +563,7 @@ static void introduce_key(struct machines *m)
 
     reset_change(m, true);
     for (const struct raft_member *member = view->members; member < view->members + view->member_count; member++) {
-        const struct machine_process *p = process_of_member(m, member);
+        const struct machine_process *p = process_at(m, master_name(member->address).text);
         struct fsm_machine record = {.role = MACHINE_MASTER, .joined_s = loop_wall_s(m->loop)};
 
         if (p == NULL || !p->has_key_pair)

@@ -35,6 +35,8 @@ struct machines {
     struct vault *next;                /* between machines_begin() and machines_commit() */
     struct machine_process *processes; /* on the leader; by ascending id */
     uint32_t process_count, process_cap;
+    uint32_t server_turn, process_turn;     /* of machines_upkeep() */
+    uint8_t predecessor[MACHINE_KEY_BYTES]; /* the last offline machine at whose address a later one was found */
 
     /* private */
     struct machines_secrets *secrets;
@@ -69,7 +71,21 @@ bool vault_is_rotating(const struct vault *v);
 int machines_grant(struct machines *m, const uint8_t public_key[MACHINE_KEY_BYTES], uint64_t generation,
                    const uint8_t challenge[GRANT_CHALLENGE_BYTES], struct codec *out);
 
+/* ---- addresses: they alone link Raft members, data directories and machines ---- */
+
+/* Each is a host, or "host:port". */
+bool is_same_host(const char *a, const char *b);
+/* Whether the record has that "host:port" as its name, or only its IP address, as it does after `dfs join`. */
+bool machine_is_named(const struct fsm_machine *record, const char *address);
+/* The machine of the volume server or master at "host:port", or NULL.  It is the one that reports that address, else the one that
+ * the vault or its name gives that address, else the only one on that host that does not run.  It is a removed one only if no
+ * other has the name, or is on the host.  Takes time in proportion to the cluster. */
+const struct fsm_machine *machine_at(const struct machines *m, const char *address);
+/* Whether the machine of the volume server at that address, or all its directories, were removed. */
+bool server_is_removed(const struct machines *m, const char *server);
+
 /* ---- on the leader ---- */
+#define UNKNOWN_PROCESSES_TEXT "the leader does not know yet which machines are running: try again"
 
 /* Begins a change: m->next becomes a copy of the vault.  Unless machines_commit() follows in this step of the loop, nothing
  * happens. DFS_EBUSY: try again soon.  DFS_ENOTFOUND: the cluster has no generated key. */
@@ -78,6 +94,8 @@ int machines_begin(struct machines *m, char why[RAFT_TEXT_MAX]);
 int machines_begin_adoption(struct machines *m, char why[RAFT_TEXT_MAX]);
 /* Adds or replaces a record.  A removed machine also leaves the masters of the vault. */
 void machines_put(struct machines *m, const struct fsm_machine *record);
+/* Puts the record as removed.  A rotation must follow. */
+void machines_remove(struct machines *m, const struct fsm_machine *record);
 /* Ends all tokens, and stages a new key, at once or after the rotation in progress. */
 void machines_start_rotation(struct machines *m);
 /* Proposes the change as one entry.  Errors and `done` as with raft_cluster_propose(). */
@@ -91,6 +109,8 @@ int machines_take_report(struct machines *m, const struct machine_process *repor
 bool machines_knows_processes(const struct machines *m);
 /* The first running process of that machine, or NULL. */
 const struct machine_process *machines_process_of(const struct machines *m, const uint8_t public_key[MACHINE_KEY_BYTES]);
+/* The machine of that process, or NULL if it is not listed. */
+const struct fsm_machine *machines_record_of(const struct machines *m, const struct machine_process *p);
 /* Returns how many processes lack the vault's generation, and names a few if `s` is not NULL.  There must be a vault. */
 uint32_t machines_count_lagging(struct machines *m, const struct reporter *s);
 /* For how long the vault has had its generation, as far as this leader knows. */

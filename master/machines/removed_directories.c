@@ -14,11 +14,12 @@ static struct fsm_machine record_of(const char *uuid, const char *server)
     return record;
 }
 
-struct fsm_machine removed_directory_record(const struct fsm_location *location, uint64_t now_s)
+struct fsm_machine removed_directory_record(const struct fsm_location *location, const struct fsm_machine *owner, uint64_t now_s)
 {
     struct fsm_machine record = record_of(location->uuid, location->server);
 
     memcpy(record.name, location->server, sizeof record.name);
+    record.token_id = owner != NULL ? machine_id(owner->public_key) : 0;
     record.removed_s = now_s;
     return record;
 }
@@ -28,25 +29,19 @@ bool machine_is_removed_directory(const struct fsm_machine *record)
     return record->removed_s != 0 && sodium_is_zero(record->public_key + HASH_BYTES, MACHINE_KEY_BYTES - HASH_BYTES);
 }
 
-bool directory_is_removed(const struct fsm_machines *list, const char *uuid, const char *server)
+const struct fsm_machine *removed_directory(const struct fsm_machines *list, const char *uuid, const char *server)
 {
     struct fsm_machine wanted = record_of(uuid, server);
     const struct fsm_machine *record = fsm_machines_find(list, wanted.public_key);
 
-    return record != NULL && machine_is_removed_directory(record);
+    return record != NULL && machine_is_removed_directory(record) && record->joined_s == 0 ? record : NULL;
 }
 
-bool server_is_removed(const struct fsm *state, const char *server)
+bool has_directory_at(const struct fsm *state, const char *server, bool or_removed)
 {
-    bool has_removed = false, has_other = false;
-
-    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++) {
-        if (strcmp(l->server, server) != 0)
-            continue;
-        if (directory_is_removed(&state->machines, l->uuid, server))
-            has_removed = true;
-        else
-            has_other |= l->use != LOCATION_REPLACED;
-    }
-    return (has_removed && !has_other) || fsm_machines_have_removed(&state->machines, server);
+    for (const struct fsm_location *l = state->locations; l < state->locations + state->location_count; l++)
+        if (l->use != LOCATION_REPLACED && strcmp(l->server, server) == 0 &&
+            (or_removed || removed_directory(&state->machines, l->uuid, server) == NULL))
+            return true;
+    return false;
 }

@@ -6,7 +6,6 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/address_forms.h"
 
 const char *machine_role_name(enum machine_role role)
 {
@@ -60,26 +59,6 @@ const struct fsm_machine *fsm_machines_find(const struct fsm_machines *t, const 
     uint32_t at = position(t, public_key);
 
     return at < t->count && memcmp(t->all[at].public_key, public_key, MACHINE_KEY_BYTES) == 0 ? &t->all[at] : NULL;
-}
-
-bool fsm_machines_have_removed(const struct fsm_machines *t, const char *server)
-{
-    char host[ADDR_HOST_MAX + 1], other[ADDR_HOST_MAX + 1];
-    bool is_removed = false, is_named = false, host_has_member = false;
-    uint16_t port;
-
-    if (!address_split(bytes_str(server), host, &port))
-        return false;
-    for (const struct fsm_machine *m = t->all; m < t->all + t->count; m++) {
-        if (m->role > MACHINE_STORAGE || !address_split(bytes_str(m->name), other, &port) || strcmp(host, other) != 0)
-            continue;
-        if (m->removed_s == 0 && strcmp(m->name, server) == 0)
-            return false;
-        is_named |= strcmp(m->name, server) == 0;
-        is_removed |= m->removed_s != 0;
-        host_has_member |= m->removed_s == 0;
-    }
-    return is_named || (is_removed && !host_has_member);
 }
 
 static int put(struct fsm_machines *t, const struct fsm_machine *m)

@@ -43,9 +43,11 @@ static void mark_node(struct repair *r, struct data_node *n, bool is_draining)
         topology_refresh(r->deps.topology, n->volumes[i]);
 }
 
+/* Of an offline server only the latest directory counts, because the others may be those of a removed server at that address. */
 void drain_mark(struct repair *r)
 {
     const struct fsm *a = raft_cluster_fsm(r->deps.raft);
+    bool has_drain = false;
 
     for (uint32_t i = 0; i < a->location_count; i++) {
         const struct fsm_location *location = &a->locations[i];
@@ -54,7 +56,9 @@ void drain_mark(struct repair *r)
                                     : NULL;
 
         if (d != NULL)
-            d->now.draining = true;
+            has_drain = d->now.draining = true;
+        else if (has_drain && location->use != LOCATION_REPLACED && (d = repair_nodes_find(&r->repair_nodes, location->server)) != NULL)
+            d->now.draining &= repair_node_is_up(d);
     }
     TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         if (n->repair_node != NULL)
@@ -88,13 +92,13 @@ struct stats_server drain_left(const struct repair *r, const struct repair_node 
 
 int drain_is_on(struct repair *r, const char *url, bool *out)
 {
+    const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     const struct fsm_location *location = next_dir(r, url, NULL);
 
     if (location == NULL)
         return DFS_ENOTFOUND;
-    while (location != NULL && !fsm_location_server_drains(location))
-        location = next_dir(r, url, location);
-    *out = location != NULL;
+    for (*out = false; location != NULL; location = next_dir(r, url, location))
+        *out = fsm_location_server_drains(location) || (*out && n != NULL && n->up);
     return 0;
 }
 
@@ -198,6 +202,20 @@ int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, vo
         rc = raft_cluster_propose(r->deps.raft, &e, location == NULL ? done : NULL, arg);
     }
     return rc;
+}
+
+static void on_directory_set(void *repair, int rc, const char *)
+{
+    if (rc == 0)
+        planner_wake(repair);
+}
+
+int drain_set_directory(struct repair *r, const struct fsm_location *location, bool on)
+{
+    struct entry e = {.op = ENTRY_LOCATION, .location = *location};
+
+    fsm_location_set_drains(&e.location, on, fsm_location_disk_drains(location));
+    return raft_cluster_propose(r->deps.raft, &e, on_directory_set, r);
 }
 
 uint32_t drain_count_disks(struct repair *r, const char *url)

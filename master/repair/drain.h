@@ -15,6 +15,9 @@ struct stats_server drain_left(const struct repair *r, const struct repair_node 
 /* Whether the volume can be placed without that server; if not, reports what is missing.  Reserves the space for the trial. */
 bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s);
 
+/* Proposes to set or clear the mark of its server's drain on one directory.  Errors as with raft_cluster_propose(). */
+int drain_set_directory(struct repair *r, const struct fsm_location *location, bool on);
+
 /* The rest needs a planner that is ready.  url is "host:port". */
 
 /* Whether the server's directories are marked as draining.  DFS_ENOTFOUND: the log has no such server. */

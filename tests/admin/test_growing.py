@@ -24,7 +24,7 @@ from kit.s3.servers import ADMIN_ENVIRONMENT, SERVER_OPTIONS
 from kit.security.machines import NO_LOCAL_KEY
 from kit.system import run, temp_dir
 from kit.systemd.deployment import token_of
-from kit.wait import wait_for
+from kit.wait import PATIENCE_S, wait_for
 
 ADD = commands('docs/growing.md', 'Add a node')
 RESTART = commands('docs/growing.md', 'Restart all nodes in turn')
@@ -32,8 +32,8 @@ PLANNED_STOP = commands('docs/growing.md', 'Restart all nodes in turn', 1)
 LABEL = commands('docs/growing.md', 'Introduce racks')
 NEW_DEFAULT = commands('docs/growing.md', 'Introduce racks', 1)
 CONVERT = commands('docs/growing.md', 'Introduce racks', 2)
-RETIRE = commands('docs/growing.md', 'Replace all hardware')
-REMOVE = commands('docs/growing.md', 'Replace all hardware', 1)
+RETIRE = commands('docs/growing.md', 'Remove a machine', 1)
+REMOVE = commands('docs/growing.md', 'Remove a machine')
 INI = '[common]\nip = {0}\ndir = {1}/data\ns3 = true\nfs = true\n[master]\ndir = {1}/state\n[volume]\njournalDir = {1}/state/journal\n'
 OLD, NEW = [f'127.0.0.1{n}' for n in (1, 2, 3)], [f'127.0.0.2{n}' for n in (1, 2, 3)]
 SPARE = '127.0.0.14'  # it runs no master
@@ -97,7 +97,9 @@ class GrowingCluster:
 
     def systemctl(self, host, verb):
         if verb in ('stop', 'restart', 'disable'):
-            self.c.equal(f'{host} stops', host.end(), 0)
+            if verb == 'disable':
+                host.p.wait(PATIENCE_S)
+            self.c.equal(f'{host} stops', host.end(), 2 if verb == 'disable' else 0)  # a removed machine exits by itself
             self.write()
         if verb in ('start', 'restart', 'enable'):
             host.start()
@@ -179,10 +181,10 @@ def a_cluster_outlives_its_hardware(c):
             ini = site.hosts[new].ini
             ini.write_text(f'{ini.read_text()}[common]\nrack = {RACKS[new]}\n[master]\ndefaultReplication = 020\n')
             site.add(new, 'master')
-            site.type(old, RETIRE, OLD=old)
             site.type(new, REMOVE, OLD=old)
-        site.type(SPARE, RETIRE, OLD=SPARE)
+            site.type(old, RETIRE)
         site.type(NEW[0], REMOVE, OLD=SPARE)
+        site.type(SPARE, RETIRE)
 
         c.equal('the nodes that run', site.running(), NEW)
         site.wait_status(NEW[0], 'Any one of the 3 racks may fail.')

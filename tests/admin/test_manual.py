@@ -75,7 +75,7 @@ def cluster(c):
         ('undelete', 'curl -sS -d fid=$FID 127.0.0.1:9333/delete; if dfs download $FID; then exit 1; fi\n' +
          commands('docs/backup.md', 'Undelete') + download, '^hello$'),
         ('balance', commands('docs/replication.md', 'Add a server')),
-        ('drain', 'HOLDER=$(grep -o "127.0.0.1:808." upload.json | head -1)\n' + commands('docs/replication.md', 'Remove a server') +
+        ('drain', 'HOLDER=$(grep -o "127.0.0.1:808." upload.json | head -1)\n' + commands('docs/replication.md', 'Drain a server') +
          download, 'gets no new data, and its replicas are being moved', 'is drained and may be stopped', '^hello$'),
         ('back up', commands('docs/backup.md', 'Back up')),
         ('purge', commands('docs/backup.md', 'Purge') + 'dfs undo $FID || true; dfs download $FID || echo erased', '^erased$'),

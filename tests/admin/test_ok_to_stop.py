@@ -178,7 +178,7 @@ def a_drain_gives_the_same_answer(c):
             return json.loads(dfs(s, 'volume', 'drain', '-json', node.volume)[1])
         first, second = s.followers()
         doc = drain(first)
-        c.ok('the first may stop, and its master is named', doc['OkToStop'] and 'dfs cluster remove' in doc['Story'][-1], doc)
+        c.ok('the first may stop, and its master is named', doc['OkToStop'] and 'dfs node rm' in doc['Story'][-1], doc)
         first.end()
         doc = drain(second)
         c.equal('the second may not', (doc['OkToStop'], doc['Obstacles'], obstacles(s, second.volume)),

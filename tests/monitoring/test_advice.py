@@ -51,12 +51,11 @@ def commands_work(c, setup):
         s.wait('a file', lambda: tool('upload', '-replication=002', __file__)[0] == 0)
         s.wait('its replicas', lambda: '3 verified replicas' in tool('status')[1])
         s.volume_nodes[0].kill()
-        for verb in ('cluster repair', 'volume drain'):
+        for verb in ('cluster repair', 'node rm'):
             command = s.wait(verb, lambda verb=verb: re.search(f': (dfs .*{verb} .*)', tool('status')[1]))[1]
-            if verb == 'volume drain':
+            if verb == 'node rm':
                 s.add_server(host=host).directory = s.volume_nodes[1].directory
                 s.volume_nodes[-1].start()
-                command += ' -wait=false'
             s.wait(command, lambda command=command: paste(command, cwd)[0] == 0)
         server = s.volume_nodes[1]
         for verb, number in (('scrub', min(server.dats())), ('clear-disk', 0)):

@@ -75,7 +75,7 @@ def check_report(c, s, victim, evidence):
     findings = json.loads(command(healthy, 'status', '-json')[1])['Findings']
     c.equal('the JSON begins with it too', [f['Server'] for f in findings if f.get('FaultyNode')], [findings[0]['Server']])
     advice = ' '.join(f['Advice'] for f in findings if f['Severity'] != 'fine' or f.get('Consequence'))
-    c.ok('nothing is to be started, drained or removed', not re.search('Start |dfs volume drain|dfs cluster remove', advice), advice)
+    c.ok('nothing is to be started, drained or removed', not re.search('Start |dfs node rm', advice), advice)
     c.ok('no advice names a healthy node', not any(names(advice, n) for n in healthy), advice)
     return text
 
@@ -215,7 +215,7 @@ def a_leader_that_hears_no_server_suspects_itself(c):
         c.ok('it says so, unless it has resigned first', own or s.leader() is not leader)
         blamed = [f for x in seen for f in x['Findings'] if any(f['Server'] == n.volume for n in s.others(leader)) and f['Advice']]
         c.equal('it never advises anything against the others', blamed[:1], [])
-        c.equal('nor a drain', [f for x in seen for f in x['Findings'] if 'drain' in f['Advice']][:1], [])
+        c.equal('nor a removal', [f for x in seen for f in x['Findings'] if 'dfs node rm' in f['Advice']][:1], [])
 
 
 with make_network() as network, secured(o.dfs, network), EveryService(o.dfs, network).up() as cluster:

@@ -102,7 +102,7 @@ def a_server_stands_still_and_is_given_up(c):
         victim = s.converge().full(volume)[0].freeze()
         said = health.expect(AT_RISK, 'server_down few_copies', victim.volume)
         victim.kill()
-        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume drain .*)', said)[1].split()])[0], 0)
+        c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (node rm .*)', said)[1].split()])[0], 0)
         health.fine('All 5 blobs have 2 verified replicas.')
 
 
@@ -179,7 +179,7 @@ def a_master_is_given_up(c):
     with store(3, 1).up() as s:
         health, victim = HealthCheck(c, s), s.followers()[0].kill()
         said = health.expect(AT_RISK, 'masters', f'The master {victim.master} has been down')
-        s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (cluster remove .*)', said)[1].split()])[0] == 0)
+        s.wait('what it says to type', lambda: run([o.dfs, *re.search(r'dfs (node rm .*)', said)[1].split()])[0] == 0)
         health.fine('There are two masters')
 
 

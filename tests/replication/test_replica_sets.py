@@ -241,7 +241,7 @@ def the_peer_of_an_unnoticed_backup_is_kept(c):
         third = s.add_server()
         third.start()
         members(s, old, b, third)
-        told(s.converge(), f'dfs volume drain {a.volume}')
+        told(s.converge(), f'dfs node rm -force -master {s[0].master} {a.volume}')
         s.wait('that it is given up',
                lambda: s[0].get(f'/vol/drain?server={a.volume}&apply=true') and not s.sets()[volume_of(old)]['Awaited'])
         a.start()

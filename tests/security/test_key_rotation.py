@@ -130,8 +130,7 @@ def a_removed_node_stays_out(c):
         running, lost = s.volume_nodes[:2]
         old, fid, master = s.same_key(), s.put(b'kept', '001'), s.leader()
         admin = s.others(master)[0]
-        c.equal('a node that is not drained', s.dfs_on(admin, 'node', 'rm', running.volume)[0], 1)
-        c.equal('an unknown one', s.dfs_on(admin, 'node', 'rm', '127.0.0.1:1')[0], 1)
+        c.equal('an unknown node', s.dfs_on(admin, 'node', 'rm', '127.0.0.1:1')[0], 1)
         c.equal('all masters', s.dfs_on(admin, 'node', 'rm', '127.0.0.1', '-force')[0], 1)
         c.equal('the drain', s.dfs_on(admin, 'volume', 'drain', running.volume)[0], 0)
         s.wait('the drained node', lambda: 'drained' in s.dfs_on(admin, 'node', 'ls')[1])

@@ -116,8 +116,6 @@ def a_keyless_server_is_drained_and_removed(c):
         s.settled()
         counts = {'000': 1, '001': 2, '002': 3}
         blobs = {s.put(x.encode(), x, f'collection=c{i}&dataNode={guest.volume}'): x for i in range(2) for x in counts}
-        status, said = tool(s, 'node', 'rm', GUEST)
-        c.ok('it is not removed with its data', status == 1 and 'dfs volume drain' in said, said)
         s.converge()
         said = s.wait('the note', lambda: all(w in (x := tool(s, 'status')[1]) for w in ('lack the cluster key', 'majority')) and x)
         c.ok('the status does not take them for SeaweedFS', 'run SeaweedFS' not in said, said)

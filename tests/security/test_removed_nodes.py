@@ -87,9 +87,9 @@ def a_removed_node_stays_out(c, how):
         c.ok('and of all masters', stays_out(s, node))
         s.join(node.kill())
         s.wait('its return with a token', lambda: is_registered(s, node))
-        if how == 'forced':  # a drained directory admits no server
-            start_without_key(node.kill())
-            s.wait('a member again, also without its key', lambda: is_registered(s, node) and admits_address(s))
+        s.wait('the end of its drain', lambda: any('is in use again' in n.last_log_text() for n in s.nodes))
+        start_without_key(node.kill())
+        s.wait('a member again, also without its key', lambda: is_registered(s, node) and admits_address(s))
 
 
 def a_lost_key_is_no_removal(c):

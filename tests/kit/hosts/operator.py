@@ -84,7 +84,7 @@ class HostOperator(AdvisedOperator):
                 self.give_up(store)
 
     def follow_through(self, words: list[str], depth: int = 1) -> None:
-        if 'drain' in words or 'remove' in words:
+        if 'drain' in words or 'node rm' in ' '.join(words):
             self.fail(f'the advice retires a node or a disk that is intact: dfs {" ".join(words)}')
         output = self.follow(words)
         if 'Restart the NBD gateways' in output:

@@ -64,7 +64,7 @@ def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[Pa
     other = '(?:' + '|'.join(re.escape(node.host) for node in healthy) + r')(?::\d+)?\b'
     lines = [re.sub(r'-master[ =]\S+', '', line).strip() for line in status_text.splitlines()]
     return [line for line in lines
-            if re.search(rf'{other} (is|has been) (down|excluded|faulty)|(drain|remove|[sS]tart|[sS]top|off) +{other}', line) or
+            if re.search(rf'{other} (is|has been) (down|excluded|faulty)|(drain|remove|-force|[sS]tart|[sS]top|off) +{other}', line) or
             (line.startswith('To do:') and re.search(other, line) and victim.host not in re.findall(ADDRESS, line))]
 
 

@@ -11,6 +11,7 @@ from kit.full_store import MIB, take_free_space
 from kit.hosts.clients import FILE_SYSTEM, Clients, Write
 from kit.network import sh
 from kit.symptoms.site import Site
+from kit.system import json_in
 from kit.tls import own_tls_directory, replace_certificate
 
 SMALL_DISK_MB = 64
@@ -94,7 +95,13 @@ class LostNode(Fault):
     def strike(self) -> None:
         self.node.abort().put_in_new_disks()
         self.names = (self.node.host,)
-        self.steps = {'new machine with the same address': self.node.start, 'restore a backup': self.restore_backup}
+        self.steps = {'new machine with the same settings': self.node.start, 'remove it, and then join': self.replace,
+                      'restore a backup': self.restore_backup}
+
+    def replace(self) -> None:
+        self.site.must('node', 'rm', '-force', self.node.volume)
+        self.node.options.append('-join=' + json_in(self.site.must('token', 'new', '-json'))['Token'])
+        self.node.start()
 
 
 class StoppedGateways(Fault):

@@ -70,16 +70,16 @@ static void each_shape_of_a_group_has_its_advice(void **state)
         {"fLA", 1, "good", "m2:9333 has been the leader since 1970-01-01 00:01:00 UTC (3 min).", "behind"},
         {"Lffs", 1, "good", "With a fifth", "third"},
         {"Lffff", 2, "good", "any 2 of them", "fifth"},
-        {"Lfd", 0, "degraded", "dfs cluster remove -master m1:9333 m3:9333", "-recover"},
+        {"Lfd", 0, "degraded", "dfs node rm -force -master m1:9333 m3:9333", "-recover"},
         {"Lfd", 0, "degraded", "open its Raft port 29333", "-recover"},
         {"Lfo", 0, "degraded", "cannot connect to the Raft port 29333 of this master", "Start"},
-        {"fdd", -1, "down", "m2:9333 or, if it is running, open its Raft port 29333", "remove"},
-        {"Lfw", 0, "degraded", "If one more master fails", "remove"},
-        {"Lfb", 1, "degraded", "m3:9333 is 500 log entries behind", "remove"},
+        {"fdd", -1, "down", "m2:9333 or, if it is running, open its Raft port 29333", "node rm"},
+        {"Lfw", 0, "degraded", "If one more master fails", "node rm"},
+        {"Lfb", 1, "degraded", "m3:9333 is 500 log entries behind", "node rm"},
         {"Lww", -1, "down", "Too few masters can write", "-recover"},
         {"dff", 0, "down", "have had no leader", "-recover"},
-        {"dfdAd", -1, "down", "restart m4:9333, the survivor", "remove"},
-        {"ds", -1, "down", "restart m2:9333, the survivor", "remove"},
+        {"dfdAd", -1, "down", "restart m4:9333, the survivor", "node rm"},
+        {"ds", -1, "down", "restart m2:9333, the survivor", "node rm"},
     };
     struct raft_view v;
 
