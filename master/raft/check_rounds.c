@@ -25,8 +25,11 @@ static const struct check_result *find(const struct check_results *results, uint
     return NULL;
 }
 
-static bool is_excused(const struct node *n, uint64_t id)
+/* The kernel accepts connections for a busy process too. */
+static bool is_excused(const struct node *n, uint64_t id, struct port_states ports)
 {
+    if (ports.http == PORT_UNREACHABLE || ports.grpc == PORT_UNREACHABLE)
+        return false;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
         if (n->observed.excused_ids[i] == id)
             return true;
@@ -46,7 +49,7 @@ struct check_votes check_rounds_votes(const struct node *n, const struct member 
         if (results == NULL)
             continue;
         if (result != NULL && !ports_work(result->ports))
-            v.failures += !is_excused(n, m->id);
+            v.failures += !is_excused(n, m->id, result->ports);
         else if (voter->id == m->id || (result != NULL && results->term == n->raftlog.term && result->round_ms >= since_ms))
             v.passes++;
         else

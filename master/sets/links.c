@@ -8,6 +8,7 @@
 #include "master/topology/injected_bugs.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
+#include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/peer_timing.h"
 #include "net/sys/log.h"
@@ -87,11 +88,18 @@ static void take_own_fault(struct session *a, const char *text)
         l->own_fault[0] = '\0';
 }
 
+/* A busy process explains neither an unavailable port, because its kernel accepts the connections, nor large probes that fail while
+ * small ones pass.  Those faults may even cause the shortage, by the retries that follow. */
+bool links_is_lateness(DfsPb__PeerFaultKind kind, const char *detail)
+{
+    if (kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE)
+        return strcmp(detail, dfs_err_text(DFS_EUNAVAILABLE)) != 0;
+    return kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_TIME_OUT;
+}
+
 static bool is_lateness(const DfsPb__PeerFault *f)
 {
-    return f != NULL && (f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE ||
-                         f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_TIME_OUT ||
-                         f->kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS);
+    return f != NULL && links_is_lateness(f->kind, f->detail);
 }
 
 static bool is_excused(const struct session *reporter, const struct session *peer, bool is_only_late)
@@ -357,7 +365,7 @@ static void choose_slow(struct controller *k)
         if (!remains(a))
             continue;
         note_load(a);
-        if (a->links.disks_are_slow && loop_now_ms(k->loop) >= a->links.busy_until_ms && can_do_without(a))
+        if (a->links.disks_are_slow && loop_now_ms(k->loop) >= a->links.busy_until_ms && !links_excuses(a) && can_do_without(a))
             a->links.choice = CHOSEN_AS_SLOW;
     }
 }

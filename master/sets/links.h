@@ -15,6 +15,8 @@ void links_review(struct controller *k, void (*changed)(struct session *a));
 bool links_takes_all_roles(const struct session *a);
 /* Whether the node is late only because of an overload that most nodes share. */
 bool links_excuses(const struct session *a);
+/* Whether a shortage of CPU time could explain a report of that kind, with that detail. */
+bool links_is_lateness(DfsPb__PeerFaultKind kind, const char *detail);
 /* Drops all verdicts and their history, at the end of a leader epoch. */
 void links_forget(struct controller *k);
 

@@ -52,6 +52,13 @@ static void describe_loss(const struct session *a, struct verdict *out)
     SAY(out->remedy, "Check the firewalls, the network link and the MTU of that node, and see its log.");
 }
 
+static bool may_be_only_late(const struct server_links *l)
+{
+    bool has_other_cause = l->evidence.is_current && !links_is_lateness(l->evidence.kind, l->evidence.detail);
+
+    return l->is_short_of_cpu && !has_other_cause && l->cause != VERDICT_OWN_FAULT && l->cause != VERDICT_CLOCK;
+}
+
 static void describe_server(const struct session *a, struct verdict *out)
 {
     const struct server_links *l = &a->links;
@@ -78,6 +85,8 @@ static void describe_server(const struct session *a, struct verdict *out)
         SAY(out->evidence, "its work with other nodes fails");
         SAY(out->remedy, "See the log of that node.");
     }
+    if (may_be_only_late(l))
+        SAY(out->remedy, "That node is short of CPU time, which may be the cause. Give it more, or lower its load.");
 }
 
 /* Such a node is often not heard for some seconds, which then does not mean that it has stopped. */

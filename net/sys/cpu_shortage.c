@@ -1,7 +1,9 @@
-/* Compares the CPU time of the process with its limit, second by second. */
+/* Compares the CPU time of the process with its limit, and the time for which each loop has waited for a CPU with the time that has
+ * passed, second by second. */
 #include "net/sys/cpu_shortage.h"
 
-#include <stdbool.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
@@ -16,31 +18,84 @@
 #define LASTING_MS    3000u
 #define REPORTED_MS   15000u /* the same after a shortage that has lasted so long */
 
+/* Under a quota that a neighbor uses up, the worst loop waits 30 to 75 % of the time if the process gets 1.7 times what it needs,
+ * and 75 to 99 % if it has a backlog. */
+#define WAITING_PERCENT  50u
+#define STARVING_PERCENT 85u
+#define LOOP_WINDOW_MS   500u  /* a loop is measured once a second, but is late by varying times */
+#define LOOP_KEPT_MS     1500u /* for which that result counts */
+
+/* One sign of a shortage: the end of the last window without it, with it, and long with it. */
+struct sign {
+    uint64_t spare_ms, short_ms, lasting_ms;
+};
+
 static struct {
     uint64_t began_ms, cpu_ns; /* of the present window */
     uint64_t limit_read_ms;
     uint32_t millicpus;
-    uint64_t spare_ms, short_ms, lasting_ms; /* the end of the last window with time to spare, without, and long without */
+    struct sign at_limit, waiting, starving;
 } meter;
 
+static _Atomic uint64_t waiting_until_ms, starving_until_ms;
 static _Atomic uint32_t grace_ms, reported_millicpus;
+static _Atomic bool is_reported, is_acute;
+
+/* The second number in schedstat is the time for which the thread was ready to run.  A kernel may lack the file. */
+void cpu_shortage_measure_loop(void)
+{
+    static _Thread_local uint64_t began_ms, former_ns;
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms < began_ms + LOOP_WINDOW_MS || getpriority(PRIO_PROCESS, 0) > getpriority(PRIO_PROCESS, (id_t)getpid()))
+        return;
+    uint64_t waited_ns = kernel_file_number("/proc/thread-self", "schedstat", " ", UINT64_MAX);
+
+    if (waited_ns == UINT64_MAX)
+        return;
+    uint64_t percent = began_ms != 0 ? (waited_ns - former_ns) / (now_ms - began_ms) / (NS_PER_MS / 100) : 0;
+
+    if (percent >= STARVING_PERCENT)
+        starving_until_ms = now_ms + LOOP_KEPT_MS;
+    if (percent >= WAITING_PERCENT) {
+        waiting_until_ms = now_ms + LOOP_KEPT_MS;
+        grace_ms = CPU_SHORTAGE_GRACE_MS; /* calls would time out before the end of the window */
+    }
+    began_ms = now_ms;
+    former_ns = waited_ns;
+}
+
+static bool has_lasted(const struct sign *s, uint64_t now_ms)
+{
+    return s->lasting_ms != 0 && now_ms < s->lasting_ms + REPORTED_MS;
+}
+
+/* Returns whether the sign counts now. */
+static bool note_sign(struct sign *s, bool is_shown, uint64_t now_ms)
+{
+    if (is_shown)
+        s->short_ms = now_ms;
+    else
+        s->spare_ms = now_ms;
+    if (now_ms >= s->spare_ms + LASTING_MS)
+        s->lasting_ms = now_ms;
+    return has_lasted(s, now_ms) || (s->short_ms != 0 && now_ms < s->short_ms + AFTERMATH_MS);
+}
 
 static void judge_window(uint64_t used_ns, uint64_t now_ms)
 {
     uint64_t allowed_ns = (now_ms - meter.began_ms) * meter.millicpus * (NS_PER_MS / 1000);
+    bool is_at_limit = note_sign(&meter.at_limit, used_ns >= allowed_ns / 100 * SHORT_PERCENT, now_ms);
+    bool is_waiting = note_sign(&meter.waiting, now_ms < waiting_until_ms, now_ms);
+    bool is_starving = note_sign(&meter.starving, now_ms < starving_until_ms, now_ms);
+    bool is_lasting = has_lasted(&meter.at_limit, now_ms) || has_lasted(&meter.waiting, now_ms);
 
-    if (used_ns < allowed_ns / 100 * SHORT_PERCENT)
-        meter.spare_ms = now_ms;
-    else
-        meter.short_ms = now_ms;
-    if (now_ms >= meter.spare_ms + LASTING_MS)
-        meter.lasting_ms = now_ms;
-    bool is_reported = meter.lasting_ms != 0 && now_ms < meter.lasting_ms + REPORTED_MS;
-
-    if (is_reported && reported_millicpus == 0)
+    if (is_lasting && !is_reported)
         log_warning("this process is short of CPU time, so it waits longer for other nodes");
-    reported_millicpus = is_reported ? meter.millicpus : 0;
-    grace_ms = is_reported || (meter.short_ms != 0 && now_ms < meter.short_ms + AFTERMATH_MS) ? CPU_SHORTAGE_GRACE_MS : 0;
+    reported_millicpus = has_lasted(&meter.at_limit, now_ms) ? meter.millicpus : 0;
+    is_reported = is_lasting;
+    is_acute = is_at_limit || is_starving;
+    grace_ms = is_at_limit || is_waiting ? CPU_SHORTAGE_GRACE_MS : 0;
 }
 
 void cpu_shortage_tick(void)
@@ -56,7 +111,7 @@ void cpu_shortage_tick(void)
         meter.limit_read_ms = now_ms;
     }
     if (meter.began_ms == 0)
-        meter.spare_ms = now_ms;
+        meter.at_limit.spare_ms = meter.waiting.spare_ms = meter.starving.spare_ms = now_ms;
     else
         judge_window(cpu_ns > meter.cpu_ns ? cpu_ns - meter.cpu_ns : 0, now_ms);
     meter.began_ms = now_ms;
@@ -68,7 +123,13 @@ uint32_t cpu_shortage_grace_ms(void)
     return grace_ms;
 }
 
-uint32_t cpu_shortage_millicpus(void)
+bool cpu_shortage_is_acute(void)
 {
-    return reported_millicpus;
+    return is_acute;
+}
+
+bool cpu_shortage_has_lasted(uint32_t *millicpus)
+{
+    *millicpus = reported_millicpus;
+    return is_reported;
 }

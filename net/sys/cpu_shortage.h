@@ -1,7 +1,8 @@
-/* Whether this process is short of CPU time: it uses nearly all that its control group and its processors allow.
+/* Whether this process is short of CPU time: it uses nearly all that its control group and its processors allow, or one of its
+ * loops waits for a CPU half of the time, whoever takes that.
  *
- * Its own work is then late, and so is that of peers under the same load.  A call that timed out would close its connection, and
- * the TLS handshakes of the retries would take the CPU time that the work needs, also after the load has ended.  So the process
+ * Its own work is then late, and so is that of peers under the same load.  A call that timed out would be repeated, and the
+ * retries and their TLS handshakes would take the CPU time that the work needs, also after the load has ended.  So the process
  * waits longer for its peers, and blames none of them sooner.  A process with time to spare does not, so a node that is overloaded
  * alone is still found faulty.  Leases never depend on this. */
 #ifndef DFS_NET_SYS_CPU_SHORTAGE_H
@@ -14,11 +15,19 @@
 
 /* Measures the use since the last second.  Call it about that often, or more.  One thread only. */
 void cpu_shortage_tick(void);
-/* What is added to each wait for a node of the cluster: CPU_SHORTAGE_GRACE_MS during a shortage and just after it, or else 0.  Any
- * thread; cheap. */
+/* Measures how long the calling loop has waited for a CPU.  Call it when the loop starts, and after each tick.  A loop with a low
+ * priority always waits, and is ignored. */
+void cpu_shortage_measure_loop(void);
+
+/* The rest is for any thread, and cheap. */
+
+/* What is added to each wait for a node of the cluster: CPU_SHORTAGE_GRACE_MS during a shortage and just after it, or else 0. */
 uint32_t cpu_shortage_grace_ms(void);
-/* If a shortage has lately lasted for several seconds, the thousandths of a CPU that the process may use; or else 0.  Any thread.
- */
-uint32_t cpu_shortage_millicpus(void);
+/* Whether the process has lately had more work than CPU time.  Only that explains a response that is later than the grace.  Beside
+ * busy neighbors a process may always wait, and its real faults must not be excused for ever. */
+bool cpu_shortage_is_acute(void);
+/* Whether a shortage has lately lasted for several seconds.  *millicpus becomes the thousandths of a CPU that the process may use
+ * if it has used them up, or else 0. */
+bool cpu_shortage_has_lasted(uint32_t *millicpus);
 
 #endif

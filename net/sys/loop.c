@@ -20,6 +20,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
@@ -177,6 +178,7 @@ static void step(struct loop *loop)
 static void on_roll_call(struct loop_msg *msg)
 {
     roll_member_respond(&CONTAINER_OF(msg, struct loop, roll_call)->roll);
+    cpu_shortage_measure_loop();
 }
 
 static void post_roll_call(struct roll_member *m)
@@ -206,6 +208,7 @@ void loop_run(struct loop *loop)
 
 static void *thread_main(void *arg)
 {
+    cpu_shortage_measure_loop();
     loop_run(arg);
     return NULL;
 }

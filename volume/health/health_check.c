@@ -81,17 +81,22 @@ static void check_given_masters(const struct health_sources *s, struct findings 
 /* This is a note, because no data is at risk. */
 static void check_cpu(const struct health_sources *s, struct findings *out)
 {
-    uint32_t millicpus = cpu_shortage_millicpus();
+    uint32_t millicpus;
 
-    if (millicpus == 0)
+    if (!cpu_shortage_has_lasted(&millicpus))
         return;
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, s->node->self_url);
 
-    f.affects_clients = true;
-    finding_say(f.what, "%s is short of CPU time: it uses all of the %g CPUs that it may use.", s->node->self_url,
-                millicpus / 1000.0);
+    f.affects_clients = cpu_shortage_is_acute();
+    if (millicpus != 0) {
+        finding_say(f.what, "%s is short of CPU time: it uses all of the %g CPUs that it may use.", s->node->self_url,
+                    millicpus / 1000.0);
+        finding_say(f.advice, "Raise its CPU limit, add nodes, or lower the load.");
+    } else {
+        finding_say(f.what, "%s is short of CPU time: it waits for a CPU at least half of the time.", s->node->self_url);
+        finding_say(f.advice, "Move other busy processes off its CPUs, or give it a larger share of them.");
+    }
     finding_say(f.doing, "Its requests are slow, and it waits longer for other nodes.");
-    finding_say(f.advice, "Raise its CPU limit, add nodes, or lower the load.");
     findings_add(out, &f);
 }
 

@@ -134,7 +134,7 @@ static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
         b->m.own_fault = b->own_fault;
     else if (tls_node_certificate_has_expired(loop_wall_s(a->deps.control)))
         b->m.own_fault = pb_text(OWN_FAULT_EXPIRED);
-    b->m.is_short_of_cpu = cpu_shortage_grace_ms() > 0;
+    b->m.is_short_of_cpu = cpu_shortage_is_acute();
     b->m.unreachable = b->unreachable;
     b->m.peer_faults = b->fault_pointers;
     b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(a->probes, b->faults);
