@@ -272,7 +272,7 @@ static void check_ports(const struct raft_view *v, const struct raft_member *m, 
 {
     static const char *const remedies[PORT_STATES] = {
         [PORT_WORKS] = "",
-        [PORT_BREAKS] = "Check the log of that master, its certificate, and its limits on memory and open files.",
+        [PORT_BREAKS] = "Check the log of that master, its certificate, and its limits on CPU time, memory and open files.",
         [PORT_UNREACHABLE] = "Check the firewall of that host, and the address at which the master listens.",
         [PORT_SILENT] = "Check the log of that master and its limit on open files. If it hangs, restart it.",
         [PORT_DROPS_LARGE] = "Check the MTU of that host, and of its switch port.",

@@ -41,7 +41,7 @@ struct port_faults_text port_faults_text(const struct raft_member *m, struct por
 {
     static const char *const faults[PORT_STATES] = {
         [PORT_WORKS] = "calls work",
-        [PORT_BREAKS] = "connections end without a response",
+        [PORT_BREAKS] = "connections end without a response, or stall in their TLS handshakes",
         [PORT_UNREACHABLE] = "no connection can be made",
         [PORT_SILENT] = "connections are made, but the master's loop does not respond",
         [PORT_DROPS_LARGE] = "small packets pass, but large packets (calls of over 9,000 bytes) do not",

@@ -142,7 +142,7 @@ static void start_check(struct target *t, const struct raft_member *member, cons
     t->began_ms = loop_now_ms(loop);
     t->check_round_ms = v->check_round_ms;
     /* After a failure, the next tick tries again. */
-    (void)port_check_start(loop, &at, v->check_limit_ms + cpu_shortage_grace_ms(), on_checked, t, &t->check);
+    (void)port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check);
 }
 
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)

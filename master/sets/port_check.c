@@ -9,6 +9,7 @@
 #include "net/grpc/grpc.h"
 #include "net/health/probe_padding.h"
 #include "net/http/http_client.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/sock.h"
 
 #define RETRY_MS 250u
@@ -16,7 +17,7 @@
 struct port {
     bool has_passed;
     bool is_calling;
-    uint64_t called_ms;
+    uint64_t called_ms; /* when the call began; for HTTP, when it last lacked a connection */
     /* The connection without data.  The kernel establishes it, but only the master's loop closes it. */
     struct sock bare;
     uint32_t bare_attempts;
@@ -64,6 +65,7 @@ static int call_http(struct port_check *c)
                                                        .method = HTTP_GET,
                                                        .target = BYTES_LIT("/healthz"),
                                                        .headers = probe_padding_line(),
+                                                       .may_be_plain = true,
                                                        .ops = &ops,
                                                        .arg = c},
                            NULL);
@@ -153,6 +155,14 @@ static void step_port(struct port_check *c, struct port *p, int (*call)(struct p
         connect_bare(c, p);
 }
 
+/* Whether the call is waiting for its response, and has done so for half of the time. */
+static bool is_unanswered(const struct port_check *c, const struct port *p)
+{
+    return p->is_calling && !p->has_passed && loop_now_ms(c->loop) >= p->called_ms + c->limit_ms / 2;
+}
+
+/* A busy master may be late with a TLS handshake alone.  So large packets count as lost only if the HTTP call has its connection,
+ * and fails too. */
 static uint8_t state_of(const struct port_check *c, const struct port *p)
 {
     if (p->has_passed)
@@ -161,14 +171,17 @@ static uint8_t state_of(const struct port_check *c, const struct port *p)
         return PORT_UNREACHABLE;
     if (!p->was_closed)
         return PORT_SILENT;
-    return p->is_calling && loop_now_ms(c->loop) >= p->called_ms + c->limit_ms / 2 ? PORT_DROPS_LARGE : PORT_BREAKS;
+    return is_unanswered(c, p) && is_unanswered(c, &c->http) ? PORT_DROPS_LARGE : PORT_BREAKS;
 }
 
 static void on_timer(void *arg)
 {
     struct port_check *c = arg;
+    bool is_over = loop_now_ms(c->loop) >= c->began_ms + c->limit_ms + cpu_shortage_grace_ms();
 
-    if ((c->http.has_passed && c->grpc.has_passed) || loop_now_ms(c->loop) >= c->began_ms + c->limit_ms) {
+    if (http_client_is_unreached(c->client, &c->at))
+        c->http.called_ms = loop_now_ms(c->loop);
+    if ((c->http.has_passed && c->grpc.has_passed) || is_over) {
         c->done(c->arg, (struct port_states){state_of(c, &c->http), state_of(c, &c->grpc)});
         return;
     }

@@ -2,7 +2,8 @@
  *
  * Each port gets a request on a new connection, which that master's loop must answer.  Request and response are padded beyond the
  * largest usual MTU.  Any response counts, also a rejection, and a call that fails is repeated until the time is up.  A port that
- * is slow to pass also gets a connection without data, whose fate tells what is wrong.  Runs on the master's loop. */
+ * is slow to pass also gets a connection without data, whose fate tells what is wrong.  The cluster key encrypts only the gRPC
+ * call, which saves a handshake.  Runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_PORT_CHECK_H
 #define DFS_MASTER_SETS_PORT_CHECK_H
 
@@ -18,7 +19,8 @@ struct port_check;
 
 typedef void port_check_fn(void *arg, struct port_states result);
 
-/* `at` is numeric, and is copied.  `done` is called once, within limit_ms, and never inside this call.  DFS_ENOMEM. */
+/* `at` is numeric, and is copied.  `done` is called once, within limit_ms and the grace of net/sys/cpu_shortage.h, and never
+ * inside this call.  DFS_ENOMEM. */
 int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
                      struct port_check **out);
 /* As port_check_start(), but it only opens a connection to the HTTP port, which costs a few packets.  The result for that port is

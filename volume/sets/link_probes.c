@@ -56,6 +56,7 @@ struct probe {
         struct http_call *call;
         uint64_t ended_ms;
         uint32_t failures; /* in a row */
+        bool is_unsent;    /* the last one got no connection, as when its TLS handshake is unfinished */
         bool is_owed;      /* the peer has been stopped, and its verdict stays until a padded probe has passed */
     } padded;
 
@@ -125,6 +126,9 @@ static bool describe(struct probe *p)
         p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRONG_KEY;
     } else if (p->writes.blamed_ms != 0 && (p->writes.is_admitted || !drops_large_packets(p))) {
         p->kind = describe_writes(p, p->detail);
+    } else if (drops_large_packets(p) && p->padded.is_unsent) {
+        p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_TIME_OUT;
+        snprintf(p->detail, sizeof p->detail, "new connections or their TLS handshakes stall");
     } else if (drops_large_packets(p)) {
         p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS;
     } else {
@@ -242,6 +246,7 @@ static void on_padded_response(void *arg, struct http_call *call, int rc, int st
     if (rc == DFS_ECANCELLED)
         return;
     p->padded.ended_ms = loop_now_ms(p->all->loop);
+    p->padded.is_unsent = http_client_is_unreached(p->all->padded_http, address_of(p));
     if (rc == DFS_ETIMEOUT && !drops_large_packets(p))
         p->padded.failures = p->verdict == 0 && !stores_large_writes(p) ? p->padded.failures + 1 : 0;
     else if (rc == 0 || !drops_large_packets(p))
@@ -269,6 +274,7 @@ static void send_padded_probe(struct probe *p)
         .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
         .headers = probe_padding_line(),
         .silence_ms = PADDED_SILENCE_MS + PADDED_ROUND_TRIPS * (uint32_t)min_u64(p->took_ms, PEER_TIMELY_MS),
+        .may_be_plain = true, /* the small probe has tested the key */
         .ops = &ops,
         .arg = p,
     };
