@@ -8,6 +8,7 @@
 #include "net/http/http_client_tls.h"
 #include "net/http/http_retry.h"
 #include "net/load/tenant.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/sys/memory.h"
 #include "net/sys/sock_source.h"
 #include "net/tls/encryption.h"
@@ -235,10 +236,62 @@ static void call_detach(struct http_call *call)
     }
 }
 
+static void on_late_response(void *arg, struct http_call *call, int rc, int status)
+{
+    (void)arg;
+    (void)rc;
+    (void)status;
+    call->peer->late_conns--;
+}
+
+/* A late server is probably busy, and a new handshake would make it later.  Writes are reset all the same, or they could overtake
+ * later ones.  So are the reads of blobs, which an overloaded disk then skips. */
+static bool keeps_late_conn(const struct http_call *call)
+{
+    const struct client_peer *peer = call->peer;
+    bool is_query = call->method == HTTP_HEAD || (call->method == HTTP_GET && peer->addr.role == ADDR_OF_MASTER);
+
+    if (call->state != CALL_ON_CONN || call->ops->on_done == on_late_response || !(is_query || call->is_urgent))
+        return false;
+    return !mux_is_channel(&call->conn->sock) && call->client->foreign_host == NULL && peer->late_conns < CLIENT_LATE_CONNS_MAX &&
+           client_conn_awaits_response(call->conn);
+}
+
+/* Gives the connection of a call to another that only discards the response.  Returns false if memory runs out. */
+static bool leave_to_stand_in(struct http_call *call)
+{
+    static const struct http_call_ops ops = {.on_done = on_late_response};
+    struct client_conn *conn = call->conn;
+    struct http_call *stand_in = malloc(sizeof *stand_in);
+
+    if (stand_in == NULL)
+        return false;
+    *stand_in = (struct http_call){.client = call->client,
+                                   .peer = call->peer,
+                                   .conn = conn,
+                                   .state = CALL_ON_CONN,
+                                   .ops = &ops,
+                                   .deadline.fn = on_deadline,
+                                   .again.fn = on_again,
+                                   .silence.progress_ms = call->silence.progress_ms,
+                                   .method = call->method,
+                                   .retried = true, /* it has no request to repeat */
+                                   .asks_progress = call->asks_progress,
+                                   .offers_mux = call->offers_mux};
+    client_conn_detach(conn);
+    conn->call = stand_in;
+    if (call->peer->reserved == conn)
+        call->peer->reserved = NULL;
+    call->peer->late_conns++;
+    http_call_set_deadline(stand_in, CLIENT_LATE_RESPONSE_MS);
+    return true;
+}
+
 void client_call_end(struct http_call *call, int rc)
 {
     struct client_peer *peer = call->peer;
-    call_detach(call);
+    if (rc != DFS_ETIMEOUT || !keeps_late_conn(call) || !leave_to_stand_in(call))
+        call_detach(call);
     client_call_finish(call, rc);
     client_peer_dispatch(peer);
 }
@@ -292,7 +345,7 @@ static bool peer_has_room(const struct http_call *call)
     const struct client_peer *peer = call->peer;
     uint64_t most = peer->client->o.max_per_address;
 
-    most += min_u64(peer->large_calls, most / CLIENT_SMALL_CALLS_PART);
+    most += min_u64(peer->large_calls, most / CLIENT_SMALL_CALLS_PART) + peer->late_conns;
     if (peer->reserved != NULL || call->is_urgent)
         most++;
     if (peer->conns < most)
@@ -376,6 +429,15 @@ static struct client_conn *find_current(const struct http_call *call)
     return idle;
 }
 
+/* Where CPU time is scarce, here or at the peer, many handshakes at once all end late, and few are needed by then. */
+static bool awaits_handshake(const struct http_call *call)
+{
+    bool takes_channel = call->multiplex && !call->fresh && call->peer->mux != NULL;
+
+    return call->peer->handshakes >= CLIENT_HANDSHAKES_MAX + call->is_urgent && !takes_channel &&
+           client_peer_grace_ms(call->peer) >= CPU_SHORTAGE_GRACE_MS;
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
@@ -397,7 +459,7 @@ static bool call_place(struct http_call *call)
         client_conn_adopt(abandoned, call);
         return true;
     }
-    if (!peer_has_room(call))
+    if (awaits_handshake(call) || !peer_has_room(call))
         return false;
     client_conn_open(peer, call);
     return true;

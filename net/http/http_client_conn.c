@@ -77,8 +77,15 @@ static void all_add(struct client_conn *conn)
     c->stats.open++;
 }
 
+static void end_handshake(struct client_conn *conn)
+{
+    conn->peer->handshakes -= conn->in_handshake;
+    conn->in_handshake = false;
+}
+
 static void all_remove(struct client_conn *conn)
 {
+    end_handshake(conn);
     if (conn->all_prev != NULL)
         conn->all_prev->all_next = conn->all_next;
     else
@@ -250,8 +257,51 @@ void client_conn_use(struct client_conn *conn, struct http_call *call)
     conn_begin(conn);
 }
 
+bool client_conn_awaits_response(struct client_conn *conn)
+{
+    if (conn->state != CONN_BUSY || conn->answer_begun || conn->send_failed || conn->call->sent_bytes < conn->call->send_bytes)
+        return false;
+    return mux_is_channel(&conn->sock) ? mux_position_of(&conn->sock).is_delivered : sock_under_way(&conn->sock) == 0;
+}
+
+/* Returns a connection on a new channel of the peer's multiplexed one, or NULL. */
+static struct client_conn *open_channel(struct client_peer *peer)
+{
+    struct client_conn *conn = peer->mux != NULL ? conn_alloc(peer->client) : NULL;
+    struct mux_channel *channel = conn != NULL ? mux_open(peer->mux) : NULL;
+
+    if (channel == NULL) {
+        if (conn != NULL)
+            conn_recycle(conn);
+        return NULL;
+    }
+    mux_attach(channel, &conn->sock, on_recv, on_send, conn);
+    sock_wait_recv(&conn->sock, true); /* cannot fail on a channel */
+    conn->peer = peer;
+    conn->used = true; /* as a kept connection, the one that carries it may have been closed unnoticed */
+    all_add(conn);
+    return conn;
+}
+
+/* A multiplexed connection would end with its last channel, and the retry would need a handshake.  Where those are slow, an idle
+ * channel takes the place of one that is given up.  That must end, because the network may have wedged the responses. */
+static void keep_carrier(struct client_conn *conn)
+{
+    struct client_peer *peer = conn->peer;
+    uint64_t now_ms = loop_now_ms(conn->client->o.loop);
+    struct client_conn *spare;
+
+    if (peer->mux == NULL || mux_sock(peer->mux) != mux_carrier(&conn->sock) || conn->client->closing ||
+        client_peer_grace_ms(peer) == 0 || !client_conn_awaits_response(conn))
+        return;
+    mux_retire_if_silent(peer->mux, now_ms - min_u64(now_ms, CLIENT_LATE_RESPONSE_MS));
+    if ((spare = open_channel(peer)) != NULL)
+        client_conn_idle(spare);
+}
+
 void client_conn_abandon(struct client_conn *conn)
 {
+    keep_carrier(conn);
     if (conn->state != CONN_CONNECTING || !tls_is_under_way(&conn->sock)) {
         client_conn_close(conn);
         return;
@@ -307,35 +357,22 @@ static int conn_connect(struct client_conn *conn)
     return rc;
 }
 
-/* A channel counts as a kept connection, because the one that carries it may have been closed unnoticed. */
-static bool open_channel(struct client_conn *conn, struct http_call *call)
-{
-    struct mux *mux = conn->peer->mux;
-    struct mux_channel *channel = mux != NULL && call->multiplex && !call->fresh ? mux_open(mux) : NULL;
-    if (channel == NULL)
-        return false;
-    mux_attach(channel, &conn->sock, on_recv, on_send, conn);
-    sock_wait_recv(&conn->sock, true); /* cannot fail on a channel */
-    conn->used = true;
-    all_add(conn);
-    conn_bind(conn, call);
-    conn_begin(conn);
-    return true;
-}
-
 void client_conn_open(struct client_peer *peer, struct http_call *call)
 {
     struct http_client *c = peer->client;
-    struct client_conn *conn = conn_alloc(c);
+    struct client_conn *conn = call->multiplex && !call->fresh ? open_channel(peer) : NULL;
     int rc;
 
-    if (conn == NULL) {
+    if (conn != NULL) {
+        conn_bind(conn, call);
+        conn_begin(conn);
+        return;
+    }
+    if ((conn = conn_alloc(c)) == NULL) {
         client_call_fail_later(call, DFS_ENOMEM);
         return;
     }
     conn->peer = peer;
-    if (open_channel(conn, call))
-        return;
     conn->first = peer->to.first;
     peer->is_unreached = true;
     peer->is_tls_rejected = false;
@@ -348,6 +385,8 @@ void client_conn_open(struct client_peer *peer, struct http_call *call)
         return;
     }
     conn->state = CONN_CONNECTING;
+    conn->in_handshake = conn->sock.layer != NULL;
+    peer->handshakes += conn->in_handshake;
     all_add(conn);
     conn_bind(conn, call);
     wheel_set(&c->wheel, &conn->timeout, c->o.connect_timeout_ms);
@@ -369,6 +408,7 @@ static void note_reached(struct client_conn *conn)
     uint64_t now_ms = loop_now_ms(conn->client->o.loop);
 
     conn->peer->is_unreached = false;
+    end_handshake(conn);
     if (conn->sock.layer != NULL && conn->client->foreign_host == NULL)
         grace_note(&conn->peer->grace, &grace_for_handshakes, now_ms - conn->attempt_ms, now_ms);
 }
@@ -494,10 +534,14 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
 static void on_send(evutil_socket_t fd, short what, void *arg)
 {
     struct client_conn *conn = arg;
+    struct client_peer *peer = conn->peer;
+    bool was_in_handshake = conn->in_handshake;
     (void)fd;
     (void)what;
     if (conn->state == CONN_ABANDONED)
         run_step(conn, end_abandoned_handshake);
     else if (conn->state != CONN_IDLE)
         run_step(conn, conn->state == CONN_CONNECTING ? conn_connected : conn_send);
+    if (was_in_handshake)
+        client_peer_dispatch(peer);
 }

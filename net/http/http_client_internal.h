@@ -10,8 +10,8 @@
  * An offloaded call is in a list of those, and stands for a call of a worker's client.
  * A large call enters the line only with one of its peer's slots for such calls, and until then waits in a line for those.
  *
- * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, an offer, or a call in
- * the failed list whose end will look at the line again. */
+ * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, an offer, a TLS
+ * handshake, or a call in the failed list.  The end of each of those looks at the line again. */
 #ifndef DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 #define DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 
@@ -35,6 +35,9 @@
 #define CLIENT_INTERIM_MAX 16u /* 1xx answers before the real one */
 #define CLIENT_INLINE_PIECES 4u
 #define CLIENT_WAITS_MAX 8u /* of one patient call */
+#define CLIENT_HANDSHAKES_MAX 2u /* with one peer while CPU time is scarce, and one more for urgent calls */
+#define CLIENT_LATE_RESPONSE_MS 15000u /* for which a connection awaits the response to a call that has timed out */
+#define CLIENT_LATE_CONNS_MAX 8u /* to one peer that do so, beyond max_per_address */
 #define CLIENT_SMALL_CALLS_PART 4u /* of max_per_address: the connections that are added beside large calls */
 
 enum call_state { CALL_FREE, CALL_IN_LINE, CALL_ON_CONN, CALL_FAILED, CALL_WAITING, CALL_OFFLOADED };
@@ -118,6 +121,7 @@ struct client_conn {
     uint32_t first, tried; /* connecting: which of the peer's addresses came first, and how many had their turn */
     enum conn_state state;
     enum body_state body;
+    bool in_handshake;     /* it has TLS, and is not yet established */
     bool used;             /* an answer came over it before */
     bool is_probing;       /* its call waits long for a response, so keepalives are on */
     bool answer_begun;     /* a byte of the final answer may have come */
@@ -162,6 +166,8 @@ struct client_peer {
     struct wheel_node offer_timeout;
     uint64_t next_offer_ms;
     uint32_t conns;         /* a channel counts as one */
+    uint32_t late_conns;    /* those that await a response only to discard it */
+    uint32_t handshakes;    /* the conns with in_handshake */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
     struct client_conn *reserved;  /* for urgent calls, and beyond the limit; or NULL */
     LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
@@ -228,6 +234,8 @@ void client_conn_close(struct client_conn *conn);
 /* Its call ends early.  It is closed, unless it is in its TLS handshake: if each retry began another one, an overloaded server
  * would complete none. */
 void client_conn_abandon(struct client_conn *conn);
+/* Whether the peer's host has acknowledged the whole request, and no response has begun. */
+bool client_conn_awaits_response(struct client_conn *conn);
 /* Gives an abandoned connection to a call. */
 void client_conn_adopt(struct client_conn *conn, struct http_call *call);
 /* The call ends with a code, and the connection with it. */

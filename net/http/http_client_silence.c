@@ -17,6 +17,7 @@
 #define PERIODS_MIN        4u     /* in the silence that a call allows */
 #define EXCUSED_TRANSIT_MS 15000u /* TCP needs about as long for six retransmissions */
 #define EXCUSED_PENDING_MS 3000u  /* the response may have been lost a few times, but a disk may also hang */
+#define LOST_TIMEOUTS      2u     /* of TCP, in a row */
 
 /* How far the bytes of a call have got. */
 struct position {
@@ -142,6 +143,15 @@ static uint64_t allowed_ms(const struct http_call *call)
     return call->silence.limit_ms + client_peer_grace_ms(call->peer);
 }
 
+/* A kernel acknowledges packets however busy its processes are, so a shortage of CPU time does not explain retransmissions. */
+static bool is_overdue(const struct http_call *call, uint64_t silent_ms)
+{
+    if (silent_ms >= allowed_ms(call))
+        return true;
+    return silent_ms >= call->silence.limit_ms + grace_ms(&call->peer->grace, now_of(call)) && call->conn != NULL &&
+           sock_acks(mux_carrier(&call->conn->sock)).timeouts >= LOST_TIMEOUTS;
+}
+
 static void plan_look(struct http_call *call)
 {
     struct call_silence *s = &call->silence;
@@ -166,7 +176,7 @@ static void on_look(struct wheel_node *node)
     }
     look(call);
     s->since_ms = min_u64(s->since_ms + late_ms, now_ms);
-    if (now_ms - s->since_ms >= allowed_ms(call)) {
+    if (is_overdue(call, now_ms - s->since_ms)) {
         client_call_end(call, DFS_ETIMEOUT);
         return;
     }

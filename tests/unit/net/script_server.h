@@ -12,6 +12,7 @@
  *   /reset         closes without a byte, always       /drip      a byte at a time
  *   /drips/N       N bytes, one each 50 ms            /later/N  503 with Retry-After: 1 to the first N requests, then 200
  *   /head          200 with a length (for HEAD: no body follows)
+ *   /held          responds once `is_released` is set  /mux       accepts the offer to multiplex, and then ignores all frames
  */
 #ifndef DFS_TESTS_UNIT_NET_SCRIPT_SERVER_H
 #define DFS_TESTS_UNIT_NET_SCRIPT_SERVER_H
@@ -36,7 +37,7 @@ struct script_server {
     int fd;
     uint16_t port;
     pthread_t thread;
-    atomic_bool stop;
+    atomic_bool stop, is_released;
     atomic_int running;
     atomic_int accepted, requests;
 };
@@ -173,6 +174,18 @@ static bool script_answer(struct script_conn *c, const char *method, const char 
         for (int ms = atoi(path + 6); ms > 0 && !atomic_load(&c->server->stop); ms -= 5)
             usleep(5000);
         return script_text(fd, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow");
+    }
+    if (strcmp(path, "/held") == 0) {
+        while (!c->server->is_released && !c->server->stop)
+            usleep(1000);
+        return script_text(fd, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nheld");
+    }
+    if (strcmp(path, "/mux") == 0) {
+        script_text(fd, "HTTP/1.1 200 OK\r\nConnection: keep-alive, dfs-mux\r\nContent-Length: 0\r\n\r\n");
+        do
+            c->n = 0;
+        while (script_more(c));
+        return false;
     }
     if (strcmp(path, "/hang") == 0) {
         c->n = 0;

@@ -9,6 +9,7 @@
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/sys/clock.h"
+#include "net/sys/cpu_shortage.h"
 #include "net/tls/context.h"
 #include "net/tls/setup.h"
 
@@ -1120,13 +1121,13 @@ static void test_retry_after(void **state)
 }
 
 /* The listener never accepts, like a server whose handshakes are queued. */
-static void test_retries_share_a_handshake(void **state)
+/* Makes the client use TLS with a port that never accepts, and returns its socket. */
+static int stall_handshakes(void)
 {
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof a;
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-    (void)state;
     assert_int_equal(bind(listener, (struct sockaddr *)&a, len), 0);
     assert_int_equal(listen(listener, 8), 0);
     assert_int_equal(getsockname(listener, (struct sockaddr *)&a, &len), 0);
@@ -1135,6 +1136,14 @@ static void test_retries_share_a_handshake(void **state)
     client->foreign_host = "localhost";
     client->foreign_tls = tls_context_new_foreign("");
     assert_non_null(client->foreign_tls);
+    return listener;
+}
+
+static void test_retries_share_a_handshake(void **state)
+{
+    int listener = stall_handshakes();
+
+    (void)state;
     for (int i = 0; i < 3; i++) {
         struct probe p = {0};
         struct http_call_request r = request(&p, HTTP_GET, "/ok");
@@ -1151,6 +1160,113 @@ static void test_retries_share_a_handshake(void **state)
     assert_int_equal(last.rc, DFS_EUNAVAILABLE);
     assert_int_equal(http_client_stats(client).open, 0);
     tls_context_put(client->foreign_tls);
+}
+
+/* As if handshakes with the last peer had been slow. */
+static void grant_grace(uint64_t ms)
+{
+    client->last_peer->grace = (struct grace){.grace_ms = ms, .until_ms = UINT64_MAX};
+}
+
+static void test_slow_handshakes_take_turns(void **state)
+{
+    int listener = stall_handshakes();
+    struct probe p[6] = {0};
+
+    (void)state;
+    start(&p[0], HTTP_GET, "/ok");
+    grant_grace(CPU_SHORTAGE_GRACE_MS);
+    for (size_t i = 1; i < 5; i++)
+        start(&p[i], HTTP_GET, "/ok");
+    assert_int_equal(http_client_stats(client).connects, CLIENT_HANDSHAKES_MAX);
+    start_urgent(&p[5], "/ok");
+    assert_int_equal(http_client_stats(client).connects, CLIENT_HANDSHAKES_MAX + 1);
+    close(listener);
+    run();
+    for (size_t i = 0; i < ARRAY_LEN(p); i++)
+        assert_int_equal(p[i].rc, DFS_EUNAVAILABLE);
+    assert_int_equal(client->last_peer->handshakes, 0);
+    tls_context_put(client->foreign_tls);
+}
+
+static void on_turned(void *arg)
+{
+    loop_stop(arg);
+}
+
+static void turn_loop(void)
+{
+    struct loop_timer timer;
+
+    loop_timer_init(&timer, loop, on_turned, loop);
+    loop_timer_set(&timer, 1);
+    loop_run(loop);
+    loop_timer_release(&timer);
+}
+
+/* Lets a call time out after the server's host has acknowledged it. */
+static void time_out(struct http_call_request r)
+{
+    struct probe p = {0};
+
+    r.arg = &p;
+    assert_int_equal(start_request(&p, &r), 0);
+    while (p.call->conn == NULL || !client_conn_awaits_response(p.call->conn))
+        turn_loop();
+    http_call_set_deadline(p.call, 1);
+    run();
+    assert_int_equal(p.rc, DFS_ETIMEOUT);
+    assert_int_equal(p.heads, 0);
+}
+
+static void test_late_query_keeps_its_connection(void **state)
+{
+    struct probe next;
+
+    (void)state;
+    addr.role = ADDR_OF_MASTER;
+    time_out(request(NULL, HTTP_GET, "/held"));
+    assert_int_equal(http_client_stats(client).open, 1);
+    server.is_released = true;
+    while (client->last_peer->late_conns > 0)
+        turn_loop();
+    get(&next, "/ok");
+    assert_bytes(bytes_of(next.body, next.body_n), "hello");
+    assert_int_equal(http_client_stats(client).connects, 1);
+    time_out(request(NULL, HTTP_DELETE, "/hang"));
+    assert_int_equal(http_client_stats(client).open, 0);
+}
+
+static void test_late_connections_are_limited(void **state)
+{
+    struct probe next;
+
+    (void)state;
+    http_client_free(client);
+    new_client(1, 10);
+    for (unsigned i = 0; i < CLIENT_LATE_CONNS_MAX + 2; i++)
+        time_out(request(NULL, HTTP_HEAD, "/hang"));
+    assert_int_equal(http_client_stats(client).open, CLIENT_LATE_CONNS_MAX);
+    get(&next, "/ok");
+    assert_int_equal(next.status, 200);
+}
+
+static void test_carrier_outlives_a_late_channel(void **state)
+{
+    struct probe offer = {0};
+    struct http_call_request r = request(&offer, HTTP_GET, "/mux");
+
+    (void)state;
+    r.multiplex = true;
+    run_request(&offer, &r);
+    assert_non_null(client->last_peer->mux);
+    grant_grace(1);
+    time_out(r);
+    assert_non_null(client->last_peer->mux);
+    grant_grace(0);
+    time_out(r);
+    assert_null(client->last_peer->mux);
+    assert_int_equal(http_client_stats(client).connects, 1);
 }
 
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -1186,6 +1302,10 @@ int main(void)
         T(test_pause),
         T(test_giving_up_resets),
         T(test_retries_share_a_handshake),
+        T(test_slow_handshakes_take_turns),
+        T(test_late_query_keeps_its_connection),
+        T(test_late_connections_are_limited),
+        T(test_carrier_outlives_a_late_channel),
         T(test_crowd),
         T(test_free_busy),
         T(test_many_addresses),
