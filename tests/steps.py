@@ -117,7 +117,7 @@ SLOW_CASES = {
     'nemesis/test_disks': 'nemesis 002',
     'nemesis/test_fs': 'with_keys_and_tls',
     'nemesis/test_injected_fs_bugs': 'no_drain',
-    'nemesis/test_partial_failures': 'cannot_be_saved|is_turned_off|cannot_call|opens_no_connection|attached_disk',
+    'nemesis/test_partial_failures': 'cannot_be_saved|is_turned_off|cannot_call|opens_no_connection|attached_disk|neighbors',
     'nemesis/test_pauses': 'broken_link follower|broken_link leader to|closed_port|return_before',
     'nemesis/test_s3_events': 'nemesis',
     'nemesis/test_ssd': 'buckets|file_systems',

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """One node half works, and must cost no more than a dead one; or something harmless happens, and must exclude nobody.  kit/partial/trial.py
-has the rules.  In the case `drawn` the seed chooses the cluster, the victim and the fault.  FAULT, VARIANT, NODES, LEADS, HOLDS, OFF, ATTACHED
-and SECOND in the environment limit its choice (Plan in that file), and leave out the other cases.  SHOW=1 prints the logs and a timeline.
+has the rules.  In the case `drawn` the seed chooses the cluster, the victim and the fault.  FAULT, VARIANT, NODES, LEADS, HOLDS, OFF, SECURITY,
+ATTACHED, SECOND and NEIGHBORS in the environment limit its choice (Plan in that file), and leave out the other cases.  SHOW=1 prints the logs
+and a timeline.
 sim: yes"""
 import dataclasses
 import os
@@ -24,6 +25,7 @@ PLANS = {
     'node_opens_no_connection': Plan('port', 'out all', nodes='3', leads='0', off='never'),
     'attached_disk_cannot_store': Plan('port', 'out volume', nodes='3', leads='0', off='never', attached='beside'),
     'attached_disk_on_an_excluded_node': Plan('port', 'in volume', nodes='3', leads='0', off='never', attached='inside'),
+    'restart_beside_neighbors': Plan('neighbors', 'restart', nodes='3', security='generated', neighbors='quota'),
     'drawn': CHOSEN}
 
 

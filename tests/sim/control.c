@@ -43,7 +43,7 @@ EXPORT void sim_refuse_memory(int pid, int bytes);
 EXPORT int sim_is_memory_refused(size_t bytes, const void *caller);
 
 /* Limits the process to so many thousandths of a CPU, or lifts the limit if that is 0. */
-EXPORT void sim_limit_cpu(int pid, int millicpus);
+EXPORT void sim_limit_cpu(int pid, int millicpus, int neighbor_ms, int handshake_us);
 
 /* Sets the wall clock of a host ahead of the others, or behind them. */
 EXPORT void sim_set_clock(const char *host, int ahead_s);
@@ -185,12 +185,15 @@ void sim_refuse_memory(int pid, int bytes)
         p->refused_bytes = (size_t)bytes;
 }
 
-void sim_limit_cpu(int pid, int millicpus)
+void sim_limit_cpu(int pid, int millicpus, int neighbor_ms, int handshake_us)
 {
     struct process *p = process_find(pid);
 
-    if (p != NULL)
-        p->millicpus = (uint32_t)millicpus;
+    if (p == NULL)
+        return;
+    world->handshake_ns = (uint64_t)handshake_us * US;
+    p->millicpus = (uint32_t)millicpus;
+    p->neighbor_ns = millicpus != 0 ? (uint64_t)neighbor_ms * MS : 0;
 }
 
 int sim_is_memory_refused(size_t bytes, const void *caller)

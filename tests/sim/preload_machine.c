@@ -2,6 +2,7 @@
  * the order of directories. */
 #include <dirent.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <linux/magic.h>
 #include <mntent.h>
 #include <sched.h>
@@ -128,14 +129,27 @@ static FILE *open_cpu_limit(const char *path)
     return f;
 }
 
+static FILE *open_schedstat(void)
+{
+    FILE *f = fmemopen(NULL, PATH_BYTES, "w+");
+
+    if (f != NULL) {
+        fprintf(f, "%" PRIu64 " %" PRIu64 " 1\n", self->cpu_ns, self->throttled_ns);
+        rewind(f);
+    }
+    return f;
+}
+
 /* `dfs benchmark` finds the disks of the servers by their ports, and waits until they are idle. */
 EXPORT FILE *fopen(const char *path, const char *mode)
 {
     static const char *const hidden[] = {"/proc/diskstats", "/proc/net/tcp", "/proc/net/tcp6"};
-    FILE *limit = is_simulated() && self->process->millicpus != 0 ? open_cpu_limit(path) : NULL;
+    FILE *limit = is_simulated() && self->process->millicpus != 0 && self->process->neighbor_ns == 0 ? open_cpu_limit(path) : NULL;
 
     if (limit != NULL)
         return limit;
+    if (is_simulated() && strcmp(path, "/proc/thread-self/schedstat") == 0)
+        return open_schedstat();
     for (size_t i = 0; is_simulated() && i < sizeof hidden / sizeof *hidden; i++)
         if (strcmp(path, hidden[i]) == 0)
             path = "/dev/null";

@@ -1,19 +1,38 @@
-/* OpenSSL's random bytes.  Its own generator mixes in the pid, addresses and the processor's cycle counter. */
+/* OpenSSL's random bytes, and the cost of its handshakes.  Its own generator mixes in the pid, addresses and the processor's cycle
+ * counter. */
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
+#include <openssl/ssl.h>
 #include <sys/random.h>
 
 #include "tests/sim/preload.h"
 
 /* Python loads the library into a private scope, where REAL() does not look. */
-static void *find_in_libcrypto(const char *name)
+static void *find_in(const char *file, const char *name)
 {
-    void *library = dlopen("libcrypto.so." OPENSSL_MSTR(OPENSSL_SHLIB_VERSION), RTLD_LAZY | RTLD_NOLOAD);
+    void *library = dlopen(file, RTLD_LAZY | RTLD_NOLOAD);
     void *function = dlsym(library != NULL ? library : RTLD_NEXT, name);
 
     if (function == NULL)
-        world_fail("a function of libcrypto is missing");
+        world_fail("a function of %s is missing", file);
     return function;
+}
+
+static void *find_in_libcrypto(const char *name)
+{
+    return find_in("libcrypto.so." OPENSSL_MSTR(OPENSSL_SHLIB_VERSION), name);
+}
+
+/* Computing takes no virtual time.  But under a CPU limit, handshakes are what matters most. */
+EXPORT SSL *SSL_new(SSL_CTX *context)
+{
+    static __typeof__(SSL_new) *real;
+
+    if (real == NULL)
+        real = find_in("libssl.so." OPENSSL_MSTR(OPENSSL_SHLIB_VERSION), __func__);
+    if (is_simulated() && self->process->millicpus != 0)
+        spend(world->handshake_ns, __func__);
+    return real(context);
 }
 
 static int random_bytes(unsigned char *out, int n)

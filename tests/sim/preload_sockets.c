@@ -17,7 +17,6 @@
 
 #include "tests/sim/preload.h"
 
-#define HANDSHAKE_NS (1500 * US)
 
 #define SENDFILE_BYTES 65536
 
@@ -149,13 +148,6 @@ EXPORT int listen(int fd, int backlog)
     return s != NULL ? (int)result_of(tcp_listen(s)) : REAL(listen)(fd, backlog);
 }
 
-/* Computing takes no virtual time.  But under a CPU limit, the TLS handshakes of new connections are what matters most. */
-static void pay_for_handshake(void)
-{
-    if (self->process->millicpus != 0)
-        spend(HANDSHAKE_NS, __func__);
-}
-
 EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
 {
     struct tcp_socket *s = socket_of(fd);
@@ -172,7 +164,6 @@ EXPORT int connect(int fd, __CONST_SOCKADDR_ARG a, socklen_t size)
         s->local.ip = tcp_source(s, address_of(a.__sockaddr_in__).ip);
         return 0;
     }
-    pay_for_handshake();
     int rc = tcp_connect(s, address_of(a.__sockaddr_in__));
 
     if (rc == -EINPROGRESS && descriptor_blocks(fd)) {
@@ -202,8 +193,6 @@ EXPORT int accept4(int listening_fd, __SOCKADDR_ARG out, socklen_t *size, int fl
         kernel_await_readable(listening_fd);
         return REAL(accept4)(listening_fd, out, size, flags);
     }
-    if (listener->next_queued != NULL)
-        pay_for_handshake();
     while (listener->state == SOCKET_LISTENING && listener->next_queued == NULL)
         if (!await_socket(listening_fd, POLLIN, 0))
             return -1;

@@ -37,14 +37,30 @@ static void switch_threads(const char *why)
     errno = saved_errno;
 }
 
+/* A neighbor spins until the shared quota is used up, so the process runs only in one part of each period.  Each process has
+ * another part, as on a machine of its own. */
+static uint64_t next_chance_ns(const struct process *p)
+{
+    uint64_t period_ns = quota_period_ns(p), at_ns = p->quota_used_ns - p->quota_used_ns % period_ns;
+
+    if (at_ns < world->now_ns)
+        at_ns = world->now_ns;
+    if (p->neighbor_ns == 0)
+        return at_ns;
+    uint64_t phase_ns = (at_ns + period_ns * (uint64_t)(p - world->processes) * 37 / 100) % period_ns;
+
+    return phase_ns < period_ns * p->millicpus / 500 ? at_ns : at_ns + period_ns - phase_ns;
+}
+
 static void await_quota(void)
 {
-    uint64_t period_ns = self->process->quota_used_ns - self->process->quota_used_ns % QUOTA_PERIOD_NS;
+    uint64_t began_ns = world->now_ns, chance_ns = next_chance_ns(self->process);
 
-    if (period_ns <= world->now_ns || once_depth > 0)
+    if (chance_ns <= began_ns || once_depth > 0)
         return;
-    thread_suspend(self, period_ns);
+    thread_suspend(self, chance_ns);
     switch_threads("quota");
+    self->throttled_ns += world->now_ns - began_ns;
 }
 
 static void maybe_stall(void)

@@ -328,7 +328,7 @@ static void trace_turn(const struct thread *self, const char *why, const struct 
 
 static void charge_quota(struct process *p, uint64_t used_ns)
 {
-    uint64_t period_began_ns = world->turn_began_ns - world->turn_began_ns % QUOTA_PERIOD_NS;
+    uint64_t period_began_ns = world->turn_began_ns - world->turn_began_ns % quota_period_ns(p);
 
     if (p->millicpus != 0)
         p->quota_used_ns =

@@ -40,7 +40,7 @@ struct host {
     uint64_t crossed_bytes; /* that it has sent to hosts of other sites */
 };
 
-#define QUOTA_PERIOD_NS (100 * MS)
+#define QUOTA_PERIOD_NS (100 * MS) /* of a control group */
 
 struct process {
     pid_t pid; /* 0 if the entry is free, -1 until the process exists */
@@ -50,9 +50,15 @@ struct process {
     size_t refused_bytes;   /* allocations of this size or more fail; 0: none does */
     uint32_t millicpus;     /* its CPU limit, or 0 */
     uint64_t quota_used_ns; /* it has used up its quota until this time */
+    uint64_t neighbor_ns;   /* the period in which it shares twice that limit with a busy neighbor; 0: the limit is its own */
     struct host *host;      /* NULL for the machine of the script */
     struct thread *threads; /* the main thread first */
 };
+
+static inline uint64_t quota_period_ns(const struct process *p)
+{
+    return p->neighbor_ns != 0 ? p->neighbor_ns : QUOTA_PERIOD_NS;
+}
 
 enum thread_state { THREAD_FREE, THREAD_READY, THREAD_RUNNING, THREAD_WAITING };
 
@@ -72,6 +78,7 @@ struct thread {
     pid_t tid;
     pthread_t handle;
     uint64_t cpu_ns, waiting_since;
+    uint64_t throttled_ns; /* how long it has waited for the quota of its process */
     bool timed_out, stopped;
     struct wakeups wakeups;
 };
@@ -119,6 +126,7 @@ struct world {
     uint64_t now_ns, turn_began_ns, random;
     uint64_t turns, schedule_hash;
     bool is_over;        /* later turns are left out of the hash */
+    uint64_t handshake_ns; /* what each end of a TLS connection costs a process with a CPU limit */
     uint32_t stall_odds; /* a thread of a daemon stalls at one in so many opportunities; 0: never */
     time_t real_start_s;
     pid_t supervisor;

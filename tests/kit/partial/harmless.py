@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from kit import client, simulation
 from kit.hosts.clients import FAILURES
 from kit.keys import keys_in
-from kit.partial.clients import BUCKETS, S3_TIMEOUT_S
+from kit.partial.clients import BUCKETS, S3_TIMEOUT_S, STALL_S
 from kit.partial.site import PartialNode
 from kit.system import run
 
@@ -25,6 +25,8 @@ BURST_S, BURST_CLIENTS, BURST_BYTES = 30, 48, 256 << 10
 MEASURED_S = 10
 STEP_S = 3  # between the steps of a rotation
 LEAST_MILLICPUS = 50  # the limit of docs/limits.md; with less, the handshakes of the clients alone can sustain a stall
+NEIGHBOR_MS = {'quota': 100, 'slices': 10}  # the period of a quota that a node shares with them, or that of the scheduler's turns
+RESTARTED_S, SETTLED_S = 40, 15  # after a restart beside them, until the rules apply, and for how long those are checked
 RESTART_S = 15  # for each node, until the next may stop
 
 
@@ -54,7 +56,7 @@ def overload(t: Trial) -> None:
 
 
 def limit_cpu(t: Trial, factor: int) -> None:
-    """To a multiple of what the busiest node needs, when its connections are charged for too."""
+    """To a multiple of what the busiest node needs, when its handshakes are charged for too."""
     def used_s() -> list[float]:
         return [client.metric(node.master, 'process_cpu_seconds_total') for node in t.site.nodes]
     for node in t.site.nodes:
@@ -66,6 +68,18 @@ def limit_cpu(t: Trial, factor: int) -> None:
     for node in t.site.nodes:
         simulation.limit_cpu(node.pid, millicpus)
     time.sleep(6)
+
+
+def add_neighbors(t: Trial, period_ms: int) -> None:
+    """Real nodes under a light load need about 3 % of a core, so each gets 5 %.  Its handshakes use P-384, as some systems demand."""
+    print(f'# busy neighbors take turns with the nodes every {period_ms} ms', flush=True)
+    for node in t.site.nodes:
+        simulation.limit_cpu(node.pid, LEAST_MILLICPUS, period_ms, simulation.P384_HANDSHAKE_US)
+
+
+def check_cause(t: Trial, text: str, is_short: bool = True) -> None:
+    t.c.ok('the status names the CPU, and not the network',
+           ('short of CPU time' in text or not is_short) and not re.search('MTU|packets|firewall', text), text)
 
 
 def upload_at_once(t: Trial) -> None:
@@ -83,7 +97,7 @@ def upload_at_once(t: Trial) -> None:
         time.sleep(BURST_S * 2 / 3)
         text = str(t.site.health(t.leader))
         list(uploads)
-    t.c.ok('the status names the CPU, and not the network', 'short of CPU time' in text and not re.search('MTU|packets|firewall', text), text)
+    check_cause(t, text)
     t.check_recovery()
 
 
@@ -91,6 +105,32 @@ def burst(t: Trial) -> None:
     """The limit stays afterwards."""
     limit_cpu(t, int(t.variant([f'{n} times the need' for n in (2, 2, 3)]).split()[0]))
     upload_at_once(t)
+
+
+def neighbors(t: Trial) -> None:
+    """Other processes leave each node little more CPU time than it needs.  Then a burst comes, or all nodes crash and start again."""
+    period_ms = t.neighbor_ms or t.draw('neighbors').choice(list(NEIGHBOR_MS.values()))
+    if t.variant(['burst', 'restart']) == 'burst':
+        add_neighbors(t, period_ms)
+        time.sleep(STALL_S)
+        upload_at_once(t)
+        return
+    t.site.enter('all nodes restart')
+    for node in t.site.nodes:
+        node.abort()
+    for node in t.site.nodes:
+        node.start()
+    add_neighbors(t, period_ms)
+    time.sleep(RESTARTED_S)
+    lines = [line for node in t.site.nodes for line in node.log_text().splitlines()]
+    t.c.equal('no log blames large packets', [x for x in lines if re.search('MTU|large (ones|packets)', x)][:3], [])
+    t.leader = t.site.wait('a leader', t.site.leader_now)
+    t.term = t.term_now()
+    t.judge_from_now()
+    time.sleep(SETTLED_S)
+    check_cause(t, str(t.site.health(t.leader)), is_short=False)
+    t.c.equal(f'all clients work from {RESTARTED_S} s after the restart',
+              [str(x) for x in t.all_clients() if x.stalls(t.began, time.time()) or not x.has_worked_since(t.began)], [])
 
 
 def tenant(t: Trial) -> None:
@@ -164,5 +204,5 @@ def rolling_restart(t: Trial) -> None:
     t.c.ok(f'a node takes at most {RESTART_S} s ({took_s:.1f} s)', took_s <= RESTART_S)
 
 
-HARMLESS = {x.__name__: x for x in (overload, burst, tenant, slow_link, light_loss, pause, key_rotation, certificate_rotation,
-                                    rolling_restart)}
+HARMLESS = {x.__name__: x for x in (overload, burst, neighbors, tenant, slow_link, light_loss, pause, key_rotation,
+                                    certificate_rotation, rolling_restart)}

@@ -10,9 +10,11 @@ A fault counts from its beginning, or from its first stall if that comes later. 
 - An attached disk that begins at the victim's gateway gets no error, and no request of it takes over FAILOVER_S.  Its relay leaves a victim
   that is excluded for its volume port, and does not return, unless the fault is intermittent.
 - If a second node crashes, the status names it, and still names a victim that it has called faulty.
+- Beside busy neighbors, BUSY_SETTLE_S takes the place of SETTLE_S.
 - After the fault the victim returns and catches up.  None of its replicas is rebuilt elsewhere.
 
-A harmless event excludes nobody, and does not end the leader's term.  Unless it stalls the attached disk, that stays at its gateway."""
+A harmless event excludes nobody, and does not end the leader's term.  Unless it stalls the attached disk, that stays at its gateway.
+After a restart beside busy neighbors this holds from 40 s on."""
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -29,7 +31,7 @@ from kit.life.clients import DISK, FILE_SYSTEM
 from kit.network import Network
 from kit.partial.clients import BUCKETS, STALL_S, AttachedGuest, Blobs, Guest, Mount, Objects, Timed
 from kit.partial.faults import FAULTS, Fault, own_key_directory
-from kit.partial.harmless import HARMLESS, rolling_restart
+from kit.partial.harmless import HARMLESS, NEIGHBOR_MS, add_neighbors, rolling_restart
 from kit.partial.site import PartialNode, PartialSite
 from kit.security.deployment import secured
 from kit.system import preload
@@ -37,26 +39,29 @@ from kit.tls import own_tls_directory
 from kit.wait import eventually
 
 SETTLE_S, STALLED_SHARE = 15, 1 / 3
+BUSY_SETTLE_S = 60  # beside busy neighbors each wait is longer, and the takeovers lack CPU time
 WATCHED_S, WATCHED_INTERMITTENT_S = 15, 25  # after SETTLE_S
 RETURN_S, RETURN_INTERMITTENT_S = 45, 150  # they include the backoff of TCP, and the second a hold-down that has doubled
 THINK_S, CALM_THINK_S, READY_POLL_S, STATUS_POLL_S, STATUS_TIMEOUT_S, VERIFY_S = 1.5, 5, 4, 9, 20, 60
 FAILOVER_S, STATUS_LAG_S, SECOND_FAULT_S = 60, 25, 25
-OFF_SHARE, FIVE_NODES_SHARE = 0.3, 0.3
-USUAL_FAULTS = '(?!(burst|certificate)$).*'  # the gate's seed varies, so it draws only what has passed a soak
+OFF_SHARE, FIVE_NODES_SHARE, GENERATED_SHARE = 0.3, 0.3, 0.7
+USUAL_FAULTS = '(?!(burst|neighbors|certificate)$).*'  # the gate's seed varies, so it draws only what has passed a soak
 ADDRESS = r'10\.92\.2\.\d+'
 
 
 @dataclasses.dataclass
 class Plan:
-    """What is empty is drawn.  The last two are drawn only with `any`."""
+    """What is empty is drawn.  `attached` and `second` are drawn only with `any`, and `neighbors` only for the event of that name."""
     fault: str = ''  # a regular expression for a name in FAULTS or HARMLESS
     variant: str = ''  # one for the port, the thread, or whatever else the fault chooses
     nodes: str = ''  # 3 or 5
     leads: str = ''  # 1 if the victim is the leader, or 0
     holds: str = ''  # fs for the file system, s3 for S3's partition 0, or none
     off: str = ''  # the second of the fault at which the victim is turned off, or never
+    security: str = ''  # certificates with a configured key, or generated; only the event `neighbors` draws the second
     attached: str = ''  # inside or beside, for the NBD gateways of an attached disk and the nodes' processes
     second: str = ''  # leader or follower, for a second node that crashes if the cluster can bear that
+    neighbors: str = ''  # quota or slices, for the kind of busy neighbors that all nodes have, also during a fault
 
 
 def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[PartialNode]) -> list[str]:
@@ -68,6 +73,13 @@ def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[Pa
             (line.startswith('To do:') and re.search(other, line) and victim.host not in re.findall(ADDRESS, line))]
 
 
+def draw_name(seed: int, plan: Plan) -> str:
+    names = [name for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or USUAL_FAULTS, name)]
+    if not names:
+        raise ValueError(f'FAULT matches none of {[*FAULTS, *HARMLESS]}')
+    return random.Random(f'{seed} fault').choices(names, [FAULTS[name].weight if name in FAULTS else 1 for name in names])[0]
+
+
 class Trial:
     """A fault may set `evidence`, a regular expression for what the status must name.  It sets `port` to the name of one that it
     blocks."""
@@ -75,12 +87,11 @@ class Trial:
     def __init__(self, c: Checks, dfs: str, network: Network, seed: int, plan: Plan):
         self.c, self.seed, self.plan, self.cleanup, self.evidence = c, seed, plan, contextlib.ExitStack(), ''
         self.port, self.is_called_faulty = '', False
-        names = [name for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or USUAL_FAULTS, name)]
-        if not names:
-            raise ValueError(f'FAULT matches none of {[*FAULTS, *HARMLESS]}')
-        self.name = self.draw('fault').choices(names, [FAULTS[name].weight if name in FAULTS else 1 for name in names])[0]
+        self.name = draw_name(seed, plan)
         self.site = PartialSite(dfs, network, int(plan.nodes or (5 if self.draw('nodes').random() < FIVE_NODES_SHARE else 3)))
-        self.began, self.clients, self.attached = time.time(), [], None
+        self.began, self.clients, self.attached, self.log_lengths = time.time(), [], None, {}
+        self.neighbor_ms = NEIGHBOR_MS[plan.neighbors] if plan.neighbors else 0
+        self.settle_s = BUSY_SETTLE_S if self.neighbor_ms else SETTLE_S
         self.nbd_gateways = self.draw('attached').choice(['inside', 'beside', '', '']) if plan.attached == 'any' else plan.attached
 
     def draw(self, subject: str) -> random.Random:
@@ -170,7 +181,7 @@ class Trial:
         return min((span.began for x in self.clients for span in x.stalls(self.began, time.time())), default=None)
 
     def settled_at(self) -> float:
-        return (self.first_stall() or self.began) + SETTLE_S
+        return (self.first_stall() or self.began) + self.settle_s
 
     def sample(self, period_s: float, look: Callable[[], object], end: Callable[[], float]) -> list:
         """What `look` returns in each period from settled_at() on."""
@@ -217,7 +228,7 @@ class Trial:
         self.is_called_faulty = bool(statuses) and f'{self.victim.volume} is faulty' in statuses[-1][1]
 
     def check_service(self, moment: float) -> None:
-        self.c.equal(f'the clients of the healthy nodes work within {SETTLE_S} s',
+        self.c.equal(f'the clients of the healthy nodes work within {self.settle_s} s',
                      [str(x) for x in self.others_clients() if x.is_stalled_at(moment)], [])
 
     def check_statuses(self, fault: Fault, statuses: list[tuple[int, str]]) -> None:
@@ -280,6 +291,9 @@ class Trial:
     def run_fault(self, fault: Fault) -> None:
         site, rng, before = self.site, self.draw('off'), self.site.replicas()
         off = self.plan.off or (f'{rng.uniform(0, 25):.1f}' if fault.blames_victim and rng.random() < OFF_SHARE else 'never')
+        if self.neighbor_ms:
+            add_neighbors(self, self.neighbor_ms)
+            time.sleep(2 * STALL_S)
         site.enter('the fault begins')
         self.began, self.blobs.collection = time.time(), 'second'  # which needs a new volume
         second = None
@@ -308,8 +322,8 @@ class Trial:
         """A host without power sends no resets."""
         if is_silent:
             simulation.drop_around(self.victim.host)
-        settled = time.time() + SETTLE_S
-        time.sleep(SETTLE_S)
+        settled = time.time() + self.settle_s
+        time.sleep(self.settle_s)
         eventually(lambda: all(x.has_worked_since(settled) for x in self.others_clients()), WATCHED_S)
         self.check_service(settled)
         self.c.equal('the healthy gateways are ready', [node for node in self.healthy if not node.is_ready()], [])
@@ -347,9 +361,12 @@ class Trial:
     def check_leader(self) -> None:
         self.c.equal('the leader stays', (self.site.leader_now(), self.term_now()), (self.leader, self.term))
 
+    def judge_from_now(self) -> None:
+        self.began, self.log_lengths = time.time(), {node: len(node.log_text()) for node in self.site.nodes}
+
     def run_harmless(self, event: Callable[[Trial], None]) -> None:
         self.site.enter('the event begins')
-        self.began, lengths = time.time(), {node: len(node.log_text()) for node in self.site.nodes}
+        self.judge_from_now()
         event(self)
         self.site.network.heal()
         self.site.enter('the event ends')
@@ -357,7 +374,7 @@ class Trial:
         self.await_return(RETURN_S)
         if self.leader:
             self.check_leader()
-        lines = [line for node, length in lengths.items() for line in node.log_text()[length:].splitlines()]
+        lines = [line for node, length in self.log_lengths.items() for line in node.log_text()[length:].splitlines()]
         self.c.equal('nobody is excluded', [line for line in lines if re.search(' is excluded|has excluded it', line)][:3], [])
         if self.attached and event is not rolling_restart and not self.attached.stalls(self.began, time.time()):
             self.c.equal('the attached disk stays at its gateway', set(self.attached.nodes_used()), {self.victim})
@@ -418,6 +435,11 @@ class Trial:
 
 
 def run_trial(c: Checks, dfs: str, network: Network, seed: int, plan: Plan) -> None:
+    is_default = draw_name(seed, plan) == 'neighbors' and random.Random(f'{seed} security').random() < GENERATED_SHARE
+    if plan.security == 'generated' or (is_default and not plan.security):
+        print('# the cluster has a generated key', flush=True)
+        Trial(c, dfs, network, seed, plan).run()
+        return
     with secured(dfs, network):
         # OpenSSL 3.5 would offer a post-quantum key, and the probes of readiness would then need large packets themselves.
         client.cluster_tls.set_ecdh_curve('prime256v1')

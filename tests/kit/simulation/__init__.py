@@ -23,11 +23,12 @@ ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../..'))
 DEFAULT_SEED = '20240611'
 REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'EXCEPT', 'PATIENCE', 'AWAY_SECONDS', 'DFS_TEST_WHOLE', 'DFS_TEST_RELEASES',
                       'DFS_TEST_ROTATIONAL', 'DFS_S3_LOOPS', 'SITUATION', 'FAULT', 'FILE', 'FIELD', 'SECURITY', 'VARIANT', 'NODES', 'LEADS',
-                      'HOLDS', 'OFF', 'ATTACHED', 'SECOND', 'FAULT_PERCENT', 'FOUNDING', 'EVENTS', 'KILLS', 'CLOCKS')
+                      'HOLDS', 'OFF', 'ATTACHED', 'SECOND', 'NEIGHBORS', 'FAULT_PERCENT', 'FOUNDING', 'EVENTS', 'KILLS', 'CLOCKS')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
 DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
 FILE_FAULTS = {'reads fail': 1, 'writes fail': 2, 'flushes fail': 4, 'a write heals': 8}
 SPINNING_FLUSH_S = 0.1
+HANDSHAKE_US, P384_HANDSHAKE_US = 1500, 5000  # of each end
 LISTENING_PORTS = -1
 STOP_ATTEMPTS = 1000
 USER_HOME = os.path.expanduser('~')
@@ -177,9 +178,10 @@ def no_memory(pid: int, from_bytes: int = 1) -> Iterator[None]:
         control.sim_refuse_memory(pid, 0)
 
 
-def limit_cpu(pid: int, millicpus: int) -> None:
-    """As a control group does, in thousandths of a CPU; 0 lifts the limit.  Each new connection then costs as much as a TLS handshake."""
-    control.sim_limit_cpu(pid, millicpus)
+def limit_cpu(pid: int, millicpus: int, neighbor_ms: int = 0, handshake_us: int = HANDSHAKE_US) -> None:
+    """As a control group does, in thousandths of a CPU; 0 lifts the limit.  With `neighbor_ms` the process sees no limit: in each period of
+    that length, it shares twice that CPU time with a busy neighbor.  The cost of a TLS handshake applies to all processes with a limit."""
+    control.sim_limit_cpu(pid, millicpus, neighbor_ms, handshake_us)
 
 
 def take_free_descriptors(pid: int) -> tuple[int, int]:
