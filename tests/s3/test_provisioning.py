@@ -15,7 +15,6 @@ from kit.s3.client import ADMIN, Key, document
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
 from kit.s3.sts import allow, arn, assume, deny, policy, sts
 from kit.system import run, temp_dir
-from kit.wait import eventually
 
 o = arguments(__doc__)
 EXAMPLE = commands('docs/s3.md', 'Provision keys and buckets')

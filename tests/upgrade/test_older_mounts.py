@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A mount of the last release works on a new file system beside two of this program, of which one has `-o writeback`.  They keep the
 rules of the nemesis for file systems (kit/fs/faults.py) under the faults of mounts and holders.
+key: none, because the nemesis reads the journals' registers, and the scripts of this directory send no proofs.
 tier: slow
 sim: yes"""
 import os
