@@ -62,6 +62,13 @@ static bool is_emptied(const struct topo_volume *v)
     return volume_layout_role(v->layout) == COLLECTION_USER;
 }
 
+static bool is_dropped(const struct emptied_volumes *emptied, uint32_t volume_id)
+{
+    struct set_record set;
+
+    return fsm_sets_find(&raft_cluster_fsm(emptied->raft)->sets, volume_id, &set) && (set.flags & SET_IS_DROPPED);
+}
+
 void emptied_volumes_note_deletion(struct emptied_volumes *emptied, const struct data_node *n, uint32_t volume_id)
 {
     const struct topo_volume *v = topology_find(emptied->topology, volume_id);
@@ -69,19 +76,15 @@ void emptied_volumes_note_deletion(struct emptied_volumes *emptied, const struct
 
     if (!is_last_replica || !master_leads(emptied->self))
         return;
-    if (id_table_find(&emptied->removals, volume_id) == NULL && is_emptied(v))
-        (void)propose_record(emptied->raft, volume_id, false, NULL, NULL);
+    if (id_table_find(&emptied->removals, volume_id) == NULL && (is_emptied(v) || is_dropped(emptied, volume_id)))
+        (void)propose_record(emptied->raft, volume_id, !is_emptied(v), NULL, NULL);
     emptied_volumes_end_removal(emptied, volume_id);
 }
 
-/* A volume whose servers are offline has only its set, and a new one has no set yet. */
+/* A volume that is offline may be lost, and then no undo brings it back.  So it is recorded only when its server returns, and
+ * reports the removal. */
 void emptied_volumes_note_drop(struct emptied_volumes *emptied, const char *collection)
 {
-    uint64_t hash = fsm_collection_hash(collection);
-
-    for (struct set_record set = {0}; fsm_sets_next(&raft_cluster_fsm(emptied->raft)->sets, set.volume_id, &set);)
-        if (set.collection == hash && !(set.flags & SET_IS_DELETED) && topology_find(emptied->topology, set.volume_id) == NULL)
-            (void)emptied_volumes_record(emptied, set.volume_id, true, NULL, NULL);
     TOPOLOGY_FOREACH_NODE (n, emptied->topology) {
         for (uint32_t i = 0; i < n->volume_count; i++) {
             const struct topo_volume *v = n->volumes[i];
@@ -114,11 +117,9 @@ void emptied_volumes_sweep(struct emptied_volumes *emptied)
     if (!master_leads(emptied->self))
         return;
     for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id)) {
-        struct set_record set;
-
         if (topology_find(emptied->topology, e->volume_id) == NULL || id_table_find(&emptied->removals, e->volume_id) != NULL)
             continue;
-        if (fsm_sets_find(&raft_cluster_fsm(emptied->raft)->sets, e->volume_id, &set) && (set.flags & SET_IS_DROPPED))
+        if (is_dropped(emptied, e->volume_id))
             continue; /* a server that was offline has yet to remove its replica */
         (void)raft_cluster_propose(emptied->raft, &ENTRY_EMPTIED(e->volume_id, 0), NULL, NULL);
         if (++withdrawn == WITHDRAWALS_PER_SWEEP)

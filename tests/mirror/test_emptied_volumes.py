@@ -99,6 +99,19 @@ def a_collection_is_dropped_while_its_server_is_offline(c):
         c.equal('the restore', s.restored(), ['kept'])
 
 
+def a_volume_that_is_lost_before_the_drop_stays(c):
+    with BackedUp() as s:
+        s.server.end()
+        s.wait('its absence', lambda: not s.listed(volume_of(s.fid)))
+        for path in pathlib.Path(s.server.data).glob('old_*'):
+            path.unlink()
+        s.up().wait('the drop', lambda: ask(s[0].master, '/col/delete?collection=old')[0] == 204)
+        time.sleep(REPORTED_S)
+        c.equal('the record', s[0].get('/vol/emptied'), {'Volumes': []})
+        PLAIN.back_up(o.dfs, s.masters, s.backup)
+        c.ok('the backup has it', any(pathlib.Path(s.backup).glob('old_*.dat')))
+
+
 def an_expired_volume_stays_deleted(c):
     with BackedUp() as s:
         s.succeed('collection', 'set', 'old', '-ttl=1m', '-force')
@@ -133,6 +146,6 @@ checks = Checks()
 run_cases(checks, [*((the_record_outlasts_the_masters, *x) for x in ((1, PLAIN), (3, PLAIN), (1, POINTS))),
                    *((a_volume_that_returns_and_is_lost_stays, x) for x in (False, True)),
                    a_dropped_collection_is_only_in_earlier_points, a_collection_is_dropped_while_its_server_is_offline,
-                   an_expired_volume_stays_deleted, a_rejected_request_for_the_record_fails_the_run,
+                   a_volume_that_is_lost_before_the_drop_stays, an_expired_volume_stays_deleted, a_rejected_request_for_the_record_fails_the_run,
                    a_kill_during_the_removal_leaves_a_whole_backup])
 checks.done()
