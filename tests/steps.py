@@ -106,7 +106,8 @@ SLOW_CASES = {
     'masters/test_bootstrap': 'killed_at_each_flush',
     'masters/test_faulty_leader': 'also_',
     'masters/test_wrong_clocks': 'a_majority_boots_wrong|restarts_follow|accepts_the_certificates',
-    'mirror/test_emptied_volumes': 'server_is_offline|is_lost_stays True',
+    'mirror/test_emptied_volumes': 'server_is_offline|is_lost_stays True|lost_before',
+    'mirror/test_revoked_access': 'an_older_holder',
     'mirror/test_offline_restore': 'release_0_7_0|an_upgrade|a_long_outage|an_old_state|a_revoked_key|subvolume|settings|a_bucket_does|'
                                    'a_partition_that_waits|the_rest_of',
     'mirror/test_offline_tenant': 'ten_minutes|each_tenant_keeps',

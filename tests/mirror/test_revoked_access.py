@@ -14,9 +14,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import time_text
 from kit.backup.parts import PartSource
 from kit.checks import Checks, arguments, run_cases
+from kit.release import released_program
 from kit.s3.client import ADMIN, Key
 from kit.s3.file_buckets import FileBucketServer
-from kit.s3.servers import S3Server
+from kit.s3.servers import S3Gateway, S3Server
 from kit.s3.sts import allow, arn, deny, policy, set_policy, sts
 from kit.system import run, temp_dir
 
@@ -158,6 +159,25 @@ def an_undo_gives_no_withdrawn_access(c):
                 [s.client(None).get('data', x).status for x in ('kept', 'closed')], [200, 403])
 
 
+def an_older_holder_keeps_no_live_bucket_public(c):
+    """It cannot end the access to a deleted bucket, and `open` has such a predecessor."""
+    def statuses():
+        return [s.client(None).get(x, 'k').status for x in ('open', 'later')]
+
+    public = {'DFS_S3_PROVISION_TEXT': '[bucket open]\npublic = true\n[bucket later]\npublic = true\n'}
+    with S3Server(released_program(), ['-s3.partitions=1'], public).up() as s:
+        s.client().put('open', 'k', b'data').must()
+        delete_bucket(s, 'open')
+        s.end()
+        s.up()
+        for bucket in 'open', 'later':
+            s.client().put(bucket, 'k', b'data').must()
+        c.equal('at first', statuses(), [200, 200])
+        with S3Gateway(o.dfs, s.masters, env={'DFS_S3_PROVISION_TEXT': '[bucket other]\n'}).start() as gateway:
+            gateway.wait('the withdrawal', lambda: 200 not in statuses())
+            c.equal('afterwards', statuses(), [403, 403])
+
+
 def an_earlier_point_gets_what_the_newest_has(c):
     def key_ids(server, *words):
         return set(re.findall(r'\b[0-9a-f]{16}\b', server.must(*words)))
@@ -220,5 +240,5 @@ def the_operator_gets_a_new_admin_key(c):
 
 checks = Checks()
 run_cases(checks, [a_bucket_gets_what_it_had_last, an_undo_gives_no_withdrawn_right, an_undo_gives_no_withdrawn_access,
-                   an_earlier_point_gets_what_the_newest_has, the_operator_gets_a_new_admin_key])
+                   an_older_holder_keeps_no_live_bucket_public, an_earlier_point_gets_what_the_newest_has, the_operator_gets_a_new_admin_key])
 checks.done()

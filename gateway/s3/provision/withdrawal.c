@@ -19,6 +19,18 @@ struct records {
     size_t count;
 };
 
+/* The first of several steps that has failed.  The later ones run all the same. */
+struct first_error {
+    int rc;
+    char line[ERROR_LINE_MAX];
+};
+
+static void note_error(struct first_error *first, int rc, const char *line)
+{
+    if (first->rc == 0)
+        first->rc = error_line_take(first->line, rc, line);
+}
+
 static int compare_records(const void *a, const void *b)
 {
     const S3__Declared *first = *(S3__Declared *const *)a, *second = *(S3__Declared *const *)b;
@@ -169,12 +181,14 @@ static int end_access_to(struct s3_caller c, const S3__Declared *ended, const S3
     return rc != 0 || rest == NULL ? rc : s3_admin_set_bucket(c, bucket->entry, S3__SETTING__POLICY, &values, NULL);
 }
 
-/* It begins with the deleted buckets of that name, because an undo would give their access back, and may do so meanwhile. */
+/* It begins with the deleted buckets of that name, because an undo would give their access back, and may do so meanwhile.
+ * The live one is closed even if those must wait for the next pass. */
 static int end_bucket_access(struct s3_caller c, const S3__Declared *ended)
 {
     S3__Name name = S3__NAME__INIT;
     S3__Result *stored = NULL;
     S3__Bucket *deleted;
+    struct first_error first = {0};
 
     name.name = ended->bucket;
     int rc = s3_caller_call(c, NULL, S3_CALL(LIST_DELETED, list_deleted, &name), &stored);
@@ -182,9 +196,11 @@ static int end_bucket_access(struct s3_caller c, const S3__Declared *ended)
     for (size_t i = 0; (rc == 0 || (rc == S3_NO_SUCH_BUCKET && i != 0)) && i < stored->n_deleted_buckets; i++)
         if ((rc = s3_admin_read_deleted_bucket(c, stored->deleted_buckets[i]->entry, &deleted)) == 0)
             rc = end_access_to(c, ended, deleted, true);
-    if ((rc == 0 || rc == S3_NO_SUCH_BUCKET) && (rc = s3_admin_find_bucket(c, ended->bucket, &stored)) == 0)
+    note_error(&first, rc == S3_NO_SUCH_BUCKET ? 0 : rc, c.error);
+    if ((rc = s3_admin_find_bucket(c, ended->bucket, &stored)) == 0)
         rc = end_access_to(c, ended, stored->bucket, false);
-    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
+    note_error(&first, rc == S3_NO_SUCH_BUCKET ? 0 : rc, c.error);
+    return error_line_take(c.error, first.rc, first.line);
 }
 
 static int end_record(struct s3_caller c, S3__Declared *record)
@@ -252,19 +268,23 @@ static int store_wanted(struct provisioner *p, struct records stored, struct rec
     return rc;
 }
 
-/* The records of buckets are the first in the list.  They are taken last, because other partitions may be unavailable. */
+/* The records of buckets are the first in the list.  They are taken last, because other partitions may be unavailable, and
+ * one that fails does not hold up the others. */
 int provision_withdraw(struct provisioner *p)
 {
     struct records stored = {0}, wanted = {0};
+    struct first_error first = {0};
     int rc = list_both(p, &stored, &wanted);
 
-    for (size_t i = stored.count; i-- > 0 && rc == 0;) {
+    if (rc != 0)
+        return rc;
+    for (size_t i = stored.count; i-- > 0 && (first.rc == 0 || stored.v[i + 1]->key[0] == '\0');) {
         const S3__Declared *successor = find(wanted, stored.v[i]);
 
         if (successor != NULL || declares_any(p->declared, stored.v[i]->source))
-            rc = end_access(p->caller, stored.v[i], successor);
+            note_error(&first, end_access(p->caller, stored.v[i], successor), p->error);
     }
-    return rc != 0 ? rc : store_wanted(p, stored, wanted, true);
+    return first.rc != 0 ? error_line_take(p->error, first.rc, first.line) : store_wanted(p, stored, wanted, true);
 }
 
 int provision_record_missing(struct provisioner *p)
