@@ -315,7 +315,7 @@ static int copy_file(struct snapshot_copy *c, const struct item *e)
         errno = EISDIR;
         return fail_to_write(c);
     }
-    if (exists && (st.st_mode & ALLPERMS) == UNFINISHED_FILE && st.st_mode != e->inode->mode)
+    if (exists && (st.st_mode & ALLPERMS) == UNFINISHED_FILE && st.st_uid == geteuid() && st.st_mode != e->inode->mode)
         (void)unlinkat(e->dir_fd, e->name, 0);
     snprintf(part, sizeof part, ".dfs-download-%08x%08x", crc32c(0, e->name, strlen(e->name)), geteuid());
     if (!e->is_in_new_directory)
@@ -382,17 +382,16 @@ static int open_directory(const struct snapshot_copy *c, const struct item *e, b
     return *is_new || errno == EEXIST ? openat(e->dir_fd, e->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
 }
 
-/* Whether an earlier run has left the directory unfinished.  The caller's copy of a read-only one is marked again, because files
- * cannot even be compared in it otherwise. */
-static bool resume_directory(int fd, const Fs__Inode *inode)
+/* Returns whether an earlier run of the caller has left the directory unfinished.  The caller's copy of a read-only one becomes
+ * writable, because files cannot even be compared in it otherwise.  *earlier_mode is then set to the mode that it must get back. */
+static bool resume_directory(int fd, const Fs__Inode *inode, mode_t *earlier_mode)
 {
     struct stat st;
 
-    if (fstatat(fd, "", &st, AT_EMPTY_PATH) != 0)
+    if (fstatat(fd, "", &st, AT_EMPTY_PATH) != 0 || st.st_uid != geteuid())
         return false;
-    if (st.st_mode == inode->mode && !(st.st_mode & S_IWUSR) && geteuid() != 0 &&
-        (st.st_gid == inode->gid || st.st_uid != inode->uid))
-        return fchmod(fd, UNFINISHED_DIRECTORY) == 0;
+    if (st.st_mode == inode->mode && !(st.st_mode & S_IWUSR) && geteuid() != 0 && fchmod(fd, st.st_mode | S_IWUSR) == 0)
+        *earlier_mode = st.st_mode;
     return (st.st_mode & (S_ISVTX | ACCESSPERMS)) == UNFINISHED_DIRECTORY;
 }
 
@@ -401,6 +400,7 @@ static int copy_directory(struct snapshot_copy *c, const struct item *e)
 {
     char after[FS_NAME_MAX + 1] = "";
     bool has_more = true, is_new = false, is_unfinished = false;
+    mode_t earlier_mode = 0;
     int fd = -1, status = 0;
 
     while (has_more && !c->is_stopped) {
@@ -411,7 +411,7 @@ static int copy_directory(struct snapshot_copy *c, const struct item *e)
         if (failure == 0 && fd == -1 && (fd = open_directory(c, e, &is_new)) == -1)
             failure = fail_to_write(c);
         if (failure == 0 && after[0] == '\0')
-            is_unfinished = is_new || resume_directory(fd, e->inode);
+            is_unfinished = is_new || resume_directory(fd, e->inode, &earlier_mode);
         if (relative_path(c)[0] == '\0')
             c->top_fd = fd;
         status |= failure != 0 ? failure : copy_page(c, fd, is_new, page);
@@ -428,6 +428,8 @@ static int copy_directory(struct snapshot_copy *c, const struct item *e)
     (void)futimens(fd, TIMES_OF(e->inode));
     if (is_unfinished && !c->is_stopped)
         set_permissions(c, fd, e->inode);
+    if (earlier_mode != 0)
+        (void)fchmod(fd, earlier_mode);
     close(fd);
     return status;
 }
