@@ -210,18 +210,18 @@ static int append_content(struct user_call *u, const Fs__Layout *layout, uint64_
     return 0;
 }
 
-/* Leaves out the hole at the end of this part of a file.  The response names it as a layout without extents, so that the command
- * can skip it.  The value has at least one byte, because an empty one means the end of the file. */
-static int append_until_hole(struct user_call *u, const Fs__Layout *l, uint64_t offset, uint64_t size)
+/* Notes the hole that follows the next part of a file.  The response names it as a layout without extents, so that the command can
+ * skip it.  The part itself keeps its zeros, so a command that ignores the layout needs no more calls than for a dense file. */
+static int append_and_note_hole(struct user_call *u, const Fs__Layout *l, uint64_t offset, uint64_t size)
 {
-    uint64_t data_end = offset + 1;
+    uint64_t part_end = offset + VALUE_BYTES_MAX;
     size_t i = 0;
 
-    for (; i < l->n_extents && l->extents[i]->offset < offset + VALUE_BYTES_MAX; i++)
-        data_end = max_u64(data_end, l->extents[i]->offset + l->extents[i]->length);
+    while (i < l->n_extents && l->extents[i]->offset + l->extents[i]->length <= part_end)
+        i++;
     u->hole =
-        *FS_MESSAGE(Layout, layout, .start = data_end, .end = min_u64(size, i < l->n_extents ? l->extents[i]->offset : l->end));
-    return append_content(u, l, offset, min_u64(size, data_end));
+        *FS_MESSAGE(Layout, layout, .start = part_end, .end = min_u64(size, i < l->n_extents ? l->extents[i]->offset : l->end));
+    return append_content(u, l, offset, size);
 }
 
 static void read_contents(struct user_call *u)
@@ -236,7 +236,7 @@ static void read_contents(struct user_call *u)
     int rc = u->contents != NULL && u->layouts != NULL ? 0 : DFS_ENOMEM;
 
     if (rc == 0 && result->layout != NULL && result->n_inodes != 0 && offset < result->inodes[0]->size)
-        rc = append_until_hole(u, result->layout, offset, result->inodes[0]->size);
+        rc = append_and_note_hole(u, result->layout, offset, result->inodes[0]->size);
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         Fs__DirectoryEntry *e = result->entries[i];
 
