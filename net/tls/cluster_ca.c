@@ -11,6 +11,7 @@
 
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/sock.h"
 #include "net/text/text_buffer.h"
 #include "net/tls/ca.h"
 #include "net/tls/context.h"
@@ -100,22 +101,24 @@ void cluster_ca_set_names(const char *ip, const char *bind, const char *domain)
     own_domain = domain;
 }
 
-static void list_addresses(struct text_buffer *hosts)
+static bool list_addresses(struct text_buffer *hosts)
 {
     struct ifaddrs *all;
     char host[NI_MAXHOST];
 
     if (getifaddrs(&all) != 0)
-        return;
+        return false;
     for (const struct ifaddrs *a = all; a != NULL && hosts->len < HOSTS_BYTES_MAX; a = a->ifa_next)
         if (a->ifa_addr != NULL &&
             getnameinfo(a->ifa_addr, sizeof(union addr_socket), host, sizeof host, NULL, 0, NI_NUMERICHOST) == 0 &&
             strchr(host, '%') == NULL)
             text_printf(hosts, ",%s", host);
     freeifaddrs(all);
+    return true;
 }
 
-static void list_hosts(struct text_buffer *hosts)
+/* Returns whether the list is complete. */
+static bool list_hosts(struct text_buffer *hosts)
 {
     char name[HOST_NAME_MAX + 1] = "";
 
@@ -125,25 +128,39 @@ static void list_hosts(struct text_buffer *hosts)
     if (own_domain[0] != '\0')
         text_printf(hosts, ",%s,*.%s", own_domain, own_domain);
     if (addr_text_is_any(own_bind))
-        list_addresses(hosts);
-    else
-        text_printf(hosts, ",%s", own_bind);
+        return list_addresses(hosts);
+    text_printf(hosts, ",%s", own_bind);
+    return true;
 }
 
-/* Returns whether they have changed, as when the machine has taken over a floating address. */
+static bool lists_local_address_locked(int fd)
+{
+    struct sockaddr_storage local;
+    char item[NI_MAXHOST + 1] = ",";
+
+    if (current_hosts.data == NULL || sock_name(fd, &local) != 0 ||
+        getnameinfo((struct sockaddr *)&local, sizeof local, item + 1, NI_MAXHOST, NULL, 0, NI_NUMERICHOST) != 0)
+        return false;
+    for (const char *p = current_hosts.data; (p = strstr(p, item)) != NULL; p++)
+        if (p[strlen(item)] == ',' || p[strlen(item)] == '\0')
+            return true;
+    return false;
+}
+
+/* Returns whether they have changed, as when the machine has taken over a floating address.  An incomplete list replaces none. */
 static bool update_hosts_locked(void)
 {
-    struct text_buffer earlier = current_hosts;
+    struct text_buffer hosts = {0};
+    bool is_usable = (list_hosts(&hosts) || current_hosts.data == NULL) && !hosts.failed;
 
-    if (clock_mono_ms() < next_list_ms && issued != NULL)
-        return false;
-    current_hosts = (struct text_buffer){0};
-    list_hosts(&current_hosts);
     next_list_ms = clock_mono_ms() + RELIST_MS;
-    bool have_changed = !bytes_eq(bytes_of(earlier.data, earlier.len), bytes_of(current_hosts.data, current_hosts.len));
-
-    text_release(&earlier);
-    return have_changed;
+    if (!is_usable || bytes_eq(bytes_of(hosts.data, hosts.len), bytes_of(current_hosts.data, current_hosts.len))) {
+        text_release(&hosts);
+        return false;
+    }
+    text_release(&current_hosts);
+    current_hosts = hosts;
+    return true;
 }
 
 static struct tls_context *issue_locked(void)
@@ -151,7 +168,7 @@ static struct tls_context *issue_locked(void)
     struct tls_context *c = tls_context_new_bare(true);
     struct identity ca = {0}, own = {0};
 
-    if (c == NULL || current_hosts.failed || !ca_parse(&ca, pem) ||
+    if (c == NULL || current_hosts.data == NULL || !ca_parse(&ca, pem) ||
         !ca_issue_for_server(&ca, current_hosts.data, VALID_DAYS, &own) || SSL_CTX_use_certificate(c->ssl, own.cert) != 1 ||
         SSL_CTX_use_PrivateKey(c->ssl, own.key) != 1) {
         static struct log_gate gate;
@@ -166,12 +183,15 @@ static struct tls_context *issue_locked(void)
     return c;
 }
 
-struct tls_context *cluster_ca_context(void)
+struct tls_context *cluster_ca_context(int fd)
 {
     pthread_mutex_lock(&lock);
     uint64_t now_s = clock_wall_s();
+    bool is_due = issued == NULL || now_s < issued_s || now_s - issued_s >= RENEWAL_S;
 
-    if (pem != NULL && (update_hosts_locked() || issued == NULL || now_s < issued_s || now_s - issued_s >= RENEWAL_S)) {
+    if (pem != NULL && (is_due || (clock_mono_ms() >= next_list_ms && !lists_local_address_locked(fd))))
+        is_due |= update_hosts_locked();
+    if (pem != NULL && is_due) {
         tls_context_put(issued);
         issued = issue_locked();
         issued_s = now_s;

@@ -31,8 +31,9 @@ bool cluster_ca_client_url(const char *gateway_url, char out[CLUSTER_CA_URL_MAX]
 /* What this process's certificate names besides the host name: `ip`, `bind` or, if that is a wildcard, all addresses of the
  * machine, and unless it is "", `domain` and its subdomains.  The texts must stay valid.  Before any thread starts. */
 void cluster_ca_set_names(const char *ip, const char *bind, const char *domain);
-/* For a handshake: a reference for tls_context_put(), or NULL.  It first issues a certificate if there is none from this CA, if
- * by the cluster time that one is from the future or 30 days old, or if the machine's addresses have changed. */
-struct tls_context *cluster_ca_context(void);
+/* For a handshake on that socket: a reference for tls_context_put(), or NULL.  It first issues a certificate if there is none from
+ * this CA, if by the cluster time that one is from the future or 30 days old, or if it lacks the socket's local address and the
+ * machine's addresses have changed. */
+struct tls_context *cluster_ca_context(int fd);
 
 #endif

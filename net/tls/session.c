@@ -328,7 +328,7 @@ static struct tls_context *context_for(const struct session *s)
 {
     if (tls_is_on(s->use))
         return tls_context_get(s->use);
-    return s->use == TLS_S3 ? cluster_ca_context() : tls_context_get_bare(s->server);
+    return s->use == TLS_S3 ? cluster_ca_context(s->wire.sock.fd) : tls_context_get_bare(s->server);
 }
 
 static bool make_ssl(struct session *s)

@@ -24,7 +24,7 @@ static uint64_t wall_ns(void *arg)
 /* Of the current certificate, which must be valid now and for two more months. */
 static uint64_t serial_number(void)
 {
-    struct tls_context *c = cluster_ca_context();
+    struct tls_context *c = cluster_ca_context(-1);
     uint64_t serial = 0;
 
     assert_non_null(c);
@@ -78,10 +78,10 @@ static void test_without_a_usable_ca(void **state)
 {
     (void)state;
     cluster_ca_use(BYTES_LIT("no PEM"));
-    assert_null(cluster_ca_context());
+    assert_null(cluster_ca_context(-1));
     cluster_ca_use(BYTES_LIT(""));
     assert_false(cluster_ca_is_known());
-    assert_null(cluster_ca_context());
+    assert_null(cluster_ca_context(-1));
 }
 
 int main(void)
