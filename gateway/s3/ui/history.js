@@ -176,11 +176,25 @@ function burstsOf(items) {
   return bursts;
 }
 
+// How many of the ascending numbers are less than the limit.
+function countBelow(numbers, limit) {
+  let low = 0, high = numbers.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (numbers[middle] < limit)
+      low = middle + 1;
+    else
+      high = middle;
+  }
+  return low;
+}
+
 // The last run of removals as {sinceMs, untilMs}, or undefined, by the rules of cli/undo/removals.c.  Of the objects that exist,
 // only the seconds of their writes are known here.
 function chooseRun(items, objects) {
   const bursts = burstsOf(items), writes = [...new Set(items.map(item => item.written).filter(order => order > 1))];
-  const before = order => writes.filter(x => x < order).length, isTemporary = b => b.young > 0 && b.old === 0;
+  writes.sort((a, b) => a - b);
+  const before = order => countBelow(writes, order), isTemporary = b => b.young > 0 && b.old === 0;
   const isChurn = (i, b = bursts[i]) =>
       isTemporary(b) && (i === 0 || b.written > bursts[i - 1].order) && (b.young === 1 || b.lastWritten > b.order);
   const continues = (b, next) => b.order > 0 && next.firstMs < b.lastMs + REMOVAL_LONG_PAUSE_MS &&
