@@ -665,6 +665,7 @@ int daemons_run(struct config *c, bool with_volume)
         return 1;
     }
     choose_source_address(c);
+    examine_own_name(c, with_volume);
     rc = machine_start_daemon(p.dirs, c, worst_lack(&p));
     if (rc != 0 || !admit_security(&p)) {
         found_dirs_free(p.dirs);
@@ -673,7 +674,6 @@ int daemons_run(struct config *c, bool with_volume)
         return rc == DFS_ECANCELLED ? 0 : 1;
     }
     calls.reload.found = p.config;
-    examine_own_name(c, with_volume);
     name_own_daemons(p.config);
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)

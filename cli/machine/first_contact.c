@@ -15,6 +15,7 @@
 #include "net/client/master_lists.h"
 #include "net/client/master_survey.h"
 #include "net/health/findings_format.h"
+#include "net/health/own_name.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -77,6 +78,7 @@ static void reply_health(struct http_req *r, struct contact *t)
     f.since_s = now_s - (clock_mono_ms() - t->began_ms) / 1000;
     findings_clear(&all, now_s);
     findings_add(&all, &f);
+    own_name_check(&all);
     findings_summarize(&all, "");
     jsonw_init(&w, false);
     jsonw_object(&w);

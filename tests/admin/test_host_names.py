@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.network import CLONE_NEWNET, CLONE_NEWNS, sh
 from kit.node import Node
 from kit.s3.servers import S3Server
+from kit.security.machines import give_key
 from kit.system import Unsupported, free_port, require_namespaces, run, temp_dir
 from kit.wait import eventually
 
@@ -89,6 +90,7 @@ def the_raft_port_has_both_addresses(c):
     isolate()
     node = Node(o.dfs, 'both', host='both')
     node.peers = [node.full, f'{OTHER}:{free_port()}', f'{OTHER}:{free_port()}']
+    give_key([node])  # the first contact comes before the Raft port
     node.start().wait('the master', node.status)
     c.equal('where it is open', [x for x in (V4, V6, OTHER) if is_open(x, node.raft)], [V4, V6])
     node.end()
