@@ -120,7 +120,7 @@ def a_cold_type_counts_while_the_hot_one_is_short(c):
     with MixedDisks.of(o.dfs, 'hdd hdd ssd ssd', server_options=['-max=20']).up() as s:
         s.set_policy('tiered', '-disk=ssd', '-coldDisk=hdd', '-coldAfter=30d')
         becomes(s.converge(), set(), s.volume_nodes[0].volume)
-        c.equal('all slots but one of each SSD are taken', ask(s[0].master, '/vol/grow?collection=other&disk=ssd&count=19')[0], 200)
+        c.equal('all slots for blobs but one of each SSD are taken', ask(s[0].master, '/vol/grow?collection=other&disk=ssd&count=15')[0], 200)
         c.equal('a server of the cold type', obstacles(s.converge(), s.volume_nodes[0].volume), {'writes'})
 
 
@@ -187,7 +187,8 @@ def a_drain_gives_the_same_answer(c):
 
 
 def a_planned_stop_suspends_one_repair(c):
-    with CodedCluster(o.dfs, 3, 6, ['-repairDelay=2s']).up() as s:
+    """It counts the replicas of two volumes, which `auto` would raise."""
+    with CodedCluster(o.dfs, 3, 6, ['-repairDelay=2s', '-defaultReplication=000']).up() as s:
         planned, failing, *spare = s.volume_nodes
         for v in [failing, *spare[1:]]:
             v.end()

@@ -149,7 +149,8 @@ def two_lost_shards_are_rebuilt_around_a_corrupt_block(c):
 
 
 def shards_are_served_without_a_master(c):
-    with CodedCluster(o.dfs).up() as s:
+    """Without a cluster key, that takes the key which the master has issued."""
+    with CodedCluster(o.dfs, master_options=['-generateKey=false']).up() as s:
         volume_id, files, _, _ = coded(s)
         replicas = list(s.replicas(volume_id))
         for node in (s.leader(), *s.volume_nodes):
@@ -169,7 +170,7 @@ def a_drain_moves_shards(c):
     with with_second_disk(CodedCluster(o.dfs, servers=4)).up() as s:
         volume_id, files, shards, originals = coded(s, sizes=(300_000,) * 20)
         shard = alone_on_its_disk(s, volume_id, shards)
-        said = disk_command('replace', shard, '-wait=false')
+        said = disk_command('replace', shard, '-wait=false', '-master=' + s.masters)
         c.ok('a disk with a shard must be drained first', said[0] == 1 and '1 shard' in said[1], said)
         c.equal('the drain of the disk', disk_command('drain', shard, '-master=' + s.masters)[0], 0)
         c.ok('has emptied it', not shard.path.exists())

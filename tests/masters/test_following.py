@@ -19,11 +19,13 @@ from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.network import make_network
 from kit.s3.servers import S3Gateway
+from kit.security.machines import write_dfs_key
 from kit.system import free_port, run, temp_dir
 from kit.tcp_proxy import TcpProxy
 from kit.wait import eventually
 
 LEARN_S = 8
+KEYLESS = ['-generateKey=false']  # otherwise the key alone would keep a daemon from another cluster
 
 o = arguments(__doc__)
 checks = Checks()
@@ -32,8 +34,8 @@ checks = Checks()
 class MovingCluster(ReplicaCluster):
     """Its volume server keeps its first list of masters."""
 
-    def __init__(self, masters=3):
-        super().__init__(o.dfs, masters, 1)
+    def __init__(self, masters=3, options=()):
+        super().__init__(o.dfs, masters, 1, options)
 
     def write_lists(self):
         kept = {v: v.peers for v in self.volume_nodes if v.peers}
@@ -69,7 +71,7 @@ class MovingCluster(ReplicaCluster):
 @contextlib.contextmanager
 def cluster_at(node, disk):
     """Another cluster, whose only master has the address of that node."""
-    with ReplicaCluster(o.dfs, 1, 1) as other:
+    with ReplicaCluster(o.dfs, 1, 1, KEYLESS) as other:
         other[0].use_ports(node.ports)
         other.write_lists()
         MovingCluster.create_disk(other.up(), disk)
@@ -154,7 +156,7 @@ def everything_follows(c):
 
 
 def another_cluster_at_a_retired_address(c):
-    with MovingCluster() as s:
+    with MovingCluster(3, KEYLESS) as s:
         server = s.up().volume_nodes[0]
         s.create_disk('vm')
         gateway = s.keep(nbd.Gateway(o.dfs, s.masters)).start()
@@ -203,7 +205,7 @@ def a_mount_does_without_its_damaged_file(c):
 
 
 def a_load_balancer_that_is_pointed_elsewhere(c):
-    with MovingCluster() as s, MovingCluster(1) as restored:
+    with MovingCluster(3, KEYLESS) as s, MovingCluster(1, KEYLESS) as restored:
         s.up().create_disk('vm')
         restored.up().create_disk('restored')
         port = free_port()
@@ -226,8 +228,9 @@ def masters_behind_nat(c):
         s.up().create_disk('vm')
         ports = [free_port() for _ in range(2)]
         for port, node in zip(ports, s.nodes):
-            TcpProxy(('127.0.0.1', port), (node.host, node.port))
-        gateway = s.keep(nbd.Gateway(o.dfs, ','.join(f'127.0.0.1:{port}' for port in ports), unix=True))
+            TcpProxy((f'{network.NET}1', port), (node.host, node.port))
+        gateway = s.keep(nbd.Gateway(o.dfs, ','.join(f'{network.NET}1:{port}' for port in ports), unix=True))
+        write_dfs_key(f'{gateway.data}/dfs.key', [s[0].key_file.key()])
         gateway.host = network.new_host()
         network.connect(gateway)
         for node in s.nodes:

@@ -178,14 +178,15 @@ def shards_give_up_their_descriptors(c):
 
 
 def leveldb_leaves_descriptors_for_clients(c):
-    with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=1000', '-index=leveldb']) as s:
+    """Only without a key can blobs take the last slots."""
+    with ReplicaCluster(o.dfs, 1, 1, ['-generateKey=false'], server_options=['-max=1000', '-index=leveldb']) as s:
         server, = s.volume_nodes
         limit_files(server, 300)
         fid = s.up().put(b'first', '000')
-        s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=dfs-data')  # blobs leave the last slots to gateways
+        s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=many')
         s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
         for _ in range(6):
-            s[0].get('/vol/grow?count=1&collection=dfs-data')
+            s[0].get('/vol/grow?count=1&collection=many')
         c.equal('they leave 128 descriptors', len(server.dats()), (300 - 128) // 6)
         c.equal('which is no failure', dfs(s, 'status')[0], 0)
         limit_files(server, 128)
