@@ -1,6 +1,7 @@
 /* The hot type is short below the target of the policy for space, or with less than a tenth of its slots. */
 #include "master/policy/tiers.h"
 
+#include "master/growth/usable_slots.h"
 #include "master/policy/policy.h"
 
 #define FREE_SLOTS_DIVISOR 10u
@@ -15,8 +16,9 @@ static uint64_t excess(uint64_t value, uint64_t limit)
     return value - min_u64(value, limit);
 }
 
-/* Maintenance and drains do not change the slots that count. */
-static void count_slots(const struct topology *t, uint8_t disk_type, uint64_t copies, struct cold_pressure *out)
+/* Maintenance and drains do not change the slots that count.  Those that are kept from that role count as used. */
+static void count_slots(const struct topology *t, uint8_t disk_type, enum collection_role role, uint64_t copies,
+                        struct cold_pressure *out)
 {
     uint64_t slots = 0, used_slots = 0;
 
@@ -25,6 +27,7 @@ static void count_slots(const struct topology *t, uint8_t disk_type, uint64_t co
             continue;
         slots += data_node_disks(n, disk_type).max_volumes;
         used_slots += data_node_disks(n, disk_type).volume_count;
+        used_slots += data_node_free_slots_on(n, disk_type) - usable_slots(t, n, disk_type, role);
     }
     uint64_t needed_slots = used_slots + max_u64(slots / FREE_SLOTS_DIVISOR, copies);
 
@@ -42,6 +45,7 @@ struct cold_pressure cold_pressure_of(struct policies *policies, const struct co
 
     pressure.lacking_bytes = excess(wanted_bytes, pressure.space.room_bytes);
     if (disk_types_find(&policies->topology->disk_types, bytes_str(p->disk), &disk_type))
-        count_slots(policies->topology, disk_type, replica_placement_copies(rp), &pressure);
+        count_slots(policies->topology, disk_type, topology_collection_role(policies->topology, p->collection),
+                    replica_placement_copies(rp), &pressure);
     return pressure;
 }
