@@ -32,13 +32,18 @@ static void go_down(struct master_link *l, bool rejected)
 }
 
 /* ---- the stream ---- */
+static void replace_stream(struct master_link *l);
+
 static void on_message(struct grpc_call *call, struct bytes message)
 {
     struct master_link *l = grpc_call_user(call);
     if (l->call != call)
         return;
     if (!l->has_key && keyring_enforced()) { /* the master takes this stream for that of a server without the key */
-        grpc_call_cancel(call);
+        if (l->state == LINK_UP && !keyring_is_generated()) /* a reload must not make it count as down */
+            replace_stream(l);
+        else
+            grpc_call_cancel(call);
         return;
     }
     MasterPb__HeartbeatResponse *m =
@@ -103,6 +108,16 @@ static int start_call(struct master_link *l)
     return grpc_call_start(l->channel, "/master_pb.Seaweed/SendHeartbeat", &stream_ops, l, 0, &l->call);
 }
 
+static void replace_stream(struct master_link *l)
+{
+    if (start_call(l) != 0) {
+        go_down(l, false);
+        return;
+    }
+    loop_timer_set(&l->timer, l->response_ms);
+    l->ops->on_up(l);
+}
+
 /* The end of a rotation breaks the connections of the previous key, and the master would then count this server as down.  So a
  * stream under the new key begins before that.  The master ends the previous one. */
 static void on_key_timer(void *arg)
@@ -110,14 +125,8 @@ static void on_key_timer(void *arg)
     struct master_link *l = arg;
     char id[KEYRING_ID_TEXT];
     loop_timer_set(&l->key_timer, KEY_CHECK_MS);
-    if (strcmp(keyring_id(0, id), l->key_id) == 0)
-        return;
-    if (start_call(l) != 0) {
-        go_down(l, false);
-        return;
-    }
-    loop_timer_set(&l->timer, l->response_ms);
-    l->ops->on_up(l);
+    if (strcmp(keyring_id(0, id), l->key_id) != 0)
+        replace_stream(l);
 }
 
 /* ---- dialling ---- */
