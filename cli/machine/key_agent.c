@@ -293,12 +293,14 @@ static void follow(struct agent *a)
     compare_file(a);
 }
 
-/* A daemon that is started together with its master looks for that one's file at once, and then ever more rarely. */
+/* A daemon that is started together with its master looks for that one's file at once, and then ever more rarely.  The
+ * spare copy is as urgent, but must wait until its directory is open. */
 static uint64_t period_ms(const struct agent *a)
 {
     bool seeks = options.copies_local_file && keyring_count() == 0;
+    bool lacks_spare = options.spare_path[0] != '\0' && a->spare_generation == 0 && keyring_is_generated();
 
-    return seeks ? min_u64((clock_mono_ms() - a->started_ms) / 2 + HURRY_MS, REPORT_PERIOD_MS) : REPORT_PERIOD_MS;
+    return seeks || lacks_spare ? min_u64((clock_mono_ms() - a->started_ms) / 2 + HURRY_MS, REPORT_PERIOD_MS) : REPORT_PERIOD_MS;
 }
 
 /* An S3 gateway that has just started is not ready before its first report. */
