@@ -48,6 +48,7 @@ def a_single_node_grows(c):
         c.equal('the uploads', {first.write(fid, b'x') for fid in fids.values()}, {201})
         first.end()
         s.write_lists()
+        first.up()  # the others take its key
         s.up()
         s.wait('the end of the raise', lambda: replication_of(s, fids['plain']) == '002' and policies(s) == {'scratch': '000', 'limited': None},
                explain=lambda: f'{policies(s)} {s.sets()}')

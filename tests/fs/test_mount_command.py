@@ -154,11 +154,14 @@ def a_snapshot_stays_as_it_was(c):
 def an_ordinary_user_mounts(c):
     path = mount_point()
     dfs = shutil.copy(o.dfs, path.parent)
+    key = shutil.copy(server.key_file.path(), path.parent)
+    os.chown(key, NOBODY, NOBODY)
+    with_key = [*AS_USER, 'env', f'DFS_KEY_PATH={key}']
     with own_devices():
-        fails(c, 'not on the directory of another', dfs_mount('home', path, wrap=AS_USER, dfs=dfs), 1, 'no write access')
+        fails(c, 'not on the directory of another', dfs_mount('home', path, wrap=with_key, dfs=dfs), 1, 'no write access')
         os.chown(path, NOBODY, NOBODY)
         for stop in ('fusermount3', 'SIGTERM'):
-            c.equal('on its own', dfs_mount('home', path, wrap=AS_USER, dfs=dfs), (0, ''))
+            c.equal('on its own', dfs_mount('home', path, wrap=with_key, dfs=dfs), (0, ''))
             c.equal('it can read', run([*AS_USER, 'cat', path / 'hello']), (0, 'hello'))
             c.equal('others cannot', error_of(os.listdir, path), errno.EACCES)
             if stop == 'fusermount3':

@@ -4,6 +4,7 @@ permitted, WEED_FETCHES is false."""
 import atexit
 import subprocess
 
+from kit import proofs
 from kit.client import nodes_of
 from kit.cluster import ReplicaCluster
 from kit.grpc_client import VOLUME, fields_of, message
@@ -28,9 +29,11 @@ class RpcError(Exception):
 def call(server, method, *requests):
     """The fields of each response."""
     options = [('grpc.max_receive_message_length', 64 << 20), ('grpc.use_local_subchannel_pool', 1)]
-    with grpc.insecure_channel(f'{server.host}:{server.grpc}', options) as channel:
+    address, path = f'{server.host}:{server.grpc}', VOLUME + method
+    proof = list(proofs.header(key, address, 'gRPC', path).items()) if (key := proofs.key_at(address)) else None
+    with grpc.insecure_channel(address, options) as channel:
         try:
-            return [fields_of(x) for x in channel.stream_stream(VOLUME + method, raw, raw)(map(message, requests), timeout=PATIENCE_S)]
+            return [fields_of(x) for x in channel.stream_stream(path, raw, raw)(map(message, requests), PATIENCE_S, proof)]
         except grpc.RpcError as e:
             raise RpcError(f'{e.code().name}: {e.details()}') from None
 

@@ -134,6 +134,7 @@ def the_other_disks_are_missing(c, spare_servers, when):
         for node in s[0], outdated, *others:
             node.start()
         s.wait('a write', lambda: outdated.write(fid, b'new') == 201)
+        s.wait('the copies of dfs.key', lambda: all(os.path.exists(f'{path}/dfs.key') for node in others for path in node.disks))
         stop_in_sync(s, fid)
         older()
         disks = [bays.unmount(i) for i in range(2)]
