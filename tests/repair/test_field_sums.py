@@ -6,6 +6,7 @@ import gzip
 import os
 import random
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
@@ -58,6 +59,12 @@ def fill_paddings_with_junk(replica, rng):
     for record in replica.records.values():
         at, count = padding_of(record)
         replica.write(at, rng.randbytes(count))
+
+
+def junk_differs(a, b):
+    """Only that tells it from damage."""
+    first, second = a.path.read_bytes(), b.path.read_bytes()
+    return all(first[at] != second[at] for at, _ in map(padding_of, a.records.values()))
 
 
 def response(server, fid, method='GET', headers=None):
@@ -119,8 +126,8 @@ def without_the_peer_no_content_is_guessed(c):
         b.server.end()
         for fid, fault in zip(fids, faults):
             flip(a, fid, fault)
-        s.wait('the file whose name is damaged', lambda: a.server.read(fids[3]) == gzip.decompress(data))
-        c.equal('the others', [a.server.read(fid) for fid in fids[:3]], [503] * 3)
+        s.wait('the files whose date or name is damaged', lambda: [a.server.read(fid) for fid in fids[2:]] == [gzip.decompress(data)] * 2)
+        c.equal('the others', [a.server.read(fid) for fid in fids[:2]], [503] * 2)
         b.server.start()
         s.converge()
         c.equal('with the peer', [a.server.read(fid) == gzip.decompress(data) for fid in fids], [True] * 4)
@@ -143,7 +150,7 @@ def the_last_replica_gives_no_other_bytes(c, replication):
             c.equal(f'{when} the scrub, reads fail', {response(a.server, fid, m)[0] for fid in damaged for m in ('GET', 'HEAD')}, {500})
             c.ok('but not if the data rules the flag out',
                  [response(a.server, fid, headers={'Accept-Encoding': 'gzip'})[2] for fid in intact] == [data for data, _ in harmless])
-            c.ok('the scrub reports the former', eventually(lambda: a.said().get('Corrupt') == len(damaged)), a.said())
+            c.ok('the scrub reports all', eventually(lambda: a.said().get('Corrupt') == len(fids)), a.said())
         c.equal('they can be deleted', {a.server.delete(fid) for fid in damaged}, {202})
 
 
@@ -165,8 +172,8 @@ def junk_is_served_and_soon_costs_nothing(c):
         contents = [b'=' + rng.randbytes(100 + i) for i in range(40)]
         fids, (a, b) = store(s, contents)
         third, = set(s.volume_nodes) - {a.server, b.server}
-        for replica in a, b:
-            fill_paddings_with_junk(replica, rng)
+        fill_paddings_with_junk(a, rng)
+        s.wait('other junk in the peer', lambda: fill_paddings_with_junk(b, rng) or junk_differs(a, b))
         before = a.path.read_bytes()
         for server in third, a.server, b.server:
             c.ok('all files are served', [server.read(fid) for fid in fids] == contents)
@@ -209,6 +216,23 @@ def a_vacuum_neither_hides_nor_expires_the_damage(c):
         c.equal('and are all there', len(a.server.content(a.id)), 3)
 
 
+def a_damaged_date_of_a_single_replica_expires_nothing(c):
+    """Neither the blob nor its volume, whose other blob expires."""
+    with ReplicaCluster(o.dfs, servers=1, server_options=NO_SCRUB).up() as s:
+        contents = [b'x' * n for n in range(1, 11)]
+        fids, (a,) = store(s, contents, '000', 'ttl=1m')
+        zeroed = next(fid for fid in fids[2:] if padding_of(a.records[key_of(fid)])[1] == 1)
+        a.server.end()
+        flip(a, fids[0], 'year')
+        a.write(padding_of(a.records[key_of(zeroed)])[0] - 7, bytes(8))
+        a.server.start()
+        s.converge()
+        time.sleep(240)
+        vacuum(s.leader().master)
+        c.equal('the reads', [a.server.read(fid) for fid in (fids[0], zeroed, fids[1])], [contents[0], contents[fids.index(zeroed)], 404])
+        c.ok('the scrub reports both', eventually(lambda: a.said().get('Corrupt') == 2), a.said())
+
+
 def a_copy_of_the_damage_is_repaired_too(c):
     """The sums that the writer of the new replica keeps agree with the damage."""
     with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=0s'], server_options=NO_SCRUB).up() as s:
@@ -245,5 +269,5 @@ run_cases(checks, [every_kind_of_read_is_right_at_once, an_empty_file_and_a_zero
                    (the_last_replica_gives_no_other_bytes, '000'), (the_last_replica_gives_no_other_bytes, '001'),
                    a_single_replica_tells_a_damaged_cookie_from_junk, junk_is_served_and_soon_costs_nothing,
                    guessed_cookies_stay_on_their_server, a_vacuum_neither_hides_nor_expires_the_damage,
-                   a_copy_of_the_damage_is_repaired_too, damage_is_not_encoded])
+                   a_damaged_date_of_a_single_replica_expires_nothing, a_copy_of_the_damage_is_repaired_too, damage_is_not_encoded])
 checks.done()

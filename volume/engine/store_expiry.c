@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/expiry.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "volume/engine/read/gen_read.h"
@@ -43,6 +44,8 @@ static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl 
 {
     uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
 
+    if (needle_expiry_is_doubtful(n))
+        return UINT64_MAX;
     if (born_s == 0 && (n->flags & NEEDLE_HAS_LAST_MODIFIED) != 0)
         born_s = n->last_modified_s;
     if ((n->flags & NEEDLE_HAS_TTL) != 0 && ttl_minutes(n->ttl) > minutes)

@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "needle/expiry.h"
 #include "needle/field_variant.h"
 #include "net/gzip.h"
 #include "net/sys/clock.h"
@@ -55,7 +56,9 @@ static bool table_add(uint64_t fingerprint)
 
 bool doubts_has(uint32_t volume_id, const struct needle *n)
 {
-    return n->sum_differs && !table_has(fingerprint_of(volume_id, n));
+    bool is_suspect = (n->flags & NEEDLE_HAS_TTL) != 0 ? needle_expiry_is_doubtful(n) : n->sum_differs;
+
+    return is_suspect && !table_has(fingerprint_of(volume_id, n));
 }
 
 /* A record with the padding f1 has no room for a sum.  There, a flipped bit shows in the cookie itself. */
@@ -86,14 +89,6 @@ bool doubts_flags(uint8_t version, const struct needle *n, const void *start)
 
     return (may_be_gzip && sum_blames_flag(version, n, NEEDLE_COMPRESSED)) ||
            (may_be_manifest && sum_blames_flag(version, n, NEEDLE_CHUNK_MANIFEST));
-}
-
-/* A zeroed block that begins inside the time takes the sum with it. */
-bool doubts_expiry(uint32_t volume_id, const struct needle *n)
-{
-    bool ends_in_zeros = n->stored_sum == 0 && n->append_at_ns != 0 && (uint32_t)n->append_at_ns == 0;
-
-    return ends_in_zeros || doubts_has(volume_id, n);
 }
 
 void doubts_report(struct volume *v, const struct needle *n)

@@ -1,7 +1,7 @@
 /* Records whose data is intact, but whose other fields may have changed (volume/read/DESIGN.md).
  *
- * A field sum that differs is either damage or another writer's junk.  The scrub finds out which, and *confirms* a record that no
- * peer contradicts.  One table of a fixed size remembers that for the whole process, so a needle takes no more memory.  An entry
+ * A field sum that differs is either damage or another writer's junk.  The scrub *confirms* a record that a peer has with
+ * another padding.  One table of a fixed size remembers that for the whole process, so a needle takes no more memory.  An entry
  * stands for the very fields that were confirmed, so it survives a vacuum, and does not cover a later change.  A record that has
  * dropped out of the table is merely doubted again.  Any thread; nothing blocks. */
 #ifndef DFS_VOLUME_ENGINE_READ_DOUBTS_H
@@ -11,7 +11,7 @@
 
 struct volume;
 
-/* Whether the field sum of a decoded record differs, and the scrub has not confirmed the record. */
+/* Whether the field sum of a decoded record differs, or its expiry is doubtful, and the scrub has not confirmed the record. */
 bool doubts_has(uint32_t volume_id, const struct needle *n);
 /* Whether a read with this other cookie may have been meant for the record.  For a guessed cookie that is never so if the sum
  * matches, and rarely otherwise. */
@@ -20,8 +20,6 @@ bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie);
  * stored.  Junk in a short padding can do that by chance, so the start of the data must fit that flag. */
 #define DOUBTS_START_BYTES 3u
 bool doubts_flags(uint8_t version, const struct needle *n, const void *start);
-/* Whether a record may only seem to have expired. */
-bool doubts_expiry(uint32_t volume_id, const struct needle *n);
 /* Has the scrub examine the record, unless that was requested in the last few seconds. */
 void doubts_report(struct volume *v, const struct needle *n);
 void doubts_confirm(uint32_t volume_id, const struct needle *n);

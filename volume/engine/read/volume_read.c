@@ -133,7 +133,6 @@ int needle_read_judge(struct needle_read *r, const struct volume_gen *g, const s
         r->is_misleading = r->is_doubted && n->sum_differs;
     } else if (needle_expired(g->version, n, now_s)) {
         rc = DFS_ENOTFOUND;
-        r->is_doubted = doubts_expiry(r->fid.volume_id, n);
     } else {
         r->is_doubted = doubts_has(r->fid.volume_id, n);
     }

@@ -188,7 +188,7 @@ static int locate(struct replica_view *view, const struct record_read *read, str
 
 static bool is_over(uint8_t version, const struct record_read *read, const struct needle *n, struct replica_entry *row)
 {
-    if (!needle_expired(version, n, read->now_s) || n->sum_differs) /* its time or its TTL may be wrong */
+    if (!needle_expired(version, n, read->now_s))
         return false;
     row->kind = ENTRY_EXPIRED;
     row->time_ns = n->append_at_ns;

@@ -259,7 +259,7 @@ int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d)
     int rc = ask_all(&o);
     bool has_all_answers = rc == 0 && !o.suspect.peer_unreachable;
 
-    if (o.suspect.candidate_count > 0 || (has_all_answers && own->has_doubted_flags && !o.is_seconded))
+    if (o.suspect.candidate_count > 0 || (has_all_answers && !o.is_seconded && (own->has_doubted_flags || !o.is_contradicted)))
         d->seen.state = RECORD_BAD_SUM;
     else if (has_all_answers && !o.is_contradicted)
         doubts_confirm(r->volume->id,

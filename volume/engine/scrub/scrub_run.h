@@ -19,7 +19,7 @@
 
 enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
-    RECORD_BAD_SUM, /* its field sum differs, and is that of another source's record or blames a flag; only if live */
+    RECORD_BAD_SUM, /* its field sum differs, and no peer shows that this is junk; only if live */
     RECORD_BAD_DATA,
     RECORD_BAD_FRAME, /* its header does not match its index entry, or its lengths contradict each other */
     RECORD_BAD_STUB,
@@ -153,8 +153,8 @@ bool scrub_time_is_possible(const struct scrub_run *r, uint64_t time_ns);
 int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 
 /* ---- scrub_choose.c ---- */
-/* Queries the peers about a live record that is doubted.  It becomes RECORD_BAD_SUM if one of them proves that, and is confirmed if
- * they all respond and none differs.  Fails only if the pass is cancelled. */
+/* Queries the peers about a live record that is doubted.  It is confirmed if one of them has it with another padding, and none
+ * differs.  It becomes RECORD_BAD_SUM if one has the original, or if none can tell.  Fails only if the pass is cancelled. */
 int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d);
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);

@@ -358,10 +358,8 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n)
 {
     struct version_id id = version_id_of(r->gen->version, n);
 
-    if (doubts_has(r->volume->id, n)) { /* its time or its TTL may be wrong */
+    if (doubts_has(r->volume->id, n))
         doubts_report(r->volume, n);
-        return false;
-    }
     if (!needle_expired(r->gen->version, n, cluster_clock_expiry_s()) || !let_go(r, id.time_ns))
         return false;
     r->expired[digest_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);
