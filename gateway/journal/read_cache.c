@@ -8,12 +8,15 @@
  *
  * Every read compares the keys in the slots.  That catches collisions in the index and batches whose write has failed.
  *
+ * Entries are encrypted with a key that exists only in memory, because the file would otherwise keep the content of a purged disk.
+ *
  * One lock guards the index, the batches in memory and the jobs.  It is not held during a read of the file, or a callback. */
 #include "gateway/journal/read_cache.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
+#include <sodium.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -80,6 +83,7 @@ struct read_cache {
     int fd;
     uint32_t entry_bytes, slot_bytes, batch_slots;
     uint64_t batch_count;
+    uint8_t secret[crypto_stream_chacha20_ietf_KEYBYTES];
     struct work_pool *readers, *writer;
 
     pthread_mutex_t lock;
@@ -107,6 +111,14 @@ static struct slot_key key_of(const struct read_cache *c, const struct cache_run
 static uint64_t hash_of(const struct read_cache *c, const struct cache_run *run, uint32_t i)
 {
     return rand_mix64(rand_mix64(run->fid.key) ^ ((uint64_t)run->fid.volume_id << 32 | (run->offset + i * c->entry_bytes)));
+}
+
+/* Encrypts or decrypts an entry.  Needles never change, so the id of one can be the nonce, and the offset in it the counter. */
+static void transform(const struct read_cache *c, struct slot_key key, const void *from, void *to)
+{
+    const uint32_t nonce[] = {key.volume_id, key.key_high, key.key_low};
+
+    crypto_stream_chacha20_ietf_xor_ic(to, from, c->entry_bytes, (const uint8_t *)nonce, key.offset % INT32_MAX, c->secret);
 }
 
 static struct batch_buffer *buffer_of(struct read_cache *c, uint64_t position)
@@ -162,7 +174,7 @@ static uint32_t append(struct read_cache *c, const struct cache_run *run, const 
         if (position - c->index.start == capacity_slots(c))
             c->index.start += c->batch_slots;
         memcpy(slot, &key, sizeof key);
-        memcpy(slot + sizeof key, entries + (size_t)i * c->entry_bytes, c->entry_bytes);
+        transform(c, key, entries + (size_t)i * c->entry_bytes, slot + sizeof key);
         c->index.end++;
         cache_index_put(&c->index, hash_of(c, run, i), position);
         if (c->index.end % c->batch_slots == 0) {
@@ -262,7 +274,7 @@ static int unpack(const struct read_cache *c, const struct cache_read *r, const 
 
         if (memcmp(slots, &key, sizeof key) != 0)
             return DFS_ESTALE;
-        memcpy((char *)r->buffer + (size_t)i * c->entry_bytes, slots + sizeof key, c->entry_bytes);
+        transform(c, key, slots + sizeof key, (char *)r->buffer + (size_t)i * c->entry_bytes);
     }
     return 0;
 }
@@ -486,6 +498,9 @@ int read_cache_new(const char *dir, uint64_t capacity_bytes, uint32_t entry_byte
         goto failed;
     c->fd = -1;
     pthread_mutex_init(&c->lock, NULL);
+    if (sodium_init() < 0) /* it chooses the fastest code for this processor */
+        goto failed;
+    rand_bytes(c->secret, sizeof c->secret);
     c->entry_bytes = entry_bytes;
     c->slot_bytes = (uint32_t)sizeof(struct slot_key) + entry_bytes;
     c->batch_slots = BATCH_BYTES / c->slot_bytes;
