@@ -1191,7 +1191,7 @@ const struct option option_table[] = {
     {"newest", NULL, IN(RESTORE), OPTION_BOOL, TOOL(takes_newest), 0, 0, 0, NULL, "false", NULL,
      "Use the newest state of a bucket or subvolume of which the backup lacks data, instead of its last whole state.", NULL},
     {"force", NULL, IN(PURGE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
-     "With an address, also erase what earlier runs have left, by rewriting every volume of that kind that has deleted content.",
+     "Accept a name under which the trash has nothing, and erase what earlier runs have left, which can rewrite many volumes.",
      NULL},
     {"all", NULL, IN(PURGE), OPTION_BOOL, TOOL(purge_all), 0, 0, 0, NULL, "false", NULL, "Act on all volumes and disks.", NULL},
     {"dryRun", "dry,dry-run", IN_DRY_RUN, OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,

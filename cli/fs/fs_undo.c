@@ -45,6 +45,7 @@ struct command {
     struct removals removals;
     uint64_t removed_ns;          /* of the latest of those; 0 if the holder does not say */
     struct removal_choice choice; /* empty with a -since */
+    bool names_file;              /* of a purge: one that exists */
     bool names_subvolume;         /* one that exists, or is removed and still kept */
     bool has_restored_whole;      /* a file system or a subvolume */
 };
@@ -119,6 +120,8 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
             c->withheld += result->withheld;
             c->retention_ms = result->retention_ms;
             c->lacks_path = result->lacks_path;
+            c->names_file = result->existed;
+            wipe_note_content(&c->wipe, result->next_content);
             c->is_undone = result->is_undone;
         }
         if (rc == 0 && result->undone_run != NULL) {
@@ -607,7 +610,8 @@ static int purge_subvolume(void *arg, const Fs__Subvolume *s)
         return rc == ENOENT ? 0 : rc;
     printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
            c->o->dry_run ? "would be purged" : "is purged");
-    c->wipe.has_freed = true; /* its counters leave out its trash */
+    c->wipe.target.has_freed = true; /* its counters leave out its trash */
+    wipe_note_content(&c->wipe, 1);
     if (s->counters != NULL) {
         c->done += s->counters->files;
         c->bytes += s->counters->bytes;
@@ -626,6 +630,8 @@ static int purge_files(struct command *c, const Fs__Entry *entry)
     if (rc == 0)
         printf("%s: %s with %s %s.\n", shown(c, purge->path).text, phrase_files(c->done).text, phrase_bytes(c->bytes).text,
                c->o->dry_run ? "would be purged" : "purged");
+    if (rc == 0 && c->names_file)
+        WIPE_LEAVE(&c->wipe, "%s: the file itself still exists: remove it, and purge again", shown(c, purge->path).text);
     return rc;
 }
 
@@ -653,6 +659,7 @@ static int purge_file_system(struct command *c, const Fs__Entry *entry, const Fs
         return rc;
     printf("The file system '%s' that was removed at %s %s.\n", entry->name, when.text,
            c->o->dry_run ? "would be purged" : "is purged");
+    wipe_note_content(&c->wipe, 1);
     warn_of_buckets(c, entry, 0);
     return 0;
 }
@@ -663,6 +670,7 @@ static int purge_target(struct command *c)
     bool exists = false;
     int rc = fs_admin_list_entries(&c->admin, &list);
 
+    c->wipe.target = (struct wipe_target){.names_whole = c->target.path[0] == '\0'};
     for (size_t i = 0; rc == 0 && i < list->n_file_systems; i++) {
         const Fs__Entry *entry = list->file_systems[i];
 
@@ -674,13 +682,14 @@ static int purge_target(struct command *c)
         else if (state == FS__STATE__REMOVED)
             rc = purge_file_system(c, entry, found->file_system);
         exists |= state == FS__STATE__ACTIVE || state == FS__STATE__REMOVED;
-        c->wipe.has_freed |= c->done != 0 || state == FS__STATE__REMOVED;
-        c->wipe.names_whole |= c->target.path[0] == '\0';
+        c->wipe.target.has_freed |= c->done != 0 || state == FS__STATE__REMOVED;
         if (rc == 0)
             wipe_await_deletes(&c->wipe, 0, partition_name(FS_SERVICE, entry->partition).text, shown(c, path_of(&c->target)).text);
     }
-    return rc != 0 || exists ? rc
-                             : fs_admin_fail(&c->admin, ENOENT, "there is no such file system, and none that was removed is kept");
+    if (rc != 0 || exists)
+        return rc;
+    wipe_await_former(&c->wipe, shown(c, path_of(&c->target)).text);
+    return c->o->force ? 0 : fs_admin_fail(&c->admin, ENOENT, "there is no such file system, and none that was removed is kept");
 }
 
 /* ---- the commands ---- */

@@ -115,6 +115,7 @@ struct command {
     bool has_disk;               /* the name that was listed last is in use */
     struct trash_entry *entries; /* those of one disk are in the order of their checkpoints */
     uint32_t count, cap;
+    uint32_t purged_count; /* so many at the front are those of earlier names, and stay in the list */
     struct wipe wipe;
     int status;
 };
@@ -148,7 +149,7 @@ static bool list_trash(struct command *c, const char *name)
     uint32_t count;
     int rc = journal_admin_list(&c->admin, &all, &count);
 
-    c->count = 0;
+    c->count = c->purged_count;
     c->has_disk = false;
     if (rc != 0 && c->is_quiet)
         return false;
@@ -240,14 +241,20 @@ static void mention_disks(struct command *c, const char *name)
     }
 }
 
+static int rewrite_released(const struct wipe *w, struct root_read *r, uint64_t *clean)
+{
+    struct open_disk d = {.admin = w->admin};
+    int rc = open_disk_take(&d, r->reg.id);
+
+    return open_disk_close(&d, rc == 0 ? wipe_await_rewrite(w, r, clean) : rc);
+}
+
 /* The other undo pins of a removed disk go with that of its removal. */
 static void purge_disks(struct command *c, const char *name)
 {
     if (!list_trash(c, name))
         return;
-    if (c->count == 0 && name != NULL && c->status == 0)
-        printf("Nothing is kept of '%s': it is gone already, or the name is wrong.\n", name);
-    for (uint32_t i = c->count; i-- > 0;) {
+    for (uint32_t i = c->count; i-- > c->purged_count;) {
         const struct trash_entry *e = &c->entries[i];
 
         if (!c->o->dry_run && journal_admin_unpin(&c->admin, e->id, e->pin.name) != 0)
@@ -258,12 +265,24 @@ static void purge_disks(struct command *c, const char *name)
     }
     if (!c->o->dry_run && c->status == 0 && journal_admin_finish_removals(&c->admin) != 0)
         FAIL(c, "cannot finish an earlier removal: %s", c->admin.error);
-    c->wipe.has_freed |= c->count != 0;
-    for (uint32_t i = 0; i < c->count; i++)
-        if (i == 0 || c->entries[i].id != c->entries[i - 1].id)
-            wipe_await_deletes(&c->wipe, c->entries[i].id, NULL, c->entries[i].name);
-    if (c->count == 0 && name != NULL)
+    if (c->count == c->purged_count && name != NULL) {
         wipe_await_deletes(&c->wipe, 0, name, name);
+        wipe_await_former(&c->wipe, name);
+    }
+    c->purged_count = c->count;
+}
+
+/* This follows all names, because a later one may be a clone that has kept the content of an earlier one. */
+static void await_purged(struct command *c)
+{
+    for (const struct trash_entry *first = c->entries, *e = first; e < c->entries + c->purged_count; e++) {
+        if (e + 1 < c->entries + c->purged_count && e[1].id == e->id)
+            continue;
+        c->wipe.target =
+            (struct wipe_target){.has_freed = true, .first_state = first->pin.checkpoint, .last_state = e->pin.checkpoint};
+        wipe_await_deletes(&c->wipe, e->id, NULL, e->name);
+        first = e + 1;
+    }
 }
 
 /* ---- the commands ---- */
@@ -285,10 +304,12 @@ static int run(struct command *c, void (*act)(struct command *c, const char *nam
         return c->is_quiet ? 0 : tool_complain(c->tool, "%s", c->admin.error);
     c->admin.overrides_attachment = c->o->force && act != purge_disks;
     wipe_begin(&c->wipe, c->o, &c->admin, JOURNAL_KIND_DISK);
+    c->wipe.rewrite_released = rewrite_released;
     if (argc == 0)
         act(c, NULL);
     for (int i = 0; i < argc; i++)
         act(c, argv[i] + strlen(DISK_SCHEME));
+    await_purged(c);
     journal_admin_close(&c->admin);
     free(c->entries);
     return c->status;
@@ -309,5 +330,5 @@ int tool_disk_purge(const struct tool_options *o, int argc, char **argv)
     struct command c = {.tool = "purge", .o = o};
     int status = run(&c, purge_disks, argc, argv);
 
-    return status | (o->purge_all ? c.wipe.status : wipe_finish(&c.wipe)); /* with -all, the caller purges every volume */
+    return status | (o->purge_all ? c.wipe.status | c.wipe.leaves_content : wipe_finish(&c.wipe)); /* -all purges every volume */
 }

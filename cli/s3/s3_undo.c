@@ -26,13 +26,13 @@ struct command {
     struct arena arena; /* has the entries of the present target */
     uint64_t since_s;
     struct wipe wipe;
+    json_t *copied; /* by bucket and body, the key of a purged version whose content another row still has */
     int status;
 
     /* Of the present target. */
     struct s3_address target;
     uint64_t done, failed, bytes;
     uint64_t markers, versions; /* that an undo has restored, and that -overwrite would */
-    uint64_t copied;       /* purged versions that shared their content */
     uint64_t retention_ms; /* of the trash; 0: unknown */
     bool existed, has_reported_lock, is_undone, has_run;
     struct removals removals;
@@ -546,7 +546,15 @@ static int undo_target(struct command *c)
 
 static bool take_purged(struct command *c, const S3__Change *change)
 {
-    c->copied += change->error == S3_OK && change->has_copy;
+    char body[S3_BUCKET_NAME_MAX + 20];
+
+    snprintf(body, sizeof body, "%s/%" PRIx64, c->target.bucket, change->version);
+    if (change->error == S3_OK && change->has_copy && !c->o->dry_run)
+        c->wipe.leaves_content |= json_object_set_new(c->copied, body, json_string_nocheck(shown(change->key).text)) != 0;
+    else if (change->error == S3_OK && change->version != 0)
+        (void)json_object_del(c->copied, body);
+    if (change->error == S3_OK && change->size != 0)
+        wipe_note_content(&c->wipe, max_u64(change->version, 1));
     if (count_change(c, "purge", change, "its retention period or legal hold is still in force") && c->o->dry_run)
         printf("s3://%s/%s as written at %s would be purged.\n", c->target.bucket, shown(change->key).text,
                phrase_time(change->written_s).text);
@@ -574,8 +582,7 @@ static void await_deletes(struct command *c, const S3__BucketEntry *bucket, cons
 {
     const S3__BucketEntry *last = NULL;
 
-    c->wipe.has_freed |= c->done != 0;
-    c->wipe.names_whole |= c->target.key[0] == '\0';
+    c->wipe.target.has_freed = c->done != 0;
     for (size_t i = 0; i <= list->n_deleted_buckets; i++) {
         const S3__BucketEntry *entry = i == 0 ? bucket : list->deleted_buckets[i - 1]->entry;
 
@@ -595,9 +602,12 @@ static int purge_target(struct command *c)
 
     if ((rc != 0 && rc != S3_NO_SUCH_BUCKET) || (rc = list_deleted(c, &list)) != 0)
         return rc;
-    if (bucket == NULL && list->n_deleted_buckets == 0)
-        return journal_admin_fail(&c->client.admin, S3_NO_SUCH_BUCKET,
-                                  "there is no such bucket, and none that was deleted is kept");
+    c->wipe.target = (struct wipe_target){.names_whole = t->key[0] == '\0'};
+    if (bucket == NULL && list->n_deleted_buckets == 0) {
+        wipe_await_former(&c->wipe, shown(t->url).text);
+        rc = journal_admin_fail(&c->client.admin, S3_NO_SUCH_BUCKET, "there is no such bucket, and none that was deleted is kept");
+        return c->o->force ? 0 : rc;
+    }
     if (bucket != NULL)
         rc = call_purge(c, bucket, t->is_prefix, c->o->dry_run, take_purged);
     for (size_t i = 0; i < list->n_deleted_buckets && rc == 0; i++)
@@ -607,9 +617,7 @@ static int purge_target(struct command *c)
     printf("%s: %s with %s %s.%s\n", shown(t->url).text, phrase_count(c->done, "past version", "past versions").text,
            phrase_bytes(c->bytes).text, c->o->dry_run ? "would be purged" : "purged",
            c->existed ? " The object itself still exists: to remove it, delete all its versions and purge again." : "");
-    if (c->copied != 0)
-        printf("%s shared the content with a copy. That content stays for as long as the bucket or its trash has a copy.\n",
-               phrase_count(c->copied, "version", "versions").text);
+    c->wipe.leaves_content |= c->existed;
     await_deletes(c, bucket, list);
     if (c->done + c->failed != 0 || t->is_prefix || bucket == NULL)
         return 0;
@@ -640,7 +648,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     wipe_begin(&c->wipe, o, &c->client.admin, JOURNAL_KIND_MAP);
     for (int i = 0; i < argc; i++) {
         (void)s3_address_parse(argv[i], o->is_prefix, &c->target);
-        c->done = c->failed = c->bytes = c->markers = c->copied = c->versions = 0;
+        c->done = c->failed = c->bytes = c->markers = c->versions = 0;
         c->choice = (struct removal_choice){0};
         c->existed = c->has_reported_lock = c->is_undone = c->has_run = false;
         if (work(c) != 0)
@@ -663,8 +671,14 @@ int tool_s3_undo(const struct tool_options *o, int argc, char **argv)
 
 int tool_s3_purge(const struct tool_options *o, int argc, char **argv)
 {
-    struct command c = {.tool = "purge", .o = o};
+    struct command c = {.tool = "purge", .o = o, .copied = json_object()};
     int status = run(&c, argc, argv, purge_target);
+    const char *body;
+    json_t *key;
 
+    json_object_foreach(c.copied, body, key)
+        WIPE_LEAVE(&c.wipe, "s3://%.*s/%s shared its content with a copy or a restored version, which keeps it on the disks",
+                   (int)strcspn(body, "/"), body, json_string_value(key));
+    json_decref(c.copied);
     return status | wipe_finish(&c.wipe);
 }

@@ -17,6 +17,7 @@ struct purging {
     struct trash_client trash_client;
     struct fids chunks;
     bool at_chunks;
+    bool leaves_content; /* something that was named is current, or unknown */
     const struct purge_choice *choice;
     uint32_t erased_count; /* of the volumes of that choice */
 };
@@ -114,14 +115,16 @@ static void report_file(struct trash_client *a, struct holdings volume, const st
         count += p->kind == VERSION_DEAD && p->written_ns != last_ns;
         last_ns = p->written_ns;
     }
-    bool chunk = CONTAINER_OF(a, struct purging, trash_client)->at_chunks;
+    struct purging *purging = CONTAINER_OF(a, struct purging, trash_client);
+    bool chunk = purging->at_chunks;
     const char *remark = "";
     if (live && chunk)
         remark = " It still exists, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
     else if (live)
         remark = " The file itself still exists: to remove it, `dfs delete` it and purge again.";
-    else if (count == 0 && !chunk)
-        remark = " Nothing is kept under this id: it is gone already, or the id is wrong.";
+    else if (count == 0 && !chunk && !a->o->force)
+        remark = " Nothing is kept under this id: it is gone already, or the id is wrong. To repeat a purge, add -force.";
+    purging->leaves_content |= remark[0] != '\0';
     printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", trash_fid(volume, file).text,
            phrase_count(count, "past version", "past versions").text, verb(a), remark);
 }
@@ -169,10 +172,11 @@ static void purge_named(struct purging *p)
     if (all_known)
         trash_each_volume_of(a, p->chunks, purge_files);
     p->at_chunks = false;
-    if (all_known && (a->status == 0 || p->chunks.count == 0))
+    if (all_known && ((a->status == 0 && !p->leaves_content) || p->chunks.count == 0))
         trash_each_volume_of(a, a->named, purge_files);
     else
         TRASH_FAIL(a, "the files that were named are not purged yet");
+    a->status |= p->leaves_content;
     free(p->chunks.v);
 }
 
@@ -183,7 +187,8 @@ static bool is_chosen(const struct purge_choice *choice, struct holdings volume)
     bool has_changed = choice->since_ms == 0, has_dead = false, has_base = false;
 
     HOLDINGS_EACH (h, volume) {
-        has_base |= collection_has_base(h->collection, choice->bases[0]) || collection_has_base(h->collection, choice->bases[1]);
+        for (size_t i = 0; i < ARRAY_LEN(choice->bases); i++)
+            has_base |= collection_has_base(h->collection, choice->bases[i]);
         has_changed |= h->served && h->quiet_s <= within_s;
         has_dead |= !h->is_clean;
     }
@@ -226,7 +231,9 @@ int tool_purge(const struct tool_options *o, int argc, char **argv)
         (void)trash_each_chosen(a, free_stale_replicas);
     if (argc > 0)
         purge_named(&p);
-    else if (!trash_each_chosen(a, purge_volume))
+    else if (!trash_each_chosen(a, purge_volume) && !o->purge_all && !o->force)
+        TRASH_FAIL(a, "the collection is gone already, or its name is wrong. To repeat a purge, add -force");
+    else if (a->count == 0)
         printf("No online server has anything to purge.\n");
     return trash_client_close(a);
 }

@@ -10,7 +10,7 @@ int tool_purge(const struct tool_options *o, int argc, char **argv);
 
 /* Volumes of gateways that may have deleted needles. */
 struct purge_choice {
-    const char *bases[2]; /* these collections, and those that are derived from them; each may be "" */
+    const char *bases[3]; /* these collections, and those that are derived from them; each may be "" */
     uint64_t since_ms;    /* only volumes that have changed since this clock_mono_ms(); 0: all */
 };
 

@@ -6,29 +6,47 @@
 #include "cli/admin/tool.h"
 #include "cli/journal/journal_admin.h"
 
+/* What the first half has done for one address. */
+struct wipe_target {
+    bool has_freed;
+    bool names_whole;                 /* it names a bucket or a file system that exists, so it has no typing mistake */
+    uint64_t oldest_content;          /* of a map: the lowest body or content number that it has purged, or 0 */
+    uint64_t first_state, last_state; /* of a disk: the checkpoints of the purged undo pins */
+};
+
 struct wipe {
     /* Set by the command. */
     const struct tool_options *o;
     struct journal_admin *admin;
     enum journal_kind kind;
-    bool has_freed;   /* this run has purged something */
-    bool names_whole; /* it names a bucket or a file system that exists, so it has no typing mistake */
+    struct wipe_target target; /* the present one */
+    bool leaves_content;       /* something that was named is current, kept by another, or unknown */
+    int (*rewrite_released)(const struct wipe *w, struct root_read *r, uint64_t *clean); /* for a disk without a holder */
 
-    int status; /* of the calls so far */
+    int status; /* of the calls so far, without that */
 
     /* private */
-    uint64_t began_ms;
+    uint64_t since_ms;                      /* as in struct purge_choice */
     struct journal_collections collections; /* empty until a journal was awaited */
 };
 
+/* Says why something is not erased. */
+#define WIPE_LEAVE(w, ...) ((void)((w)->leaves_content = tool_complain("purge", __VA_ARGS__)))
+
 /* Call it before the first change. */
 void wipe_begin(struct wipe *w, const struct tool_options *o, struct journal_admin *admin, enum journal_kind kind);
-/* Waits until the journal of that id, or of that name if the id is 0, has deleted the needles that it has given up so far.  Says
- * what its pins keep.  It does nothing if the address may be a typing mistake.  subject: the address, for messages. */
+/* Notes the body or content number of something that was purged.  0 is ignored. */
+void wipe_note_content(struct wipe *w, uint64_t number);
+/* Waits until the journal of that id, or of that name if the id is 0, has deleted all needles with what it has given up so far.
+ * Names the pins that may keep it.  It only complains if the address may be a typing mistake.  subject: that, or a disk's name. */
 void wipe_await_deletes(struct wipe *w, uint64_t id, const char *name, const char *subject);
-/* Erases the deleted needles from the volumes that have changed since the beginning.  A run that has freed nothing may be the
- * repetition of one that failed, so it takes all volumes of that kind which have any, as does -force.  It does nothing if no
- * journal was awaited, and does not use `admin`.  Returns the exit status. */
+/* With -force, the same for all journals that may have had a bucket, a file system or a disk that is no longer listed. */
+void wipe_await_former(struct wipe *w, const char *subject);
+/* Has the holder rewrite the needles with deleted data.  *clean: a checkpoint without any, or 0 if the holder has changed. */
+int wipe_await_rewrite(const struct wipe *w, struct root_read *r, uint64_t *clean);
+/* Erases the deleted needles from all volumes of that kind.  If objects were freed without -force, it takes only the volumes that
+ * have changed since the beginning, because an object's content is in no other needles than its own.  It does nothing if no journal
+ * was awaited, and does not use `admin`.  Returns the exit status. */
 int wipe_finish(struct wipe *w);
 
 #endif

@@ -182,6 +182,31 @@ static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
     return may_compact(m, *level);
 }
 
+/* Finds the next tables with tombstones for a running purge, or ends it. */
+static bool choose_for_purge(struct map *m, struct lsm_span *upper)
+{
+    struct lsm_purge *p = &m->purge;
+
+    for (; p->is_running && p->level + 1 < LSM_LEVELS; p->level++, p->position.n = 0) {
+        const struct lsm_level *l = &m->tree.levels[p->level];
+        uint32_t at = p->level > 0 ? lsm_tables_find(l->v, l->count, lsm_bound_get(&p->position)) : 0;
+
+        while (p->level > 0 && at < l->count && l->v[at]->tombstones == 0)
+            at++;
+        *upper = (struct lsm_span){at, p->level > 0 ? at < l->count : p->position.n == 0 ? l->count : 0};
+        struct group g = group_of(l, *upper);
+
+        if (g.tombstones == 0)
+            continue;
+        if (!may_compact(m, p->level))
+            return false;
+        lsm_bound_set_after(&p->position, g.last);
+        return true;
+    }
+    p->is_running = false;
+    return false;
+}
+
 static bool is_underfilled(const struct map *m, const struct lsm_table *t)
 {
     return t->needle.bytes < m->cache->sizes.table_bytes / 4 * 3;
@@ -202,18 +227,18 @@ static struct lsm_span with_small_neighbors(const struct map *m, const struct ls
     return (struct lsm_span){first, end - first};
 }
 
-static void begin(struct map *m, uint32_t level, struct lsm_span span)
+static void begin(struct map *m, uint32_t level, struct lsm_span span, bool is_for_purge)
 {
     struct lsm_compaction *c = &m->compaction;
     struct group upper = group_of(&m->tree.levels[level], span), lower = overlap_of(&m->tree.levels[level + 1], &upper);
     /* Frequent checkpoints leave small tables.  They are merged within level 0 until they are worth a rewrite of level 1. */
     bool is_small = upper.bytes < m->cache->sizes.table_bytes && upper.bytes < lower.bytes / 4;
-    bool stays = level == 0 && span.count >= LEVEL0_DUE && is_small;
+    bool stays = level == 0 && span.count >= LEVEL0_DUE && is_small && !is_for_purge;
 
     c->level = level;
     c->upper = span;
     c->lower = stays ? (struct lsm_span){0} : with_small_neighbors(m, &m->tree.levels[level + 1], lower.span);
-    c->is_move = span.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, &upper);
+    c->is_move = span.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, &upper) && !is_for_purge;
     m->cache->compactions++;
     lsm_rewrite_start(m, &c->rewrite, stays ? 0 : level + 1);
 }
@@ -239,7 +264,9 @@ static void begin_if_due(struct map *m)
     if (m->cache->compactions > 0 && !is_urgent)
         (void)lsm_time_has_come(m, loop_now_ms(m->loop) + TURN_POLL_MS);
     else if (choose(m, &level, &upper))
-        begin(m, level, upper);
+        begin(m, level, upper, false);
+    else if (choose_for_purge(m, &upper))
+        begin(m, m->purge.level, upper, true);
     else
         c->may_be_due = awaits_retry(c);
 }
@@ -334,6 +361,8 @@ static void proceed(struct map *m)
     } else {
         lsm_succeeded(m, rc);
     }
+    if (rc != 0) /* a purge repeats the level */
+        m->purge.position.n = 0;
     lsm_compaction_stop(m);
     lsm_wake(m);
 }

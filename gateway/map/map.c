@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/purge_request.h"
 #include "gateway/map/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -80,8 +81,15 @@ static void on_committed(void *arg)
 
 static void on_request(void *arg, const struct journal_request *request)
 {
-    if (request->kind == JOURNAL_REQUEST_RELEASE)
-        map_close(arg);
+    struct map *m = arg;
+
+    if (request->kind == JOURNAL_REQUEST_RELEASE) {
+        map_close(m);
+    } else if (request->kind == JOURNAL_REQUEST_CHECKPOINT && request->value > m->purge.checkpoint) {
+        m->purge = (struct lsm_purge){.checkpoint = request->value, .is_running = true};
+        m->compaction.may_be_due = true;
+        lsm_wake(m);
+    }
 }
 
 static bool admits_pin(void *arg, const char *name)
@@ -112,6 +120,8 @@ static void on_report(void *arg, struct journal_report *report)
     report->common.index_percent = lsm_capacity_percent(m);
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);
+    if (m->purge.is_running)
+        purge_request_report(report, m->compaction.retry_ms[m->purge.level] != 0);
 }
 
 static void release_parts(struct map *m)

@@ -114,6 +114,14 @@ struct lsm_compaction {
     uint64_t retry_ms[LSM_LEVELS]; /* not 0: the last compaction of this level met a corrupt block or found no room */
 };
 
+/* A pass through the levels that carries their tombstones down, until they have met all rows that they hide. */
+struct lsm_purge {
+    uint64_t checkpoint; /* the highest that a request has named */
+    bool is_running;
+    uint32_t level;
+    struct lsm_bound position; /* the tables of that level before this key are done */
+};
+
 struct lsm_checkpoint {
     enum { LSM_CHECKPOINT_IDLE, LSM_CHECKPOINT_OPEN, LSM_CHECKPOINT_COMMITTING } state;
     enum { LSM_LABEL_COMMITTED, LSM_LABEL_CHANGED, LSM_LABEL_COMMITTING } label;
@@ -155,6 +163,7 @@ struct map {
     struct lsm_log log;
     struct lsm_checkpoint checkpoint;
     struct lsm_compaction compaction;
+    struct lsm_purge purge;
     struct lsm_expiry expiry;
 };
 

@@ -15,7 +15,7 @@ from kit.cluster import ReplicaCluster
 from kit.fs.mounts import Mount, isolate
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
-from kit.system import run
+from kit.purge import purge_trash
 
 o = arguments(__doc__)
 isolate(Checks())
@@ -55,7 +55,7 @@ def removal_s(mount, name):
     began, cpu = time.monotonic(), gateway_cpu_s()
     shutil.rmtree(mount / 'tree')
     took = time.monotonic() - began
-    assert run([o.dfs, 'purge', f'-master={s.masters}', f'fs://{name}'])[0] == 0
+    purge_trash(o.dfs, s.masters, f'fs://{name}')
     return took, gateway_cpu_s() - cpu
 
 

@@ -23,6 +23,7 @@ from kit.fs import deferred, trees
 from kit.fs.mounts import Mount, error_of, isolate
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 from kit.system import run, temp_dir
 from kit.vdisk.history import journal_command, wait_readable
@@ -74,8 +75,7 @@ def has_tree(c, what, gateway, source, expected):
 
 
 def purge(s, address):
-    status, text = run([o.dfs, 'purge', f'-master={s.masters}', address])
-    assert status == 0, text
+    purge_trash(o.dfs, s.masters, address)
 
 
 def add_needle(s, query):
@@ -266,10 +266,12 @@ def the_advice_after_a_loss_lets_the_backup_advance(c):
         damaged = 'sparse'
         status, text = run([o.dfs, 'restore', m.path, '-overwrite', f'-master={s.masters}', f'fs://home/{damaged}'], PATIENCE_S)
         c.ok('a restore names the point that has the file', status == 1 and f"-at '{time_text(whole)}'" in text, text)
-        for words in ['restore', m.path, '-overwrite', f'-at={whole}'], ['purge']:
-            for name in contents:
-                status, text = run([o.dfs, *words, f'-master={s.masters}', f'fs://home/{name}'], PATIENCE_S)
-                c.ok(f'{words[0]} {name}', status == 0, text)
+        for name in contents:
+            status, text = run([o.dfs, 'restore', m.path, '-overwrite', f'-at={whole}', f'-master={s.masters}', f'fs://home/{name}'],
+                               PATIENCE_S)
+            c.ok(f'restore {name}', status == 0, text)
+        for name in contents:
+            purge(s, f'fs://home/{name}')
         status, text = m.command('-prune')
         c.ok('the backup advances', status == 0 and 'It is removed' in text, text)
     with m.restored() as r, FsGateway(o.dfs, r.masters).up() as gateway, Mount(gateway, 'home') as mount:

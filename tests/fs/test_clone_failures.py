@@ -21,6 +21,7 @@ from kit.fs.mounts import Mount, isolate, mount_point
 from kit.fs.servers import FsServer
 from kit.grpcio import Code
 from kit.nbd import ask_registers
+from kit.purge import purge_trash
 from kit.strace import Strace
 from kit.system import run, small_disk, temp_dir
 from kit.tokens import write_toml
@@ -315,7 +316,7 @@ def a_restored_cluster_resumes_its_clones(c):
         cloned = trees.describe(s.path(volume))
         leave_unfinished(s, 'clone', source=from_volume(volume))
         (s.path(volume) / 'more').unlink()
-        s.must('purge', 'fs://kubernetes')
+        purge_trash(o.dfs, s.server.masters, s.server.security, 'fs://kubernetes')
         s.must('backup', backup)
         late = s.controller.new_snapshot('late', volume)
     s = CsiDeployment(o.dfs)

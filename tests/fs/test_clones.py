@@ -18,6 +18,7 @@ from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, WRITABLE, capability, from_sn
 from kit.fs.mounts import error_of, isolate
 from kit.grpc_client import fields_of
 from kit.grpcio import Code
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 
 o = arguments(__doc__)
@@ -89,7 +90,7 @@ def a_snapshot_outlives_its_claim(c):
     live = controller.new_volume('live', source=from_volume(volume))
     c.equal('a clone of the claim', trees.differences(s.path(live), s.path(volume)), [])
     controller.delete(volume).result()
-    s.must('purge', f'fs://{volume}')
+    purge_trash(o.dfs, s.server.masters, s.server.security, f'fs://{volume}')
     c.equal('the call is repeated', controller.new_snapshot('nightly', volume), snapshot)
     c.equal('it is listed', controller.snapshots(snapshot=snapshot), ([(snapshot, volume, used)], ''))
 

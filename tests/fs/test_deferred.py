@@ -11,6 +11,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.deferred import BATCH_MAX, KIB, MIB, QUEUE_MAX, append_in_batches, differing, site, write_samples
 from kit.fs.mounts import Mount, isolate, opened
 from kit.fs.servers import FsServer
+from kit.purge import has_emptied
 from kit.system import run
 from kit.wait import PATIENCE_S
 
@@ -53,7 +54,7 @@ def a_restored_cluster_drains_them(c):
 def the_trash_is_drained_too(c):
     def command(verb, name):
         status, text = run([o.dfs, verb, f'-master={gateway.masters}', f'fs://home/{name}'])
-        c.ok(f'{verb} of {name}', status == 0, text)
+        c.ok(f'{verb} of {name}', has_emptied(status, text), text)
     with site(c, o.dfs) as (gateway, mount):
         files, deferred = write_samples(gateway, mount, rng)
         for name in 'smallest', 'largest', 'log':

@@ -17,6 +17,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
 from kit.fs.mounts import Mount, isolate
 from kit.fs.servers import FsGateway
+from kit.purge import purge_trash
 from kit.s3.client import MIB, checksum_of, document, tagging
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Gateway
@@ -138,7 +139,7 @@ def settings():
 def delete_bucket():
     server.must('s3', 'bucket', 'site', '-fs=none')
     s3.delete('site').must()
-    server.must('purge', 's3://site')
+    purge_trash(o.dfs, server.masters, 's3://site')
 
 
 # ---- the ways ----

@@ -19,6 +19,7 @@ from kit.cluster import ReplicaCluster
 from kit.fs import acls, trees
 from kit.fs.mounts import Mount, isolate
 from kit.fs.servers import FsGateway
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S, eventually
@@ -38,8 +39,7 @@ def tree_of(gateway, source, options=()):
 
 
 def purge(s):
-    status, text = run([o.dfs, 'purge', f'-master={s.masters}', 'fs://team'], PATIENCE_S)
-    assert status == 0, text
+    purge_trash(o.dfs, s.masters, 'fs://team')
 
 
 def draw_collection():

@@ -22,6 +22,7 @@ from kit.fs import peer
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 from kit.system import run, temp_dir
 from kit.wait import eventually
@@ -80,8 +81,7 @@ def needles(s):
 
 
 def purge(s):
-    status, text = run([o.dfs, 'purge', f'-master={s.masters}', 'fs://team'])
-    assert status == 0, text
+    purge_trash(o.dfs, s.masters, 'fs://team')
 
 
 def new_key(gateway, name):

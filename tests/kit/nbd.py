@@ -23,6 +23,7 @@ from kit import client as http
 from kit.client import ask, json_of
 from kit.keys import proof
 from kit.process import Process
+from kit.purge import has_emptied
 from kit.system import free_port, run, temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
@@ -418,7 +419,7 @@ class Disks:
 
     def purge(self, name):
         status, text = self.trash('purge', f'nbd://{name}')
-        assert status == 0, text
+        assert has_emptied(status, text), text
 
     def remove(self, name, *options):
         """Permanently."""

@@ -9,8 +9,8 @@ from kit.backup.modes import PLAIN, POINTS, in_both_modes
 from kit.backup.stores import BackedUpStore, Bucket, Disk, FileSystem
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric, vacuum
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
-from kit.system import run
 
 o = arguments(__doc__)
 OBJECTS = 400
@@ -100,7 +100,7 @@ def only_a_snapshot_has_lost_data(c, mode, kind):
         else:
             with s.store.mounted() as calls:
                 calls.unlink('0')
-            c.equal('the purge', run([o.dfs, 'purge', f'-master={s.cluster.masters}', 'fs://team'])[0], 0)
+            purge_trash(o.dfs, s.cluster.masters, 'fs://team')
         s.store.write([1])
         s.must()
         s.lose(0)

@@ -12,6 +12,7 @@ from kit.backup.mirror import Mirror, lose_volumes, status_of, time_text
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.nbd import Disks, Gateway
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 from kit.s3.servers import S3Gateway
 from kit.system import run, temp_dir
@@ -71,7 +72,7 @@ def a_bucket_loses_a_volume(c, option):
         c.ok('the backup still has the object', restored_object(m, 'old') == DATA)
         c.ok('and the partition is up to date', restored_object(m, 'new') == DATA)
         s3.delete('old', 'k').must()
-        gateway.must('purge', 's3://old')
+        purge_trash(o.dfs, gateway.masters, 's3://old')
         time.sleep(EXPIRY_S)
         m.must('-prune')
         if option == KEEP:
@@ -103,7 +104,7 @@ def each_loss_keeps_the_point_before_it(c):
         m.command(KEEP)
         for bucket in points:
             s3.delete(bucket, 'k').must()
-            gateway.must('purge', f's3://{bucket}')
+            purge_trash(o.dfs, gateway.masters, f's3://{bucket}')
         m.must(KEEP)
         c.equal('what was removed can still be restored for the time of -keep', m.points()[:2], list(points.values()))
         time.sleep(EXPIRY_S)

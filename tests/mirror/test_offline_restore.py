@@ -13,6 +13,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.backup.mirror import Mirror, RestoreFailed, status_of, time_text
 from kit.backup.fixed_site import open_fixture
+from kit.purge import purge_trash
 from kit.system import run
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
@@ -637,7 +638,7 @@ def the_online_data_of_an_offline_tenant_outlasts_its_deletion(c):
         time.sleep(2)
         for key in whole[0]:
             s.s3.delete('mixed', key).must()
-        s.must('purge', 's3://mixed')
+        purge_trash(o.dfs, s.masters, 's3://mixed')
         s.s3.put('mixed', 'unsaved', bytes(BYTES)).must()
         s.back_up_during_outage()
         for _ in range(2):
@@ -665,7 +666,7 @@ def keys_are_the_newest_and_get_only_what_they_could_read(c):
             s.must('fs', 'key', 'rm', 'team', former)
             if is_purged:
                 s.s3.delete('desk', 'letter').must()
-                s.must('purge', 's3://desk')
+                purge_trash(o.dfs, s.masters, 's3://desk')
             second = s.add_key('second', 'desk')
             s.s3.put('desk', 'letter', b'T' * BYTES).must()
             s.calls.write_file('later', bytes(BYTES))

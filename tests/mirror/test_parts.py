@@ -20,6 +20,7 @@ from kit.backup.mirror import time_text
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, json_of
+from kit.purge import purge_trash
 from kit.s3.client import PART_MIN, checksum_of, document, tagging
 from kit.s3.needles import BLOCK_SUMS, stored_needles
 from kit.s3.servers import S3Cluster, S3Server
@@ -111,7 +112,7 @@ def a_bucket_returns_as_it_was(c, mode):
         files = backup.take().listing()
         remove_versions(s3, 'photos')
         s3.delete('photos').must()
-        server.must('purge', 's3://photos')
+        purge_trash(o.dfs, server.masters, 's3://photos')
         server.must('s3', 'key', 'remove', 'former')
         former = server.new_key('former')
 
@@ -254,7 +255,7 @@ def an_earlier_point_is_chosen(c):
     with site('points') as (server, s3, backup):
         for data in (b'first', b'second', b'third'):
             s3.put('photos', 'a', data).must()
-            server.must('purge', 's3://photos')
+            purge_trash(o.dfs, server.masters, 's3://photos')
             backup.take()
         for point, data in zip(backup.points(), (b'first', b'second', b'third')):
             backup.must_restore('s3://photos/a', '-overwrite', f'-at={time_text(point)}')

@@ -14,6 +14,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import time_text
 from kit.backup.parts import PartSource
 from kit.checks import Checks, arguments, run_cases
+from kit.purge import purge_trash
 from kit.release import released_program
 from kit.s3.client import ADMIN, Key
 from kit.s3.file_buckets import FileBucketServer
@@ -94,7 +95,7 @@ def a_bucket_gets_what_it_had_last(c):
                        stdout=subprocess.DEVNULL, check=True)
         for bucket in 'data', *PUBLIC:
             delete_bucket(s, bucket)
-        s.must('purge', 's3://data')
+        purge_trash(o.dfs, s.masters, 's3://data')
         c.ok('a dry run warns too', 'dfs s3 allow revoked data read' in backup.must_restore('s3://data', '-dryRun'))
         output = backup.must_restore(*(f's3://{x}' for x in ('data', *PUBLIC)))
         expected = {'same': 'rw', 'raised': 'r', 'lowered': 'r', 'revoked': '', 'removed': ''}

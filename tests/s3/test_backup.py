@@ -18,6 +18,7 @@ from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.legacy_volumes import crc32c
 from kit.nbd import ROOT_ID, Registers
+from kit.purge import purge_trash
 from kit.s3.needles import SWEEP_S, check, write_orphan
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run, temp_dir
@@ -136,7 +137,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
             backup.start()
             while backup.is_alive():
                 for w in writers:
-                    s[2].must('purge', f's3://{w.bucket}')
+                    purge_trash(o.dfs, s[2].masters, f's3://{w.bucket}')
                 vacuum(s.leader().master)
                 backup.join(0.5)
         status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
@@ -262,7 +263,7 @@ def a_backup_recovers_the_tail_of_a_killed_gateway(c, mode):
 
         gateway.up()
         s3.delete('second', 'k').must()
-        gateway.must('purge', 's3://second')
+        purge_trash(o.dfs, gateway.masters, 's3://second')
         gateway.end()  # it deletes all that no pin keeps
         c.equal('a pin keeps the content of a purged object', len(content_needles(s)), 2)
         c.equal('the pins can be dropped', journal_command(o.dfs, s.masters, 'unpin', re.search(r'Backup (\w+)', pins)[1])[0], 0)

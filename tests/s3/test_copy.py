@@ -13,6 +13,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
+from kit.purge import purge_trash
 from kit.s3.client import MIB, PART_MIN, Response, checksum_of, etag_of, multipart_etag_of
 from kit.s3.needles import stored_needles
 from kit.s3.servers import S3Gateway, S3Server
@@ -109,7 +110,7 @@ def a_copy_outlasts_its_source(c):
     s3.put(B, 'shared/unshared', DATA).must()
     before = stored_bytes()
     s3.delete_many(B, ['shared/parts', 'shared/chunk', 'shared/unshared']).must()
-    server.must('purge', f's3://{B}/shared/', '-prefix')
+    purge_trash(o.dfs, server.masters, f's3://{B}/shared/', '-prefix')
 
     def has_shrunk():
         vacuum(server.master)

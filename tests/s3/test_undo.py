@@ -12,6 +12,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
+from kit.purge import purge_trash
 from kit.s3.client import MIB, PART_MIN, tagging
 from kit.s3.needles import check, stored_needles, write_orphan
 from kit.s3.servers import S3Server
@@ -78,7 +79,7 @@ def an_emptied_key_gets_its_newest_version(c):
         for attempt in 'the undo', 'its repetition':
             server.must('undo', f's3://{b}/{key}')
             c.ok(f'{key} versions after {attempt}', (s3.get(b, key).body, versions(key)) == (str(count - 1).encode(), before))
-    server.must('purge', f's3://{b}')
+    purge_trash(o.dfs, server.masters, f's3://{b}')
     c.equal('a purge leaves them, with the right counters', (contents(b), check(server)['Clean']), ({'few': b'2', 'many': b'299'}, True))
 
 
@@ -176,7 +177,7 @@ def a_deleted_bucket_returns(c):
     c.equal('and that returns', [(server.command('undo', f's3://{b}')[0], s3.keys(b)) for _ in 'ab'], [(0, ['key'])] * 2)
     s3.delete(b, 'key').must()
     s3.delete(b).must()
-    server.must('purge', f's3://{b}')
+    purge_trash(o.dfs, server.masters, f's3://{b}')
     c.equal('but not after a purge', server.command('undo', f's3://{b}', since)[0], 1)
 
 
@@ -190,10 +191,10 @@ def purge_frees_the_needles(c):
     s3.put_multipart(b, 'dir/parts', [bytes(PART_MIN), b'end'])
     doomed = stored_needles(server) - others - kept
     s3.delete_many(b, ['dir/copy', 'dir/small', 'dir/parts']).must()
-    output = server.must('purge', f's3://{b}/dir/') + server.must('purge', f's3://{b}', '-dry')
+    output = purge_trash(o.dfs, server.masters, f's3://{b}/dir/') + server.must('purge', f's3://{b}', '-dry')
     c.ok('neither a key that is only a prefix nor a dry run removes anything', 'add -prefix' in output and '3 past versions' in output,
          output)
-    server.must('purge', f's3://{b}/dir/', '-prefix')
+    purge_trash(o.dfs, server.masters, f's3://{b}/dir/', '-prefix')
     c.ok('the needles go', len(doomed) >= 4 and eventually(lambda: not stored_needles(server) & doomed), doomed)
     c.equal('the source of a purged copy stays', s3.get(b, 'kept').body, b'kept')
     c.equal('nothing can be restored', server.command('undo', f's3://{b}/dir/small')[0], 1)
@@ -214,7 +215,7 @@ def the_check_is_right_while_clients_write(c):
 
     def purge():
         while not stop.is_set():
-            server.must('purge', f's3://{b}')
+            purge_trash(o.dfs, server.masters, f's3://{b}')
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         running = [pool.submit(change, 'x'), pool.submit(change, 'y'), pool.submit(purge)]
@@ -247,7 +248,7 @@ def the_check_finds_lost_and_stray_needles(c):
     status, text = run([o.dfs, *output.partition('run: dfs ')[2].splitlines()[0].split()])
     c.ok('the command that it prints brings the orphan back', status == 0 and server.read(stray) == b'orphan', text)
     s3.delete(b, 'large').must()
-    server.must('purge', f's3://{b}')
+    purge_trash(o.dfs, server.masters, f's3://{b}')
     server.must('s3', 'check', '-repair', '-force')
     c.equal('after the object is purged, the check passes', server.command('s3', 'check')[0], 0)
     c.equal("not even -force deletes the user's file", server.read(users), b'a file')

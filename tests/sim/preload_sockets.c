@@ -17,7 +17,6 @@
 
 #include "tests/sim/preload.h"
 
-
 #define SENDFILE_BYTES 65536
 
 static struct tcp_socket *socket_of(int fd)

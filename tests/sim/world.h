@@ -125,9 +125,9 @@ struct departure {
 struct world {
     uint64_t now_ns, turn_began_ns, random;
     uint64_t turns, schedule_hash;
-    bool is_over;        /* later turns are left out of the hash */
+    bool is_over;          /* later turns are left out of the hash */
     uint64_t handshake_ns; /* what each end of a TLS connection costs a process with a CPU limit */
-    uint32_t stall_odds; /* a thread of a daemon stalls at one in so many opportunities; 0: never */
+    uint32_t stall_odds;   /* a thread of a daemon stalls at one in so many opportunities; 0: never */
     time_t real_start_s;
     pid_t supervisor;
     char failure[FAILURE_BYTES]; /* the first text of world_fail() */

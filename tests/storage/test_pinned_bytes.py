@@ -9,6 +9,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB, SmallStore
 from kit.nights import FileData, ObjectData, Usage
+from kit.purge import purge_trash
 
 o = arguments(__doc__)
 METADATA_BYTES = 32 << 10  # at most; a pin also keeps the tables of its checkpoint
@@ -28,7 +29,7 @@ def a_backup_keeps_purged_objects(c):
         objects.s3.put('reports', 'later', bytes(MIB)).must()
         for key in 'large', 'later', '0', '1':
             objects.s3.delete('reports', key).must()
-        s.must('purge', 's3://reports')
+        purge_trash(o.dfs, s.masters, 's3://reports')
         wait_for_pinned(s, 'S3', 9 * MIB + 2 * objects.UNIT_BYTES)
         c.ok('the status', 'Backups keep at least 9.5 MiB more.' in (said := s.tool('status')[1]), said)
         objects.restart()
@@ -46,7 +47,7 @@ def a_snapshot_keeps_overwritten_and_purged_files(c):
             files.write(unit, 0)
         wait_for_pinned(s, 'FileSystems', file_bytes)
         files.calls.unlink(str(files.PARTS))
-        s.must('purge', 'fs://home')
+        purge_trash(o.dfs, s.masters, 'fs://home')
         wait_for_pinned(s, 'FileSystems', 2 * file_bytes)
         c.ok('the status', 'keep at least 1.0 MiB more.' in (said := s.tool('status')[1]), said)
         c.ok('info', 'at least 1.0 MiB' in (said := s.tool('fs', 'info', 'home')[1]), said)

@@ -40,8 +40,8 @@ def erases(c, s, what, mark, *words):
 
 
 def spares(c, s, what, mark, says, *words):
-    text = s.must('purge', *words)
-    c.ok(what, says in text and is_stored(s, mark), text)
+    status, text = s.tool('purge', *words)
+    c.ok(what, status == int('-dryRun' not in words) and says in text and is_stored(s, mark), text)
 
 
 def objects(c):

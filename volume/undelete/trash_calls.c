@@ -164,8 +164,8 @@ static int run_volumes(struct rpc *c)
         m.id = all[i].id;
         m.collection = all[i].collection;
         m.served = true;
-        m.is_clean = all[i].delete_count == 0;
-        m.quiet_s = now_s - min_u64(now_s, all[i].last_modified_s);
+        m.is_clean = all[i].delete_count == 0 && all[i].cut_bytes == 0;
+        m.quiet_s = all[i].cut_bytes == 0 ? now_s - min_u64(now_s, all[i].last_modified_s) : 0; /* so every purge takes those */
         m.deletion_time_ns = deletion_time_ns(c);
         m.is_s3 = collection_holds_content(all[i].role);
         m.member = set.role != SET_OUTSIDE && set.role != SET_BACKFILLING;

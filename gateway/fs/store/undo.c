@@ -1052,6 +1052,10 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
         return rc;
     if (n != NULL && fs_census_may_be_open(t, w->census, n))
         return report(w, g, path, n->row, false, EBUSY);
+    uint64_t content = n != NULL ? n->row->content : g->row->truncated->content;
+
+    if (content != 0 && (t->result.next_content == 0 || content < t->result.next_content))
+        t->result.next_content = content;
     if (!w->is_dry)
         rc = fs_trash_purge(t, g, &w->budget);
     if (rc != 0)
@@ -1085,5 +1089,8 @@ int fs_serve_purge(struct fs_txn *t)
     if (t->result.has_more)
         return end(&w, FS_UNFINISHED);
     rc = walk_trash(&w);
+    if (rc == 0)
+        rc = describe_path(&w, &(struct undone){0});
+    t->result.existed = rc == 0 && !t->result.lacks_path && t->result.undone_run == NULL;
     return end(&w, rc);
 }

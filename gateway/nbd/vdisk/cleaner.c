@@ -2,6 +2,7 @@
  * journal stalls appends when the tail reaches its limit. */
 #include "gateway/nbd/vdisk/cleaner.h"
 
+#include "gateway/journal/purge_request.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -112,9 +113,29 @@ bool segment_cleaner_is_behind(const struct segment_cleaner *cl)
     return exceeds(cl, 50, cl->allowed_blocks);
 }
 
+/* Whether the purge has come to a segment with a block that cannot be moved. */
+static bool is_purge_blocked(const struct segment_cleaner *cl)
+{
+    const struct segment_table *t = &cl->context->layers.segments;
+
+    return cl->purge_slot != 0 && cl->purge_slot < t->slot_count && t->slots[cl->purge_slot].state == SEGMENT_EXCLUDED;
+}
+
+static void rewind_purge(struct segment_cleaner *cl, uint32_t slot)
+{
+    cl->purge_slot = (uint32_t)min_u64(cl->purge_slot, slot);
+}
+
+void segment_cleaner_report(const struct segment_cleaner *cl, struct journal_report *report)
+{
+    if (cl->purge_slot != 0)
+        purge_request_report(report, is_purge_blocked(cl) || loop_now_ms(cl->context->loop) < cl->paused_until_ms);
+}
+
 bool segment_cleaner_has_work(const struct segment_cleaner *cl)
 {
-    return !cl->is_stopped && segment_cleaner_is_behind(cl) && loop_now_ms(cl->context->loop) >= cl->paused_until_ms;
+    return !cl->is_stopped && (segment_cleaner_is_behind(cl) || (cl->purge_slot != 0 && !is_purge_blocked(cl))) &&
+           loop_now_ms(cl->context->loop) >= cl->paused_until_ms;
 }
 
 void segment_cleaner_begin(struct segment_cleaner *cl)
@@ -122,6 +143,8 @@ void segment_cleaner_begin(struct segment_cleaner *cl)
     uint64_t tail_blocks = journal_tail_limit_bytes(cl->context->journal) / VDISK_BLOCK_BYTES;
 
     segment_cleaner_adapt(cl);
+    if (cl->purge_slot == UINT32_MAX)
+        cl->purge_slot = 0;
     cl->moved_blocks = 0;
     if (is_space_short(cl))
         cl->budget_blocks = min_u64(SHORT_BUDGET_TAILS * tail_blocks, URGENT_BUDGET_BLOCKS);
@@ -137,6 +160,7 @@ void segment_cleaner_end_batch(struct segment_cleaner *cl, bool was_rejected)
         return;
     }
     cl->budget_blocks = 0;
+    rewind_purge(cl, 1);
     uint32_t pause_ms = backoff_ms(REJECTION_BACKOFF, ++cl->rejections);
     cl->paused_until_ms = max_u64(cl->paused_until_ms, loop_now_ms(cl->context->loop) + pause_ms);
     cl->has_stale_deferrals = true;
@@ -152,14 +176,43 @@ static bool fits_in_batch(const struct segment_cleaner *cl, uint32_t live)
     return cl->chosen_blocks + live <= min_u64(max_u64(first_blocks, cl->moved_blocks), BATCH_BLOCKS);
 }
 
-/* Sets *out to the segment to read next, or to 0.  DFS_EAGAIN: it has deferred as many pinned segments as one step may. */
+/* Moves the purge on to the next segment that it must clean.  Returns false if that takes another step. */
+static bool advance_purge(struct segment_cleaner *cl)
+{
+    const struct segment_table *t = &cl->context->layers.segments;
+    uint64_t pin = journal_pin_terms(cl->context->journal).newest;
+
+    for (uint32_t i = 0; cl->purge_slot < t->slot_count; i++, cl->purge_slot++) {
+        const struct segment_slot *s = &t->slots[cl->purge_slot];
+        uint64_t born = s->needle.stored.born;
+
+        if (i == RUNS_PER_STEP)
+            return false;
+        if (s->live > 0 && s->live < s->blocks && s->needle.depth == t->depth && born > pin && born <= cl->purge)
+            return true;
+    }
+    cl->purge_slot = UINT32_MAX;
+    return true;
+}
+
+/* Sets *out to the segment to read next, or to 0.  DFS_EAGAIN: it has passed as many segments as one step may. */
 static int choose(struct segment_cleaner *cl, uint32_t *out)
 {
     struct segment_table *t = &cl->context->layers.segments;
     uint64_t pin = terms_of(cl).spared_through;
 
     *out = 0;
-    for (uint32_t i = 0; cl->budget_blocks > 0 && segment_cleaner_has_work(cl); i++) {
+    if (cl->purge_slot != 0 && !advance_purge(cl)) {
+        vdisk_wake(cl->context);
+        return DFS_EAGAIN;
+    }
+    if (cl->budget_blocks == 0 || !segment_cleaner_has_work(cl))
+        return 0;
+    if (cl->purge_slot != 0 && cl->purge_slot != UINT32_MAX && !is_purge_blocked(cl)) {
+        *out = fits_in_batch(cl, t->slots[cl->purge_slot].live) ? cl->purge_slot++ : 0;
+        return 0;
+    }
+    for (uint32_t i = 0; segment_cleaner_is_behind(cl); i++) {
         uint32_t slot = segment_table_emptiest(t);
 
         CHECK(slot != 0);
@@ -261,6 +314,8 @@ static int take_read(struct segment_cleaner *cl, struct cleaner_read *r)
         log_error("cannot move the live blocks of disk '%s' out of needle %s: %s", c->name, fid,
                   dfs_err_text(r->rc != 0 ? r->rc : DFS_ECORRUPT));
     }
+    if (c->layers.segments.slots[r->slot].state == SEGMENT_EXCLUDED)
+        rewind_purge(cl, r->slot);
     release_read(cl, r);
     cl->deadline_ms = loop_now_ms(c->loop) + CLEANER_TIMEOUT_MS;
     return rc;
@@ -274,6 +329,7 @@ void segment_cleaner_release(struct segment_cleaner *cl)
         if (!r->has_ended)
             journal_read_cancel(&r->read);
         segment_table_set_state(&cl->context->layers.segments, r->slot, SEGMENT_IN_MAP);
+        rewind_purge(cl, r->slot);
         release_read(cl, r);
     }
 }

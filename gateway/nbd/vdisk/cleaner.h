@@ -35,6 +35,9 @@ struct segment_cleaner {
     uint64_t allowed_blocks;      /* the waste that this free space permits */
     uint64_t pinned_through;      /* segments that were born up to this checkpoint are deferred */
     bool has_stale_deferrals;     /* the deferred segments must be considered again */
+    /* A purge cleans every segment up to that checkpoint that has a dead block and no pin.  The owner starts it at slot 1. */
+    uint64_t purge;
+    uint32_t purge_slot; /* where it goes on; UINT32_MAX at the end, and 0 once its last checkpoint is committed */
     struct earlier_segments earlier;
     struct cleaner_read reads[CLEANER_READS_MAX];
 };
@@ -45,6 +48,8 @@ void segment_cleaner_adapt(struct segment_cleaner *cl);
 bool segment_cleaner_is_behind(const struct segment_cleaner *cl);
 /* Whether a checkpoint would clean now. */
 bool segment_cleaner_has_work(const struct segment_cleaner *cl);
+/* Adds a purge that has not ended to the report. */
+void segment_cleaner_report(const struct segment_cleaner *cl, struct journal_report *report);
 /* Sets the budget of a checkpoint, once its records are in the map. */
 void segment_cleaner_begin(struct segment_cleaner *cl);
 /* Collects a batch of blocks.  Returns 0 when it is complete; the frozen layer is then empty if this checkpoint has no more to

@@ -302,6 +302,10 @@ static void on_request(void *arg, const struct journal_request *request)
     } else if (request->kind == JOURNAL_REQUEST_RESIZE && request->value <= VDISK_SIZE_MAX && request->value > next_size(d)) {
         d->wanted_size_bytes = request->value;
         journal_want_checkpoint(d->context.journal);
+    } else if (request->kind == JOURNAL_REQUEST_CHECKPOINT && request->value > d->checkpoint.cleaner.purge) {
+        d->checkpoint.cleaner.purge = request->value;
+        d->checkpoint.cleaner.purge_slot = 1;
+        vdisk_wake(&d->context);
     } else if (request->kind == JOURNAL_REQUEST_SUCCESSOR && d->options.successor_requested != NULL) {
         d->options.successor_requested(d->options.arg, request->value != 0);
     }
@@ -338,6 +342,7 @@ static void on_report(void *arg, struct journal_report *report)
                  "its relay connects, but gets no request through; check the network between them for lost large packets");
     }
     vdisk_writer_report(&d->writer, report);
+    segment_cleaner_report(&d->checkpoint.cleaner, report);
 }
 
 static void on_closed(void *arg, int rc, const char *error)

@@ -7,6 +7,7 @@ from kit.cluster import ReplicaCluster
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.nbd import WRITE, Disks, Gateway
+from kit.purge import purge_trash
 from kit.s3.needles import stored_needles
 from kit.s3.servers import S3Gateway
 from kit.system import run
@@ -38,7 +39,7 @@ class Bucket:
 
     def remove(self, numbers):
         self.s3.delete_many('photos', [self.key(x) for x in numbers]).must()
-        self.gateway.must('purge', 's3://photos')
+        purge_trash(self.gateway.dfs, self.gateway.masters, 's3://photos')
 
 
 class FileSystem:

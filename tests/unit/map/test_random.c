@@ -8,6 +8,7 @@
 
 #include <leveldb/c.h>
 
+#include "gateway/journal/purge_request.h"
 #include "needle/crc.h"
 
 #define KEYS 700u
@@ -252,6 +253,32 @@ static bool stores_only_its_tables(const struct map *m)
     return is_quiet(m) && fake.stored[JOURNAL_BLOB] == tables;
 }
 
+/* A tombstone of the last level hides nothing. */
+static uint64_t count_tombstones(const struct map *m)
+{
+    uint64_t count = 0;
+
+    for (const struct lsm_level *level = m->tree.levels; level < m->tree.levels + LSM_LEVELS - 1; level++)
+        for (uint32_t i = 0; i < level->count; i++)
+            count += level->v[i]->tombstones;
+    return count;
+}
+
+static uint64_t purged_tombstones;
+
+/* The next batch shows that the live rows are unchanged. */
+static void purge(struct holder *h)
+{
+    struct journal_request request = {.kind = JOURNAL_REQUEST_CHECKPOINT, .name = PURGE_REQUEST_NAME};
+
+    flush(h);
+    purged_tombstones += count_tombstones(h->map);
+    request.value = journal_born(map_journal(h->map)) - 1;
+    journal_apply_request(map_journal(h->map), &request);
+    RUN_UNTIL(!h->map->purge.is_running);
+    assert_int_equal(count_tombstones(h->map), 0);
+}
+
 /* Returns the deepest level that has a table. */
 static uint32_t run_round(uint64_t seed)
 {
@@ -275,6 +302,8 @@ static uint32_t run_round(uint64_t seed)
         RUN_UNTIL(advance(&h));
         fake.failure_percent = 0;
         compare(&h);
+        if (batch == BATCHES - 2)
+            purge(&h);
     }
     fake.is_full = false;
     flush(&h);
@@ -310,6 +339,7 @@ static void the_map_agrees_with_leveldb(void **state)
         leveldb_destroy_db(options, path, &error);
         assert_null(error);
     }
+    assert_true(purged_tombstones > 0);
     leveldb_options_destroy(options);
     leveldb_readoptions_destroy(read_options);
     leveldb_writeoptions_destroy(write_options);

@@ -9,6 +9,7 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/location/location_names.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -17,6 +18,7 @@
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/trash/segment.h"
 #include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/volume_remove.h"
 
 #define DONE 1
 #define NAME_BYTES (TRASH_PATH_MAX + VOLUME_SUFFIX_MAX)
@@ -168,6 +170,26 @@ static int purge_file(void *arg, const struct trash_file *f)
     return rc == 0 ? trash_dir_sync(f->loc) : rc;
 }
 
+struct remnants {
+    const struct disk_location *loc;
+    uint32_t volume_id;
+};
+
+/* Removes the file if recovery has set it aside from that volume.  Nothing tells whose bytes it has. */
+static int purge_remnant(const char *name, void *arg)
+{
+    const struct remnants *r = arg;
+    char path[VOLUME_PATH_MAX];
+    struct bytes suffix;
+
+    if (volume_name_id(bytes_str(name), &suffix) != r->volume_id ||
+        (strstr(suffix.p, VOLUME_CUT_INFIX) == NULL && strstr(suffix.p, VOLUME_INCOMPLETE_SUFFIX) == NULL))
+        return 0;
+    int rc = disk_location_path(r->loc, name, path);
+
+    return rc == 0 && (rc = disk_unlink(path)) == 0 ? disk_sync_folder(r->loc->dir) : rc;
+}
+
 static atomic_uint purges_begun, purges_ended;
 
 uint32_t trash_purge_count(void)
@@ -185,11 +207,15 @@ int trash_purge(struct store *s, uint32_t volume_id, const struct version_list *
     atomic_fetch_add(&purges_ended, 1);
     for (uint32_t i = 0; i < s->location_count; i++)
         shard_dir_end_lingering(s->locations[i]->shards, 0, volume_id);
-    for (uint32_t i = 0; i < s->location_count && rc == 0; i++)
-        if (!disk_location_is_released(s->locations[i]))
-            rc = disk_location_verify(s->locations[i]); /* a missing directory may hold more */
+    for (uint32_t i = 0; i < s->location_count && rc == 0; i++) /* a missing directory may hold more */
+        if (!disk_location_is_released(s->locations[i]) && (rc = disk_location_verify(s->locations[i])) == 0)
+            rc = disk_list(s->locations[i]->dir, purge_remnant, &(struct remnants){s->locations[i], volume_id});
     if (rc != 0)
         return rc;
+    struct volume *v = store_get(s, volume_id);
+    if (v != NULL)
+        atomic_store(&v->cut_bytes, 0);
+    volume_unref(v);
     taken_ids_look(s, volume_id); /* the files may have been removed since the last scan */
     return store_has_unserved(s, volume_id) ? DFS_EEXIST : 0;
 }

@@ -1,0 +1,268 @@
+#!/usr/bin/env python3
+"""Writes marked contents of 1 byte to 8 MiB through each interface, purges them, and searches every file of the servers.  A purge that
+leaves anything exits with 1.
+sim: yes
+tier: full"""
+import contextlib
+import os
+import pathlib
+import random
+import re
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import BINARY, ask
+from kit.fs.calls import FILE_BYTES_MAX
+from kit.legacy_volumes import crc32c
+from kit.nights import BlobData, DiskData, FileData, GatewayStore, ObjectData
+from kit.system import temp_dir
+
+o = arguments(__doc__)
+SEED = seed_of('purge search')
+MIB, BLOCK, MARK_BYTES = 1 << 20, 4096, 12
+
+
+class Content:
+    """It repeats a random mark.  One that is shorter than a mark is found by what surrounds it in a record, an extent or a block."""
+
+    def __init__(self, rng, size):
+        self.mark = bytes(rng.randrange(128, 256) for _ in range(MARK_BYTES))
+        self.data = (self.mark * (size // MARK_BYTES + 1))[:size]
+
+    def __repr__(self):
+        return f'{len(self.data)} bytes'
+
+    def is_in(self, file):
+        data, size = self.data, len(self.data)
+        if size >= MARK_BYTES:
+            return self.mark in file
+        record = re.escape(size.to_bytes(4) + data) + b'.{1,99}' + re.escape(crc32c(data).to_bytes(4))
+        extent = re.escape(bytes([8, size, 16])) + b'.{1,10}' + re.escape(bytes([42, size]) + data)
+        return any(re.search(x, file, re.DOTALL) for x in (record, extent)) or data + bytes(BLOCK - size) in file
+
+
+def draw(rng):
+    """The smallest, the largest, and one from each range of sizes that is stored in another way."""
+    limits = 2, MARK_BYTES, 8 << 10, 64 << 10, 256 << 10, MIB
+    return [Content(rng, size) for size in (1, *map(rng.randrange, limits, limits[1:]), 8 * MIB)]
+
+
+class Store(GatewayStore):
+    """Its days have their real length, so nothing leaves the trash by itself."""
+
+    def __init__(self):
+        super().__init__(o.dfs, '512m', options=['-s3.partitions=2'])
+
+    def add(self, host=None, kind=None):
+        node = super().add(host, kind)
+        del node.env['DFS_TEST_S3_DAY_S']
+        return node
+
+    def places(self, contents, more_files=()):
+        """The names of the files that have each content, for those that are found."""
+        found = {}
+        for path in *pathlib.Path(self[0].data).rglob('*'), *more_files:
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+                file = path.read_bytes() if path.name != 'dfs.ballast' else b''
+                for content in (x for x in contents if x.is_in(file)):
+                    found.setdefault(content, []).append(path.name)
+        return found
+
+    def restart(self):
+        self[0].end()
+        self.up()
+
+    def erases(self, c, what, contents, *words):
+        c.equal(f'{what}: what the search misses before', set(contents) - set(self.places(contents)), set())
+        status, text = self.tool('purge', *words)
+        c.ok(f'{what}: the purge succeeds', status == 0, text)
+        c.equal(f'{what}: what is left', self.places(contents), {})
+
+    def leaves(self, c, what, says, *words):
+        status, text = self.tool('purge', *words)
+        c.ok(what, status == 1 and says in text, f'{status} {text}')
+
+    def put(self, content, *options):
+        path = pathlib.Path(temp_dir(), 'secret.jpg')  # so that it is not compressed
+        path.write_bytes(content.data)
+        return re.search(r'\d+,[0-9a-f]{9,}', self.must('put', *options, path))[0]
+
+
+def blobs(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        kept = Content(rng, 1000)
+        current = s.put(kept)
+        for what, options in ('blobs', ['-maxMB=16']), ('chunked blobs', ['-maxMB=1']):
+            contents = draw(rng)
+            fids = [s.put(x, *options) for x in contents]
+            s.must('rm', *fids)
+            if rng.random() < 0.5:
+                s.must('vacuum', '-garbageThreshold=0')
+            s.erases(c, what, contents, *fids)
+        s.leaves(c, 'a repetition', '-force', fids[0])
+        c.equal('which -force accepts', s.tool('purge', '-force', fids[0])[0], 0)
+        s.leaves(c, 'a blob that was not deleted', 'still exists', current, '-force')
+
+        chunked = Content(rng, 2 * MIB)
+        fid = s.put(chunked, '-maxMB=1')
+        _, token = BlobData(s, stack).ask_master(f'/dir/lookup?fileId={fid}')
+        assert ask(s[0].volume, '/' + fid, 'PUT', b'new', BINARY | token)[0] == 201
+        s.must('rm', fid)
+        for options in [], ['-force']:
+            s.leaves(c, f'the chunks of an overwritten blob, with {options}', 'The chunk', fid, *options)
+        s.must('rm', *re.findall(r'The chunk (\S+):', s.tool('purge', fid)[1]))
+        s.erases(c, 'once they are deleted', [chunked], fid)
+        c.ok('the current blob stays', s.places([kept]))
+
+
+def collections_and_what_a_crash_has_left(c):
+    rng = random.Random(SEED)
+    with Store().up() as s:
+        contents, torn, copied, other = draw(rng), Content(rng, 500), Content(rng, 500), Content(rng, 500)
+        for content in contents:
+            s.put(content, '-collection=acme')
+        fid = s.put(Content(rng, 100))
+        s[0].end()
+        for path in pathlib.Path(s[0].data).glob('*.dat'):
+            if path.stem == fid.split(',')[0]:
+                path.with_suffix('.cpd.incomplete').write_bytes(copied.data)
+                path.with_suffix('.cut-128').write_bytes(torn.data)
+            elif path.stem.startswith('acme'):
+                path.with_suffix('.cut-128').write_bytes(other.data)
+        s.up()
+        s.must('rm', fid)
+        s.erases(c, 'the files beside the volume of a blob', [torn, copied], fid)
+        s.must('collection', 'rm', 'acme')
+        s.leaves(c, 'a mistyped collection', 'name is wrong', '-collection=acne')
+        s.erases(c, 'a collection', [*contents, other], '-collection=acme')
+        c.equal('-force accepts a repetition', s.tool('purge', '-collection=acme', '-force')[0], 0)
+
+
+def objects(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        s3, contents, shared = ObjectData(s, stack).s3, draw(rng), Content(rng, 1000)
+        s3.create_bucket('pay')
+        for i, content in enumerate(contents):
+            s3.put('pay', f'old/{i}', content.data).must()
+        s3.put('pay', 'kept', b'kept').must()
+        for key in 'a', 'c':
+            s3.put('pay', key, shared.data).must()
+            s3.copy('pay', key + '.copy', 'pay', key).must()
+        s3.delete_many('pay', [*(f'old/{i}' for i in range(len(contents))), 'a', 'c', 'c.copy']).must()
+        if rng.random() < 0.5:
+            s.restart()
+            s3.close()
+        s.leaves(c, 'a mistyped key after a right one', 's3://pay/odl', 's3://pay/old/0', 's3://pay/odl')
+        c.equal('the right one is erased', s.places(contents[:1]), {})
+        s.erases(c, 'objects', contents[1:], 's3://pay/old/', '-prefix')
+        s.leaves(c, 'a current version', 'still exists', 's3://pay/kept', '-force')
+        s.leaves(c, 'a copy', 's3://pay/a shared its content', 's3://pay/a')
+        c.equal('a copy that is purged too is none', s.tool('purge', 's3://pay/c', '-prefix')[0], 0)
+        c.ok('the others are whole', (s3.get('pay', 'kept').body, s3.get('pay', 'a.copy').body) == (b'kept', shared.data))
+        s3.delete_many('pay', ['kept', 'a.copy']).must()
+        s3.delete('pay').must()
+        s.erases(c, 'a bucket', [shared], 's3://pay')
+        c.equal('only -force accepts a repetition', [s.tool('purge', 's3://pay', *x)[0] for x in ([], ['-force'])], [1, 0])
+
+
+def write_files(calls, contents):
+    for content in contents:
+        with calls.opened(f'keys/{len(content.data)}', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
+            for at in range(0, len(content.data), FILE_BYTES_MAX):
+                calls.write(content.data[at:at + FILE_BYTES_MAX], at)
+
+
+def files(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        data, contents, kept, saved, late = FileData(s, stack), draw(rng), *(Content(rng, 300) for _ in range(3))
+        s.must('fs', 'create', 'team')
+        with contextlib.ExitStack() as mounted:
+            calls = data.mount(mounted, 'team')
+            calls.mkdir('keys')
+            calls.write_file('kept', kept.data)
+            write_files(calls, contents[SEED % 2::2])
+        s.restart()  # those are in tables now, and the others stay in the tail
+        calls = data.mount(stack, 'team')
+        write_files(calls, contents[1 - SEED % 2::2])
+        for content in contents:
+            if rng.random() < 0.3:
+                with calls.opened(f'keys/{len(content.data)}', os.O_WRONLY | os.O_DIRECT):
+                    calls.truncate(0)
+            time.sleep(1)  # a file that the mount has yet to release would count as open
+            calls.unlink(f'keys/{len(content.data)}')
+        s.erases(c, 'files', contents, 'fs://team/keys')
+        s.leaves(c, 'a current file', 'still exists', 'fs://team/kept', '-force')
+        c.ok('which is whole', calls.read_file('kept') == kept.data)
+
+        calls.write_file('saved', saved.data)
+        s.must('fs', 'snapshot', 'team@monday')
+        calls.write_file('late', late.data)
+        for name in 'saved', 'late':
+            calls.unlink(name)
+        s.erases(c, 'a file that is younger than the snapshot', [late], 'fs://team/late')
+        for options in [], ['-force']:
+            s.leaves(c, f'one that the snapshot has, with {options}', "'monday'", 'fs://team/saved', *options)
+        s.must('fs', 'rm', 'team@monday')
+        s.erases(c, 'when the snapshot is gone', [saved], 'fs://team/saved', '-force')
+        stack.close()
+        s.must('fs', 'rm', 'team', '-force')
+        s.erases(c, 'a file system', [kept], 'fs://team')
+        c.equal('-force accepts a repetition', s.tool('purge', 'fs://team', '-force')[0], 0)
+
+
+def disks(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        data, contents, kept = DiskData(s, stack), draw(rng), Content(rng, 64 * BLOCK)
+        data.gateway.restart('-cacheMB=16')
+        data.disks.create('vm', '64m')
+        with data.gateway.attach('vm') as guest:
+            for i, content in enumerate(contents):
+                guest.write(i * 2 * MIB, content.data)
+            guest.write(32 * MIB, kept.data)
+        with data.gateway.attach('vm') as guest:
+            c.ok('the cache is filled', guest.read(12 * MIB, 8 * MIB) == contents[-1].data)
+        data.disks.must('rm', 'vm')
+        s.erases(c, 'a disk', contents, 'nbd://vm')
+        cache = [x for x in pathlib.Path(f'/proc/{data.gateway.pid}/fd').iterdir() if os.readlink(x).endswith('(deleted)') and x.is_file()]
+        c.ok("the gateway's cache has none", sum(x.stat().st_size for x in cache) >= 4 * MIB and not s.places(contents, cache), cache)
+
+        data.disks.create('vm', '64m')
+        for is_attached in False, True:
+            secret = Content(rng, BLOCK)
+            with data.gateway.attach('vm') as guest:
+                guest.write(0, secret.data + kept.data)
+            with contextlib.ExitStack() as attached:
+                guest = attached.enter_context(data.gateway.attach('vm'))
+                guest.write(0, bytes(BLOCK))
+                if not is_attached:
+                    attached.close()
+                    time.sleep(5)
+                s.erases(c, f'an overwritten block, {is_attached=}', [secret], 'nbd://vm', '-force')
+        with data.gateway.attach('vm') as guest:
+            c.ok('its neighbors are whole', guest.read(0, BLOCK + len(kept.data)) == bytes(BLOCK) + kept.data)
+            data.disks.snapshot('vm@before')
+            guest.write(MIB, secret.data)
+            data.disks.snapshot('vm@after')
+        data.disks.must('rollback', 'vm@before')
+        status, text = s.tool('purge', 'nbd://vm')
+        c.ok('only the snapshot with the purged state is named', status == 1 and "'after'" in text and "'before'" not in text, text)
+
+        for name in 'first', 'second':
+            data.disks.clone('vm@after', name)
+        data.disks.must('rm', 'vm', '-snapshots')
+        for options in [], ['-force']:
+            s.leaves(c, f'clones keep the content, with {options}', 'may keep content', 'nbd://vm', *options)
+        for name in 'first', 'second':
+            data.disks.must('rm', name)
+        s.erases(c, 'until they are purged', [secret, kept], 'nbd://first', 'nbd://second')
+
+
+checks = Checks()
+run_cases(checks, [blobs, collections_and_what_a_crash_has_left, objects, files, disks])
+checks.done()
