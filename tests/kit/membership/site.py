@@ -50,6 +50,7 @@ class MemberSite(Cluster):
         self.network, self.rng, self.stage = network, rng, 'the start'
         self.steps, self.trap, self.armed = Steps(self), None, contextlib.ExitStack()
         self.hosts, self.present_s, self.errors_s = [], 0, {}
+        self.former_hosts, self.had_wrong_clock = set(), False
         self.command_now = None  # (its host, its Popen)
 
     def __exit__(self, *_: object) -> None:
@@ -92,6 +93,24 @@ class MemberSite(Cluster):
     def dismiss(self, node: Member) -> None:
         (self.nodes if node in self.nodes else self.volume_nodes).remove(node)
         self.extras.append(node)
+        self.former_hosts.add(node.host)
+
+    def move(self, node: Member) -> None:
+        """Gives a stopped node a new address, and corrects the lists of the founders for their next start."""
+        self.former_hosts.add(node.host)
+        old, node.host = node.full, self.new_host()
+        node.use_ports(PORTS)
+        node.raft, node.s3 = RAFT_PORT, f'{node.host}:{node.s3_port}'
+        self.network.connect(node)
+        for n in self.everybody():
+            n.peers = [node.full if x == old else x for x in n.peers]
+
+    @contextlib.contextmanager
+    def firewall(self, nodes: list[Member]) -> Iterator[None]:
+        for node in nodes:
+            simulation.drop_packets(None, node.host, simulation.LISTENING_PORTS)
+        yield
+        self.network.heal()
 
     def set_clocks(self) -> None:
         """`present_s` is added to every clock but the script's, and `errors_s` has {host: how wrong its clock is}."""

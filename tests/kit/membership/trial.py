@@ -2,6 +2,7 @@
 The operator does only what the manual says.  These rules are checked after each event:
 
 - No member is locked out: each runs, has the current key and serves, and every client works.  No daemon exits unless it must.
+- The list of machines is true, and nothing waits for a machine that has moved or was removed.  A clone is reported.
 - No stranger gets in, and neither does a removed machine, also with the key from before its removal (stranger.py).
 - A machine without its key does not start.
 - An orderly rotation fails no request, stalls no client, and keeps the owner of dfs.key.
@@ -11,8 +12,11 @@ import dataclasses
 import os
 import pathlib
 import random
-from collections.abc import Iterator
+import shutil
+import time
+from collections.abc import Callable, Iterator, Sequence
 
+from kit.backup.site import advice_in
 from kit.checks import Checks
 from kit.client import ask, metric
 from kit.membership.load import Clients
@@ -26,13 +30,15 @@ from kit.security.machines import key_id, key_path
 from kit.system import json_in, temp_dir
 from kit.wait import eventually
 
-FOUNDINGS = 'first_contact', 'joins'
-EVENTS = 'rotation', 'killed_rotation', 'join', 'removal', 'theft', 'absence', 'years_off', 'lost_file', 'all_files_lost', 'restore'
+FOUNDINGS = 'first_contact', 'joins', 'firewalled_joins'
+EVENTS = ('rotation', 'killed_rotation', 'join', 'removal', 'theft', 'absence', 'years_off', 'lost_file', 'all_files_lost', 'restore',
+          'clone', 'new_address', 'hanging_disk', 'firewall')
 EVENTS_OF_A_SEED = 3
 DAY_S = 86400
 CLOCK_ERRORS_S = 600, -600, 2 * DAY_S, -2 * DAY_S, 3650 * DAY_S, -3650 * DAY_S
 KILL_SHARE, WRONG_CLOCK_SHARE = 0.7, 0.4
 OWNER = 4242
+SOON_S = 90  # far less than -repairDelay
 DAMAGES = {'removed': lambda path, _: path.unlink(),
            'truncated': lambda path, rng: os.truncate(path, rng.randrange(path.stat().st_size)),
            'overwritten': lambda path, rng: path.write_bytes(rng.randbytes(path.stat().st_size))}
@@ -64,7 +70,7 @@ class Trial:
     def draw_clock(self, node: Process) -> None:
         """One machine at a time has a wrong one, so the others outvote it."""
         if not self.s.errors_s and self.draws(self.plan.clocks, WRONG_CLOCK_SHARE):
-            self.s.errors_s = {node.host: self.rng.choice(CLOCK_ERRORS_S)}
+            self.s.errors_s, self.s.had_wrong_clock = {node.host: self.rng.choice(CLOCK_ERRORS_S)}, True
             say(f'the clock of {node} is wrong by {self.s.errors_s[node.host]} s')
             self.s.set_clocks()
 
@@ -93,6 +99,27 @@ class Trial:
             return self.s.pause(REPEAT_S)
         return self.s.wait('the same key everywhere', test, explain=lambda: self.s.run('key', 'status')[1])
 
+    def soon(self, rule: str, violations: Callable[[], list[str]]) -> None:
+        """The rule is broken if its violations last."""
+        until = time.monotonic() + SOON_S
+        while (found := violations()) and time.monotonic() < until:
+            self.s.pause(REPEAT_S)
+        self.rule(rule, found)
+
+    def status_faults(self) -> list[str]:
+        status, said = self.s.run('status')
+        return [said] * (status != 0)
+
+    def wrong_entries(self) -> list[str]:
+        """If a wrong clock hides which of two entries is the later one, the status names the command that removes the other."""
+        hosts = {n.host for n in self.s.everybody()} | self.s.former_hosts
+        listed = sorted(m['Name'] for m in self.s.key_status().get('Machines', []) if not m['RemovedAt'] and m['Name'].split(':')[0] in hosts)
+        if len(set(listed)) < len(listed) and self.s.had_wrong_clock:
+            for words in advice_in(self.s.run('status')[1]):
+                if words[:2] == ['node', 'rm'] and ':' not in words[-1]:
+                    self.s.must(*words)
+        return [f'it has {listed}'] * ([x.split(':')[0] for x in listed] != sorted(n.host for n in self.s.everybody()))
+
     def judge(self) -> None:
         s, stranger = self.s, self.stranger
         if s.errors_s:
@@ -101,6 +128,7 @@ class Trial:
                                                                for status, said in [s.run_on(n, 'token', 'ls')] if status != 0])
             self.correct_clocks()  # until then, that node stores no new data
         s.repair()
+        self.soon('the list of machines is true', self.wrong_entries)
         said = self.await_key()
         s.wait('S3 on every node', lambda: all(ask(n.s3, '/-/ready')[0] == 200 for n in s.everybody()))
         if self.clients:
@@ -153,6 +181,19 @@ class Trial:
         self.admit([n for n in self.s.nodes if n is not first])
         self.await_key()
 
+    def firewalled_joins(self) -> None:
+        """At first, the two further nodes accept no connection."""
+        s, (first, *others) = self.s, self.s.nodes
+
+        def write_errors() -> list[str]:
+            assigned = first.assign(timeout=REPEAT_S)
+            status = 'fid' in assigned and first.write(assigned['fid'], b'x', REPEAT_S)
+            return [f'{assigned} gets {status}'] * (status != 201)
+        with s.firewall(others):
+            self.joins()
+            s.pause(20)
+            self.soon('nodes behind a firewall stop no writes', write_errors)
+
     def join(self) -> None:
         """A fourth node only stores.  Meanwhile another token expires."""
         self.stranger.tokens.append(('a token that has expired', self.s.token('node', life='2s')))
@@ -195,9 +236,9 @@ class Trial:
         with self.s.kill_at_a_step(True):
             self.rotate()
 
-    def begin_rotation(self, watched: Member) -> None:
+    def begin_rotation(self, watched: Member, phases: Sequence[str] = ('staged', 'switched')) -> None:
         """Returns in the middle of a rotation, at a step that this node has stored."""
-        phase, s = self.rng.choice(['staged', 'switched']), self.s
+        phase, s = self.rng.choice(phases), self.s
         say(f'a rotation reaches the step {phase}')
         with s.command_at(watched.host, key_path(watched), ('key', 'rotate')):
             s.wait(f'the step {phase}', lambda: s.file_of(watched).phase == phase)
@@ -219,6 +260,10 @@ class Trial:
         if is_off:
             victim.start()
         self.must_exit('a removed machine exits', victim)
+        self.replace(victim, members)
+
+    def replace(self, victim: Member, members: list[Member]) -> None:
+        s = self.s
         s.errors_s.pop(victim.host, None)
         s.set_clocks()
         if self.rng.random() < 0.5:
@@ -232,6 +277,27 @@ class Trial:
         with self.killing():
             self.admit([victim])
             self.await_key()
+        self.correct_clocks()
+        self.soon('nothing waits for a removed machine', self.status_faults)
+
+    def hanging_disk(self) -> None:
+        """The node goes on sending heartbeats, and a rotation may be waiting for it when it is removed."""
+        s, victim = self.s, self.rng.choice(self.s.everybody())
+        members = s.nodes if victim in s.nodes else s.volume_nodes
+        say(f'the disk of {victim} hangs')
+        self.stranger.files.append(s.file_of(victim))
+        s.dismiss(victim)
+        with victim.disk.fault('hanging'):
+            if self.rng.random() < 0.5:
+                self.begin_rotation(self.rng.choice(s.nodes), ['staged'])
+            s.pause(self.rng.choice([0, 15]))
+            s.must('node', 'rm', victim.host, '-force')
+            self.stranger.tokens.append(('a token that was ended', token := s.token('node')))
+            s.must('token', 'rm', token)
+            victim.abort()
+        victim.disk.cut_power()
+        self.must_exit('a removed machine exits', victim.start())
+        self.replace(victim, members)
 
     def theft(self) -> None:
         """The operator does not name the machine, but removes all that are offline.  It then returns with a token."""
@@ -248,6 +314,63 @@ class Trial:
         with self.killing():
             self.admit([victim])
             self.await_key()
+
+    # ---- addresses ----
+
+    def clone(self) -> None:
+        """A copy of a node runs with empty disks, and is removed by its address, while it runs or after its loss."""
+        s, original = self.s, self.rng.choice(self.s.everybody())
+        twin = s.new_member(s.extras)
+        os.makedirs(twin.mdir)
+        shutil.copy(key_path(original), key_path(twin))
+        is_lost = self.rng.random() < 0.5
+        say(f'{twin} is a clone of {original}, and is removed while it {"is off" if is_lost else "runs"}')
+        twin.start()
+        self.soon('a clone is reported', lambda: [said for status, said in [s.run('status')] if status == 0 or 'dfs.key' not in said])
+        if is_lost:
+            s.cut_power([twin])
+            s.pause(self.rng.choice([0, 15]))
+        s.must('node', 'rm', twin.host, *['-force'] * is_lost)
+        twin.abort()
+        s.former_hosts.add(twin.host)
+        self.soon('nothing waits for a removed machine', self.status_faults)
+
+    def new_address(self) -> None:
+        """A master joins as a new member, as its log says, and the status then advises the removal of the old one."""
+        s, node = self.s, self.rng.choice(self.s.everybody())
+        s.cut_power([node])
+        old = node.master
+        s.move(node)
+        say(f'{node} returns at {node.host}')
+        if node in s.nodes:
+            shutil.rmtree(node.mdir + '/raft')
+            pathlib.Path(node.mdir, 'state').unlink(missing_ok=True)
+        with self.killing():
+            node.start()
+            self.await_key()
+        self.soon('the list of machines is true', self.wrong_entries)
+        if node in s.nodes and not self.is_broken:
+            s.must(*s.wait('advice on the old master', lambda: next((x for x in advice_in(s.run('status')[1]) if x[-1] == old), None)
+                           or s.pause(REPEAT_S)))
+        self.soon('nothing waits for an old address', self.status_faults)
+
+    def firewall(self) -> None:
+        """A further node accepts no connection.  Its ports are then opened, or it is removed."""
+        s = self.s
+        node = s.new_member(s.extras)
+        with s.firewall([node]):
+            self.admit([node], 'storage')
+            self.soon('a firewall is reported', lambda: [said for status, said in [s.run('status')] if status == 0 or node.host not in said])
+            self.clients.await_work()
+            if self.rng.random() < 0.5:
+                say(f'{node} is removed behind its firewall')
+                s.former_hosts.add(node.host)
+                s.must('node', 'rm', node.host, '-force')
+                self.must_exit('a removed machine exits', node)
+            else:
+                s.extras.remove(node)
+                s.volume_nodes.append(node)
+        self.soon('nothing waits for a firewall that is gone', self.status_faults)
 
     # ---- absences ----
 
@@ -302,6 +425,7 @@ class Trial:
         self.damage_file(node)
         s.wait('a running daemon to restore its file', lambda: s.file_of(node))
         s.cut_power([node])
+        self.stranger.files += [k] if (k := s.file_of(node)) else []
         self.damage_file(node)
         self.stays_down(node)
         with self.killing():
@@ -349,7 +473,7 @@ class Trial:
             empty_directory(node.root)
         status, said = s.run_with(first.host, 'none', 'restore', backup, f'-dir={first.data}', f'-mdir={first.mdir}')
         self.rule('a backup can be restored', [said] * (status != 0))
-        founding = self.rng.choice(FOUNDINGS)
+        founding = self.rng.choice(FOUNDINGS[:2])
         say(f'{first} has the backup, and the cluster is founded by {founding}')
         with self.killing():
             self.first_contact() if founding == 'first_contact' else self.joins(first)
