@@ -57,7 +57,8 @@ void drain_mark(struct repair *r)
 
         if (d != NULL)
             has_drain = d->now.draining = true;
-        else if (has_drain && location->use != LOCATION_REPLACED && (d = repair_nodes_find(&r->repair_nodes, location->server)) != NULL)
+        else if (has_drain && location->use != LOCATION_REPLACED &&
+                 (d = repair_nodes_find(&r->repair_nodes, location->server)) != NULL)
             d->now.draining &= repair_node_is_up(d);
     }
     TOPOLOGY_FOREACH_NODE (n, r->deps.topology)

@@ -170,7 +170,7 @@ def a_lost_server_does_not_take_its_master_along(c):
         node = add(s, 10)
         shutil.copy(key_path(s[0]), key_path(node))
         node.start()
-        s.wait('the server', lambda: node.volume in s[0].nodes())
+        s.wait('its report', lambda: names(s)[machine_id(s[0])] == node.volume)
         fid = s.put(b'kept', '001', f'dataNode={node.volume}')
         s.converge()
         dismiss(s, node.kill())
