@@ -96,7 +96,7 @@ FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
 # disks with three replicas, and nemesis/test_partial_failures has file systems with keys and TLS.
 SLOW_CASES = {
     'admin/test_chart': 'a_wrong_value|a_change_keeps',
-    'admin/test_default_replication': 'the_racks|is_judged|reach_each_other',
+    'admin/test_default_replication': 'the_racks|is_judged|reach_each_other|waits_for_three|is_left_out',
     'disks/test_backup': 'previous_state plain|their_directory plain',
     'disks/test_images': 'a_killed_copy',
     'disks/test_undo': 'killed_',

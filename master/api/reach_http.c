@@ -9,23 +9,32 @@
 #include "master/sets/leader_check.h"
 #include "master/sets/node_health.h"
 
-/* A failed probe between n and a peer, or NULL.  A peer that the leader does not reach either says nothing about n. */
-static const struct finding *find_failed_link(const struct master_api *api, const struct data_node *n)
+static bool names(const struct finding *f, const struct data_node *n)
 {
-    const struct finding *own = node_health_unreached_peers(n);
     char name[ADDR_TEXT_MAX + 3];
 
     snprintf(name, sizeof name, " %s (", n->url);
+    return f != NULL && strstr(f->what, name) != NULL;
+}
+
+/* A failed probe between n and a peer, or NULL.  A peer that the leader does not reach either says nothing about n.  A finding
+ * names its first peer, and has an origin if there is no other. */
+static const struct finding *find_failed_link(const struct master_api *api, const struct data_node *n)
+{
+    const struct finding *own = node_health_unreached_peers(n);
+    uint32_t closed = 0;
+    bool names_closed = false;
+
     TOPOLOGY_FOREACH_NODE (peer, api->topology) {
         enum probe_outcome outcome = node_health_probe_outcome(api->self, peer);
         const struct finding *f = outcome == PROBES_OF_PEERS_FAIL ? node_health_unreached_peers(peer) : NULL;
 
-        if (f != NULL && strstr(f->what, name) != NULL)
+        if (names(f, n))
             return f;
-        if (outcome == PROBES_OF_LEADER_FAIL)
-            own = NULL;
+        closed += outcome == PROBES_OF_LEADER_FAIL;
+        names_closed |= outcome == PROBES_OF_LEADER_FAIL && names(own, peer);
     }
-    return own;
+    return names_closed && (own->origin[0] != '\0' || closed > 1) ? NULL : own;
 }
 
 static void judge_node(struct master_req *q, const struct data_node *n)

@@ -98,10 +98,13 @@ static bool take_next_step(struct policies *policies)
     uint64_t volumes = 0; /* left to convert */
     struct raise_step *steps;
     const struct raise_step *next = NULL;
+    bool spares = default_replication_only_moves(policies) && !policies->self->options.raises_replication;
 
     if (raise_plan(policies, policies->self->default_placement, true, &steps, &count) != 0)
         return false;
     for (uint32_t i = 0; i < count && next == NULL; i++) {
+        if (spares && !steps[i].has_three_replicas && !redundancy_is_shared_journal(policies->topology, steps[i].collection))
+            continue;
         volumes += steps[i].volumes;
         if (is_needed(policies, &steps[i]) && skipped++ == policies->raise.rejected)
             next = &steps[i];

@@ -21,9 +21,23 @@
 static const struct replica_placement ranked[] = {{0, 2, 0}, {0, 1, 1}, {0, 0, 2}, {2, 0, 0}, {1, 1, 0},
                                                   {1, 0, 1}, {0, 1, 0}, {0, 0, 1}, {1, 0, 0}};
 
+/* The log also has two of the stages with the value of the other (DESIGN.md), so the value decides between them. */
+static enum replication_stage stage_of(struct fsm_replication r)
+{
+    if (r.stage != REPLICATION_PENDING && r.stage != REPLICATION_RAISING)
+        return r.stage;
+    return replica_placement_copies(r.value) < REPLICAS ? REPLICATION_PENDING : REPLICATION_RAISING;
+}
+
 enum replication_stage default_replication_stage(const struct policies *policies)
 {
-    return policies->self->has_auto_replication ? raft_cluster_fsm(policies->raft)->replication.stage : REPLICATION_UNMANAGED;
+    return policies->self->has_auto_replication ? stage_of(raft_cluster_fsm(policies->raft)->replication) : REPLICATION_UNMANAGED;
+}
+
+bool default_replication_only_moves(const struct policies *policies)
+{
+    return default_replication_stage(policies) == REPLICATION_RAISING &&
+           raft_cluster_fsm(policies->raft)->replication.stage == REPLICATION_PENDING;
 }
 
 /* ---- the servers ---- */
@@ -41,18 +55,35 @@ static int compare_racks(const void *a, const void *b)
     return strcmp(x->data_center, y->data_center) ?: strcmp(x->rack, y->rack);
 }
 
-/* The caller frees `all`.  Without memory there are none. */
+/* The only peer that the server's probes miss, or "". */
+static const char *only_unreached_peer(const struct policies *policies, const struct data_node *n)
+{
+    const struct finding *f =
+        node_health_probe_outcome(policies->self, n) == PROBES_OF_PEERS_FAIL ? node_health_unreached_peers(n) : NULL;
+
+    return f != NULL ? f->origin : "";
+}
+
+/* The caller frees `all`.  Without memory there are none.  The first server that is somebody's only unreached peer is left out, and
+ * the others are judged without it. */
 static struct servers list_servers(const struct policies *policies, bool must_pass_probes)
 {
     const struct topology *t = policies->topology;
     struct servers s = {.all = calloc(t->node_count + 1, sizeof *s.all)};
+    const char *left_out = "";
 
     if (s.all == NULL)
         return s;
-    TOPOLOGY_FOREACH_NODE (n, t)
+    for (const struct data_node *n = t->nodes; n != NULL && left_out[0] == '\0'; n = n->next)
+        left_out = only_unreached_peer(policies, n);
+    TOPOLOGY_FOREACH_NODE (n, t) {
+        bool passes = node_health_probe_outcome(policies->self, n) == PROBES_PASSED ||
+                      (left_out[0] != '\0' && strcmp(only_unreached_peer(policies, n), left_out) == 0);
+
         if (n->keeps_sets && usable_slots(t, n, DISK_TYPE_ANY, COLLECTION_S3) > 0 &&
-            (!must_pass_probes || node_health_probe_outcome(policies->self, n) == PROBES_PASSED))
+            (!must_pass_probes || (passes && strcmp(n->url, left_out) != 0)))
             s.all[s.count++] = n;
+    }
     qsort(s.all, s.count, sizeof *s.all, compare_racks);
     return s;
 }
@@ -205,20 +236,20 @@ static uint64_t bytes_to_keep(struct servers s)
     return max_u64(stored, (stored + available) / 2) / REPLICAS;
 }
 
-/* Of the placements on most hosts, the first in rank that has room; or 000.  While the racks allow the present one, only a safer
- * one that ranks before it counts. */
+/* Of the placements on most hosts, the first in rank that has room; or 000.  Unless the racks are known to rule out the present
+ * one, only a safer one that ranks before it counts. */
 static struct replica_placement best_placement(const struct policies *policies, struct servers s, uint64_t single_bytes)
 {
     struct replica_placement now = policies->self->default_placement, best = {0};
-    bool is_first = replica_placement_copies(now) < REPLICAS, may_stay = is_first || do_racks_allow(policies, now);
-    bool may_weaken = !may_stay && knows_all_racks(policies);
+    bool is_first = replica_placement_copies(now) < REPLICAS;
+    bool may_stay = is_first || do_racks_allow(policies, now) || !knows_all_racks(policies);
     uint64_t bytes = is_first ? single_bytes : may_stay ? bytes_to_keep(s) : 0;
     uint32_t least_hosts = !has_three_nodes(policies) ? REPLICAS : (uint32_t)max_u64(is_first ? 0 : hosts_for(s, now), 1);
 
     for (const struct replica_placement *rp = ranked; replica_placement_copies(*rp) == REPLICAS; rp++) {
         if (may_stay && replica_placement_to_byte(*rp) == replica_placement_to_byte(now))
             break;
-        uint32_t hosts = may_weaken || replication_covers(*rp, now) ? hosts_for(s, *rp) : 0;
+        uint32_t hosts = !may_stay || replication_covers(*rp, now) ? hosts_for(s, *rp) : 0;
 
         if (hosts >= least_hosts && has_room_for(s, *rp, bytes)) {
             best = *rp;
@@ -244,11 +275,17 @@ static void choose(struct policies *policies)
     free(s.all);
     if (replica_placement_copies(value) < REPLICAS || data.is_growing) /* the raise could end before that volume exists */
         return;
-    if (state->replication.stage == REPLICATION_PENDING && cluster_is_restored(state) && !data.has_three_replicas)
+    if (stage_of(state->replication) == REPLICATION_PENDING && cluster_is_restored(state) && !data.has_three_replicas)
         allow_writes_by_majority(policies);
     replica_placement_format(value, text);
     log_info("three replicas fit, so the default replication becomes %s", text);
-    propose(policies, state->ids.max_volume_id > 0 ? REPLICATION_RAISING : REPLICATION_CHOSEN, value);
+    bool only_moves = state->replication.stage == REPLICATION_CHOSEN || default_replication_only_moves(policies);
+
+    propose(policies,
+            state->ids.max_volume_id == 0 ? REPLICATION_CHOSEN
+            : only_moves                  ? REPLICATION_PENDING
+                                          : REPLICATION_RAISING,
+            value);
 }
 
 /* ---- after the loss of the log ---- */
@@ -257,6 +294,7 @@ struct census {
     uint32_t volumes, with_three, by_placement[UINT8_MAX + 1];
     uint32_t plain, plain_with_three; /* in the unnamed collection and those of the gateways, which seldom ask for a replication */
     struct replica_placement commonest; /* of three replicas */
+    bool is_raise_unfinished;           /* a gateway's volume has one replica */
 };
 
 static int count_volumes(struct volume_layout *l, void *arg)
@@ -267,6 +305,7 @@ static int count_volumes(struct volume_layout *l, void *arg)
 
     c->volumes += l->volume_count;
     c->plain += plain;
+    c->is_raise_unfinished |= volume_layout_role(l) != COLLECTION_USER && plain > 0 && replica_placement_copies(l->placement) == 1;
     if (replica_placement_copies(l->placement) != REPLICAS)
         return 0;
     c->with_three += l->volume_count;
@@ -277,20 +316,22 @@ static int count_volumes(struct volume_layout *l, void *arg)
     return 0;
 }
 
-/* Volumes with three replicas show that `auto` had chosen them, unless they are a minority, and plain volumes show another default.
- * No data is raised, because what has fewer replicas has asked for that. */
+/* `auto` had chosen three replicas if most volumes have them, or most plain ones. */
 static void recover(struct policies *policies)
 {
     struct census c = {0};
 
     volume_layout_each(policies->topology, count_volumes, &c);
-    if (c.with_three == 0 || (c.with_three <= c.volumes / 2 && c.plain > 0 && c.plain_with_three == 0)) {
+    if (c.with_three <= c.volumes / 2 && c.plain_with_three <= c.plain / 2) {
         propose(policies, REPLICATION_UNMANAGED, (struct replica_placement){0});
         return;
     }
     if (policies->self->has_auto_replication)
         allow_writes_by_majority(policies);
-    propose(policies, REPLICATION_CHOSEN, c.commonest);
+    if (policies->topology->nodes_up < REPLICAS)
+        propose(policies, REPLICATION_RAISING, (struct replica_placement){0});
+    else
+        propose(policies, c.is_raise_unfinished ? REPLICATION_RAISING : REPLICATION_CHOSEN, c.commonest);
 }
 
 void default_replication_update(struct policies *policies)
@@ -303,8 +344,8 @@ void default_replication_update(struct policies *policies)
         return;
     if (state->replication.stage == REPLICATION_LOST && !lookup_may_miss(policies->lookups)) {
         recover(policies);
-    } else if (state->replication.stage == REPLICATION_PENDING && policies->min_replicas->adopted_volumes &&
-               !cluster_is_restored(state)) {
+    } else if (state->replication.stage == REPLICATION_PENDING && stage_of(state->replication) == REPLICATION_PENDING &&
+               policies->min_replicas->adopted_volumes && !cluster_is_restored(state)) {
         propose(policies, policies->min_replicas->has_lost_log ? REPLICATION_LOST : REPLICATION_UNMANAGED,
                 (struct replica_placement){0});
     } else if (stage == REPLICATION_PENDING ||

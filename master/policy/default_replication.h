@@ -11,6 +11,8 @@ struct policies;
 
 /* The stage, if this master's option is `auto`, and otherwise REPLICATION_UNMANAGED. */
 enum replication_stage default_replication_stage(const struct policies *policies);
+/* Whether the raise follows a change of the placement alone.  What has fewer than three replicas has then asked for that. */
+bool default_replication_only_moves(const struct policies *policies);
 /* The safest placement of so many replicas, two or three, for which the servers of dfs have a slot now.  000 if there is none. */
 struct replica_placement default_replication_that_fits(struct policies *policies, unsigned replicas);
 /* Whether the data is being converted to a new default, and this is a placement of as many replicas that the racks do not allow. */

@@ -55,7 +55,11 @@ static void add_step(struct plan *p, const char *collection, struct replica_plac
     for (uint32_t i = from; i < to; i++) {
         const struct volume_layout *l = p->layouts[i];
 
-        if (strcmp(l->collection, collection) != 0 || replication_covers(placement_of(p, l->placement), goal))
+        if (strcmp(l->collection, collection) != 0)
+            continue;
+        s.has_three_replicas |= replica_placement_copies(l->placement) >= 3;
+        if (replica_placement_to_byte(l->placement) == replica_placement_to_byte(goal) ||
+            replication_covers(placement_of(p, l->placement), goal))
             continue;
         s.volumes += l->volume_count;
         s.bytes += l->usage.bytes;

@@ -14,6 +14,7 @@ struct raise_step {
     const char *collection;               /* valid for the current step of the loop */
     struct replica_placement replication; /* that its policy should name */
     bool has_policy;                      /* which names that replication already */
+    bool has_three_replicas;              /* or more, in some volume */
     uint64_t volumes, bytes;              /* that are left to convert; bytes of one replica */
     uint64_t needed_bytes;                /* for their new replicas */
 };

@@ -111,15 +111,36 @@ def a_lost_log_keeps_three_replicas(c):
         c.equal('after it', of_a_new_collection(s.up(), 'new'), '020')
 
 
-def a_lost_log_is_judged_by_the_volumes(c, default, asked, expected, min_replicas):
+def a_lost_log_is_judged_by_the_volumes(c, default, asked, expected, min_replicas, query=''):
     """Most volumes belong to collections that have asked for another replication than the default."""
     with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)], [f'-defaultReplication={default}']).up() as s:
-        store(s)
+        store(s, query)
         others = [store(s, f'collection=c{i}&replication={x}') for i, x in enumerate(asked)]
         s[0].lose_log().options.append('-defaultReplication=auto')
         c.equal('a new blob', of_a_new_collection(s.up(), 'new'), expected)
         c.equal('-minReplicas', s.leader().group()['MinReplicas'], min_replicas)
         c.ok('the others keep theirs', s.holds(lambda: [replication_of(s, x) for x in others] == asked, SETTLE_S))
+
+
+def a_recovered_cluster_waits_for_three_hosts(c):
+    with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)]).up() as s:
+        store(s)
+        s.end()
+        s[0].lose_log().start()
+        s.volume_nodes[0].start()
+        fid = store(s, 'collection=meanwhile')
+        c.equal('with one host', replication_of(s, fid), '000')
+        s[0].restart()
+        c.ok('with three', s.up().wait('the raise', lambda: replication_of(s, fid) == '002'))
+
+
+def a_failure_does_not_change_the_racks(c):
+    with separate_servers(o.dfs, [('a', 1), ('b', 2), ('c', 3), ('dc2/a', 4)]).up() as s:
+        fid = store(s)
+        s.volume_nodes[2].kill()
+        s[0].restart().wait('a leader', s.leader_now)
+        c.ok('a leader that has not seen rack c', s.holds(lambda: not policies(s), 40))
+        c.equal('the blob', replication_of(s, fid), '020')
 
 
 def relabel(s, servers, racks):
@@ -130,21 +151,24 @@ def relabel(s, servers, racks):
 
 
 def the_value_follows_the_racks(c):
-    def check(what, value):
+    def check(what, value, own):
         def is_done():
-            assert all(len(x['Full'] + x['Filling'] + x['Awaited']) >= 3 for x in s.sets().values()), s.sets()
-            return [replication_of(s, fid) for fid in fids] == [value] * 2 and not policies(s)
+            assert all(len(x['Full'] + x['Filling'] + x['Awaited']) >= 3 for v, x in s.sets().items() if v != volume_of(scratch)), s.sets()
+            return [replication_of(s, fid) for fid in fids] == [value] * 2 and policies(s) == own
         s.wait(what, is_done, explain=lambda: f'{policies(s)} {s.sets()}')
         c.equal(what, of_a_new_collection(s, f'new{value}'), value)
 
     with separate_servers(o.dfs, [('r1', 1), ('r1', 2), ('r1', 3)]).up() as s:
         fids = [store(s), store(s, 'collection=photos')]
+        scratch = store(s, 'collection=scratch&replication=000')
         relabel(s, s.volume_nodes, ['a'])
         s.wait('the first conversion', lambda: '011' in policies(s).values())
         relabel(s, s.volume_nodes[1:], ['b'])
-        check('a rack is named during the conversion', '020')
+        check('a rack is named during the conversion', '020', {})
+        c.equal('a blob that has asked for one replica', replication_of(s, scratch), '000')
+        s.wait('the operator', lambda: dfs(s, 'collection', 'set', 'new020', '-replication=020')[0] == 0)
         relabel(s, s.volume_nodes, ['r1', 'r1'])
-        check('the names are taken back', '002')
+        check('the names are taken back', '002', {'new020': '020'})
 
 
 def only_servers_that_reach_each_other_count(c, caller):
@@ -169,12 +193,26 @@ def only_servers_that_reach_each_other_count(c, caller):
         c.ok('one replica stays', s.holds(lambda: replication_of(s, fid) == '000' and not policies(s), 10))
         status, _, body = reach(servers[1])
         c.ok('the leader names the port', status == 503 and str(servers[1].port) in body.decode(), body)
+        if caller == 'peer':
+            c.equal('the closed fourth does not excuse the third', reach(servers[2])[0], 503)
         network.heal()
         close_the_fourth()
         s.wait('the choice', lambda: replication_of(s, fid) == '002')
         c.equal('three replicas in the rack that is open', of_a_new_collection(s, 'new'), '002')
         s.wait('the server counts as reached', lambda: reach(servers[1])[0] == 204, explain=lambda: str(reach(servers[1])))
         c.equal('the fourth does not', reach(servers[3])[0], 503)
+
+
+def a_server_that_admits_only_the_leader_is_left_out(c):
+    with make_network(namespaces=False) as network, ReplicaCluster(o.dfs, 0, 0, ['-defaultReplication=auto']) as s:
+        network.add(s)
+        *trio, closed = servers = [s.add_server(rack, network.new_host()) for rack in ('r1', 'r1', 'r1', 'r2')]
+        for server in servers:
+            network.connect(server)
+        for server in trio:
+            network.cut(server, closed, closed.ports)
+        s.start().settled()
+        c.equal('the others get three replicas', of_a_new_collection(s, 'new'), '002')
 
 
 def a_restored_cluster_chooses_again(c):
@@ -195,9 +233,11 @@ def a_restored_cluster_chooses_again(c):
 checks = Checks()
 run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, the_policy_of_an_operator_stays,
                    found_volumes_keep_their_replication, a_lost_log_keeps_three_replicas, a_restored_cluster_chooses_again,
-                   small_disks_do_not_count, the_value_follows_the_racks,
+                   small_disks_do_not_count, the_value_follows_the_racks, a_failure_does_not_change_the_racks,
+                   a_recovered_cluster_waits_for_three_hosts,
                    (a_lost_log_is_judged_by_the_volumes, 'auto', ['000', '000', '001'], '002', 'majority'),
                    (a_lost_log_is_judged_by_the_volumes, '000', ['002', '000'], '000', 'all'),
+                   (a_lost_log_is_judged_by_the_volumes, '000', ['002', '000', '000'], '000', 'all', 'collection=named'),
                    (the_servers_decide, [('r1', 1), ('r1', 1), ('r1', 1)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 2)], '000'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r1', 3)], '002'),
@@ -205,5 +245,6 @@ run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, 
                    (the_servers_decide, [('r1', 1), ('r2', 2), ('r3', 3)], '020'),
                    (the_servers_decide, [('r1', 1), ('r1', 2), ('r2', 3)], '011'),
                    (the_servers_decide, [('a/r1', 1), ('b/r1', 2), ('c/r1', 3)], '200')], at_once=3)
-run_cases(checks, [(only_servers_that_reach_each_other_count, caller) for caller in ('master', 'peer')])
+run_cases(checks, [(only_servers_that_reach_each_other_count, caller) for caller in ('master', 'peer')] +
+          [a_server_that_admits_only_the_leader_is_left_out])
 checks.done()
