@@ -27,11 +27,11 @@ void s3_credentials_generate(struct s3_credentials *out);
 /* Whether the key's id and secret have the form of generated ones. */
 bool s3_key_looks_generated(const S3__AccessKey *key);
 
-/* Release 0.2.0 ignores the policy of a key.  The stored secret of a key with a policy therefore ends with a *guard*: a line break
- * and S3_SECRET_CHARS random characters.  That release takes them for a part of the secret, and so rejects every signature. */
+/* Earlier releases ended the stored secret of a key with a policy with a *guard*: a line break and S3_SECRET_CHARS random
+ * characters.  Guards are still read, but no longer written. */
 #define S3_GUARD_BYTES (1u + S3_SECRET_CHARS)
-/* Release 0.7.0 removes that guard, and ignores the *terms* of a key: that it is disabled, expires, has a parent or has a user
- * name.  A key with terms therefore has another guard before that one, which begins with a carriage return. */
+/* Whether the key has *terms*: it is disabled, expires, has a parent or has a user name.  Such a key may have another guard before
+ * that one, which begins with a carriage return. */
 bool s3_key_has_terms(const S3__AccessKey *key);
 /* The secret without its guards, as a view into the key. */
 struct bytes s3_key_secret(const S3__AccessKey *key);
