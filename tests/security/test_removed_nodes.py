@@ -87,7 +87,8 @@ def a_removed_node_stays_out(c, how):
         c.ok('and of all masters', stays_out(s, node))
         s.join(node.kill())
         s.wait('its return with a token', lambda: is_registered(s, node))
-        s.wait('the end of its drain', lambda: any('is in use again' in n.last_log_text() for n in s.nodes))
+        c.ok('its directory is taken back', s.holds(lambda: is_registered(s, node), RETRIES_S) and
+             not any(node.volume in x and 'drain' in x for x in s.dfs_on(s.admin(), 'node', 'ls')[1].splitlines()))
         start_without_key(node.kill())
         s.wait('a member again, also without its key', lambda: is_registered(s, node) and admits_address(s))
 
