@@ -44,9 +44,9 @@ enum feature_version {
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
     FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, the keys of disks, and snapshot plans */
-    FEATURE_MACHINES,     /* a generated cluster key; the first ENTRY_MACHINES raises the log to it */
+    FEATURE_MACHINES,     /* a generated cluster key; under release 0.9.0, the first ENTRY_MACHINES has raised the log to it */
     FEATURE_ALLOWLIST,    /* a stored allowlist; the first ENTRY_ALLOWLIST raises the log to it */
-    FEATURE_REQUIRED = FEATURE_DISK_CLIENTS,
+    FEATURE_REQUIRED = FEATURE_MACHINES,
     FEATURE_LATEST = FEATURE_ALLOWLIST,
 };
 
@@ -191,7 +191,7 @@ enum entry_op {
     ENTRY_SUPERSEDE,        /* superseded: from FEATURE_SHARDS on; it never lowers the time */
     ENTRY_ADD_DISK_KEY,     /* disk_key: from FEATURE_DISK_CLIENTS on, as is the next */
     ENTRY_REMOVE_DISK_KEY,  /* disk_key.id */
-    ENTRY_MACHINES,         /* machines_change: only when all members support FEATURE_MACHINES */
+    ENTRY_MACHINES,         /* machines_change */
     ENTRY_ALLOWLIST,        /* allowlist: only when all members support FEATURE_ALLOWLIST */
 };
 

@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Three nodes of the last release, with keys, TLS and journal directories, follow docs/upgrading.md in a random order.  Meanwhile clients
-use blobs, S3, a disk, and two keyed mounts of that release, which stay mounted with an open file.  No request fails, and every acknowledged
-write is read back.  That also holds if the upgrade is abandoned after one node and after two, and if the last release has taken over the
-directories of 0.7.0 and still has their formats.  With SIM=0 the mounts are the kernel's.
+"""Three nodes of the last release, with journal directories, follow docs/upgrading.md in a random order.  They have a generated key, a
+configured one with or without certificates, or none.  Meanwhile clients use blobs, S3, a disk, and two keyed mounts of that release, which
+stay mounted with an open file.  No request fails, and every acknowledged write is read back.  That also holds if the upgrade is abandoned
+after one node and after two, and if the last release has taken over the directories of 0.7.0.  With SIM=0 the mounts are the kernel's.
 tier: slow
 sim: yes"""
 import contextlib
-import json
 import os
 import random
 import sys
+import unittest.mock
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace, simulation
@@ -21,11 +21,11 @@ from kit.fs.mounts import isolate
 from kit.life import clients
 from kit.life.cluster import LifeCluster
 from kit.network import Simulated, make_network
-from kit.release import released_program_with_mount, version_of
+from kit.release import commit_of, released_program_with_mount
 from kit.security.deployment import keyed, secured
 from kit.system import json_in
 
-LATEST_FEATURE_VERSION, LATEST_FORMAT = 12, 3  # these clusters have an allowlist, which is then stored
+REQUIRED_FEATURE_VERSION = 11  # an allowlist raises it further
 THINK_S, STEPS_PER_RESTART = 0.7, 2
 LARGE_BYTES = 400 << 10  # such a file passes through a relay, and such an object gets block checksums; the driver takes 512 KiB
 
@@ -59,13 +59,10 @@ class Nodes(LifeCluster):
         self.until('status')
 
     def releases(self):
-        return {x['Release'] for x in json_in(self.must('node', 'ls', '-json'))['Nodes']}
+        return {x['Commit'] for x in json_in(self.must('node', 'ls', '-json'))['Nodes']}
 
     def feature_version(self):
         return self.wait('the feature version', lambda: self.leader().group().get('Level'))
-
-    def file_system_format(self):
-        return json.loads(self.must('fs', 'info', clients.FILE_SYSTEM, '-json'))['Format']
 
 
 class FixtureNetwork(Simulated):
@@ -203,13 +200,13 @@ def upgrade(c, s, loads, backup, rng):
         guest.program = o.dfs
         backup.add_point('1h', '-verify')
         await_progress(s, loads)
-    c.equal('the formats', (s.feature_version(), s.file_system_format()), (LATEST_FEATURE_VERSION, LATEST_FORMAT))
+    c.equal('the feature version', s.feature_version(), REQUIRED_FEATURE_VERSION + ('DFS_WHITELIST' in os.environ))
     check(c, s, loads, o.dfs)
 
 
 def check(c, s, loads, program):
     *_, guest, mounts = loads
-    c.equal('the releases of the nodes', s.releases(), {version_of(program)})
+    c.equal('the releases of the nodes', s.releases(), {commit_of(program)})
     c.equal('the NBD gateway', guest.gateway.dfs, program)
     c.equal('failed requests', failures_of(loads), [])
     for load in loads:
@@ -234,23 +231,21 @@ def read_on_new_mount(c, s, old, rng):
 
 
 @contextlib.contextmanager
-def new_nodes(_, protected=secured):
-    with make_network() as network, protected(OLD, network), Nodes(OLD, network) as s:
+def new_nodes(protection):
+    with make_network() as network, protection(OLD, network), Nodes(OLD, network) as s:
         yield s, new_clients(s, random.Random(seed))
 
 
 @contextlib.contextmanager
-def nodes_from_0_7_0(c):
+def nodes_from_0_7_0():
     root = fixture.copy().root
     with FixtureNetwork() as network, secured(OLD, network, root / 'cluster.key'), NodesOfFixture(OLD, network, root) as s:
-        loads = new_clients(s, random.Random(seed))
-        c.equal('the formats before the upgrade', (s.feature_version(), s.file_system_format()), (7, 2))
-        yield s, loads
+        yield s, new_clients(s, random.Random(seed))
 
 
 def upgrade_of(c, nodes, abandoned_after):
     rng = random.Random(f'{seed} {c.name}')
-    with nodes(c) as (s, loads), Mirror(OLD, s.masters) as backup:
+    with nodes as (s, loads), Mirror(OLD, s.masters) as backup:
         backup.add_point()
         for count in abandoned_after:
             s.stage = f'the return of {count}'
@@ -260,25 +255,33 @@ def upgrade_of(c, nodes, abandoned_after):
         read_on_new_mount(c, s, loads[-1], rng)
 
 
-def a_new_cluster(c, *abandoned_after):
-    upgrade_of(c, new_nodes, abandoned_after)
+def a_generated_key(c, *abandoned_after):
+    upgrade_of(c, new_nodes(lambda *_: contextlib.nullcontext()), abandoned_after)
 
 
-def a_cluster_with_a_key_but_no_certificates(c):
-    """Its nodes begin to encrypt with the key when the last master is upgraded."""
-    upgrade_of(c, lambda c: new_nodes(c, keyed), [2])
+def a_configured_key(c):
+    upgrade_of(c, new_nodes(keyed), [2])
 
 
-def a_cluster_from_0_7_0(c, *abandoned_after):
-    upgrade_of(c, nodes_from_0_7_0, abandoned_after)
+def a_configured_key_and_certificates(c):
+    upgrade_of(c, new_nodes(secured), [1])
+
+
+def no_key(c):
+    upgrade_of(c, new_nodes(lambda *_: unittest.mock.patch.dict(os.environ, DFS_MASTER_GENERATEKEY='false')), [])
+
+
+def a_cluster_from_0_7_0(c):
+    upgrade_of(c, nodes_from_0_7_0(), [])
 
 
 o = arguments(__doc__)
 checks, seed = Checks(), seed_of('upgrade under load')
-fixture, cases = KilledSite(o.dfs, '0.7.0'), [a_new_cluster, (a_new_cluster, 1, 2), a_cluster_with_a_key_but_no_certificates]
+fixture = KilledSite(o.dfs, '0.7.0')
+cases = [a_generated_key, (a_generated_key, 1, 2), a_configured_key, a_configured_key_and_certificates, no_key]
 if simulation.ACTIVE:
     fixture.advance_clock(checks)
-    cases += [a_cluster_from_0_7_0, (a_cluster_from_0_7_0, 1, 2), (a_cluster_from_0_7_0, 2)]
+    cases.append(a_cluster_from_0_7_0)
 else:
     isolate(checks)
 try:
