@@ -22,7 +22,6 @@ static enum grpc_status status_of_error(int rc)
     case ENOSPC:
     case DFS_ETOOBIG:
         return GRPC_RESOURCE_EXHAUSTED;
-    case FS_OLD_FORMAT:
         return GRPC_FAILED_PRECONDITION;
     case EBUSY:
         return GRPC_ABORTED;

@@ -40,10 +40,8 @@ bool update_presence(struct monitor *monitor);
 void check_servers(const struct cluster_check *e);
 /* Adds a note if the masters and volume servers that are up run different versions. */
 void check_versions(const struct monitor *monitor, struct findings *out);
-/* Only on the leader.  Reports the gateways that are too old, and the gateways and mounts that report no release. */
+/* Only on the leader.  Reports the gateways that are too old. */
 void check_gateway_releases(const struct cluster_check *e);
-/* On the leader: whether no gateway that has reported runs the previous release or an earlier one. */
-bool gateways_are_upgraded(const struct monitor *monitor);
 /* Adds a note if no server has a free volume slot, unless there is a problem already. */
 void check_slots(const struct cluster_check *e);
 /* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->monitor. */

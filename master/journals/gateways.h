@@ -13,8 +13,7 @@ struct gateway_list {
         struct gateway_name name;
         uint64_t seen_ms;
         char release[NODE_VERSION_WORD_MAX]; /* "" if it reports none */
-        bool predates_previous_release;
-        char address[ADDR_TEXT_MAX]; /* of its TCP port; "" if it has none, or does not know keys */
+        char address[ADDR_TEXT_MAX];         /* of its TCP port; "" if it has none */
     } * v;
     uint32_t count, cap;
 };

@@ -62,8 +62,7 @@ enum register_op {
                        * `collection` if that is derived from theirs */
     REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
                        * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
-    REGISTER_PLAN,    /* reg.id: checks that the journal exists.  Only a master of the previous release needs it before a plan.
-                       * DFS_ENOTFOUND */
+    REGISTER_PLAN,    /* reg.id: does nothing; see net/previous_release.h */
     /* These three also work before REGISTER_ENABLE, and during a rebuild. */
     REGISTER_ADD_KEY,    /* key.  DFS_ETOOBIG: too many keys */
     REGISTER_REMOVE_KEY, /* key.id.  It is no error if there is no such key */
@@ -131,7 +130,6 @@ struct journal_message {
     struct journal_space space;
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller, or NULL */
     uint32_t page_count;
-    bool is_new_cluster; /* see net/previous_release.h */
     /* After a RENEW or a TAKE of a partition: the addresses of the service's gateways that the leader has excluded, separated by
      * commas.  If the call was rejected for that reason, with DFS_EBUSY, the caller is among them and `error` has the evidence. */
     char excluded_gateways[REGISTER_EXCLUDED_MAX];

@@ -256,8 +256,8 @@ struct partition_report {
     bool is_freeing;               /* the sweep is deleting rows that name needles */
     uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
     uint32_t index_percent;        /* of the map's capacity; from 100 on, new names are rejected */
-    /* The addresses of other gateways, with commas between them, as far as they fit.  The second kind reports no release. */
-    char too_old_gateways[REPORTED_GATEWAYS_MAX], unreported_gateways[REPORTED_GATEWAYS_MAX];
+    /* The addresses of other gateways, with commas between them, as far as they fit. */
+    char too_old_gateways[REPORTED_GATEWAYS_MAX];
 };
 
 /* Zero unless the kind is JOURNAL_KIND_MAP. */
@@ -289,7 +289,6 @@ struct fs_report {
     uint64_t trash_bytes, trash_files;
     uint64_t subvolumes, full_subvolumes; /* the latter have FS_FULL_PERCENT of a quota */
     uint32_t mounts;
-    uint32_t unreported_mounts; /* those of them that report no release */
     uint32_t lost_partition; /* one above 0 that has existed and has no register, as far as the holder knows; or 0 */
     struct fs_pin_counts pins;
     char collection[JOURNAL_NAME_MAX]; /* the derived one that gets its new data, or "" */
@@ -324,7 +323,6 @@ struct journal_report {
     bool is_on_ssd;                      /* its small records go to journal directories */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
-    bool knows_limits, knows_collections, knows_clients, accepts_plans; /* see net/previous_release.h */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

@@ -81,7 +81,6 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(FAILING_REQUESTS, "failing_requests", "a server fails most of its requests")                                                 \
     X(SITE_LOSS, "site_loss", "the cluster depends on one data center")                                                            \
     X(VERSIONS, "versions", "the nodes run different versions")                                                                    \
-    X(NO_RELEASE, "no_release", "a gateway or a mount reports no release")                                                         \
     X(UNKNOWN, "unknown", "the state is not fully known yet")                                                                      \
     X(OTHER, "other", "something needs an operator")
 

@@ -34,7 +34,7 @@
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `wait_ms` */
 #define FS_LIMITED        FS_LEASED   /* the same for a limit */
 #define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
-#define FS_OLD_FORMAT     EMEDIUMTYPE /* the file system lacks has_buckets, or a holder of 0.8.0 has left it an old format */
+#define FS_NO_BUCKETS     EMEDIUMTYPE /* the file system lacks has_buckets */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
 #define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})
@@ -78,7 +78,6 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_AWAIT_PINS:
     case FS__CALL__OP_LIST_CLIENTS:
     case FS__CALL__OP_LIST_KEYS:
-    case FS__CALL__OP_CHECK_GATEWAYS:
     case FS__CALL__OP_GET_SUBVOLUME:
     case FS__CALL__OP_GET_COLLECTION:
     case FS__CALL__OP_LIST_SUBVOLUMES:

@@ -17,7 +17,7 @@ static int check_binding(struct fs_txn *t, uint64_t subvolume)
     struct fs_subvolume *s;
 
     if (!t->system->has_buckets)
-        return FS_OLD_FORMAT;
+        return FS_NO_BUCKETS;
     if (subvolume == 0)
         return 0;
     int rc = fs_subvolume_load(t, subvolume, &s);

@@ -99,7 +99,7 @@ struct partitions_options {
     uint16_t peer_port;
     uint64_t cache_bytes;
     const char *holder_site; /* NULL or "", or the site (net/site.h) whose gateways the operator prefers as holders */
-    uint8_t revision; /* of the service's rules; the gateways tell one another the lowest */
+    uint8_t revision; /* of the service's rules; a holder of partition 0 with a lower one is too old */
     /* For a tool that runs for long.  Once a call has succeeded, no call fails because no gateway is running or the masters are
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
     bool waits_out_outages;

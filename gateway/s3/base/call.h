@@ -39,7 +39,6 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_GET_UPLOAD:
     case S3__CALL__OP_LOCATE:
     case S3__CALL__OP_LIST_DELETED:
-    case S3__CALL__OP_CHECK_GATEWAYS:
     case S3__CALL__OP_GET_TARGET:
     case S3__CALL__OP_LIST_TARGETS:
     case S3__CALL__OP_LIST_QUEUES:
@@ -78,14 +77,6 @@ static inline bool s3_call_follows_binding(const S3__Call *call)
     default:
         return false;
     }
-}
-
-/* Whether the call is worth repeating after this error.  A holder of release 0.8.0 rejects roles and the policies of keys for up to
- * five seconds after a takeover.  The release after 0.9.0 deletes this. */
-static inline bool s3_call_is_premature(S3__Call__OpCase op, int error)
-{
-    return error == S3_NOT_IMPLEMENTED &&
-           (op == S3__CALL__OP_PUT_KEY || op == S3__CALL__OP_PUT_ROLE || op == S3__CALL__OP_SET_KEY_POLICY);
 }
 
 #endif

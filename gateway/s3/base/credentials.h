@@ -27,11 +27,11 @@ void s3_credentials_generate(struct s3_credentials *out);
 /* Whether the key's id and secret have the form of generated ones. */
 bool s3_key_looks_generated(const S3__AccessKey *key);
 
-/* Earlier releases ended the stored secret of a key with a policy with a *guard*: a line break and S3_SECRET_CHARS random
- * characters.  Guards are still read, but no longer written. */
+/* Releases up to 0.9.0 have stored *guards* after a secret, so that gateways which would ignore a restriction rejected the key.  A
+ * guard is one character and S3_SECRET_CHARS random ones.  That of a key with terms begins with a carriage return, and is followed
+ * by that of a key with a policy, which begins with a line feed. */
 #define S3_GUARD_BYTES (1u + S3_SECRET_CHARS)
-/* Whether the key has *terms*: it is disabled, expires, has a parent or has a user name.  Such a key may have another guard before
- * that one, which begins with a carriage return. */
+/* Whether the key has *terms*: it is disabled, expires, has a parent or has a user name. */
 bool s3_key_has_terms(const S3__AccessKey *key);
 /* The secret without its guards, as a view into the key. */
 struct bytes s3_key_secret(const S3__AccessKey *key);

@@ -184,7 +184,7 @@ static void take_response(struct file_call *c, struct arena *arena, struct bytes
         reject(c, arena, S3_SERVICE_UNAVAILABLE, "The content has been discarded before its commit. Try again.");
     else if (result->error == FS_REMOVED)
         reject(c, arena, S3_INVALID_BUCKET_STATE, "The file system or subvolume that this bucket serves has been removed.");
-    else if (result->error == FS_OLD_FORMAT)
+    else if (result->error == FS_NO_BUCKETS)
         reject(c, arena, S3_INVALID_BUCKET_STATE, "The bucket's binding is incomplete. Repeat `dfs s3 bucket -fs`.");
     else
         fail(c, DFS_EPROTO, "the gateway that holds the file system has rejected the call");

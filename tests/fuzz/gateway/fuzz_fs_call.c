@@ -67,7 +67,7 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
         Fs__Call__OpCase op = call != NULL ? call->op_case : FS__CALL__OP__NOT_SET;
         Fs__Result *result;
 
-        rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_CHECK_GATEWAYS ? 0 : 1; /* their rows differ */
+        rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_RELIST_ENTRY ? 0 : 1; /* their rows differ */
         memory_map.miss_at = (uint32_t)(size % 16);
         int rc = rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result);
         bool awaits_lease = rc == DFS_ESTALE && call != NULL && !call->uses_leases;

@@ -45,7 +45,6 @@ static void a_response_keeps_its_text(void **state)
 
     (void)state;
     assert_int_equal(decode(REQUEST), 0);
-    m.is_new_cluster = true;
     jsonw_init(&w, false);
     journal_response_encode(&m, &w);
     assert_int_equal(jsonw_done(&w, &json), 0);
@@ -55,7 +54,6 @@ static void a_response_keeps_its_text(void **state)
 
     assert_non_null(memmem(json.p, json.n, part.p, part.n));
     assert_int_equal(journal_response_decode(json, &back), 0);
-    assert_true(back.is_new_cluster);
     assert_memory_equal(&back.reg, &m.reg, sizeof m.reg);
     jsonw_release(&w);
 }
