@@ -39,9 +39,10 @@ uint64_t usable_slots(const struct topology *t, const struct data_node *n, uint8
 
 uint64_t usable_slots_to_spare(const struct volume_layout *l, const struct data_node *n)
 {
+    const struct topology *t = l->topology;
     uint64_t kept = data_node_kept_slots(n, l->disk_type);
 
-    if (l->topology->nodes_slow > 0 && l->survey.servers == 0)
+    if (t->nodes_slow > 0 && l->survey.servers == 0 && t->nodes_up >= t->nodes_slow + replica_placement_copies(l->placement))
         kept = min_u64(kept, 1);
-    return slots_beyond(l->topology, n, l->disk_type, volume_layout_role(l), kept);
+    return slots_beyond(t, n, l->disk_type, volume_layout_role(l), kept);
 }

@@ -31,7 +31,6 @@
 #include "net/mux.h"
 #include "net/sys/loop_signal.h"
 #include "net/sys/sock.h"
-#include "net/sys/thread.h"
 
 #define READ_BUFFER_BYTES 16384u
 #define BIG_HEAD_BYTES (HTTP_HEAD_MAX + 256u)
@@ -119,7 +118,7 @@ struct http_lane {
 
     struct loop_msg drain_msg;
     bool draining;
-    enum thread_wakeup wakeup;
+    uint64_t waited_ms;        /* when a request last had to wait for something */
     uint64_t quick_drained_ns; /* when the leaky bucket of the requests that got their response at once will be empty */
 
     void *spare_buffers; /* each starts with a pointer to the next */

@@ -9,6 +9,7 @@
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/sys/thread.h"
 
 #define SWEEP_MIN_MS 5u
 #define SWEEP_MAX_MS 1000u
@@ -20,6 +21,7 @@
 #define QUICK_NS (NS_PER_MS / 2)
 #define FLOOD_NS (32 * QUICK_NS)
 #define FULL_NS  (64 * QUICK_NS)
+#define MIXED_MS 100u /* there is none for so long after a request that had to wait */
 
 /* ---- counting ---- */
 
@@ -122,15 +124,15 @@ void lane_update_wakeup(struct http_lane *lane, bool has_responded)
 {
     if (lane->server->opts.low_priority_loops == 0)
         return;
-    uint64_t now_ns = loop_now_ms(lane->loop) * NS_PER_MS;
+    uint64_t now_ms = loop_now_ms(lane->loop), now_ns = now_ms * NS_PER_MS;
 
-    lane->quick_drained_ns = has_responded ? min_u64(max_u64(lane->quick_drained_ns, now_ns) + QUICK_NS, now_ns + FULL_NS) : 0;
-    enum thread_wakeup wanted = ip_quota_excess(&lane->server->ip_quota) > 0 ? WAKEUP_FIRST :
-                                lane->quick_drained_ns >= now_ns + FLOOD_NS  ? WAKEUP_IN_TURN :
-                                                                               WAKEUP_USUAL;
-    if (wanted != lane->wakeup)
-        thread_set_wakeup(wanted);
-    lane->wakeup = wanted;
+    if (has_responded)
+        lane->quick_drained_ns = min_u64(max_u64(lane->quick_drained_ns, now_ns) + QUICK_NS, now_ns + FULL_NS);
+    else
+        lane->waited_ms = now_ms;
+    bool is_flooded = lane->quick_drained_ns >= now_ns + FLOOD_NS && now_ms >= lane->waited_ms + MIXED_MS;
+
+    thread_set_wakeup(ip_quota_excess(&lane->server->ip_quota) > 0 ? WAKEUP_FIRST : is_flooded ? WAKEUP_IN_TURN : WAKEUP_USUAL);
 }
 
 static void post_ready(struct http_lane *lane)

@@ -16,6 +16,7 @@
 #define PREEMPTIVE_SLICE_NS   100000u /* the kernel's minimum */
 
 static thread_local enum thread_wakeup wakeup;
+static thread_local bool has_other_policy; /* saves asking the kernel again */
 
 int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 {
@@ -55,7 +56,10 @@ void thread_lower_priority(void)
 
 void thread_set_wakeup(enum thread_wakeup wanted)
 {
-    if (wanted == wakeup || (wakeup == WAKEUP_USUAL && sched_getscheduler(0) != SCHED_OTHER))
+    if (wanted == wakeup || has_other_policy)
+        return;
+    has_other_policy = wakeup == WAKEUP_USUAL && sched_getscheduler(0) != SCHED_OTHER;
+    if (has_other_policy)
         return;
     schedule_as(wanted == WAKEUP_IN_TURN ? SCHED_BATCH : SCHED_OTHER, wanted == WAKEUP_FIRST ? PREEMPTIVE_SLICE_NS : 0);
     wakeup = wanted;
