@@ -988,6 +988,11 @@ void master_lookup_cancel(struct master_client *m, struct master_lookup *l)
 
 /* ---- the client ---- */
 
+const struct addr *master_client_current(const struct master_client *m)
+{
+    return m->masters[m->current];
+}
+
 bool master_client_has_group(const struct master_client *m)
 {
     return m->master_count > 1;

@@ -75,6 +75,8 @@ const struct addr *master_client_next_primary(struct master_client *m, uint32_t 
 
 /* Whether there are several masters. */
 bool master_client_has_group(const struct master_client *m);
+/* The master that it asks first.  Valid as long as the client. */
+const struct addr *master_client_current(const struct master_client *m);
 /* Whether an operation that has failed for so long, for want of a volume server, should go on waiting.  Once one has waited for
  * MASTER_OUTAGE_MS (or timeout_ms) in vain none does, until none has asked for MASTER_OUTAGE_MS: a server that stays away must not
  * hold up each of them. */

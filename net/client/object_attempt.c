@@ -162,14 +162,15 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
         if (!bytes_u64(http_header_get(head, STORED_ON_HEADER), &op->stored_on))
             op->stored_on = 0;
         op->deletes_runs = op->req.kind == OBJECT_DELETE && http_header_get(head, DELETE_RUNS_HEADER).n > 0;
-        return;
+        is_start = op->is_wanted;
+    } else {
+        op->offers_lists = op->req.batch != NULL && http_header_get(head, RANGE_LIST_OFFER_HEADER).p != NULL;
+        op->is_stale = http_header_get(head, STALE_HEADER).p != NULL;
+        if (op->is_stale && !op->takes_stale)
+            op->rejected_rc = DFS_ESTALE;
+        else if (op->is_wanted)
+            op->rejected_rc = check_read_response(op, head, &is_start);
     }
-    op->offers_lists = op->req.batch != NULL && http_header_get(head, RANGE_LIST_OFFER_HEADER).p != NULL;
-    op->is_stale = http_header_get(head, STALE_HEADER).p != NULL;
-    if (op->is_stale && !op->takes_stale)
-        op->rejected_rc = DFS_ESTALE;
-    else if (op->is_wanted)
-        op->rejected_rc = check_read_response(op, head, &is_start);
     if (op->rejected_rc != 0 || !is_start || op->req.head == NULL)
         return;
     op->ended = &ended;

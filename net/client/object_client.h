@@ -162,8 +162,8 @@ struct object_request {
     struct object_retry retry;
     bool unchecked;           /* skip the checksum; op->etag then stays empty unless `etag` or `resume` is set */
     bool allow_stale;         /* if no replica is up to date, accept a stale response and set op->is_stale */
-    /* The headers of a response that starts at the first requested byte.  DFS_ECORRUPT rejects this replica; any other negative
-     * code is final. */
+    /* The headers of a response that starts at the first requested byte, or of a 2xx to any other kind of operation.  DFS_ECORRUPT
+     * rejects this replica; any other negative code is final. */
     int (*head)(struct object_op *op, const struct http_head *head);
     /* The next bytes, `at` bytes after the first requested one; never more than `length` in all.  If `at` is 0 again, the read has
      * restarted and the earlier bytes are void.  No byte is verified before done().  DFS_EAGAIN: all of `in` was taken, and the

@@ -7,6 +7,7 @@
 
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
+#include "net/sys/thread.h"
 #include "net/sys/log.h"
 #include "net/sys/process.h"
 
@@ -41,7 +42,6 @@ static _Atomic uint64_t waiting_until_ms, starving_until_ms;
 static _Atomic uint32_t grace_ms, reported_millicpus;
 static _Atomic bool is_reported, is_acute;
 
-/* The second number in schedstat is the time for which the thread was ready to run.  A kernel may lack the file. */
 void cpu_shortage_measure_loop(void)
 {
     static _Thread_local uint64_t began_ms, former_ns;
@@ -49,9 +49,9 @@ void cpu_shortage_measure_loop(void)
 
     if (now_ms < began_ms + LOOP_WINDOW_MS || getpriority(PRIO_PROCESS, 0) > getpriority(PRIO_PROCESS, (id_t)getpid()))
         return;
-    uint64_t waited_ns = kernel_file_number("/proc/thread-self", "schedstat", " ", UINT64_MAX);
+    uint64_t waited_ns = thread_waited_ns();
 
-    if (waited_ns == UINT64_MAX)
+    if (waited_ns < former_ns) /* the file could not be opened */
         return;
     uint64_t percent = began_ms != 0 ? (waited_ns - former_ns) / (now_ms - began_ms) / (NS_PER_MS / 100) : 0;
 

@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/cgroup.h"
 
 #define LOW_PRIORITY_NICE     10 /* a tenth of a core that one other thread competes for */
 /* Since Linux 6.12, a waking thread preempts one with a longer time slice than its own, which is at most 3 ms.  Otherwise it may
@@ -63,6 +64,11 @@ void thread_set_wakeup(enum thread_wakeup wanted)
         return;
     schedule_as(wanted == WAKEUP_IN_TURN ? SCHED_BATCH : SCHED_OTHER, wanted == WAKEUP_FIRST ? PREEMPTIVE_SLICE_NS : 0);
     wakeup = wanted;
+}
+
+uint64_t thread_waited_ns(void)
+{
+    return kernel_file_number("/proc/thread-self", "schedstat", " ", 0); /* its second number */
 }
 
 struct timespec thread_deadline(uint64_t ms)

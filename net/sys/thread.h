@@ -23,6 +23,8 @@ enum thread_wakeup {
 /* Sets that for the calling thread, whose CPU share stays the same.  It has no effect on a thread of low priority, or if the
  * operator has chosen a scheduling policy.  thread_start() returns its caller to WAKEUP_USUAL, which the new thread inherits. */
 void thread_set_wakeup(enum thread_wakeup wanted);
+/* The total time for which the calling thread has waited for a CPU, or 0 if the kernel does not tell. */
+uint64_t thread_waited_ns(void);
 
 /* The time `ms` from now, for thread_wait(). */
 struct timespec thread_deadline(uint64_t ms);

@@ -78,6 +78,7 @@ void vs_reply_begin(struct http_req *r, int status)
     http_reply_begin(r, status);
     if (http_header_get(&r->head, REPLICA_HEADER).n > 0)
         http_reply_header(r, REPLICA_HEADER, BYTES_LIT(REPLICA_OFFER));
+    phases_reply(r);
 }
 
 void vs_reply_empty(struct http_req *r, int status)

@@ -2,8 +2,10 @@
 #include "volume/http/phases.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "net/http/access_log.h"
+#include "net/http/http_timing.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "volume/http/handlers.h"
@@ -57,6 +59,32 @@ void phases_received(struct http_req *r, uint64_t now_ns)
 
     if (p != NULL)
         p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
+}
+
+void phases_add_replicas(struct http_req *r, uint64_t ns, const char *last_peer)
+{
+    struct request_notes *p = request_notes_of(r);
+
+    if (p == NULL)
+        return;
+    p->ns[PHASE_REPLICAS] += ns;
+    p->last_peer = http_timing_is_wanted(r) ? vs_keep(r, bytes_str(last_peer)).p : NULL;
+}
+
+void phases_reply(struct http_req *r)
+{
+    static const struct request_notes none;
+    const struct request_notes *p = r->notes != NULL ? r->notes : &none;
+
+    if (!http_timing_is_wanted(r))
+        return;
+    struct http_timing t = {
+        .disk_us = (p->ns[PHASE_PACING] + p->ns[PHASE_READ] + p->ns[PHASE_WRITE] + p->ns[PHASE_FLUSH]) / 1000,
+        .replicas_us = p->ns[PHASE_REPLICAS] / 1000,
+    };
+
+    snprintf(t.peer, sizeof t.peer, "%s", p->last_peer != NULL ? p->last_peer : "");
+    http_timing_reply(r, &t, p->ns[PHASE_LIMIT] + p->ns[PHASE_PACING]);
 }
 
 static struct location_info dir_of(struct data_path *s, uint32_t slot)

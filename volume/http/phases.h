@@ -27,6 +27,7 @@ struct request_notes {
     uint32_t slot;      /* directory + 1, or 0 */
     uint64_t read_cost; /* struct disk_waits */
     const char *tenant; /* request_tenant.h */
+    const char *last_peer; /* the replica that responded last, or NULL */
     bool is_counted;    /* by request_tenant_count_range() */
 };
 
@@ -43,6 +44,10 @@ void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);
 /* Records that the request's body is ready to be stored. */
 void phases_received(struct http_req *r, uint64_t now_ns);
+/* Adds the wait for the peers.  The name is copied. */
+void phases_add_replicas(struct http_req *r, uint64_t ns, const char *last_peer);
+/* Adds the phases so far to a response that has begun, if its client asks for them (net/http/http_timing.h). */
+void phases_reply(struct http_req *r);
 /* Counts a slow request that has ended, and logs it; at most ten per second for each longest phase. */
 void phases_report_slow(struct http_req *r, uint64_t took_ns);
 

@@ -289,6 +289,7 @@ void read_response(struct read_op *op, uint64_t length, bool gzip_encoding)
         return;
     }
     http_reply_begin(r, status);
+    phases_reply(r);
     add_headers(op, gzip_encoding, name, pairs);
     json_decref(pairs);
     if (status == 206 && !op->multi)

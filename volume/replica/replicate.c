@@ -364,6 +364,10 @@ static void note_result(struct replicated_write *w, struct replica_call *s)
 static void on_replica(struct replica_call *s)
 {
     struct replicated_write *w = s->owner;
+    uint64_t now_ns = clock_mono_ns();
+    w->last_lead_ns = now_ns - max_u64(w->responded_ns, w->started_ns);
+    w->responded_ns = now_ns;
+    memcpy(w->last_peer, s->url, strlen(s->url) + 1);
     note_result(w, s);
     settle_recipients(w, s);
     part_done(w);
@@ -643,6 +647,8 @@ static void judge(struct replicated_write *w)
     uint32_t away = 0, skipped = 0;
     enum verdict of_full = space_verdict(w, &skipped), all = w->local_rc == DFS_ENOSPC ? of_full : here;
     w->peers_ns += took_ns - w->local_ns;
+    if (2 * w->last_lead_ns < took_ns - w->local_ns)
+        w->last_peer[0] = '\0';
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
         finish_relayed(w, w->replicas);
         return;

@@ -62,6 +62,7 @@ struct replicated_write {
     uint32_t data_crc;
     uint32_t stored_on; /* how many replicas have the successful write; 0 if SeaweedFS replicated it */
     uint64_t peers_ns; /* the time spent waiting for peers after the local write */
+    char last_peer[ADDR_TEXT_MAX]; /* the one that responded last, or "" if the others were about as late */
     char error[512];   /* details beyond the error code; may be "" */
 
     /* private */
@@ -95,6 +96,7 @@ struct replicated_write {
     uint32_t running;         /* local and remote writes that have not finished */
     struct needle_undo tried; /* the timestamps of the latest rounds */
     uint64_t stamp_ns, started_ns, local_ns;
+    uint64_t responded_ns, last_lead_ns; /* when the last peer responded, and how long after the one before */
     bool local_was_done;
     uint64_t replaced_ns; /* timestamp of the version that the local write replaced in its first round */
     struct late_write local;

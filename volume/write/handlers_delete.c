@@ -162,7 +162,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct delete_op *op = CONTAINER_OF(w, struct delete_op, all);
     struct http_req *r = op->r;
     phases_add_disk(r, &w->local.w.waits);
-    phases_add(r, PHASE_REPLICAS, w->peers_ns);
+    phases_add_replicas(r, w->peers_ns, w->last_peer);
     op->has_deleted_run = op->accepts_run && w->deletes_runs;
     if (!r->dead)
         reply(op, rc, w->old_body_bytes, w->error, op->replicate ? w->local.w.last_ns : 0);

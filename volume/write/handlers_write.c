@@ -643,7 +643,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct write_op *op = (CONTAINER_OF(w, struct write_everywhere, w))->op;
     struct http_req *r = op->u.r;
     phases_add_disk(r, &w->local.w.waits);
-    phases_add(r, PHASE_REPLICAS, w->peers_ns);
+    phases_add_replicas(r, w->peers_ns, w->last_peer);
     op->local.w.last_ns = w->local.w.last_ns;
     if (r->dead)
         ;

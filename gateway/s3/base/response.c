@@ -8,6 +8,7 @@
 #include "gateway/s3/base/xml_reading.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_timing.h"
 #include "net/sys/clock.h"
 
 #define KEEP_ALIVE_MS 10000u
@@ -46,6 +47,8 @@ void s3_begin(struct s3_request *r, int status)
         return;
     http_reply_begin(r->http, status);
     cors_put_headers(r);
+    if (http_timing_is_wanted(r->http))
+        http_timing_reply(r->http, &(struct http_timing){0}, 0);
 }
 
 void s3_respond(struct s3_request *r, int status)
