@@ -6,14 +6,18 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "bench/benchmark_run.h"
 #include "bench/benchmark_source.h"
 #include "bench/load/dice.h"
+#include "bench/objects/object_list.h"
+#include "bench/report/limit.h"
 #include "bench/report/live.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
+#include "net/sys/clock.h"
 
 
 const char *benchmark_version_text = "unknown";
@@ -23,6 +27,10 @@ struct bench {
     struct benchmark_options o; /* as given, with write and read decided */
     struct load *load;
     struct list_file list_out;
+    char run_name[48];           /* of its own list, which the next run does not overwrite */
+    struct object_list own_list;
+    bool has_own_list;
+    FILE *kept;                  /* buffers the ids for that list, so that they cost no system call each; NULL: there is none */
     struct list list;
     struct benchmark_contents contents;
     struct benchmark_source source; /* of the phase under way */
@@ -147,6 +155,47 @@ static int prepare(struct bench *b)
            prepare_list(b) != 0 || open_files(b) != 0;
 }
 
+/* ---- the list for a cleanup ---- */
+
+/* A run works without that list, as that of `weed benchmark` does. */
+static void begin_own_list(struct bench *b)
+{
+    char error[LIST_FILE_ERROR_MAX];
+
+    snprintf(b->run_name, sizeof b->run_name, "run-%" PRIu64 "-%d", clock_wall_s(), getpid());
+    if (object_list_locate(&b->own_list, "", b->run_name, error) != 0 ||
+        object_list_create(&b->own_list, b->o.server, 0, 0, error) != 0)
+        return;
+    b->kept = fopen(b->own_list.path, "ae");
+    if (b->kept == NULL)
+        object_list_unlink(&b->own_list);
+}
+
+/* An incomplete list would make a cleanup succeed falsely, so it is removed like an empty one. */
+static void end_own_list(struct bench *b)
+{
+    if (b->kept == NULL)
+        return;
+    bool is_whole = ferror(b->kept) == 0;
+
+    b->has_own_list = fclose(b->kept) == 0 && is_whole && b->source.has_kept;
+    if (!b->has_own_list)
+        object_list_unlink(&b->own_list);
+    b->kept = NULL;
+}
+
+static void advise_cleanup(const struct bench *b)
+{
+    const char *url_option = b->o.use_public_url ? " -usePublicUrl" : "";
+
+    if (b->has_own_list)
+        fprintf(stderr, "the blobs stay for later reads; `dfs benchmark cleanup -run-name %s%s` deletes them\n", b->run_name,
+                url_option);
+    else if (b->acknowledged > b->run.phases[0].deletes)
+        fprintf(stderr, "no list could be kept in ~/.cache/dfs/bench, so delete the blobs before the next run, with "
+                        "`dfs benchmark cleanup -list %s -master %s%s`\n", b->run.list, b->o.server, url_option);
+}
+
 /* ---- a phase ---- */
 
 static void on_second(void *arg, const struct load_second *s)
@@ -162,6 +211,8 @@ static void on_second(void *arg, const struct load_second *s)
     };
 
     live_clear(&b->live);
+    if (b->kept != NULL)
+        fflush(b->kept);
     if (s->is_rest)
         return;
     report_progress_line(stdout, &line);
@@ -201,6 +252,7 @@ static int sum_up(struct bench *b, struct bench_phase *phase)
     p->corrupt = requests->corrupt;
     p->retries = requests->retries + load->kinds[LOAD_DELETE].retries;
     p->bytes = requests->bytes;
+    run_limit_find(load, phase->kind == REPORT_WRITE ? LOAD_WRITE : LOAD_READ, &p->limit);
     run_text_set(p->ended_early, sizeof p->ended_early, run_ended_early(not_begun > 0 && !interrupted, interrupted));
     run_text_set(p->first_error, sizeof p->first_error, load->first_error);
     for (size_t i = 0; rc == 0 && i < load->series_n && !load->series[i].is_rest; i++) {
@@ -243,6 +295,7 @@ static int run_phase(struct bench *b, enum report_phase kind, uint64_t total)
         .size_bytes = b->o.size_bytes,
         .delete_percent = b->o.delete_percent,
         .list_out = &b->list_out,
+        .kept = b->kept,
         .list = &b->list,
         .contents = &b->contents,
     };
@@ -268,11 +321,12 @@ static int run_phase(struct bench *b, enum report_phase kind, uint64_t total)
 
 static int write_phase(struct bench *b)
 {
+    begin_own_list(b);
     int status = run_phase(b, REPORT_WRITE, b->o.count);
 
     list_file_close(&b->list_out);
-    b->run.written_volume_id = b->source.last_volume_id;
     b->acknowledged = b->run.phases[0].load.kinds[LOAD_WRITE].finished;
+    end_own_list(b);
     return status;
 }
 
@@ -343,9 +397,8 @@ static int run_all(struct bench *b)
         status |= read_phase(b);
     bench_around_end(&b->run);
     bench_around_print(stderr, &b->run);
-    load_print_servers(stderr, b->load);
-    if (b->o.write && strcmp(b->o.collection, "benchmark") == 0)
-        fprintf(stderr, "the files stay for later reads; `dfs collection rm benchmark` removes them\n");
+    mode_run_note_servers(&b->run.mode, b->load);
+    advise_cleanup(b);
     status |= write_profile(b);
     return b->run.phase_count > 0 ? mode_run_finish(&b->run.mode, status == 0) : 1;
 }
@@ -359,6 +412,7 @@ static void release(struct bench *b)
     if (b->profile != NULL)
         fclose(b->profile);
     list_file_close(&b->list_out);
+    object_list_release(&b->own_list);
     list_release(&b->list);
     free(b->contents.entries);
     free(b);
@@ -374,6 +428,7 @@ int benchmark_run(const struct benchmark_options *options)
     b->o = *options;
     b->run.o = &b->o;
     b->list_out.fd = -1;
+    object_list_init(&b->own_list);
     list_init(&b->list);
     status = prepare(b) != 0 ? 1 : run_all(b);
     release(b);

@@ -4,10 +4,8 @@
 #include <stdio.h>
 
 #include "bench/benchmark_run.h"
-#include "bench/load/client_size.h"
 #include "bench/report/live.h"
 #include "bench/report/run_stats.h"
-#include "net/client/sync_client.h"
 
 void bench_around_end(struct bench_run *run)
 {
@@ -38,50 +36,27 @@ static void print_steadiness(FILE *out, const struct run_phase *p)
     }
     fprintf(out, "worst second %.1f/s, seconds at zero %" PRIu64 ", last third/first third ", s.worst, s.seconds_at_zero);
     if (s.last_to_first < 0)
-        fprintf(out, "not known (too short)\n");
+        fprintf(out, "none (too short)\n");
     else
         fprintf(out, "%.3f\n", s.last_to_first);
-}
-
-static void print_bytes(FILE *out, const char *what, int64_t bytes)
-{
-    fprintf(out, "%s ", what);
-    if (bytes < 0)
-        fprintf(out, "not known");
-    else
-        fprintf(out, "%.1f MB", (double)bytes / MIB);
 }
 
 static void print_resources(FILE *out, const struct bench_run *run)
 {
     const struct run_resources *r = &run->mode.result.resources;
 
-    print_bytes(out, "the servers read from their disks:", r->server_disk_read_bytes);
-    print_bytes(out, ", and sent:", r->server_sent_bytes);
-    print_bytes(out, "\ndirty pages at the end:", r->dirty_bytes);
+    if (r->server_disk_read_bytes >= 0)
+        fprintf(out, "the servers read from their disks: %.1f MB\n", (double)r->server_disk_read_bytes / MIB);
+    if (r->server_sent_bytes >= 0)
+        fprintf(out, "the servers sent: %.1f MB\n", (double)r->server_sent_bytes / MIB);
+    if (r->dirty_bytes >= 0)
+        fprintf(out, "dirty pages at the end: %.1f MB\n", (double)r->dirty_bytes / MIB);
     if (r->idle_s >= 0)
-        fprintf(out, ", disk idle after %.2f s\n", r->idle_s);
+        fprintf(out, "disk idle after %.2f s\n", r->idle_s);
     else if (run->mode.around.waited_for_idle)
-        fprintf(out, ", disk not idle within %.1f s\n", run->o->idle_wait_ms / 1e3);
-    else
-        fprintf(out, "%s\n", run->o->idle_wait_ms == 0 ? " (-idleWait says how long to wait for an idle disk)" : "");
+        fprintf(out, "disk not idle within %.1f s\n", run->o->idle_wait_ms / 1e3);
     fprintf(out, "client: %.0f%% of a core in its busiest thread, %.2f s of CPU in all\n", r->client_cpu_share * 100,
             r->cpu_user_s + r->cpu_system_s);
-    client_warn(out, r->client_cpu_share, "try -loops");
-}
-
-/* A policy or `-defaultReplication auto` may decide this, so -replication does not tell. */
-static void print_replicas(FILE *out, const struct bench_run *run)
-{
-    struct master_lookup lookup = {.volume_id = run->written_volume_id, .no_wait = true};
-    char error[SYNC_ERROR_MAX];
-    struct sync_client *c;
-
-    if (sync_client_new(run->mode_options.masters, SURROUNDINGS_ASK_MS, false, &c, error) != 0)
-        return;
-    if (sync_lookup(c, &lookup) == 0)
-        fprintf(out, "replicas of the last blob: %u\n", lookup.count);
-    sync_client_free(c);
 }
 
 void bench_around_print(FILE *out, const struct bench_run *run)
@@ -94,8 +69,6 @@ void bench_around_print(FILE *out, const struct bench_run *run)
         print_resources(out, run);
     if (s->durability[0] != '\0')
         fprintf(out, "durability of the server: %s%s\n", s->durability, run->o->fsync ? ", and -fsync" : "");
-    if (run->written_volume_id != 0)
-        print_replicas(out, run);
     if (s->all_local)
         fprintf(out, "client and server shared this machine (%u cores)\n", run->mode.result.meta.cores);
     if (run->phase_count > 0)

@@ -24,7 +24,6 @@ struct bench_run {
     char list[4096];
     struct bench_phase phases[2];
     uint32_t phase_count;
-    uint32_t written_volume_id; /* that of the last write; or 0 */
 };
 
 /* After the last phase: waits for the servers' disks and fills the result's resources. */

@@ -5,6 +5,7 @@
 
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
+#include "bench/objects/object_list.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -27,6 +28,9 @@ static void write_lines(struct benchmark_source *s)
 {
     int rc = s->lines_n > 0 ? list_file_append(s->list_out, bytes_of(s->lines, s->lines_n)) : 0;
 
+    if (s->kept != NULL)
+        fwrite(s->lines, 1, s->lines_n, s->kept); /* its owner looks for errors */
+    s->has_kept |= s->lines_n > 0;
     s->lines_n = 0;
     if (s->list_rc == 0)
         s->list_rc = rc;
@@ -126,12 +130,18 @@ static void write_done(void *arg, uint32_t slot, const struct load_op *op, int r
     struct benchmark_source *s = arg;
 
     (void)slot;
+    if (s->kept != NULL && op->fid.key != 0 && (op->kind == LOAD_DELETE ? rc != 0 : object_list_doubts(rc))) {
+        char fid[FID_TEXT_MAX];
+
+        fid_format(&op->fid, fid);
+        fprintf(s->kept, OBJECT_LIST_MAYBE "%s\n", fid);
+        s->has_kept = true;
+    }
     if (op->kind == LOAD_DELETE)
         return;
     s->ended++;
     if (rc != 0)
         return;
-    s->last_volume_id = op->fid.volume_id;
     if (op->content_id != 0)
         add_content(s, op);
     if (s->delete_percent == 0 || rand_below(100) >= s->delete_percent || !delete_later(s, &op->fid, end_ns))

@@ -9,6 +9,8 @@
 
 #include <stdatomic.h>
 
+#include <stdio.h>
+
 #include "bench/list_file.h"
 #include "bench/load/load.h"
 
@@ -32,13 +34,14 @@ struct benchmark_source {
     uint64_t size_bytes;         /* of the objects that this run writes */
     uint32_t delete_percent;
     struct list_file *list_out;
+    FILE *kept;                  /* gets the same lines, and the ids that may have a blob (object_list.h); or is NULL */
     const struct list *list;     /* read: at least one id */
     struct benchmark_contents *contents; /* writes add to it, and reads are verified by it */
 
     /* 0 at first */
     uint64_t begun, ended;       /* writes or reads */
     atomic_uint_least64_t deletes; /* that were or are to be done.  Any thread may read it */
-    uint32_t last_volume_id;     /* of the last acknowledged write; or 0 */
+    bool has_kept;               /* `kept` has got a line */
     int list_rc;                 /* why ids could not be written to the list, when they could not: nothing more is written then */
     /* private */
     struct benchmark_delete *first, **last; /* to be deleted, in the order of their time */

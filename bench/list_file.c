@@ -200,6 +200,14 @@ static bool same_fid(const struct fid *a, const struct fid *b)
     return a->volume_id == b->volume_id && a->key == b->key && a->cookie == b->cookie;
 }
 
+bool list_equal(const struct list *a, const struct list *b)
+{
+    for (size_t i = 0; a->count == b->count && i < a->count; i++)
+        if (!same_fid(&a->fids[i], &b->fids[i]))
+            return false;
+    return a->count == b->count;
+}
+
 /* What stands beside the list may be of one that was there before.  cut: the last line had no end, it may be the front of an id. */
 static void look_beside(struct list *l, const char *path, bool cut)
 {

@@ -9,6 +9,7 @@
 
 #include "bench/benchmark.h"
 #include "bench/load/client_size.h"
+#include "bench/report/limit.h"
 #include "bench/report/live.h"
 #include "bench/report/run_stats.h"
 #include "needle/check.h"
@@ -162,6 +163,7 @@ int mode_run_add(struct mode_run *r, const struct load_result *load, enum load_k
     p->retries = k->retries;
     p->missed = load->missed;
     p->bytes = k->bytes;
+    run_limit_find(load, kind, &p->limit);
     if (kind == LOAD_READ && !r->o->no_verify)
         p->verify_s = load->verify_s;
     run_text_set(p->first_error, sizeof p->first_error, load->errors[kind]);
@@ -224,7 +226,7 @@ void mode_print_steadiness(FILE *out, const struct run_phase *p, const char *mib
     enum run_measure m = p->bytes > 0 ? RUN_BYTES : RUN_REQUESTS;
 
     if (run_phase_steadiness(p, m, &s) != 0 || s.worst < 0) {
-        fprintf(out, "Worst second:           not known (no whole second)\n");
+        fprintf(out, "Worst second:           none (no whole second)\n");
         return;
     }
     if (m == RUN_BYTES)
@@ -233,7 +235,7 @@ void mode_print_steadiness(FILE *out, const struct run_phase *p, const char *mib
         fprintf(out, "Worst second (IOPS):    %.6g\n", s.worst);
     fprintf(out, "Seconds at zero:        %" PRIu64 "\n", s.seconds_at_zero);
     if (s.last_to_first < 0)
-        fprintf(out, "Last third/first third: not known (too short)\n");
+        fprintf(out, "Last third/first third: none (too short)\n");
     else
         fprintf(out, "Last third/first third: %.3f\n", s.last_to_first);
 }
@@ -241,13 +243,11 @@ void mode_print_steadiness(FILE *out, const struct run_phase *p, const char *mib
 /* When a server does not count what it sent, the bytes that arrived here are shown instead. */
 static void print_server_bytes(FILE *out, const struct surroundings *s, const struct load_result *load)
 {
-    fprintf(out, "Server read from disk:  ");
     if (s->disk_read_bytes < 0)
-        fprintf(out, "not known");
-    else
-        fprintf(out, "%.1f MB", (double)s->disk_read_bytes / MIB);
+        return;
+    fprintf(out, "Server read from disk:  %.1f MB", (double)s->disk_read_bytes / MIB);
     if (s->sent_bytes < 0)
-        fprintf(out, " (sent: not known; %.1f MB came here)\n", (double)load->kinds[LOAD_READ].bytes / MIB);
+        fprintf(out, " (%.1f MB came here)\n", (double)load->kinds[LOAD_READ].bytes / MIB);
     else
         fprintf(out, " of %.1f MB sent\n", (double)s->sent_bytes / MIB);
 }
@@ -257,9 +257,7 @@ static void print_rest(FILE *out, struct mode_run *r)
 {
     struct surroundings *s = &r->around;
 
-    if (s->dirty_bytes < 0)
-        fprintf(out, "Dirty pages at the end: not known\n");
-    else
+    if (s->dirty_bytes >= 0)
         fprintf(out, "Dirty pages at the end: %.1f MB\n", (double)s->dirty_bytes / MIB);
     fflush(out);
     live_rest(s, r->o->idle_wait_ms);
@@ -267,12 +265,8 @@ static void print_rest(FILE *out, struct mode_run *r)
     if (s->idle_s >= 0)
         fprintf(out, "Disk idle after (s):    %.2f%s\n", s->idle_s,
                 s->dirty_later_bytes >= MODE_DIRTY_BYTES ? ", but dirty pages are still to be written" : "");
-    else if (interrupt_came())
-        fprintf(out, "Disk idle after (s):    not known (interrupted)\n");
-    else if (s->waited_for_idle)
+    else if (s->waited_for_idle && !interrupt_came())
         fprintf(out, "Disk idle after (s):    not within %.1f\n", r->o->idle_wait_ms / 1e3);
-    else
-        fprintf(out, "Disk idle after (s):    not known%s\n", r->o->idle_wait_ms == 0 ? " (-idleWait 0)" : "");
 }
 
 void mode_print_retries(FILE *out, const struct run_result *r)
@@ -298,16 +292,68 @@ void mode_run_print(FILE *out, struct mode_run *r, const struct load_result *loa
     print_rest(out, r);
     fprintf(out, "Client CPU:             %.0f%% of a core in its busiest thread, %.2f s in all\n", load->busiest_loop * 100,
             load->user_s + load->system_s);
-    fprintf(out, "Server durability:      %s%s\n", r->around.durability[0] != '\0' ? r->around.durability : "not known",
-            r->o->fsync ? ", and -fsync" : "");
+    if (r->around.durability[0] != '\0')
+        fprintf(out, "Server durability:      %s%s\n", r->around.durability, r->o->fsync ? ", and -fsync" : "");
     mode_print_retries(out, &r->result);
     fflush(out);
-    client_warn(stderr, load->busiest_loop, "try -loops or -no-verify");
     if (r->around.all_local)
         fprintf(stderr, "client and server shared this machine (%u cores)\n", client_cores());
 }
 
 /* ---- the end ---- */
+
+/* Asks the masters, because a policy or `-defaultReplication auto` may have decided this instead of -replication. */
+static uint32_t count_replicas(const struct mode_run *r, uint32_t volume_id)
+{
+    struct master_lookup lookup = {.volume_id = volume_id, .no_wait = true};
+    char error[SYNC_ERROR_MAX];
+    struct sync_client *c;
+
+    if (volume_id == 0 || sync_client_new(r->o->masters, SURROUNDINGS_ASK_MS, false, &c, error) != 0)
+        return 0;
+    int rc = sync_lookup(c, &lookup);
+
+    sync_client_free(c);
+    return rc == 0 ? lookup.count : 0;
+}
+
+void mode_run_note_servers(struct mode_run *r, const struct load *l)
+{
+    const struct server_bytes *t = load_servers(l);
+
+    r->result.meta.replicas = count_replicas(r, load_last_volume(l));
+    if (r->result.meta.replicas != 0)
+        fprintf(stderr, "replicas of the last blob: %u\n", r->result.meta.replicas);
+    for (const struct server_row *row = t->rows; row < t->rows + t->count; row++) {
+        struct run_server s = {.written_bytes = row->bytes[TRANSFER_WRITE], .read_bytes = row->bytes[TRANSFER_READ]};
+        char name[ADDR_TEXT_MAX];
+
+        addr_join(bytes_str(row->host), row->port, name);
+        run_text_set(s.address, sizeof s.address, name);
+        (void)run_result_add_server(&r->result, &s); /* the report is still true without it */
+        if (t->count > 1)
+            fprintf(stderr, "share of %s: %.1f%% of the bytes written, %.1f%% of the bytes read\n", s.address,
+                    100.0 * (double)s.written_bytes / (double)max_u64(t->total_bytes[TRANSFER_WRITE], 1),
+                    100.0 * (double)s.read_bytes / (double)max_u64(t->total_bytes[TRANSFER_READ], 1));
+    }
+}
+
+/* Agents do not report their limits, so only their CPU time can be judged. */
+static void print_limits(const struct run_result *r)
+{
+    bool names_phases = r->phase_count > 2 || strcmp(r->meta.mode, "s3") == 0, has_limit = false;
+
+    fflush(stdout);
+    for (uint32_t i = 0; i < r->phase_count; i++) {
+        const struct run_phase *p = r->phases[i];
+
+        if (p->limit.text[0] != '\0')
+            fprintf(stderr, "%s%s%s\n", names_phases ? p->name : "", names_phases ? ": " : "", p->limit.text);
+        has_limit |= p->limit.text[0] != '\0';
+    }
+    if (!has_limit)
+        client_warn(stderr, r->resources.client_cpu_share, "try -loops or -no-verify");
+}
 
 int mode_run_open_files(struct mode_run *r)
 {
@@ -325,6 +371,7 @@ int mode_run_finish(struct mode_run *r, bool good)
 {
     char error[RUN_OUTPUT_ERROR_MAX];
 
+    print_limits(&r->result);
     good = good && !interrupt_came();
     r->result.meta.good = good;
     if (mode_run_open_files(r) != 0)

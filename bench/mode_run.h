@@ -78,7 +78,11 @@ void mode_print_steadiness(FILE *out, const struct run_phase *p, const char *mib
 /* Server reads against what it sent, dirty pages, idle disk (for which it waits), client CPU, durability. */
 void mode_run_print(FILE *out, struct mode_run *r, const struct load_result *load);
 
-/* Writes -json, -csv and -svg, opened before or not.  The exit status: 0 when good, never interrupted, and all were written. */
+/* After the last load: takes the servers' shares and the number of replicas into the result, and prints them on standard error. */
+void mode_run_note_servers(struct mode_run *r, const struct load *l);
+
+/* Prints the limits of the phases.  Writes -json, -csv and -svg, opened before or not.  The exit status: 0 when good, never
+ * interrupted, and all were written. */
 int mode_run_finish(struct mode_run *r, bool good);
 
 #endif

@@ -116,6 +116,7 @@ static int put_phase(struct jsonw *w, const struct bench_phase *phase)
     jsonw_put_u64(w, "transferred_bytes", p->bytes);
     jsonw_put_double(w, "requests_per_s", run_phase_rate(p, RUN_REQUESTS));
     jsonw_put_double(w, "bytes_per_s", run_phase_rate(p, RUN_BYTES));
+    run_json_put_limit(w, &p->limit);
     /* Its histogram is for `dfs benchmark plot`; without memory for it the report has none, and stays one. */
     (void)run_json_put_latency(w, &p->latency);
     put_printed_latency(w, &p->latency);
@@ -145,7 +146,7 @@ int report_json_write(FILE *out, void *arg)
     jsonw_put_u64(&w, "cores", m->cores);
     jsonw_object_end(&w);
     put_options(&w, run);
-    run_json_put_server(&w, m);
+    run_json_put_servers(&w, &run->mode.result);
     run_json_put_resources(&w, &run->mode.result.resources);
     jsonw_put_array(&w, "phases");
     for (uint32_t i = 0; i < run->phase_count && rc == 0; i++)

@@ -209,6 +209,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return mode_agent(&c->mode, argc, argv);
     case CMD_PLOT:
         return plot_main(&c->plot, argc, argv);
+    case CMD_COMPARE:
+        return compare_main(&c->compare, argc, argv);
     case CMD_FS_CLONE:
         return tool_fs_clone(&c->tool, argc, argv);
     case CMD_NBD_KEY:

@@ -48,6 +48,7 @@ int config_init(struct config *c)
     benchmark_options_init(&c->bench);
     mode_options_init(&c->mode);
     plot_options_init(&c->plot);
+    c->compare.max_loss_percent = 100;
     tool_options_init(&c->tool);
     c->given = calloc(option_count, sizeof *c->given);
     return c->given != NULL ? option_defaults(c) : -1;

@@ -7,6 +7,7 @@
 
 #include "bench/benchmark.h"
 #include "bench/mode.h"
+#include "bench/report/compare.h"
 #include "bench/report/plot.h"
 #include "conf/option.h"
 #include "conf/tool_options.h"
@@ -79,6 +80,7 @@ struct config {
     struct benchmark_options bench;
     struct mode_options mode;
     struct plot_options plot;
+    struct compare_options compare;
     struct tool_options tool;
     struct file_tool_options files;
     /* text that the values point into */

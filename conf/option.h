@@ -53,6 +53,7 @@ enum command_id {
     CMD_BENCHMARK_S3,
     CMD_AGENT,
     CMD_PLOT,
+    CMD_COMPARE,
     CMD_LS,
     CMD_PUT,
     CMD_GET,

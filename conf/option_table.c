@@ -24,6 +24,7 @@
 #define FS(field)     offsetof(struct config, fs.field)
 #define BENCH(field) offsetof(struct config, bench.field)
 #define MODE(field) offsetof(struct config, mode.field)
+#define COMPARE(field) offsetof(struct config, compare.field)
 #define PLOT(field) offsetof(struct config, plot.field)
 #define FILES(field) offsetof(struct config, files.field)
 #define TOOL(field) offsetof(struct config, tool.field)
@@ -792,13 +793,16 @@ const struct option option_table[] = {
     {"days", NULL, IN(CERT), OPTION_U32, COMMON(cert_days), 0, 1, 3650, NULL, "825", "days", "Validity period of the certificates.",
      NULL},
 
-    /* charts of the benchmark */
+    /* charts and comparisons of the benchmark */
     {"svg", NULL, IN(PLOT), OPTION_TEXT, PLOT(svg), 0, 0, 0, NULL, "", "file",
      "File to which a chart of the runs is written as SVG.", NULL},
     {"png", NULL, IN(PLOT), OPTION_TEXT, PLOT(png), 0, 0, 0, NULL, "", "file",
      "File to which the chart is written as PNG, using rsvg-convert.", NULL},
     {"csv", NULL, IN(PLOT), OPTION_TEXT, PLOT(csv), 0, 0, 0, NULL, "", "file",
      "File to which the per-second results of one run are written as CSV.", NULL},
+    {"json", NULL, IN(COMPARE), OPTION_BOOL, COMPARE(json), 0, 0, 0, NULL, "false", NULL, "Print JSON.", NULL},
+    {"maxLoss", NULL, IN(COMPARE), OPTION_DOUBLE, COMPARE(max_loss_percent), 0, 0, 100, NULL, "100", "percent",
+     "Exit with 1 if the second run has lost more than this share of the request rate in a phase.", NULL},
 
     /* tools */
     {"master", "server", IN_TOOLS | IN_ADMIN | IN_JOURNALS, OPTION_ADDRESSES, TOOL(server), DEFAULT_MASTER_PORT, 0, 0, NULL,

@@ -45,8 +45,10 @@ void load_result_init(struct load_result *r)
 
 void load_result_release(struct load_result *r)
 {
-    for (int k = 0; k < LOAD_KINDS; k++)
+    for (int k = 0; k < LOAD_KINDS; k++) {
         latency_release(&r->kinds[k].latency);
+        time_shares_release(&r->kinds[k].times);
+    }
     free(r->series);
     load_result_init(r);
 }
@@ -147,9 +149,18 @@ void load_free(struct load *l)
     free(l);
 }
 
-void load_print_servers(FILE *out, const struct load *l)
+const struct server_bytes *load_servers(const struct load *l)
 {
-    server_bytes_print(out, &l->servers);
+    return &l->servers;
+}
+
+uint32_t load_last_volume(const struct load *l)
+{
+    uint32_t volume_id = 0;
+
+    for (uint32_t i = 0; i < l->worker_count && volume_id == 0; i++)
+        volume_id = l->workers[i]->last_volume_id;
+    return volume_id;
 }
 
 void load_stop(struct load *l)
@@ -297,7 +308,7 @@ static uint64_t end_of(const struct load *l, const struct load_phase *p, const s
 static int gather(struct load *l, struct load_phase *p, struct load_result *out)
 {
     struct load_counters c = sum_counters(l);
-    uint64_t busiest_ns = 0, end_ns;
+    uint64_t busiest_ns = 0, neediest_ns = 0, end_ns;
 
     for (int k = 0; k < LOAD_KINDS; k++) {
         struct load_kind_result *r = &out->kinds[k];
@@ -323,8 +334,11 @@ static int gather(struct load *l, struct load_phase *p, struct load_result *out)
         if (w->timed_bytes > 0)
             out->verify_s += (double)w->timed_ns / 1e9 * (double)w->verified_bytes / (double)w->timed_bytes;
         busiest_ns = w->cpu_ns > busiest_ns ? w->cpu_ns : busiest_ns;
+        neediest_ns = max_u64(neediest_ns, w->cpu_ns + w->waited_ns);
     }
     out->busiest_loop = out->seconds > 0 ? (double)busiest_ns / 1e9 / out->seconds : 0;
+    out->neediest_loop = out->seconds > 0 ? (double)neediest_ns / 1e9 / out->seconds : 0;
+    out->is_paced = p->plan->rate > 0;
     out->loops = l->worker_count;
     memcpy(out->errors, p->errors, sizeof out->errors);
     memcpy(out->first_error, p->first_error, sizeof out->first_error);
@@ -361,7 +375,7 @@ static void phase_start(struct load *l, struct load_phase *p)
 
 int load_run(struct load *l, const struct load_plan *plan, struct load_result *out)
 {
-    struct load_phase p = {.plan = plan, .ended_fd = -1};
+    struct load_phase p = {.plan = plan, .ended_fd = -1, .result = out};
     struct rusage before, after;
     int rc = result_prepare(out);
 

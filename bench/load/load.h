@@ -27,6 +27,8 @@
 
 #include "bench/load/latency.h"
 #include "bench/load/load_s3.h"
+#include "bench/load/server_bytes.h"
+#include "bench/load/time_shares.h"
 #include "needle/fid.h"
 #include "net/addr.h"
 
@@ -61,6 +63,9 @@ struct load_op {
     bool no_verify;        /* LOAD_READ: compare the length alone (somebody else may be overwriting) */
     bool foreign;          /* LOAD_READ of a whole object that another tool wrote: checked by the CRC-32C in its ETag, if any */
     enum load_s3_target target; /* with an S3 endpoint */
+    /* With an S3 endpoint: the version to delete instead of the object, or NULL.  For done(): the version that the operation has
+     * added to the bucket, or NULL. */
+    const char *version_id;
     uint64_t token;        /* the source's own */
 };
 
@@ -123,6 +128,7 @@ struct load_kind_result {
     uint64_t retries; /* requests that were sent again, whether or not their operation succeeded in the end */
     uint64_t bytes;
     struct latency latency;
+    struct time_shares times; /* of a sample of the right ones */
 };
 
 struct load_result {
@@ -138,6 +144,8 @@ struct load_result {
     double user_s, system_s;  /* CPU of this process */
     int64_t waits, preemptions; /* its context switches, voluntary and not */
     double busiest_loop;      /* share of the phase that the busiest loop thread used its core, 0 .. 1 */
+    double neediest_loop;     /* the same, including its waits for a core */
+    bool is_paced;            /* the plan had a rate, so the latencies include the wait for a free slot */
     double verify_s;          /* CPU for comparing what was read */
     uint32_t loops;
     char first_error[LOAD_ERROR_MAX]; /* of all; "" = none failed */
@@ -172,8 +180,10 @@ void load_free(struct load *l);
 /* One phase; blocks until the last operation under way has been answered.  *out is initialised and filled.  0; DFS_ENOMEM,
  * DFS_EUNAVAILABLE: not begun.  Failed operations are no error here: look at *out. */
 int load_run(struct load *l, const struct load_plan *plan, struct load_result *out);
-/* Prints each server's share of the content of all phases, if there were several servers.  Not during a phase. */
-void load_print_servers(FILE *out, const struct load *l);
+/* The content that each server has had in all phases.  Not during a phase. */
+const struct server_bytes *load_servers(const struct load *l);
+/* The volume of a recent blob that was written or read, or 0.  Not during a phase. */
+uint32_t load_last_volume(const struct load *l);
 /* Any thread, while load_run() is under way and until it returns: begin nothing more. */
 void load_stop(struct load *l);
 

@@ -11,9 +11,9 @@
 
 #include "bench/load/arrivals.h"
 #include "bench/load/load.h"
-#include "bench/load/server_bytes.h"
 #include "net/auth/sigv4.h"
 #include "net/client/object_form.h"
+#include "net/http/http_timing.h"
 #include "net/text/text_buffer.h"
 #include "net/wheel.h"
 
@@ -23,6 +23,14 @@
 #define LOAD_TIMED_PIECES 64u
 
 struct load_worker;
+
+/* The times of an operation that is sampled. */
+struct load_sample {
+    uint32_t weight; /* the operations that it stands for; 0: it is not sampled */
+    uint64_t begun_ns, assigned_ns, sent_ns, head_ns;
+    bool is_told;
+    struct http_timing told;
+};
 
 struct load_slot {
     struct load_worker *worker;
@@ -36,6 +44,7 @@ struct load_slot {
     struct load_op op;
     struct object_op object; /* the same, as the store is asked for it */
     const struct addr *server; /* that has responded; valid in load_slot_ended() after a success */
+    struct load_sample sample;
     bool corrupt;
     uint32_t retries;        /* of this operation */
     uint64_t content_key;
@@ -50,6 +59,7 @@ struct load_slot {
     bool is_content;             /* the response is the object */
     uint64_t got_bytes;
     struct text_buffer response; /* any other response */
+    char version_id[LOAD_S3_VERSION_MAX]; /* of the response, or "" */
 };
 
 struct load_count {
@@ -80,6 +90,7 @@ struct load_phase {
     uint64_t success_ms;   /* when an operation last succeeded */
     uint64_t failures;     /* since then */
     bool gave_up;
+    struct load_result *result; /* the workers add only to its `times` */
     char first_error[LOAD_ERROR_MAX];
     char errors[LOAD_KINDS][LOAD_ERROR_MAX];
 };
@@ -105,11 +116,16 @@ struct load_worker {
     char assign_query[LOAD_QUERY_MAX - 64];
     char upload_query[64];     /* with its question mark, or empty */
     struct object_form form;   /* around the content, when it is sent as a form */
+    char sampled_headers[sizeof HTTP_TIMING_REQUEST + 256]; /* of an upload that is sampled */
     struct sigv4_signer signer; /* for the second signer_s */
     uint64_t signer_s;
     char scope[SIGV4_SCOPE_MAX];
 
     uint64_t begin_cpu_ns, cpu_ns; /* CPU of this thread in the phase */
+    uint64_t begin_waited_ns, waited_ns; /* likewise its waits for a core */
+    uint32_t unsampled, sample_gap;      /* operations since the last sample, and from that to the next */
+    uint64_t samples;
+    uint32_t last_volume_id;
     uint64_t verified_pieces, verified_bytes, timed_bytes, timed_ns; /* compared, and the CPU for some of it */
     uint64_t end_ns;           /* of its last answer */
     struct latency latency[LOAD_KINDS];
@@ -151,6 +167,15 @@ void load_slot_begin(struct load_slot *s);
 int load_slot_fill(struct load_slot *s, uint64_t key, size_t bytes);
 /* Sets s->corrupt if the bytes are not those of s->content_key, `at` bytes after the first one that was requested. */
 void load_slot_compare(struct load_slot *s, uint64_t at, struct bytes in);
+
+/* ---- load_sample.c ---- */
+
+/* Decides whether the operation that begins is sampled. */
+void load_sample_begin(struct load_slot *s);
+/* Takes the server's times from the response. */
+void load_sample_head(struct load_slot *s, const struct http_head *head);
+/* Adds the times of an operation that has succeeded, if it is sampled.  Under the phase's mutex. */
+void load_sample_end(const struct load_slot *s, uint64_t now_ns, struct time_shares *t);
 
 /* ---- load_s3.c ---- */
 

@@ -21,6 +21,11 @@ static uint64_t content_key(uint64_t seed, uint64_t id, uint64_t version)
 
 /* ---- texts ---- */
 
+static struct bytes upload_headers(const struct load_worker *w)
+{
+    return w->o->weed_writes ? w->form.headers : BYTES_LIT("Content-Type: application/octet-stream\r\n");
+}
+
 /* The values were checked to be names, numbers and times; none needs escaping. */
 void load_ops_prepare(struct load_worker *w)
 {
@@ -35,6 +40,7 @@ void load_ops_prepare(struct load_worker *w)
     if (w->upload_query[1] != '\0')
         w->upload_query[0] = '?';
     object_form_init(&w->form, ".", BYTES_LIT("image/bench")); /* named and typed as by `weed benchmark` */
+    snprintf(w->sampled_headers, sizeof w->sampled_headers, "%.*s" HTTP_TIMING_REQUEST, BYTES_SHOWN(upload_headers(w), 256));
 }
 
 /* ---- content ---- */
@@ -52,6 +58,8 @@ static uint64_t upload_bytes(const struct load_slot *s)
 
 int load_slot_fill(struct load_slot *s, uint64_t key, size_t bytes)
 {
+    if (s->sample.weight != 0 && s->op.kind == LOAD_WRITE && s->worker->o->s3 == NULL)
+        s->sample.assigned_ns = clock_mono_ns();
     if (bytes > s->body_cap) {
         char *p = realloc(s->body, bytes);
         if (p == NULL)
@@ -61,6 +69,8 @@ int load_slot_fill(struct load_slot *s, uint64_t key, size_t bytes)
     }
     payload_fill(key, 0, s->body, bytes);
     s->parts[1] = bytes_of(s->body, bytes);
+    if (s->sample.weight != 0)
+        s->sample.sent_ns = clock_mono_ns();
     return 0;
 }
 
@@ -134,10 +144,20 @@ static void on_done(struct object_op *object, int rc)
     load_slot_ended(s, rc);
 }
 
+static int on_head(struct object_op *object, const struct http_head *head)
+{
+    load_sample_head(CONTAINER_OF(object, struct load_slot, object), head);
+    return 0;
+}
+
 static void start(struct load_slot *s)
 {
     int rc;
 
+    if (s->sample.weight != 0) {
+        s->object.req.headers = bytes_str(s->object.req.body != NULL ? s->worker->sampled_headers : HTTP_TIMING_REQUEST);
+        s->object.req.head = on_head;
+    }
     s->object.req.done = on_done;
     s->object.req.stop_waiting = stop_waiting;
     rc = object_start(&s->worker->client, &s->object);
@@ -156,7 +176,7 @@ static void set_upload(struct load_slot *s, enum object_kind kind)
         .kind = kind,
         .fid = s->op.fid,
         .query = bytes_str(w->upload_query),
-        .headers = is_form ? w->form.headers : BYTES_LIT("Content-Type: application/octet-stream\r\n"),
+        .headers = upload_headers(w),
         .body = is_form ? s->parts : s->parts + 1,
         .body_count = is_form ? 3 : 1,
         .form = is_form,
@@ -187,6 +207,7 @@ void load_slot_begin(struct load_slot *s)
     const struct load_op *op = &s->op;
 
     s->corrupt = false;
+    load_sample_begin(s);
     if (s->worker->o->s3 != NULL) {
         load_s3_begin(s);
         return;

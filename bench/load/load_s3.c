@@ -65,8 +65,14 @@ static bool is_right_page(const struct load_slot *s)
 
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
+    struct load_slot *s = arg;
+
     (void)call;
-    ((struct load_slot *)arg)->is_content &= head->status == 200;
+    s->is_content &= head->status == 200;
+    load_sample_head(s, head);
+    if (s->op.kind != LOAD_READ && s->op.version_id == NULL)
+        snprintf(s->version_id, sizeof s->version_id, "%.*s",
+                 BYTES_SHOWN(http_header_get(head, "x-amz-version-id"), sizeof s->version_id - 1));
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)
@@ -180,6 +186,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     rc = rc != 0 ? rc : judge(s, status);
     if (rc != 0)
         report_failure(s, rc, status);
+    s->op.version_id = rc == 0 && s->version_id[0] != '\0' ? s->version_id : NULL;
     load_slot_ended(s, rc);
 }
 
@@ -206,8 +213,8 @@ static struct bytes sign(const struct load_slot *s, const char *method, const ch
                      SIGNED_HEADERS "\n" SIGV4_UNSIGNED_PAYLOAD, method, path, query, host, signer->time);
     sigv4_sign_request(signer, bytes_of(out, (size_t)n));
     n = snprintf(out, TEXT_MAX, "x-amz-content-sha256: " SIGV4_UNSIGNED_PAYLOAD "\r\nx-amz-date: %s\r\nAuthorization: "
-                 SIGV4_ALGORITHM " Credential=%s/%s, SignedHeaders=" SIGNED_HEADERS ", Signature=%s\r\n",
-                 signer->time, s3->key_id, w->scope, signer->signature);
+                 SIGV4_ALGORITHM " Credential=%s/%s, SignedHeaders=" SIGNED_HEADERS ", Signature=%s\r\n%s",
+                 signer->time, s3->key_id, w->scope, signer->signature, s->sample.weight != 0 ? HTTP_TIMING_REQUEST : "");
     return bytes_of(out, (size_t)n);
 }
 
@@ -227,7 +234,13 @@ void load_s3_begin(struct load_slot *s)
     s->content_key = content_key(s);
     s->is_content = reads && op->target == LOAD_S3_OBJECT;
     s->got_bytes = s->response.len = 0;
+    s->version_id[0] = '\0';
     format_key(s, key);
+    if (op->version_id != NULL) { /* the buffer is free until the response comes */
+        sigv4_append_encoded(&s->response, bytes_str(op->version_id), false);
+        snprintf(query, sizeof query, "versionId=%.*s", (int)s->response.len, s->response.data);
+        s->response.len = 0;
+    }
     if (op->target == LOAD_S3_LIST) /* the key without its last digit sorts just before it */
         snprintf(query, sizeof query, "list-type=2&max-keys=%u&prefix=%s&start-after=%.*s", LOAD_S3_PAGE, s3->prefix,
                  (int)strlen(key) - 1, key);

@@ -13,6 +13,7 @@
 
 #define LOAD_S3_PAGE 1000u    /* keys of one list */
 #define LOAD_S3_TEXT_MAX 101u /* of each text below, with its NUL */
+#define LOAD_S3_VERSION_MAX 256u /* of a version id, with its NUL */
 #define LOAD_S3_ENDPOINTS_MAX 64u
 
 /* The caller fills it in, and it outlives the engine.  Bucket and prefix need no escaping. */

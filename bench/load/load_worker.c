@@ -12,6 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/thread.h"
 
 #define CONNECT_TIMEOUT_MS 10000u /* a crowd of connections may have to knock twice */
 
@@ -140,8 +141,12 @@ void load_slot_ended(struct load_slot *s, int rc)
     w->end_ns = now;
     if (rc == 0 && s->server != NULL)
         server_bytes_add(&w->moved, s->server, s->op.kind == LOAD_READ ? TRANSFER_READ : TRANSFER_WRITE, content_bytes(&s->op));
+    if (rc == 0 && s->op.kind != LOAD_DELETE)
+        w->last_volume_id = s->op.fid.volume_id;
     pthread_mutex_lock(&p->mutex);
     note_outcome(p, s, rc, now / 1000000u);
+    if (rc == 0)
+        load_sample_end(s, now, &p->result->kinds[s->op.kind].times);
     if (source->done != NULL)
         source->done(source->arg, s->number, &s->op, rc, now);
     pthread_mutex_unlock(&p->mutex);
@@ -250,6 +255,7 @@ static void worker_ended(struct load_worker *w)
     uint64_t one = 1;
 
     w->cpu_ns = clock_thread_cpu_ns() - w->begin_cpu_ns;
+    w->waited_ns = thread_waited_ns() - w->begin_waited_ns;
     w->phase = NULL;
     if (__atomic_sub_fetch(&p->running, 1, __ATOMIC_ACQ_REL) == 0)
         CHECK(write(ended_fd, &one, sizeof one) == sizeof one);
@@ -278,6 +284,8 @@ static void on_begin(struct loop_msg *msg)
     w->phase = w->begin_phase;
     w->busy = w->slot_count;
     w->begin_cpu_ns = clock_thread_cpu_ns();
+    w->begin_waited_ns = thread_waited_ns();
+    w->samples = w->unsampled = w->sample_gap = 0;
     w->verified_pieces = w->verified_bytes = w->timed_bytes = w->timed_ns = 0;
     w->end_ns = w->phase->start_ns;
     for (uint32_t i = 0; i < w->slot_count; i++) {

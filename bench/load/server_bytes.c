@@ -1,14 +1,10 @@
 /* A sorted array with a row for each server. */
 #include "bench/load/server_bytes.h"
 
+#include <stdio.h>
+
 #include "needle/array.h"
 #include "needle/order.h"
-
-struct server_row {
-    char host[ADDR_HOST_MAX + 1];
-    uint16_t port;
-    uint64_t bytes[TRANSFERS];
-};
 
 struct server_key {
     const char *host;
@@ -60,24 +56,6 @@ void server_bytes_move(struct server_bytes *to, struct server_bytes *from)
     for (int direction = 0; direction < TRANSFERS; direction++)
         to->total_bytes[direction] += from->total_bytes[direction];
     server_bytes_release(from);
-}
-
-static double percent(const struct server_bytes *t, const struct server_row *row, enum transfer direction)
-{
-    return 100.0 * (double)row->bytes[direction] / (double)max_u64(t->total_bytes[direction], 1);
-}
-
-void server_bytes_print(FILE *out, const struct server_bytes *t)
-{
-    char name[ADDR_TEXT_MAX];
-
-    if (t->count < 2)
-        return;
-    for (const struct server_row *row = t->rows; row < t->rows + t->count; row++) {
-        addr_join(bytes_str(row->host), row->port, name);
-        fprintf(out, "share of %s: %.1f%% of the bytes written, %.1f%% of the bytes read\n", name, percent(t, row, TRANSFER_WRITE),
-                percent(t, row, TRANSFER_READ));
-    }
 }
 
 void server_bytes_release(struct server_bytes *t)

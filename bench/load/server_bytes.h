@@ -3,11 +3,15 @@
 #ifndef DFS_BENCH_LOAD_SERVER_BYTES_H
 #define DFS_BENCH_LOAD_SERVER_BYTES_H
 
-#include <stdio.h>
-
 #include "net/addr.h"
 
 enum transfer { TRANSFER_WRITE, TRANSFER_READ, TRANSFERS };
+
+struct server_row {
+    char host[ADDR_HOST_MAX + 1];
+    uint16_t port;
+    uint64_t bytes[TRANSFERS];
+};
 
 /* Zeroed, it is empty. */
 struct server_bytes {
@@ -20,8 +24,6 @@ struct server_bytes {
 void server_bytes_add(struct server_bytes *t, const struct addr *server, enum transfer direction, uint64_t bytes);
 /* Adds all that `from` has counted, and leaves that empty. */
 void server_bytes_move(struct server_bytes *to, struct server_bytes *from);
-/* Prints each server's share.  Prints nothing for fewer than two servers. */
-void server_bytes_print(FILE *out, const struct server_bytes *t);
 /* Leaves it empty. */
 void server_bytes_release(struct server_bytes *t);
 

@@ -231,7 +231,7 @@ int mode_mix(const struct mode_options *o, int argc, char **argv)
         good = preload(&m);
         good = good && run_load(&m);
         good = clean_up(&m) && good;
-        load_print_servers(stderr, m.load);
+        mode_run_note_servers(&m.run, m.load);
         rc = mode_run_finish(&m.run, good);
     }
     load_free(m.load);

@@ -16,7 +16,6 @@
 #include "needle/err.h"
 
 #define HEAD_MAX 2048u
-#define MAYBE "# maybe "
 /* Numbers of one width, so that the count can be written over. */
 #define HEAD_FORMAT "# dfs objects: host=%s pid=%" PRIu64 " size=%" PRIu64 " count=%020" PRIu64 " seed=%" PRIu64 "%s%s\n"
 #define HEAD_PARSE "# dfs objects: host=%255s pid=%" SCNu64 " size=%" SCNu64 " count=%" SCNu64 " seed=%" SCNu64 "%n"
@@ -156,8 +155,8 @@ bool object_list_doubts(int rc)
 /* In memory too: the file may be what fails. */
 void object_list_add_maybe(struct object_list *l, const struct fid *fid)
 {
-    char line[sizeof MAYBE + FID_TEXT_MAX + 1] = MAYBE;
-    size_t n = sizeof MAYBE - 1;
+    char line[sizeof OBJECT_LIST_MAYBE + FID_TEXT_MAX + 1] = OBJECT_LIST_MAYBE;
+    size_t n = sizeof OBJECT_LIST_MAYBE - 1;
 
     if (fid->key == 0) /* the master gave none */
         return;
@@ -204,8 +203,8 @@ static int read_maybe(struct object_list *l)
         return DFS_EIO;
     while (rc == 0 && fgets(line, sizeof line, in) != NULL) {
         size_t n = strcspn(line, "\n");
-        if (line[n] == '\n' && strncmp(line, MAYBE, sizeof MAYBE - 1) == 0 &&
-            fid_parse(bytes_of(line + sizeof MAYBE - 1, n - (sizeof MAYBE - 1)), &fid) == 0)
+        if (line[n] == '\n' && strncmp(line, OBJECT_LIST_MAYBE, sizeof OBJECT_LIST_MAYBE - 1) == 0 &&
+            fid_parse(bytes_of(line + sizeof OBJECT_LIST_MAYBE - 1, n - (sizeof OBJECT_LIST_MAYBE - 1)), &fid) == 0)
             rc = list_push(&l->maybe, fid);
     }
     fclose(in);

@@ -17,6 +17,7 @@
 #include "bench/list_file.h"
 #include "needle/fid.h"
 
+#define OBJECT_LIST_MAYBE "# maybe "
 #define OBJECT_LIST_PATH_MAX 4096u
 #define OBJECT_LIST_HOST_MAX 256u
 #define OBJECT_LIST_MASTERS_MAX 1024u

@@ -3,6 +3,7 @@
 
 #include <dirent.h>
 #include <fnmatch.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <stdlib.h>
@@ -269,7 +270,7 @@ static int run(struct objects *b)
     good = report(b);
     good = is_good(b) && good;
     good = end_list(b) && good;
-    load_print_servers(stderr, b->load);
+    mode_run_note_servers(&b->run, b->load);
     return mode_run_finish(&b->run, good);
 }
 
@@ -293,6 +294,42 @@ int mode_objects(const struct mode_options *o, int argc, char **argv)
     return rc;
 }
 
+static int is_list(const struct dirent *e)
+{
+    return fnmatch("*.fids", e->d_name, 0) == 0;
+}
+
+static void remove_if_equal(const char *path, bool plain, const struct list *ids)
+{
+    char error[LIST_FILE_ERROR_MAX];
+    struct object_list other;
+
+    object_list_init(&other);
+    snprintf(other.path, sizeof other.path, "%s", path);
+    int rc = plain ? object_list_open_plain(&other, error) : object_list_open(&other, true, error);
+
+    if (rc == 0 && other.maybe.count == 0 && list_equal(&other.ids, ids))
+        object_list_unlink(&other);
+    object_list_release(&other);
+}
+
+/* A plain run has its ids in two lists.  When one has been cleaned up, this removes the other, which would find nothing. */
+static void remove_twin(const struct mode_options *o, const struct list *ids, bool of_plain)
+{
+    char error[LIST_FILE_ERROR_MAX];
+    struct object_list any;
+    glob_t found = {0};
+
+    if (!of_plain) {
+        list_file_path(o->plain_list, false, any.path, sizeof any.path);
+        remove_if_equal(any.path, true, ids);
+    } else if (object_list_locate(&any, "", "run-*", error) == 0 && glob(any.path, 0, NULL, &found) == 0) {
+        for (size_t i = 0; i < found.gl_pathc; i++)
+            remove_if_equal(found.gl_pathv[i], false, ids);
+    }
+    globfree(&found);
+}
+
 static int clean_list(const struct mode_options *o, const char *path, bool plain)
 {
     char error[LOAD_ERROR_MAX];
@@ -314,15 +351,12 @@ static int clean_list(const struct mode_options *o, const char *path, bool plain
         rc = load_new(&lo, &load, error);
     }
     rc = rc != 0 ? mode_complain("cleanup", "%s", error) : object_cleanup("cleanup", &list, load);
+    if (rc == 0)
+        remove_twin(o, &list.ids, plain);
     load_free(load);
     mode_run_release(&r);
     object_list_release(&list);
     return rc;
-}
-
-static int is_list(const struct dirent *e)
-{
-    return fnmatch("*.fids", e->d_name, 0) == 0;
 }
 
 static int clean_or_name(const struct mode_options *o, const char *path, bool plain)

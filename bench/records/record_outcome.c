@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/report/limit.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -81,6 +82,8 @@ static int take_side(struct run_phase *p, enum record_side side, const struct lo
         const struct load_kind_result *r = &from->kinds[k];
         if (!on_side(side, k))
             continue;
+        if (r->finished > p->completed)
+            run_limit_find(from, k, &p->limit);
         p->completed += r->finished;
         p->failed += r->failed;
         p->corrupt += r->corrupt;

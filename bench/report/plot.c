@@ -149,6 +149,12 @@ static void tell_durability(const struct run_meta *m, char *out, size_t cap)
         snprintf(out, cap, "durability %.80s%s", m->durability, m->fsync ? " and -fsync" : "");
 }
 
+static void tell_replicas(const struct run_meta *m, char *out, size_t cap)
+{
+    if (m->replicas > 0)
+        snprintf(out, cap, "%u replica%s", m->replicas, m->replicas == 1 ? "" : "s");
+}
+
 static void tell_start(const struct run_meta *m, char *out, size_t cap)
 {
     time_t at = (time_t)m->started_unix_s;
@@ -174,6 +180,7 @@ static const struct {
     {tell_concurrency, "different concurrency"},
     {tell_rate, "different rates asked for"},
     {tell_durability, "different durability"},
+    {tell_replicas, "different replicas"},
     {tell_start, ""},
     {tell_host, "several machines"},
 };
@@ -232,6 +239,21 @@ static void put_note(struct page *pg, char *note)
     pg->y += 4;
 }
 
+/* A line with the run's replicas and its servers' shares, unless it is the only run and has had one server. */
+static void put_servers(struct page *pg, const struct run_result *r)
+{
+    char replicas[32] = "", servers[RUN_TEXT_MAX * 2], note[RUN_TEXT_MAX * 4] = "";
+
+    if (r->server_count < (pg->run_count > 1 ? 1 : 2))
+        return;
+    tell_replicas(&r->meta, replicas, sizeof replicas);
+    run_result_tell_servers(r, servers, sizeof servers);
+    add_note(note, sizeof note, pg->run_count > 1 ? run_result_title(r) : "");
+    add_note(note, sizeof note, pg->run_count > 1 ? replicas : "");
+    add_note(note, sizeof note, servers);
+    put_note(pg, note);
+}
+
 static void put_title(struct page *pg)
 {
     char title[RUN_TEXT_MAX], note[RUN_TEXT_MAX * 4];
@@ -247,6 +269,8 @@ static void put_title(struct page *pg)
     pg->y = 40;
     if (note[0] != '\0')
         put_note(pg, note);
+    for (uint32_t i = 0; i < pg->run_count; i++)
+        put_servers(pg, pg->runs[i]);
 }
 
 /* ---- lines ---- */

@@ -26,8 +26,10 @@ int run_json_write(FILE *out, const struct run_result *r);
 /* Parts that the report of plain `dfs benchmark` shares.  "latency_ms": summary, percentiles, histogram.  0; DFS_ENOMEM,
  * DFS_ETOOBIG: there is no histogram in it, and it is whole else. */
 int run_json_put_latency(struct jsonw *w, const struct latency *l);
-/* "server". */
-void run_json_put_server(struct jsonw *w, const struct run_meta *m);
+/* "server", "replicas" and "servers". */
+void run_json_put_servers(struct jsonw *w, const struct run_result *r);
+/* "limit", if the phase has one. */
+void run_json_put_limit(struct jsonw *w, const struct run_limit *l);
 /* "resources". */
 void run_json_put_resources(struct jsonw *w, const struct run_resources *s);
 /* What w holds and a newline.  0, DFS_ENOMEM, DFS_ETOOBIG, DFS_EIO. */

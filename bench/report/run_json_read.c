@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/report/limit.h"
 #include "bench/report/run_histogram.h"
 #include "bench/report/run_json.h"
 #include "needle/check.h"
@@ -183,11 +184,36 @@ static void read_meta(struct reader *rd, const json_t *root, struct run_meta *m)
     m->rate = get_real(rd, load, "rate", OPTIONAL);
     m->fsync = get_bool(rd, load != NULL ? load : options, "fsync");
     get_text(rd, load, "collection", m->collection, sizeof m->collection, OPTIONAL);
-    get_text(rd, load, "replication", m->replication, sizeof m->replication, OPTIONAL);
+    get_text(rd, load != NULL ? load : options, "replication", m->replication, sizeof m->replication, OPTIONAL);
     get_text(rd, server, "address", m->server, sizeof m->server, OPTIONAL);
     get_text(rd, server, "version", m->server_version, sizeof m->server_version, OPTIONAL);
     get_text(rd, server, "durability", m->durability, sizeof m->durability, OPTIONAL);
     m->server_is_local = get_bool(rd, server, "local");
+    if (!json_is_null(json_object_get(root, "replicas")))
+        m->replicas = (uint32_t)get_count(rd, root, "replicas", UINT32_MAX, OPTIONAL);
+}
+
+static void read_server(struct reader *rd, const json_t *in, struct run_result *r)
+{
+    struct run_server s = {
+        .written_bytes = get_count(rd, in, "written_bytes", RUN_NUMBER_MAX, REQUIRED),
+        .read_bytes = get_count(rd, in, "read_bytes", RUN_NUMBER_MAX, REQUIRED),
+    };
+
+    get_text(rd, in, "address", s.address, sizeof s.address, REQUIRED);
+    int rc = run_result_add_server(r, &s);
+
+    if (rc != 0)
+        fail(rd, rc, "%s", dfs_err_text(rc));
+}
+
+static void read_limit(struct reader *rd, const json_t *in, struct run_limit *l)
+{
+    get_text(rd, in, "cause", l->cause, sizeof l->cause, OPTIONAL);
+    get_text(rd, in, "server", l->server, sizeof l->server, OPTIONAL);
+    get_text(rd, in, "text", l->text, sizeof l->text, OPTIONAL);
+    for (enum time_part part = 0; part < TIME_PARTS; part++)
+        l->shares[part] = get_real(rd, get_object(rd, in, "shares"), time_part_name(part), OPTIONAL);
 }
 
 static void read_resources(struct reader *rd, const json_t *root, struct run_resources *s)
@@ -281,6 +307,7 @@ static void read_phase(struct reader *rd, const json_t *in, struct run_result *r
     p->verify_s = get_real_or_null(rd, in, "verify_s");
     get_text(rd, in, "ended_early", p->ended_early, sizeof p->ended_early, OPTIONAL);
     get_text(rd, in, "first_error", p->first_error, sizeof p->first_error, OPTIONAL);
+    read_limit(rd, get_object(rd, in, "limit"), &p->limit);
     read_latency(rd, in, p);
     read_series(rd, in, p);
 }
@@ -377,6 +404,7 @@ static void read_root(struct reader *rd, const json_t *root, struct run_result *
     read_meta(rd, root, &r->meta);
     read_resources(rd, root, &r->resources);
     r->setup_retries = get_count(rd, root, "setup_retries", RUN_NUMBER_MAX, OPTIONAL);
+    read_each(rd, root, "servers", RUN_SERVERS_MAX, OPTIONAL, read_server, r);
     read_each(rd, root, "phases", RUN_PHASES_MAX, REQUIRED, read_phase, r);
     read_each(rd, root, "grids", RUN_GRIDS_MAX, OPTIONAL, read_grid, r);
 }

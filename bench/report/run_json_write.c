@@ -1,6 +1,7 @@
 /* A run as JSON; bench/REPORT.md says what each field is. */
 #include <math.h>
 
+#include "bench/report/limit.h"
 #include "bench/report/run_histogram.h"
 #include "bench/report/run_json.h"
 #include "bench/report/run_stats.h"
@@ -58,13 +59,40 @@ static void put_load(struct jsonw *w, const struct run_meta *m)
     jsonw_object_end(w);
 }
 
-void run_json_put_server(struct jsonw *w, const struct run_meta *m)
+void run_json_put_servers(struct jsonw *w, const struct run_result *r)
 {
+    const struct run_meta *m = &r->meta;
+
     jsonw_put_object(w, "server");
     jsonw_put_str(w, "address", m->server);
     jsonw_put_str(w, "version", m->server_version);
     jsonw_put_str(w, "durability", m->durability);
     jsonw_put_bool(w, "local", m->server_is_local);
+    jsonw_object_end(w);
+    put_count_or_null(w, "replicas", m->replicas != 0 ? (int64_t)m->replicas : RUN_UNKNOWN);
+    jsonw_put_array(w, "servers");
+    for (const struct run_server *s = r->servers; s < r->servers + r->server_count; s++) {
+        jsonw_object(w);
+        jsonw_put_str(w, "address", s->address);
+        put_count(w, "written_bytes", s->written_bytes);
+        put_count(w, "read_bytes", s->read_bytes);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+void run_json_put_limit(struct jsonw *w, const struct run_limit *l)
+{
+    if (l->cause[0] == '\0')
+        return;
+    jsonw_put_object(w, "limit");
+    jsonw_put_str(w, "cause", l->cause);
+    jsonw_put_str(w, "server", l->server);
+    jsonw_put_str(w, "text", l->text);
+    jsonw_put_object(w, "shares");
+    for (enum time_part part = 0; part < TIME_PARTS; part++)
+        put_real(w, time_part_name(part), l->shares[part]);
+    jsonw_object_end(w);
     jsonw_object_end(w);
 }
 
@@ -83,7 +111,6 @@ static void put_meta(struct jsonw *w, const struct run_meta *m)
     jsonw_put_u64(w, "cores", m->cores);
     jsonw_object_end(w);
     put_load(w, m);
-    run_json_put_server(w, m);
 }
 
 void run_json_put_resources(struct jsonw *w, const struct run_resources *s)
@@ -193,6 +220,7 @@ static int put_phase(struct jsonw *w, const struct run_phase *p)
 
     jsonw_object(w);
     put_counts(w, p);
+    run_json_put_limit(w, &p->limit);
     rc = run_json_put_latency(w, &p->latency);
     if (rc == 0)
         rc = put_steadiness(w, p);
@@ -247,6 +275,7 @@ static int put_run(struct jsonw *w, const struct run_result *r)
 
     jsonw_object(w);
     put_meta(w, &r->meta);
+    run_json_put_servers(w, r);
     run_json_put_resources(w, &r->resources);
     put_count(w, "setup_retries", r->setup_retries);
     jsonw_put_array(w, "phases");

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/utf8.h"
+#include "net/text/text_buffer.h"
 
 void run_result_init(struct run_result *r)
 {
@@ -38,6 +39,7 @@ void run_result_release(struct run_result *r)
         free(r->grids[i]->cells);
         free(r->grids[i]);
     }
+    free(r->servers);
     run_result_init(r);
 }
 
@@ -125,6 +127,32 @@ int run_phase_add_second(struct run_phase *p, const struct run_second *s)
         return DFS_ENOMEM;
     p->series[p->series_n++] = *s;
     return 0;
+}
+
+/* ---- servers ---- */
+
+int run_result_add_server(struct run_result *r, const struct run_server *s)
+{
+    if (r->server_count == RUN_SERVERS_MAX)
+        return DFS_ETOOBIG;
+    if (!ARRAY_RESERVE(r->servers, r->server_cap, r->server_count + 1))
+        return DFS_ENOMEM;
+    r->servers[r->server_count++] = *s;
+    return 0;
+}
+
+void run_result_tell_servers(const struct run_result *r, char *out, size_t cap)
+{
+    struct text_buffer t = {0};
+    double total = 0;
+
+    for (const struct run_server *s = r->servers; s < r->servers + r->server_count; s++)
+        total += (double)s->written_bytes + (double)s->read_bytes;
+    for (const struct run_server *s = r->servers; total > 0 && s < r->servers + r->server_count; s++)
+        text_printf(&t, "%s%s %.0f %%", s > r->servers ? ", " : "", s->address,
+                    100 * ((double)s->written_bytes + (double)s->read_bytes) / total);
+    run_text_set(out, cap, t.data);
+    text_release(&t);
 }
 
 /* ---- grids ---- */

@@ -18,10 +18,12 @@
 #include <stdint.h>
 
 #include "bench/load/latency.h"
+#include "bench/load/time_shares.h"
 
 #define RUN_TEXT_MAX 256u           /* bytes of a text with its closing zero */
 #define RUN_COMMAND_MAX 2048u       /* the same for the command line */
 #define RUN_PHASES_MAX 64u
+#define RUN_SERVERS_MAX 4096u
 #define RUN_SECONDS_MAX 200000u     /* of one phase: more than two days */
 #define RUN_GRIDS_MAX 16u
 #define RUN_GRID_SIDE_MAX 32u       /* rows, and columns, of one grid */
@@ -44,6 +46,7 @@ struct run_meta {
     uint64_t object_bytes;          /* of one object; 0 = of many sizes */
     uint64_t request_bytes;         /* of one request; 0 = of many sizes */
     uint32_t concurrency;           /* requests under way at once */
+    uint32_t replicas;              /* that one of the blobs really had; 0 = unknown */
     uint32_t loops, cores;          /* client threads; cores of its machine */
     double rate;                    /* requests a second that were asked for; 0 = as fast as possible */
     bool fsync;
@@ -60,6 +63,20 @@ struct run_second {
     double avg_ms, max_ms;          /* RUN_UNKNOWN: not measured, or nothing ended */
 };
 
+/* What limited a phase (limit.h).  All texts are empty if that was not examined. */
+struct run_limit {
+    char cause[32];            /* the name of a part, "client cpu", "server cpu" or "unclear" */
+    char server[RUN_TEXT_MAX]; /* "" = none, or several */
+    char text[3 * RUN_TEXT_MAX];
+    double shares[TIME_PARTS]; /* of the requests' time */
+};
+
+/* The content that the client has exchanged with one server. */
+struct run_server {
+    char address[RUN_TEXT_MAX];
+    uint64_t written_bytes, read_bytes;
+};
+
 struct run_phase {
     char name[RUN_TEXT_MAX];        /* "write", "seq", "read" */
     double start_s;                 /* from the start of the run */
@@ -73,6 +90,7 @@ struct run_phase {
     double verify_s;                /* CPU for comparing; RUN_UNKNOWN */
     char ended_early[RUN_TEXT_MAX]; /* why, or "" */
     char first_error[RUN_TEXT_MAX]; /* "" = none */
+    struct run_limit limit;
     struct latency latency;         /* of right ones */
     struct run_second *series;      /* whole seconds; what is left over at the end may be a last, shorter one */
     size_t series_n, series_cap;
@@ -110,6 +128,8 @@ struct run_result {
     uint32_t phase_count;
     struct run_grid *grids[RUN_GRIDS_MAX];
     uint32_t grid_count;
+    struct run_server *servers;
+    uint32_t server_count, server_cap;
 };
 
 /* Empty, and every figure unknown that may be. */
@@ -129,6 +149,11 @@ int run_result_add_phase(struct run_result *r, const char *name, struct run_phas
 
 /* 0, DFS_ENOMEM, DFS_ETOOBIG (RUN_SECONDS_MAX: the rest of the phase is not in the series). */
 int run_phase_add_second(struct run_phase *p, const struct run_second *s);
+
+/* 0, DFS_ENOMEM, DFS_ETOOBIG (RUN_SERVERS_MAX). */
+int run_result_add_server(struct run_result *r, const struct run_server *s);
+/* Writes "a 50 %, b 50 %": each server's share of all bytes.  What does not fit is cut off. */
+void run_result_tell_servers(const struct run_result *r, char *out, size_t cap);
 
 /* A new grid of unknown cells; clients and processes are copied.  0, DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL (no row or column). */
 int run_result_add_grid(struct run_result *r, const char *name, const uint32_t *clients, uint32_t rows, const uint32_t *processes,

@@ -1,6 +1,7 @@
 /* Medians, thirds and stalls of a series. */
 #include "bench/report/run_stats.h"
 
+#include <math.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
@@ -106,4 +107,18 @@ int run_phase_stalls(const struct run_phase *p, enum run_measure m, struct run_s
     *out = stalls;
     *count = found;
     return 0;
+}
+
+double run_phase_deviation(const struct run_phase *p)
+{
+    size_t count = run_phase_whole_seconds(p);
+    double mean = 0, squares = 0;
+
+    if (count < 3)
+        return RUN_UNKNOWN;
+    for (size_t i = 0; i < count; i++)
+        mean += run_second_rate(&p->series[i], RUN_REQUESTS) / (double)count;
+    for (size_t i = 0; i < count; i++)
+        squares += pow(run_second_rate(&p->series[i], RUN_REQUESTS) - mean, 2);
+    return sqrt(squares / (double)(count - 1));
 }

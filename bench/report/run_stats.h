@@ -26,6 +26,9 @@ struct run_steadiness {
 /* 0 or DFS_ENOMEM. */
 int run_phase_steadiness(const struct run_phase *p, enum run_measure m, struct run_steadiness *out);
 
+/* The standard deviation of the rates of its whole seconds, in requests; RUN_UNKNOWN below three seconds. */
+double run_phase_deviation(const struct run_phase *p);
+
 /* From the start of the phase. */
 struct run_stall {
     double from_s, to_s;

@@ -5,12 +5,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "bench/load/client_size.h"
 #include "bench/load/load_s3.h"
 #include "bench/mix/mix_report.h"
 #include "bench/mix/mix_source.h"
 #include "bench/mode_run.h"
 #include "bench/report/live.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
@@ -24,14 +24,20 @@
 #define LIST_START_TRIES 16u
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
-enum phase { PUT, GET, LIST, MIX, DELETE, PHASES };
+enum phase { PUT, GET, LIST, MIX, DELETE, PHASES, VERSIONS = PHASES };
 
 static const struct {
     const char *name;
     uint32_t shares[3]; /* read, write, delete */
-} phases[PHASES] = {
+} phases[PHASES + 1] = {
     [PUT] = {"put", {0, 1, 0}}, [GET] = {"get", {1, 0, 0}}, [LIST] = {"list", {0}}, [MIX] = {"mix", {0}},
-    [DELETE] = {"delete", {0, 0, 1}},
+    [DELETE] = {"delete", {0, 0, 1}}, [VERSIONS] = {"versions", {0}}, /* only the cleanup has that one */
+};
+
+/* One that the run has added to a bucket with versioning, perhaps as a delete marker. */
+struct version {
+    uint64_t number;
+    char *id;
 };
 
 struct s3_benchmark {
@@ -43,6 +49,8 @@ struct s3_benchmark {
     struct sizes sizes;
     struct mix_source objects;
     struct load_source inner; /* that of `objects` */
+    struct version *versions;
+    size_t version_count, version_cap, versions_begun, versions_deleted;
     struct mode_run run;
     struct load *load;
     struct live live;
@@ -220,6 +228,12 @@ static enum load_next next_operation(void *arg, uint32_t slot, struct load_op *o
 {
     struct s3_benchmark *b = arg;
 
+    if (b->phase == VERSIONS) { /* the plan has their number */
+        const struct version *v = &b->versions[b->versions_begun++];
+
+        *op = (struct load_op){.kind = LOAD_DELETE, .fid.key = v->number, .version_id = v->id};
+        return LOAD_DO;
+    }
     if (b->objects.live_count == 0 && b->phase != PUT && b->phase != MIX)
         return LOAD_NO_MORE;
     if (b->phase != LIST)
@@ -228,11 +242,25 @@ static enum load_next next_operation(void *arg, uint32_t slot, struct load_op *o
     return LOAD_DO;
 }
 
+static void remember_version(struct s3_benchmark *b, const struct load_op *op)
+{
+    char *id = ARRAY_RESERVE(b->versions, b->version_cap, b->version_count + 1) ? strdup(op->version_id) : NULL;
+
+    if (id != NULL)
+        b->versions[b->version_count++] = (struct version){op->fid.key, id};
+    else
+        b->objects.rc = DFS_ENOMEM;
+}
+
 static void on_operation_done(void *arg, uint32_t slot, const struct load_op *op, int rc, uint64_t end_ns)
 {
     struct s3_benchmark *b = arg;
 
-    if (b->phase != LIST)
+    if (op->version_id != NULL)
+        remember_version(b, op);
+    if (b->phase == VERSIONS)
+        b->versions_deleted += rc == 0;
+    else if (b->phase != LIST)
         b->inner.done(b->inner.arg, slot, op, rc, end_ns);
 }
 
@@ -275,7 +303,8 @@ static bool run_phase(struct s3_benchmark *b, enum phase phase, bool is_cleanup)
     const struct load_plan plan = {
         .source = {next_operation, on_operation_done, b},
         .seconds = is_cleanup || (phase == PUT && b->o->max_objects != 0) ? 0 : b->o->s3_runtime_ms / 1e3,
-        .count = phase == PUT ? b->o->max_objects : phase == DELETE ? b->objects.live_count : 0,
+        .count = phase == PUT ? b->o->max_objects : phase == DELETE ? b->objects.live_count
+               : phase == VERSIONS ? b->version_count : 0,
         .rate = is_cleanup ? 0 : b->o->rate,
         .cancelled = is_cleanup ? NULL : interrupt_came,
         .on_second = live_second,
@@ -304,6 +333,23 @@ static bool run_phase(struct s3_benchmark *b, enum phase phase, bool is_cleanup)
     return good;
 }
 
+/* In a bucket with versioning, a delete only adds a marker.  So it then deletes each version by its id, and thus none of another
+ * client's. */
+static bool clean_up(struct s3_benchmark *b)
+{
+    bool cleans = b->order[0] == PUT && !b->o->no_cleanup;
+    bool good = !cleans || b->objects.live_count == 0 || run_phase(b, DELETE, true);
+
+    if (cleans && b->version_count != 0)
+        good = run_phase(b, VERSIONS, true) && good;
+    if (b->objects.live_count != 0)
+        printf("%zu objects remain in s3://%s/%s\n", b->objects.live_count, b->o->s3_bucket, b->o->s3_prefix);
+    if (b->versions_deleted != b->version_count)
+        printf("The bucket has versioning, and keeps %zu versions and delete markers of this run%s\n",
+               b->version_count - b->versions_deleted, b->order[0] != PUT ? ", beside the versions of the earlier one" : "");
+    return good;
+}
+
 static bool run(struct s3_benchmark *b)
 {
     struct run_resources *client = &b->run.result.resources;
@@ -319,13 +365,8 @@ static bool run(struct s3_benchmark *b)
     printf("Client CPU:             %.0f%% of a core in its busiest thread, %.2f s in all\n", client->client_cpu_share * 100,
            client->cpu_user_s + client->cpu_system_s);
     fflush(stdout);
-    load_print_servers(stderr, b->load);
-    client_warn(stderr, client->client_cpu_share, "try -loops or -no-verify");
-    if (b->order[0] == PUT && !b->o->no_cleanup && b->objects.live_count != 0)
-        good = run_phase(b, DELETE, true) && good;
-    if (b->objects.live_count != 0)
-        printf("%zu objects remain in s3://%s/%s\n", b->objects.live_count, b->o->s3_bucket, b->o->s3_prefix);
-    return good;
+    mode_run_note_servers(&b->run, b->load);
+    return clean_up(b) && good;
 }
 
 bool mode_s3_uses_https(const struct mode_options *o)
@@ -344,6 +385,9 @@ int mode_s3(const struct mode_options *o, int argc, char **argv)
         status = mode_run_finish(&b.run, run(&b));
     load_free(b.load);
     mix_source_release(&b.objects);
+    for (size_t i = 0; i < b.version_count; i++)
+        free(b.versions[i].id);
+    free(b.versions);
     mode_run_release(&b.run);
     return status;
 }

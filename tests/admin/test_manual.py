@@ -79,7 +79,7 @@ def cluster(c):
          download, 'gets no new data, and its replicas are being moved', 'is drained and may be stopped', '^hello$'),
         ('back up', commands('docs/backup.md', 'Back up')),
         ('purge', commands('docs/backup.md', 'Purge') + 'dfs undo $FID || true; dfs download $FID || echo erased', '^erased$'),
-        ('benchmark', commands('docs/benchmarks.md', 'Measure your cluster'), r'Complete requests: +1000$'),
+        ('benchmark', commands('docs/benchmarks.md', 'Measure your cluster'), r'Complete requests: +5000$', r'clients: 16 in A, 64 in B'),
         ('restore', 'kill -9 $(cat m?.pid v?.pid); wait\n' + commands('docs/backup.md', 'Restore').rstrip() + ' &\n' +
          wait_until_ready() + download, '^hello$'))
 

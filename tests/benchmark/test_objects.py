@@ -69,7 +69,7 @@ WRITE = ['Total time run:', 'Total writes made:', 'Write size:', 'Object size:',
 READ = ['Total time run:', 'Total reads made:', 'Read size:', 'Object size:', 'Bandwidth (MB/sec):', 'Average IOPS:', 'Stddev IOPS:',
         'Max IOPS:', 'Min IOPS:', 'Average Latency(s):', 'Max latency(s):', 'Min latency(s):']
 OURS = ['Latency 50%(s):', 'Latency 90%(s):', 'Latency 99%(s):', 'Latency 99.9%(s):', 'Errors:', 'Seconds at zero:',
-        'Server read from disk:', 'Dirty pages at the end:', 'Disk idle after (s):', 'Client CPU:', 'Server durability:']
+        *['Server read from disk:'] * (not simulation.ACTIVE), 'Dirty pages at the end:', 'Client CPU:', 'Server durability:']
 
 
 def in_order(text, names):

@@ -62,6 +62,20 @@ def verification(server, s3):
     c.ok('and so does a list that lacks it', status == 1 and phases['list']['corrupt'] > 0, output)
 
 
+def versions(server, s3):
+    def left():
+        return sorted(re.findall(r'<VersionId>(.*?)<', s3.get('kept', versions='').must().body.decode()))
+
+    s3.set_versioning(s3.create_bucket('kept'))
+    status, output, _ = benchmark(server, 'put', '-n=3', '-bucket=kept', '-no-cleanup')
+    earlier = left()
+    c.ok('a run says which versions it leaves', status == 0 and len(earlier) == 3 and 'keeps 3 versions' in output, output)
+    status, output, phases = benchmark(server, 'put', 'mix', '-n=10', '-mix=1:1:1', '-bucket=kept')
+    c.equal('a cleanup deletes its own versions and markers, and no others', (status, left()), (0, earlier))
+    c.equal('the time of S3 has three parts', {part for part, share in phases['put']['limit']['shares'].items() if share > 0} - {'client'},
+            {'network', 'server'})
+
+
 def check_mistake(what, remedy, server, **how):
     """Only a run that begins with put creates the bucket, and fails there."""
     status, output, _ = benchmark(server, 'put', **how)
@@ -142,5 +156,6 @@ https()
 with S3Server(o.dfs).up() as gateway, gateway.client() as client:
     all_phases(gateway, client)
     verification(gateway, client)
+    versions(gateway, client)
     bad_input(gateway)
 c.done()

@@ -129,7 +129,7 @@ def reads_do_not_add_memory(c):
     listed = os.path.join(s.directory, 'l')
     status, text = benchmark(o.dfs, s.full, '-n', '4000', '-c', '16', '-read=false', '-list', listed)
     c.equal('written', (status, complete_and_failed(text)), (0, [(4000, 0)]))
-    c.ok('the report says how to remove the files', '`dfs collection rm benchmark`' in text, text[-600:])
+    c.ok('the report says how to remove the files', '`dfs benchmark cleanup -' in text, text[-600:])
     rss = []
     for _ in range(4):
         status, text = benchmark(o.dfs, s.full, '-readOnly', '-n', '20000', '-c', '16', '-list', listed)
