@@ -8,12 +8,12 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define SAMPLES_PER_STEP 16u  /* after so many, the mean gap between samples grows by one request */
-#define GAP_MAX          256u
+#define SAMPLES_PER_STEP  16u /* after so many, the mean gap between samples grows by one request */
+#define GAP_MAX           256u
 /* An S3 gateway moves a larger object while it stores or fetches it, so its transfer does not show the network. */
 #define S3_BUFFERED_BYTES (8u << 20)
 /* Likewise a volume server goes on reading a larger blob from its disk while it sends it. */
-#define STREAMED_BYTES (128u << 10)
+#define STREAMED_BYTES    (128u << 10)
 
 void load_sample_begin(struct load_slot *s)
 {

@@ -15,14 +15,35 @@
 #define MODE "compare"
 
 enum setting {
-    SETTING_MODE, REPLICAS, REPLICATION, DURABILITY, FSYNC, OBJECT_SIZE, REQUEST_SIZE, CLIENTS, RATE, SERVERS, SERVER_RELEASE,
-    CLIENT_RELEASE, CLIENT_MACHINE, SETTINGS
+    SETTING_MODE,
+    REPLICAS,
+    REPLICATION,
+    DURABILITY,
+    FSYNC,
+    OBJECT_SIZE,
+    REQUEST_SIZE,
+    CLIENTS,
+    RATE,
+    SERVERS,
+    SERVER_RELEASE,
+    CLIENT_RELEASE,
+    CLIENT_MACHINE,
+    SETTINGS
 };
 
 static const char *const setting_names[SETTINGS] = {
-    [SETTING_MODE] = "mode", [REPLICAS] = "replicas", [REPLICATION] = "replication asked for", [DURABILITY] = "durability",
-    [FSYNC] = "fsync", [OBJECT_SIZE] = "object size", [REQUEST_SIZE] = "request size", [CLIENTS] = "clients",
-    [RATE] = "rate asked for", [SERVERS] = "servers", [SERVER_RELEASE] = "server release", [CLIENT_RELEASE] = "client release",
+    [SETTING_MODE] = "mode",
+    [REPLICAS] = "replicas",
+    [REPLICATION] = "replication asked for",
+    [DURABILITY] = "durability",
+    [FSYNC] = "fsync",
+    [OBJECT_SIZE] = "object size",
+    [REQUEST_SIZE] = "request size",
+    [CLIENTS] = "clients",
+    [RATE] = "rate asked for",
+    [SERVERS] = "servers",
+    [SERVER_RELEASE] = "server release",
+    [CLIENT_RELEASE] = "client release",
     [CLIENT_MACHINE] = "client machine",
 };
 

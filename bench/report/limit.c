@@ -7,14 +7,14 @@
 #include "bench/load/client_size.h"
 #include "net/text/text_buffer.h"
 
-#define SAMPLES_MIN  5u
-#define SECONDS_MIN  0.25
-#define MISMATCH_MAX 2.0  /* between the time of the samples and that of all requests */
-#define SHARE_MIN    0.4  /* of the limit */
-#define LEAD_MIN     1.5  /* of the limit over the next part */
-#define ALONE_MIN    0.6  /* a server with this share of a part is named */
-#define LOOP_DOUBTED 0.6  /* a loop that is so busy may explain the time that no server has seen */
-#define SERVER_BUSY  0.8
+#define SAMPLES_MIN   5u
+#define SECONDS_MIN   0.25
+#define MISMATCH_MAX  2.0 /* between the time of the samples and that of all requests */
+#define SHARE_MIN     0.4 /* of the limit */
+#define LEAD_MIN      1.5 /* of the limit over the next part */
+#define ALONE_MIN     0.6 /* a server with this share of a part is named */
+#define LOOP_DOUBTED  0.6 /* a loop that is so busy may explain the time that no server has seen */
+#define SERVER_BUSY   0.8
 #define SHORT_TRIP_NS 1e6 /* a round trip in a healthy local network may take this long */
 
 static const struct {
@@ -191,7 +191,7 @@ void run_limit_find(const struct load_result *load, enum load_kind kind, struct 
     if (e.total_ns > 0) {
         text_printf(&t, " One took %.2f ms", e.total_ns / e.times->requests / 1e6);
         for (enum time_part part = 0; part < TIME_PARTS; part++) {
-            if (out->shares[part] < 0.005)
+            if (out->shares[part] < 0.005 || strstr(out->cause, "cpu") != NULL) /* waits for a CPU fall into any part */
                 continue;
             text_printf(&t, "%s %s %.0f %%", between, parts[part].name, 100 * out->shares[part]);
             between = ",";

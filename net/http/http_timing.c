@@ -49,7 +49,8 @@ bool http_timing_parse(const struct http_head *head, struct http_timing *out)
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(http_header_get(head, HTTP_TIMING_HEADER), sizeof text - 1));
     if (sscanf(text, FIELDS("12" SCNu64) "%n", &out->total_us, &out->receive_us, &out->disk_us, &out->replicas_us,
-               &out->busy_percent, &peer_at) != 5 || peer_at == 0)
+               &out->busy_percent, &peer_at) != 5 ||
+        peer_at == 0)
         return false;
     snprintf(out->peer, sizeof out->peer, "%s", text + peer_at);
     return true;

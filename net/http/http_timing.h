@@ -14,10 +14,10 @@ struct http_req;
 #define HTTP_TIMING_REQUEST HTTP_TIMING_HEADER ": 1\r\n"
 
 struct http_timing {
-    uint64_t total_us;    /* from the first byte of the request until the response began; includes the next three */
-    uint64_t receive_us;  /* waiting for the client's body */
-    uint64_t disk_us;     /* reading, writing and flushing */
-    uint64_t replicas_us; /* waiting for other replicas afterwards */
+    uint64_t total_us;        /* from the first byte of the request until the response began; includes the next three */
+    uint64_t receive_us;      /* waiting for the client's body */
+    uint64_t disk_us;         /* reading, writing and flushing */
+    uint64_t replicas_us;     /* waiting for other replicas afterwards */
     uint64_t busy_percent;    /* of its recent time, the request's loop ran or waited for a CPU */
     char peer[ADDR_TEXT_MAX]; /* the replica that responded last, or "" if none stood out */
 };

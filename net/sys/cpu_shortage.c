@@ -7,9 +7,9 @@
 
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
-#include "net/sys/thread.h"
 #include "net/sys/log.h"
 #include "net/sys/process.h"
+#include "net/sys/thread.h"
 
 #define WINDOW_MS     900u
 /* A quota is granted ten times a second, so a window may miss a tenth of it. */

@@ -114,7 +114,7 @@ def a_slow_master(c):
 
 
 def too_little_cpu_time(c):
-    c.equal('for the client', verdict(e.measure('-writeOnly', '-c=16', millicpus=2)[0]['write']), ('client cpu', ''))
+    c.equal('for the client', verdict(e.measure('-readOnly', '-c=16', count=3000, millicpus=20)[0]['read']), ('client cpu', ''))
     for node in e.s.volume_nodes:
         simulation.limit_cpu(node.pid, 20)
     limits, _ = e.measure('-readOnly', '-c=16', count=3000)
