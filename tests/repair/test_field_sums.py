@@ -231,6 +231,9 @@ def a_damaged_date_of_a_single_replica_expires_nothing(c):
         vacuum(s.leader().master)
         c.equal('the reads', [a.server.read(fid) for fid in (fids[0], zeroed, fids[1])], [contents[0], contents[fids.index(zeroed)], 404])
         c.ok('the scrub reports both', eventually(lambda: a.said().get('Corrupt') == 2), a.said())
+        c.equal('they can be deleted', {a.server.delete(fid) for fid in (fids[0], zeroed)}, {202})
+        time.sleep(240)
+        c.ok('and then the volume expires', eventually(lambda: not a.path.exists()))
 
 
 def a_copy_of_the_damage_is_repaired_too(c):

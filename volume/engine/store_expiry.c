@@ -44,8 +44,6 @@ static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl 
 {
     uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
 
-    if (needle_expiry_is_doubtful(n))
-        return UINT64_MAX;
     if (born_s == 0 && (n->flags & NEEDLE_HAS_LAST_MODIFIED) != 0)
         born_s = n->last_modified_s;
     if ((n->flags & NEEDLE_HAS_TTL) != 0 && ttl_minutes(n->ttl) > minutes)
@@ -55,7 +53,9 @@ static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl 
 
 void expiry_note_put(struct volume *v, uint8_t version, const struct needle *n)
 {
-    if (!ttl_is_none(v->sb.ttl))
+    if (needle_expiry_is_doubtful(n)) /* the scan judges it, once its entry and the queued ones are written */
+        expiry_begin(v, v->idx_bytes + (v->idx_pending_count + 1) * idx_row_bytes(v->offset_width));
+    else if (!ttl_is_none(v->sb.ttl))
         atomic_raise_u64(&v->alive_until_s, end_of_life(version, n, v->sb.ttl));
 }
 
@@ -80,8 +80,17 @@ struct look {
     uint8_t trail[NEEDLE_TRAILER_MAX];
 };
 
+/* False only if the record of that entry is known to be deleted or replaced. */
+static bool may_be_live(const struct look *l, const struct idx_row *row)
+{
+    struct needle_value now;
+    int rc = volume_gen_find(l->gen, row->key, &now);
+
+    return rc == 0 ? !now.deleted && now.offset.units8 == row->offset.units8 : rc != DFS_ENOTFOUND;
+}
+
 /* Reads up to SCAN_ENTRIES entries that end at *left. A corrupt record is ignored, because no GET can read it. An I/O error stops
- * the scan, so the volume is kept. */
+ * the scan, so the volume is kept. So does a live record with a doubtful date, until a later round finds it repaired or deleted. */
 static int scan_entries(struct look *l, uint64_t *left)
 {
     uint8_t raw[SCAN_ENTRIES * IDX_ROW_BYTES_MAX];
@@ -97,7 +106,9 @@ static int scan_entries(struct look *l, uint64_t *left)
         if (idx_row_deletes(&row))
             continue;
         rc = volume_gen_read_needle(l->gen, &row, l->trail, &needle);
-        if (rc == 0)
+        if (rc == 0 && needle_expiry_is_doubtful(&needle))
+            rc = may_be_live(l, &row) ? DFS_EAGAIN : 0;
+        else if (rc == 0)
             atomic_raise_u64(&l->v->alive_until_s, end_of_life(l->gen->version, &needle, l->v->sb.ttl));
         if (rc == DFS_ECORRUPT || rc == DFS_ESHORT)
             rc = 0;
