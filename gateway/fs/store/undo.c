@@ -948,8 +948,9 @@ static uint64_t recent_number(const struct fs_txn *t, uint64_t time_ms, uint64_t
     return time_ms + fs_trash_retention_ms(t) > t->rows.date_ms ? number : 0;
 }
 
-/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore. */
-static int describe_path(const struct walk *w, struct undone *undone)
+/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore.  run may be NULL.
+ */
+static int describe_path(const struct walk *w, const Fs__RemovalRun *run, struct undone *undone)
 {
     struct fs_txn *t = w->txn;
     struct bytes rest = w->path, name;
@@ -970,8 +971,8 @@ static int describe_path(const struct walk *w, struct undone *undone)
     } else if (!t->result.lacks_path && (rc = fs_viewer_check_access(t, w->viewer, n, R_OK | X_OK)) == 0) {
         t->result.undone_run = n->row->undone_run != NULL ? n->row->undone_run : FS_NEW(t, removal_run);
         rc = t->result.undone_run != NULL ? 0 : DFS_ENOMEM;
-        if (rc == 0 && !w->is_dry && t->call->undo->run != NULL && (rc = fs_viewer_check_access(t, w->viewer, n, W_OK)) == 0)
-            rc = note_undone_in(t, n, min_u64(t->call->undo->run->first_ms, t->rows.date_ms)); /* contents note nothing */
+        if (rc == 0 && !w->is_dry && run != NULL && (rc = fs_viewer_check_access(t, w->viewer, n, W_OK)) == 0)
+            rc = note_undone_in(t, n, min_u64(run->first_ms, t->rows.date_ms)); /* contents note nothing */
     }
     return rc == EACCES || rc == ENOTDIR ? 0 : rc;
 }
@@ -999,7 +1000,7 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
     if (rc == 0)
         rc = walk_trash(&w);
     if (rc == 0)
-        rc = describe_path(&w, &undone);
+        rc = describe_path(&w, undo->run, &undone);
     if (rc == 0 && w.is_single)
         rc = restore_choice(&w, undone);
     if (rc == 0 && w.position->has_journals && !w.position->is_at_journals) {
@@ -1090,7 +1091,7 @@ int fs_serve_purge(struct fs_txn *t)
         return end(&w, FS_UNFINISHED);
     rc = walk_trash(&w);
     if (rc == 0)
-        rc = describe_path(&w, &(struct undone){0});
+        rc = describe_path(&w, NULL, &(struct undone){0});
     t->result.existed = rc == 0 && !t->result.lacks_path && t->result.undone_run == NULL;
     return end(&w, rc);
 }
