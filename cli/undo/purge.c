@@ -15,7 +15,7 @@
 
 struct purging {
     struct trash_client trash_client;
-    struct fids chunks;
+    struct fids chunks, live_chunks; /* of past versions; those of them that still exist */
     bool at_chunks;
     bool leaves_content; /* something that was named is current, or unknown */
     const struct purge_choice *choice;
@@ -100,6 +100,50 @@ static void purge_volume(struct trash_client *a, struct holdings volume)
         printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
+static bool has_fid(struct fids list, struct fid f)
+{
+    while (list.count != 0 && memcmp(&list.v[list.count - 1], &f, sizeof f) != 0)
+        list.count--;
+    return list.count != 0;
+}
+
+/* Adds the chunks of the file's past versions, except those that its current version uses too.  That is the last of the list. */
+static void add_chunks(struct trash_client *a, struct holdings volume, const struct file_version *file,
+                       struct version_list versions, struct fids *chunks)
+{
+    struct fids current = {0};
+    size_t kept = chunks->count;
+
+    for (const struct file_version *p = versions.v; versions.count-- > 0; p++) {
+        bool is_dead = p->kind == VERSION_DEAD;
+
+        if (p->cookie != file->cookie || !(is_dead || (p->kind == VERSION_LIVE && chunks->count > kept && current.count == 0)))
+            continue;
+        int rc = trash_call_version(a, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, p, is_dead ? chunks : &current);
+        if (rc != 0 && rc != DFS_ECORRUPT)
+            TRASH_FAIL(a, "cannot determine whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
+    }
+    for (size_t i = kept; i < chunks->count; i++)
+        if (!has_fid(current, chunks->v[i]))
+            chunks->v[kept++] = chunks->v[i];
+    chunks->count = kept;
+    free(current.v);
+}
+
+/* Whether the file must keep its past versions, because the next run finds a chunk that still exists through them. */
+static bool is_held_back(struct purging *p, struct holdings volume, const struct file_version *file, struct version_list versions)
+{
+    struct fids chunks = {0};
+    bool is_held = false;
+
+    add_chunks(&p->trash_client, volume, file, versions, &chunks);
+    for (size_t i = 0; i < chunks.count && !is_held; i++)
+        if (has_fid(p->live_chunks, chunks.v[i]))
+            is_held = tool_complain("purge", "%s is not purged yet, because a former chunk stays", trash_fid(volume, file).text);
+    free(chunks.v);
+    return is_held || p->trash_client.status != 0;
+}
+
 static void report_file(struct trash_client *a, struct holdings volume, const struct file_version *file,
                         struct version_list versions)
 {
@@ -125,17 +169,31 @@ static void report_file(struct trash_client *a, struct holdings volume, const st
     else if (count == 0 && !chunk && !a->o->force)
         remark = " Nothing is kept under this id: it is gone already, or the id is wrong. To repeat a purge, add -force.";
     purging->leaves_content |= remark[0] != '\0';
+    if (live && chunk)
+        purging->live_chunks.v[purging->live_chunks.count++] = (struct fid){volume.first->volume_id, file->cookie, file->key};
     printf("%s%s: %s %s.%s\n", chunk ? "The chunk " : "", trash_fid(volume, file).text,
            phrase_count(count, "past version", "past versions").text, verb(a), remark);
 }
 
+/* It overwrites the list.  A purge also removes remnants, so it needs a complete replica, and a past version or -force. */
 static void purge_files(struct trash_client *a, struct holdings volume, const struct version_list *files)
 {
-    struct version_list all = {0};
+    struct purging *p = CONTAINER_OF(a, struct purging, trash_client);
+    struct version_list all = {0}, chosen = {.v = files->v};
+    bool is_ok = trash_list_versions(a, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all);
+    bool is_meant = p->at_chunks || a->o->force;
 
-    if (trash_list_versions(a, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all) && purge_everywhere(a, volume, files))
-        for (size_t i = 0; i < files->count; i++)
-            report_file(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key));
+    for (const struct file_version *f = files->v; is_ok && f < files->v + files->count; f++) {
+        struct version_list versions = version_list_of_key(&all, f->key);
+
+        for (size_t i = 0; i < versions.count; i++)
+            is_meant |= versions.v[i].kind == VERSION_DEAD && versions.v[i].cookie == f->cookie;
+        if (p->at_chunks || p->live_chunks.count == 0 || !is_held_back(p, volume, f, versions))
+            chosen.v[chosen.count++] = *f;
+    }
+    if (chosen.count != 0 && (!is_meant || purge_everywhere(a, volume, &chosen)))
+        for (size_t i = 0; i < chosen.count; i++)
+            report_file(a, volume, &chosen.v[i], version_list_of_key(&all, chosen.v[i].key));
     free(all.v);
 }
 
@@ -145,16 +203,8 @@ static void find_chunks(struct trash_client *a, struct holdings volume, const st
     struct version_list all = {0};
 
     (void)trash_list_versions(a, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all);
-    for (size_t i = 0; i < all.count; i++) {
-        const struct file_version *p = &all.v[i];
-        struct version_list named = version_list_of_key(files, p->key);
-
-        if (p->kind != VERSION_DEAD || named.count == 0 || named.v->cookie != p->cookie)
-            continue;
-        int rc = trash_call_version(a, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, p, chunks);
-        if (rc != 0 && rc != DFS_ECORRUPT)
-            TRASH_FAIL(a, "cannot determine whether %s has chunks: %s", trash_fid(volume, p).text, a->why);
-    }
+    for (size_t i = 0; i < files->count; i++)
+        add_chunks(a, volume, &files->v[i], version_list_of_key(&all, files->v[i].key), chunks);
     free(all.v);
 }
 
@@ -166,18 +216,20 @@ static void purge_named(struct purging *p)
 
     a->status = 0;
     trash_each_volume_of(a, a->named, find_chunks);
-    bool all_known = a->status == 0;
+    p->live_chunks.v = calloc(p->chunks.count + 1, sizeof(struct fid));
+    bool all_known = a->status == 0 && p->live_chunks.v != NULL;
     a->status |= before;
     p->at_chunks = true;
     if (all_known)
         trash_each_volume_of(a, p->chunks, purge_files);
     p->at_chunks = false;
-    if (all_known && ((a->status == 0 && !p->leaves_content) || p->chunks.count == 0))
+    if (all_known && (a->status == 0 || p->chunks.count == 0))
         trash_each_volume_of(a, a->named, purge_files);
     else
         TRASH_FAIL(a, "the files that were named are not purged yet");
     a->status |= p->leaves_content;
     free(p->chunks.v);
+    free(p->live_chunks.v);
 }
 
 /* A vacuum may have left a clean replica, with the needles in the trash beside it. */

@@ -113,7 +113,7 @@ int trash_call_version(struct trash_client *a, struct holdings volume, const cha
         struct version_list own = version_list_of_key(&h->versions, p->key);
 
         for (size_t i = 0; i < own.count && rc == DFS_ECORRUPT; i++)
-            if (own.v[i].kind == VERSION_DEAD && own.v[i].written_ns == p->written_ns)
+            if (own.v[i].kind == p->kind && own.v[i].written_ns == p->written_ns)
                 rc = trash_call(a, h, path, q, &(struct version_list){.v = &own.v[i], .count = 1},
                                 chunks != NULL ? take_chunks : NULL, chunks);
     }

@@ -79,7 +79,7 @@ int trash_call(struct trash_client *a, const struct holding *h, const char *path
  * or there is none. */
 bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__TrashRequest q, const struct version_list *keys,
                          struct version_list *all);
-/* Makes a call about a dead version from the last list, trying each replica that has it.  Adds the chunk ids of the response to
+/* Makes a call about a version from the last list, trying each replica that has it.  Adds the chunk ids of the response to
  * `chunks` unless that is NULL. */
 int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__TrashRequest q,
                        const struct file_version *p, struct fids *chunks);

@@ -59,17 +59,18 @@ static int await_holder(struct journal_admin *a, uint64_t id, uint64_t purged)
 
     while ((rc = journal_admin_get(a, id, NULL, &now)) == 0 && (now.lease_left_ms != 0 || journal_kind_is_map(now.reg.kind))) {
         bool has_renewed = now.lease_left_ms != 0 && now.lease_left_ms + POLL_MS / 2 > lease_left_ms;
+        bool is_unheard = PURGE_ACKNOWLEDGED(&now.report) < purged;
 
         lease_left_ms = now.lease_left_ms;
         renewals += has_renewed;
-        if (has_renewed && now.report.waiting_ms == 0)
+        if (has_renewed && now.report.waiting_ms == 0 && !is_unheard)
             progress_ms = clock_mono_ms();
-        if (now.report.common.is_freeing)
+        if (now.report.common.is_freeing || is_unheard)
             busy_ms = clock_mono_ms();
         else if (renewals >= QUIET_RENEWALS && clock_mono_ms() >= busy_ms + QUIET_MS)
             break;
         if (clock_mono_ms() >= progress_ms + a->timeout_ms)
-            return time_out(a, &now.report);
+            return is_unheard ? journal_admin_fail(a, DFS_ETIMEOUT, PURGE_UNHEARD_TEXT) : time_out(a, &now.report);
         if (purged != 0)
             request_checkpoint(a, id, purged, PURGE_REQUEST_NAME);
         pause_briefly(a);

@@ -8,8 +8,11 @@
 
 #include "net/cluster/journal_register.h"
 
-#define PURGE_REQUEST_NAME "purge"
-#define PURGE_STUCK_TEXT   "a rewrite lacks space, or cannot read a block"
+#define PURGE_REQUEST_NAME         "purge"
+#define PURGE_STUCK_TEXT           "a rewrite lacks space, or cannot read a block"
+#define PURGE_UNHEARD_TEXT         "it does not acknowledge the purge; if it runs release 0.9.0, upgrade it"
+/* The highest checkpoint that the user was asked to purge.  Only the partitions of S3, which are never asked, use that field. */
+#define PURGE_ACKNOWLEDGED(report) ((report)->s3.totals.objects)
 
 /* Adds a running purge to a report.  No client waits for it, so its wait stays below the time from which the status shows one. */
 static inline void purge_request_report(struct journal_report *report, bool is_stuck)

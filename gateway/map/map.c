@@ -118,6 +118,7 @@ static void on_report(void *arg, struct journal_report *report)
             report->common.unreadable_tables += level->v[i]->is_unreadable;
     }
     report->common.index_percent = lsm_capacity_percent(m);
+    PURGE_ACKNOWLEDGED(report) = m->purge.checkpoint;
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);
     if (m->purge.is_running)

@@ -4,6 +4,7 @@ leaves anything exits with 1.
 sim: yes
 tier: full"""
 import contextlib
+import json
 import os
 import pathlib
 import random
@@ -13,10 +14,13 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import BINARY, ask
+from kit.client import BINARY, ask, form
+from kit.fs.servers import FsGateway
+from kit.full_store import SmallStore
 from kit.fs.calls import FILE_BYTES_MAX
 from kit.legacy_volumes import crc32c
 from kit.nights import BlobData, DiskData, FileData, GatewayStore, ObjectData
+from kit.release import released_program
 from kit.system import temp_dir
 
 o = arguments(__doc__)
@@ -113,9 +117,23 @@ def blobs(c):
         s.must('rm', fid)
         for options in [], ['-force']:
             s.leaves(c, f'the chunks of an overwritten blob, with {options}', 'The chunk', fid, *options)
+        other = Content(rng, 100)
+        s.must('rm', other_fid := s.put(other))
+        s.leaves(c, 'beside another blob', f'{fid} is not purged yet', fid, other_fid)
+        c.equal('which is not held back', s.places([other]), {})
         s.must('rm', *re.findall(r'The chunk (\S+):', s.tool('purge', fid)[1]))
         s.erases(c, 'once they are deleted', [chunked], fid)
         c.ok('the current blob stays', s.places([kept]))
+
+        fid = s.put(Content(rng, 2 * MIB), '-maxMB=1')
+        _, token = BlobData(s, stack).ask_master(f'/dir/lookup?fileId={fid}')
+        manifest = json.loads(ask(s[0].volume, f'/{fid}?cm=false')[2])
+        reused, dropped = manifest['chunks']
+        shorter = json.dumps(manifest | {'size': MIB, 'chunks': [reused]}).encode()
+        assert ask(s[0].volume, f'/{fid}?cm=true', 'POST', (upload := form(shorter))[0], upload[1] | token)[0] == 201
+        c.equal('a chunk of the current version is not named', re.findall(r'The chunk (\S+):', s.tool('purge', fid)[1]), [dropped['fid']])
+        s.must('rm', dropped['fid'])
+        s.leaves(c, 'and does not hold the past version back', f'{fid}: 1 past version purged', fid)
 
 
 def collections_and_what_a_crash_has_left(c):
@@ -134,6 +152,7 @@ def collections_and_what_a_crash_has_left(c):
                 path.with_suffix('.cut-128').write_bytes(other.data)
         s.up()
         s.must('rm', fid)
+        s.leaves(c, 'a mistyped id', 'the id is wrong', fid[:-1] + ('1' if fid[-1] == '0' else '0'))
         s.erases(c, 'the files beside the volume of a blob', [torn, copied], fid)
         s.must('collection', 'rm', 'acme')
         s.leaves(c, 'a mistyped collection', 'name is wrong', '-collection=acne')
@@ -215,6 +234,14 @@ def files(c):
         c.equal('-force accepts a repetition', s.tool('purge', 'fs://team', '-force')[0], 0)
 
 
+def a_gateway_of_0_9_0(c):
+    """It ignores the request to rewrite its tables."""
+    with SmallStore(o.dfs, 'tmpfs', '512m').up() as s, FsGateway(released_program('5be93346e'), s.masters).up():
+        s.must('fs', 'create', 'team')
+        status, text = s.tool('purge', 'fs://team')
+        c.ok('the purge fails', status == 1 and 'upgrade it' in text, f'{status} {text}')
+
+
 def disks(c):
     rng = random.Random(SEED)
     with Store().up() as s, contextlib.ExitStack() as stack:
@@ -264,5 +291,5 @@ def disks(c):
 
 
 checks = Checks()
-run_cases(checks, [blobs, collections_and_what_a_crash_has_left, objects, files, disks])
+run_cases(checks, [blobs, collections_and_what_a_crash_has_left, objects, files, a_gateway_of_0_9_0, disks])
 checks.done()

@@ -32,7 +32,8 @@ static int show_live(struct listing *l, uint64_t key)
         rc = version_read(&l->view.reader, &row, &id);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    return l->fn(l->arg, &(struct file_version){key, id.time_ns, 0, 0, 0, id.cookie, id.size, id.checksum, VERSION_LIVE});
+    return l->fn(l->arg, &(struct file_version){key, id.time_ns, 0, l->view.gen->revision, needle_offset_bytes(row.offset),
+                                                id.cookie, id.size, id.checksum, VERSION_LIVE});
 }
 
 static int show(void *arg, const struct file_version *p)
