@@ -948,8 +948,7 @@ static uint64_t recent_number(const struct fs_txn *t, uint64_t time_ms, uint64_t
     return time_ms + fs_trash_retention_ms(t) > t->rows.date_ms ? number : 0;
 }
 
-/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing left to restore.  run may be NULL.
- */
+/* Lets the command tell a directory from a file, and a mistyped path from one that has nothing to restore.  run may be NULL. */
 static int describe_path(const struct walk *w, const Fs__RemovalRun *run, struct undone *undone)
 {
     struct fs_txn *t = w->txn;
