@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """`dfs benchmark` names what limited a run, compares two runs, and cleans up from a machine without the key.  The clock is virtual, and
 the disks, links and processors are models, so no verdict depends on the machine.
-key: generated
 tier: slow
 sim: yes"""
 import contextlib

@@ -13,8 +13,6 @@ def parse(docstring):
     """Returns the names of the exemptions.  Raises ValueError for a line that has another value, or no reason."""
     names = set()
     for line in re.finditer(rf'^({"|".join(VALUES)}): (.*)', docstring or '', re.M):
-        if line[0] == 'key: generated':
-            continue
         if not re.match(rf'{VALUES[line[1]]}, because \S', line[2]):
             raise ValueError(f'write `{line[1]}: {VALUES[line[1]]}, because REASON` instead of `{line[0]}`')
         names.add(line[1])
