@@ -6,10 +6,12 @@
 #include <string.h>
 
 #include "master/sets/links.h"
+#include "master/sets/node_health.h"
 #include "master/sets/node_roles.h"
 #include "net/health/certificate.h"
 #include "net/http/http_util.h"
 
+#define CPU_NOTE_MS    15000u /* for which a health report tells the present shortage of a node */
 #define SAY(text, ...) (void)snprintf((text), sizeof(text), __VA_ARGS__)
 
 static void describe_evidence(const struct evidence *e, struct verdict *out)
@@ -52,11 +54,23 @@ static void describe_loss(const struct session *a, struct verdict *out)
     SAY(out->remedy, "Check the firewalls, the network link and the MTU of that node, and see its log.");
 }
 
-static bool may_be_only_late(const struct server_links *l)
+/* Names a shortage of CPU time that may explain the verdict.  Heartbeats tell only an acute one, and the health report any that
+ * lasts.  The usual remedy stays for slow disks, and for a node that is long unheard. */
+static void blame_cpu(const struct session *a, struct verdict *out)
 {
+    const struct server_links *l = &a->links;
+    const struct node_health *h = a->node->health;
+    bool is_short = l->is_short_of_cpu, is_recent = h != NULL && a->controller->ticked_ms < h->report_ms + CPU_NOTE_MS;
     bool has_other_cause = l->evidence.is_current && !links_is_lateness(l->evidence.kind, l->evidence.detail);
 
-    return l->is_short_of_cpu && !has_other_cause && l->cause != VERDICT_OWN_FAULT && l->cause != VERDICT_CLOCK;
+    for (uint32_t i = 0; h != NULL && i < h->count; i++)
+        is_short |= h->list[i].kind == FINDING_OTHER && strstr(h->list[i].what, " is short of CPU time: ") != NULL;
+    if (!is_short || has_other_cause || l->cause == VERDICT_OWN_FAULT || l->cause == VERDICT_CLOCK)
+        return;
+    size_t kept = l->cause == VERDICT_SLOW || (l->cause == VERDICT_LOST && !is_recent) ? strlen(out->remedy) : 0;
+
+    (void)snprintf(out->remedy + kept, sizeof out->remedy - kept,
+                   "%sThat node is short of CPU time, which may be the cause. Give it more, or lower its load.", kept ? " " : "");
 }
 
 static void describe_server(const struct session *a, struct verdict *out)
@@ -85,8 +99,7 @@ static void describe_server(const struct session *a, struct verdict *out)
         SAY(out->evidence, "its work with other nodes fails");
         SAY(out->remedy, "See the log of that node.");
     }
-    if (may_be_only_late(l))
-        SAY(out->remedy, "That node is short of CPU time, which may be the cause. Give it more, or lower its load.");
+    blame_cpu(a, out);
 }
 
 /* Such a node is often not heard for some seconds, which then does not mean that it has stopped. */

@@ -78,7 +78,7 @@ static void check_given_masters(const struct health_sources *s, struct findings 
     findings_add(out, &f);
 }
 
-/* This is a note, because no data is at risk. */
+/* This is a note, because no data is at risk.  master/sets/verdict.c recognizes it by its words. */
 static void check_cpu(const struct health_sources *s, struct findings *out)
 {
     uint32_t millicpus;
