@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/health/probe_padding.h"
-#include "net/http/http_client.h"
+#include "net/http/http_client_tls.h"
 #include "net/sys/cpu_shortage.h"
 #include "net/sys/sock.h"
 
@@ -65,7 +65,6 @@ static int call_http(struct port_check *c)
                                                        .method = HTTP_GET,
                                                        .target = BYTES_LIT("/healthz"),
                                                        .headers = probe_padding_line(),
-                                                       .may_be_plain = true,
                                                        .ops = &ops,
                                                        .arg = c},
                            NULL);
@@ -235,6 +234,7 @@ int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms
         port_check_free(c);
         return DFS_ENOMEM;
     }
+    http_client_set_keyless(c->client);
     *out = c;
     return 0;
 }

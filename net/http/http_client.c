@@ -11,6 +11,7 @@
 #include "net/sys/cpu_shortage.h"
 #include "net/sys/memory.h"
 #include "net/sys/sock_source.h"
+#include "net/text/ascii.h"
 #include "net/tls/encryption.h"
 #include "net/tls/tls.h"
 
@@ -21,7 +22,7 @@
 
 static struct fair_queue *line_of(const struct http_call *call)
 {
-    return call->lacks_slot ? &call->peer->slot_line : &call->peer->line;
+    return call->lacks_slot ? &call->peer->slot_line : call->is_parked ? &call->peer->parked : &call->peer->line;
 }
 
 static void insert_urgent(struct client_peer *peer, struct http_call *call)
@@ -244,14 +245,29 @@ static void on_late_response(void *arg, struct http_call *call, int rc, int stat
     call->peer->late_conns--;
 }
 
+/* Whether the request does no harm if it runs after later ones.  At a master, the method does not tell: a GET may delete. */
+static bool is_query(const struct http_call *call)
+{
+    static const char *const paths[] = {"/dir/lookup", "/dir/assign", "/cluster/status", "/cluster/health", "/healthz"};
+    struct bytes query = bytes_of(strchr(call->text, ' ') + 1, call->target_n), path, op;
+    struct bytes form = call->has_body && call->body_is_form ? call->pieces[0] : BYTES_NONE;
+
+    if (call->peer->addr.role != ADDR_OF_MASTER)
+        return call->method == HTTP_HEAD;
+    bytes_split(&query, '?', &path);
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++)
+        if (bytes_eq(path, bytes_str(paths[i])))
+            return true;
+    return bytes_eq(path, BYTES_LIT("/journal")) && bytes_split(&form, '&', &op) && bytes_eq(op, BYTES_LIT("op=renew"));
+}
+
 /* A late server is probably busy, and a new handshake would make it later.  Writes are reset all the same, or they could overtake
  * later ones.  So are the reads of blobs, which an overloaded disk then skips. */
 static bool keeps_late_conn(const struct http_call *call)
 {
     const struct client_peer *peer = call->peer;
-    bool is_query = call->method == HTTP_HEAD || (call->method == HTTP_GET && peer->addr.role == ADDR_OF_MASTER);
 
-    if (call->state != CALL_ON_CONN || call->ops->on_done == on_late_response || !(is_query || call->is_urgent))
+    if (call->state != CALL_ON_CONN || call->ops->on_done == on_late_response || !is_query(call))
         return false;
     return !mux_is_channel(&call->conn->sock) && call->client->foreign_host == NULL && peer->late_conns < CLIENT_LATE_CONNS_MAX &&
            client_conn_awaits_response(call->conn);
@@ -434,7 +450,7 @@ static bool awaits_handshake(const struct http_call *call)
 {
     bool takes_channel = call->multiplex && !call->fresh && call->peer->mux != NULL;
 
-    return call->peer->handshakes >= CLIENT_HANDSHAKES_MAX + call->is_urgent && !takes_channel &&
+    return call->peer->handshakes >= CLIENT_HANDSHAKES_MAX + call->is_urgent && !takes_channel && !call->peer->ignores_syn &&
            client_peer_grace_ms(call->peer) >= CPU_SHORTAGE_GRACE_MS;
 }
 
@@ -442,6 +458,7 @@ static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
 
+    call->is_parked = false;
     close_suspects(peer);
     if (peer->is_encrypted && peer->mux != NULL && tls_is_outdated(mux_sock(peer->mux)))
         mux_retire_if_silent(peer->mux, UINT64_MAX);
@@ -459,7 +476,10 @@ static bool call_place(struct http_call *call)
         client_conn_adopt(abandoned, call);
         return true;
     }
-    if (awaits_handshake(call) || !peer_has_room(call))
+    bool must_wait = awaits_handshake(call);
+
+    call->is_parked = must_wait && !call->is_urgent && (call->fresh || peer->mux != NULL);
+    if (must_wait || !peer_has_room(call))
         return false;
     client_conn_open(peer, call);
     return true;
@@ -470,12 +490,22 @@ void client_peer_dispatch(struct client_peer *peer)
     struct http_call *call;
     if (peer->client->closing)
         return;
-    while ((call = line_first(peer)) != NULL) {
+    while ((call = next_in_turn(&peer->parked)) != NULL) {
         line_take(call);
         if (!call_place(call)) {
+            call->is_parked = true;
+            line_push(peer, call);
+            break;
+        }
+    }
+    while ((call = line_first(peer)) != NULL) {
+        line_take(call);
+        if (!call_place(call) && !call->is_parked) {
             line_push_front(peer, call);
             return;
         }
+        if (call->is_parked)
+            line_push(peer, call);
         /* It could not even begin to connect; the rest of the line goes on when it has been told, a few a step. */
         if (call->state == CALL_FAILED)
             return;
@@ -584,6 +614,7 @@ static int peer_new(struct http_client *c, const struct addr *addr, struct clien
     peer->offer_timeout.fn = on_offer_timeout;
     fair_queue_init(&peer->line, (struct fair_queue_options){0});
     fair_queue_init(&peer->slot_line, (struct fair_queue_options){0});
+    fair_queue_init(&peer->parked, (struct fair_queue_options){0});
     TAILQ_INIT(&peer->front);
     peer->addr = *addr;
     peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
@@ -753,7 +784,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->on_interim = req->on_interim;
     call->asks_progress = req->asks_progress;
     call->is_urgent = req->is_urgent;
-    call->has_slot = false;
+    call->may_be_plain = req->may_be_plain;
+    call->has_slot = call->is_parked = false;
     call->patient_until_ms = patient_until_ms(c, req);
     call->retried = false;
     call->patient = req->patient;
@@ -840,6 +872,8 @@ static void cancel_lines(struct client_peer *peer)
 {
     while (peer->slot_line.waiting > 0)
         client_call_end(next_in_turn(&peer->slot_line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+    while (peer->parked.waiting > 0)
+        client_call_end(next_in_turn(&peer->parked), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
     while (line_first(peer) != NULL)
         client_call_end(line_first(peer), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
 }

@@ -453,10 +453,11 @@ static void check_attempt(struct client_conn *conn)
     uint64_t heard_ms = slow_links_heard_ms(&conn->peer->to.v[conn_address(conn)].any);
     uint64_t due_ms = client_transit_excused_until_ms(conn->attempt_ms, heard_ms) + c->o.connect_timeout_ms;
 
-    if (heard_ms > conn->attempt_ms && due_ms > now_ms)
-        wheel_set(&c->wheel, &conn->timeout, due_ms - now_ms);
-    else
+    conn->peer->ignores_syn = heard_ms <= conn->attempt_ms || due_ms <= now_ms;
+    if (conn->peer->ignores_syn)
         conn_connect_next(conn);
+    else
+        wheel_set(&c->wheel, &conn->timeout, due_ms - now_ms);
 }
 
 static void check_acks(struct client_conn *conn)
@@ -538,6 +539,7 @@ static void on_send(evutil_socket_t fd, short what, void *arg)
     bool was_in_handshake = conn->in_handshake;
     (void)fd;
     (void)what;
+    peer->ignores_syn &= !was_in_handshake;
     if (conn->state == CONN_ABANDONED)
         run_step(conn, end_abandoned_handshake);
     else if (conn->state != CONN_IDLE)

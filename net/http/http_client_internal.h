@@ -70,7 +70,7 @@ struct http_call {
     struct client_conn *conn;
     struct http_transfer *transfer; /* CALL_OFFLOADED */
     TAILQ_ENTRY(http_call) link; /* the front of the line, or one of the client's lists */
-    struct fair_ticket ticket;   /* waits while the call is in its peer's `line` or `slot_line` */
+    struct fair_ticket ticket;   /* waits while the call is in its peer's `line`, `slot_line` or `parked` */
     enum call_state state;
     int rc;                        /* CALL_FAILED */
     const struct http_call_ops *ops;
@@ -86,10 +86,11 @@ struct http_call {
     uint8_t challenges;
 
     enum http_method method;
-    bool fresh, retried, patient;
+    bool fresh, retried, patient, may_be_plain;
     void (*on_interim)(void *arg);
     bool asks_progress, is_urgent;
     bool lacks_slot, has_slot; /* of a large call */
+    bool is_parked;            /* it awaits a handshake outside the line, because others there may need none */
     bool has_body, body_is_form;
     bool multiplex; /* it may use a channel */
     bool offers_mux; /* on any other connection */
@@ -160,6 +161,7 @@ struct client_peer {
     bool is_encrypted;
     bool is_unreached;      /* no connection was established since the last attempt began */
     bool is_tls_rejected;   /* that is why */
+    bool ignores_syn;       /* the last attempt got no response, so further ones cost no handshakes */
     struct mux *mux;        /* the connection on which channels can be opened, or NULL */
     struct mux *surplus_mux; /* the latest one for a call that found no free channel there; it keeps its single channel */
     struct http_call *offer; /* the call for whose connection others wait, or NULL */
@@ -172,7 +174,7 @@ struct client_peer {
     struct client_conn *reserved;  /* for urgent calls, and beyond the limit; or NULL */
     LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
     /* Tenants take turns here too, or the calls of a busy one would keep the others from the queues of the disks. */
-    struct fair_queue line, slot_line;
+    struct fair_queue line, slot_line, parked;
     TAILQ_HEAD(, http_call) front; /* their turn in `line` has come, but they have no connection yet */
     uint32_t large_calls; /* that have a slot */
     uint64_t progress_ms; /* of any of its calls */

@@ -12,7 +12,8 @@
  *   /reset         closes without a byte, always       /drip      a byte at a time
  *   /drips/N       N bytes, one each 50 ms            /later/N  503 with Retry-After: 1 to the first N requests, then 200
  *   /head          200 with a length (for HEAD: no body follows)
- *   /held          responds once `is_released` is set  /mux       accepts the offer to multiplex, and then ignores all frames
+ *   /ANY?held      responds once `is_released` is set  /mux       accepts the offer to multiplex, and then ignores all frames
+ *   /announce      names a:8080 as a server without the cluster key
  */
 #ifndef DFS_TESTS_UNIT_NET_SCRIPT_SERVER_H
 #define DFS_TESTS_UNIT_NET_SCRIPT_SERVER_H
@@ -175,11 +176,13 @@ static bool script_answer(struct script_conn *c, const char *method, const char 
             usleep(5000);
         return script_text(fd, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow");
     }
-    if (strcmp(path, "/held") == 0) {
+    if (strstr(path, "?held") != NULL) {
         while (!c->server->is_released && !c->server->stop)
             usleep(1000);
         return script_text(fd, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nheld");
     }
+    if (strcmp(path, "/announce") == 0)
+        return script_text(fd, "HTTP/1.1 200 OK\r\nX-Dfs-Plain-Servers: partial,a:8080,\r\nContent-Length: 0\r\n\r\n");
     if (strcmp(path, "/mux") == 0) {
         script_text(fd, "HTTP/1.1 200 OK\r\nConnection: keep-alive, dfs-mux\r\nContent-Length: 0\r\n\r\n");
         do

@@ -8,9 +8,11 @@
 #include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/cpu_shortage.h"
 #include "net/tls/context.h"
+#include "net/tls/encryption.h"
 #include "net/tls/setup.h"
 
 static struct script_server server;
@@ -1120,7 +1122,6 @@ static void test_retry_after(void **state)
     new_client(4, 100);
 }
 
-/* The listener never accepts, like a server whose handshakes are queued. */
 /* Makes the client use TLS with a port that never accepts, and returns its socket. */
 static int stall_handshakes(void)
 {
@@ -1225,7 +1226,7 @@ static void test_late_query_keeps_its_connection(void **state)
 
     (void)state;
     addr.role = ADDR_OF_MASTER;
-    time_out(request(NULL, HTTP_GET, "/held"));
+    time_out(request(NULL, HTTP_GET, "/dir/lookup?held"));
     assert_int_equal(http_client_stats(client).open, 1);
     server.is_released = true;
     while (client->last_peer->late_conns > 0)
@@ -1235,6 +1236,90 @@ static void test_late_query_keeps_its_connection(void **state)
     assert_int_equal(http_client_stats(client).connects, 1);
     time_out(request(NULL, HTTP_DELETE, "/hang"));
     assert_int_equal(http_client_stats(client).open, 0);
+}
+
+static void test_late_writes_to_a_master_are_reset(void **state)
+{
+    struct http_call_request r = request(NULL, HTTP_POST, "/journal?held");
+    struct bytes form = BYTES_LIT("op=announce&id=1");
+
+    (void)state;
+    addr.role = ADDR_OF_MASTER;
+    time_out(request(NULL, HTTP_GET, "/col/delete?held"));
+    assert_int_equal(http_client_stats(client).open, 0);
+    r.is_urgent = r.body_is_form = true;
+    r.body = &form;
+    r.body_count = 1;
+    time_out(r);
+    assert_int_equal(http_client_stats(client).open, 0);
+    form = BYTES_LIT("op=renew&id=1");
+    time_out(r);
+    assert_int_equal(http_client_stats(client).open, 1);
+}
+
+static void test_parked_call_lets_others_pass(void **state)
+{
+    struct probe parked = {0}, other;
+    struct http_call_request r = request(&parked, HTTP_GET, "/ok");
+
+    (void)state;
+    get(&other, "/ok");
+    grant_grace(CPU_SHORTAGE_GRACE_MS);
+    client->last_peer->handshakes = CLIENT_HANDSHAKES_MAX;
+    r.fresh_connection = true;
+    assert_int_equal(start_request(&parked, &r), 0);
+    start(&other, HTTP_GET, "/ok");
+    assert_int_equal(http_client_stats(client).waiting, 1);
+    assert_null(parked.call->conn);
+    client->last_peer->handshakes = 0;
+    run();
+    assert_int_equal(parked.status, 200);
+}
+
+/* A listener whose queue is full drops each SYN. */
+static void test_calls_to_a_silent_host_fail_together(void **state)
+{
+    int listener = stall_handshakes(), filler = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(addr.port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct probe p[6] = {0};
+
+    (void)state;
+    assert_int_equal(listen(listener, 0), 0);
+    assert_int_equal(connect(filler, (struct sockaddr *)&a, sizeof a), 0);
+    assert_int_equal(poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, PATIENCE_MS), 1);
+    client->o.connect_timeout_ms = 50;
+    for (size_t i = 0; i < ARRAY_LEN(p); i++) {
+        start(&p[i], HTTP_GET, "/ok");
+        grant_grace(CPU_SHORTAGE_GRACE_MS);
+    }
+    while (pending == ARRAY_LEN(p))
+        turn_loop();
+    assert_int_equal(http_client_stats(client).connects, ARRAY_LEN(p));
+    if (pending > 0)
+        run();
+    assert_int_equal(p[5].rc, DFS_EUNAVAILABLE);
+    close(filler);
+    close(listener);
+    tls_context_put(client->foreign_tls);
+}
+
+/* This leaves the process with a key, so it runs last. */
+static void test_plain_response_announces_nothing(void **state)
+{
+    struct addr named = {.host = "a", .port = 8080, .role = ADDR_OF_VOLUME_SERVER};
+    struct probe p = {0};
+    struct http_call_request r = request(&p, HTTP_GET, "/announce");
+
+    (void)state;
+    keyring_set_generated(true);
+    assert_int_equal(keyring_set(&(struct keyring){.count = 1}), 0);
+    addr.role = ADDR_OF_MASTER;
+    r.may_be_plain = true;
+    run_request(&p, &r);
+    assert_int_equal(p.status, 200);
+    assert_true(encryption_applies(&named));
+    get(&p, "/announce"); /* loopback needs no encryption */
+    assert_false(encryption_applies(&named));
 }
 
 static void test_late_connections_are_limited(void **state)
@@ -1304,12 +1389,16 @@ int main(void)
         T(test_retries_share_a_handshake),
         T(test_slow_handshakes_take_turns),
         T(test_late_query_keeps_its_connection),
+        T(test_late_writes_to_a_master_are_reset),
+        T(test_parked_call_lets_others_pass),
+        T(test_calls_to_a_silent_host_fail_together),
         T(test_late_connections_are_limited),
         T(test_carrier_outlives_a_late_channel),
         T(test_crowd),
         T(test_free_busy),
         T(test_many_addresses),
         T(test_retry_after),
+        T(test_plain_response_announces_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
