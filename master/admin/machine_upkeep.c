@@ -36,7 +36,7 @@ static void forget_if_gone(struct machines *m, const struct repair *r, struct da
 
 /* ---- running machines: each function adds records to the change that has begun, and returns whether it has ---- */
 
-/* A removed directory is used again under another machine, or once the operator has cancelled its drain. */
+/* A removed directory is used again under a machine that has joined since, or once its drain was cancelled. */
 static bool take_back_directories(struct machines *m, struct repair *r, const struct fsm_machine *record, const struct data_node *n)
 {
     const struct fsm *state = raft_cluster_fsm(m->raft);
@@ -55,7 +55,7 @@ static bool take_back_directories(struct machines *m, struct repair *r, const st
             log_info("the directory %s of %s is in use again", n->uuids[i].text, n->url);
             machines_put(m, &returned);
             has_changed = true;
-        } else if (removed->token_id != machine_id(record->public_key)) {
+        } else if (record->joined_s >= removed->removed_s) {
             (void)drain_set_directory(r, &state->locations[number - 1], false);
         }
     }

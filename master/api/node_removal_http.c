@@ -127,6 +127,35 @@ static const struct fsm_location *next_directory(const struct removal *r, const 
 
 /* ---- the steps: each returns false once it has responded ---- */
 
+/* Rejects a "host:port" that would remove a machine which the operator may not mean. */
+static bool is_unambiguous(const struct removal *r)
+{
+    const struct fsm_machines *list = &r->state->machines;
+
+    if (!machine_leaves(r, r->owner) || r->owner->removed_s != 0 || addr_parse(bytes_str(r->node), &(struct addr){0}) != 0)
+        return true;
+    const struct machine_process *p = machines_process_of(r->m, r->owner->public_key);
+    bool is_server = has_directory_at(r->state, r->node, true), has_other_server = false;
+    bool is_daemon = is_server || p != NULL || member_named(r->view, r->node) != NULL || strcmp(r->owner->name, r->node) == 0;
+
+    for (const struct fsm_machine *old = list->all; p != NULL && old < list->all + list->count; old++) {
+        if (old->removed_s == 0 && machine_is_named(old, p->name) && machines_process_of(r->m, old->public_key) == NULL) {
+            http_reply_error(r->q->http, 409, "%08" PRIx32 " runs there too; to remove the offline machine: dfs node rm %08" PRIx32,
+                             machine_id(p->public_key), machine_id(old->public_key));
+            return false;
+        }
+    }
+    for (const struct fsm_location *l = NULL; is_server && (l = next_directory(r, l)) != NULL;)
+        has_other_server |= !names(r, l->server) && !runs(r, l->server) && has_directory_at(r->state, l->server, false);
+    if (is_daemon && !has_other_server)
+        return true;
+    http_reply_error(r->q->http, 409, "%s; to remove the whole machine %s: dfs node rm %s%08" PRIx32,
+                     is_daemon ? "another offline volume server would leave too, unless you start it" : "no daemon has that port",
+                     r->owner->name, http_params_bool(&r->q->params, "force", false) ? "-force " : "",
+                     machine_id(r->owner->public_key));
+    return false;
+}
+
 /* A directory that a running server lacks may still return, so it is given up last. */
 static bool start_drains(const struct removal *r, bool with_missing)
 {
@@ -202,7 +231,7 @@ static void remove_records(const struct removal *r)
     bool has_list = machines_vault(r->m) != NULL, has_machine = false, rotates = false, has_news = false;
 
     for (const struct fsm_location *l = NULL; (l = next_directory(r, l)) != NULL;) {
-        struct fsm_machine record = removed_directory_record(l, owner_of(r->m, l->server), loop_wall_s(q->api->loop));
+        struct fsm_machine record = removed_directory_record(l, loop_wall_s(q->api->loop));
         bool is_due = has_list && list->count < FSM_MACHINES_MAX && removed_directory(list, l->uuid, l->server) == NULL;
 
         if (is_due)
@@ -220,6 +249,8 @@ static void remove_records(const struct removal *r)
         }
         has_machine |= machine_leaves(r, record);
     }
+    if (has_list && !has_machine && said.count == 1)
+        reportf(&s, "No machine is listed there, so no key has changed. If it has a dfs.key, remove its id in `dfs key status`.");
     if (rotates)
         machines_start_rotation(r->m);
     if (has_list && (rotates || has_news))
@@ -261,6 +292,8 @@ static void take_steps(const struct removal *r)
         else
             keeps_master |= machines_vault(r->m) == NULL || machine_at(r->m, name.text) != NULL;
     }
+    if (q->reply == NULL && !is_unambiguous(r))
+        return;
     for (const struct fsm_machine *record = list->all; record < list->all + list->count; record++)
         is_known |= is_target(r, record);
     if (!is_known && leaving == NULL && next_directory(r, NULL) == NULL)

@@ -14,12 +14,11 @@ static struct fsm_machine record_of(const char *uuid, const char *server)
     return record;
 }
 
-struct fsm_machine removed_directory_record(const struct fsm_location *location, const struct fsm_machine *owner, uint64_t now_s)
+struct fsm_machine removed_directory_record(const struct fsm_location *location, uint64_t now_s)
 {
     struct fsm_machine record = record_of(location->uuid, location->server);
 
     memcpy(record.name, location->server, sizeof record.name);
-    record.token_id = owner != NULL ? machine_id(owner->public_key) : 0;
     record.removed_s = now_s;
     return record;
 }

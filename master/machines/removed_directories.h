@@ -1,14 +1,13 @@
 /* Records the data directories that `dfs node rm` has removed.  The list of machines gets a removed record for each.  In place of a
  * public key, that has a hash of the directory's uuid followed by zeros.  Its role is one that runs no server, so no other rule
- * applies to it.  token_id is the id of the machine that had the directory, or 0, and joined_s is set once it is in use again.
- * Pure; any thread. */
+ * applies to it.  joined_s is set once it is in use again.  Pure; any thread. */
 #ifndef DFS_MASTER_MACHINES_REMOVED_DIRECTORIES_H
 #define DFS_MASTER_MACHINES_REMOVED_DIRECTORIES_H
 
 #include "master/raft/fsm.h"
 
-/* For machines_put().  `owner` may be NULL. */
-struct fsm_machine removed_directory_record(const struct fsm_location *location, const struct fsm_machine *owner, uint64_t now_s);
+/* For machines_put(). */
+struct fsm_machine removed_directory_record(const struct fsm_location *location, uint64_t now_s);
 /* Whether the record is such a one, and so stands for no machine. */
 bool machine_is_removed_directory(const struct fsm_machine *record);
 /* The directory's record, or NULL if it is not removed.  A server that reports no directories has the uuid "", and is identified by

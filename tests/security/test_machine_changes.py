@@ -264,11 +264,69 @@ def a_reinstalled_node_loses_its_old_key(c):
         c.ok('another machine on its host stays', machine_id(neighbor) in names(s) and key_of(neighbor).keys)
 
 
+def an_offline_clone_does_not_undo_its_removal(c):
+    with cluster(1) as s:
+        clone = add(s, 20)
+        shutil.copy(key_path(s.volume_nodes[0]), key_path(clone))
+        clone.start()
+        s.wait('a finding', lambda: clone_findings(s))
+        dismiss(s, clone.kill())
+        time.sleep(QUIET_S)
+        status, said = tool(s, 'node', 'rm', '-force', clone.volume)
+        c.ok('the command says that the key stays', status == 0 and 'no key has changed' in said, said)
+        clone.start()
+        s.wait('its return', lambda: clone.volume in s[0].nodes())
+        c.ok('it stays drained', s.holds(lambda: is_draining(s, clone), 10))
+
+
+def an_ambiguous_address_removes_nothing(c):
+    with cluster(2) as s:
+        node, reinstalled, second = *s.volume_nodes, add(s, 11)
+        shutil.copy(key_path(node), key_path(second))
+        second.start()
+        s.wait('the second server', lambda: second.volume in s[0].nodes())
+        old = machine_id(reinstalled)
+        os.unlink(key_path(reinstalled.kill()))
+        s.join(reinstalled, s.token('storage', '-count=2'))
+        dismiss(s, node.kill()), dismiss(s, second.kill())
+        time.sleep(QUIET_S)
+        listed, advice = names(s), {}
+        for what, address, meant in (('a wrong port', f'{node.host}:1', machine_id(node)), ('a first server', node.volume, machine_id(node)),
+                                     ('a second server', second.volume, machine_id(node)), ('a successor', reinstalled.volume, old)):
+            status, said = tool(s, 'node', 'rm', '-force', address)
+            c.ok(f'{what} is rejected with the id to use', status == 1 and [x[-1] for x in advice_in(said)] == [meant], said)
+            advice[meant] = advice_in(said)[0]
+        c.equal('nothing has changed', (names(s), [is_draining(s, n) for n in (node, second, reinstalled)]), (listed, [False] * 3))
+        c.equal('the advice works', [obey(s, x)[0] for x in advice.values()], [0, 0])
+        c.equal('and spares the successor', (set(listed) - set(names(s)), is_draining(s, reinstalled)), (set(advice), False))
+
+
+def a_swapped_disk_takes_the_only_key_along(c):
+    s = KeyedCluster(o.dfs, masters=0, servers=0)
+    network.connect(s.add(host(10)))
+    node, other = add(s, 11), add(s, 12)
+    disk = simulation.disk_at(node.data)
+    give_key(s.nodes, [node, other])
+    with s.up():
+        fid = s.put(b'kept', '001')
+        s.converge()
+        with disk.fault('dead'):
+            said = s.wait('the advice', lambda: 'swap the disk' in (x := tool(s, 'status')[1]) and ' '.join(x.split()))
+            c.ok('it names a token', 'dfs.key, add -join and a token' in said, said)
+            node.kill()
+        shutil.rmtree(node.data)
+        os.mkdir(node.data)
+        s.join(node)
+        c.ok('with which the server gets its data back', eventually(lambda: node.read(fid) == b'kept'))
+
+
 os.environ.update(NO_LOCAL_KEY)
 checks = Checks()
 run_cases(checks, [a_running_node_is_drained_first, a_lost_node_takes_force_and_leaves_stale_replicas_stale,
                    *((the_advice_replaces_a_lost_node, x) for x in ('generated', 'none')), a_lost_server_does_not_take_its_master_along,
                    a_hung_disk_holds_no_rotation, machines_change_their_addresses,
                    *((a_clone_is_reported, x) for x in ('a token', 'removal of the clone', 'removal of the original')),
-                   two_addresses_of_one_machine_are_no_clone, a_reinstalled_node_loses_its_old_key])
+                   two_addresses_of_one_machine_are_no_clone, a_reinstalled_node_loses_its_old_key,
+                   an_offline_clone_does_not_undo_its_removal, an_ambiguous_address_removes_nothing,
+                   a_swapped_disk_takes_the_only_key_along])
 checks.done()

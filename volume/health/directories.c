@@ -7,6 +7,7 @@
 
 #include "needle/crc.h"
 #include "net/health/advice.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk_monitor.h"
 #include "net/sys/system_clock.h"
@@ -76,6 +77,9 @@ static void advise_replacement(const struct visit *v, struct finding *f)
         finding_say(f->advice, "If it is lost, stop the server, swap the disk, create the empty directory, and start the server.");
         if (obstacle == REPLACE_HAS_STATE)
             finding_say(f->advice, "The stop is needed because the disk also has the state of a master or a gateway.");
+        if (keyring_is_generated())
+            finding_say(f->advice, "If no other disk has its dfs.key, add -join and a token from `dfs token new`, with the role "
+                                   "`master` if it runs one.");
         break;
     case REPLACE_NEEDED_REPLICA:
     case REPLACE_NEEDED_SHARD:
