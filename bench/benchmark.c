@@ -11,7 +11,7 @@
 #include "bench/benchmark_run.h"
 #include "bench/benchmark_source.h"
 #include "bench/load/dice.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 #include "bench/report/limit.h"
 #include "bench/report/live.h"
 #include "needle/check.h"

@@ -5,7 +5,7 @@
 
 #include "bench/load/interrupt.h"
 #include "bench/load/payload.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

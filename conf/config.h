@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 #include "bench/benchmark.h"
+#include "bench/compare.h"
 #include "bench/mode.h"
-#include "bench/report/compare.h"
 #include "bench/report/plot.h"
 #include "conf/option.h"
 #include "conf/tool_options.h"

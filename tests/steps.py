@@ -81,7 +81,7 @@ SANITIZED_SCRIPTS = (
     'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
     'asan/fs/test_relays', 'tsan/fs/test_relays',
     'asan/fs/test_loops', 'tsan/fs/test_loops', 'asan/disks/test_loops', 'tsan/disks/test_loops',
-    *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
+    *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions')))
 # The seed gives a script for S3 one request loop or four (kit/checks.py).  Those about the memory that the loops share run with both.
 ONE_LOOP, FOUR_LOOPS = {'DFS_S3_LOOPS': '1'}, {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')

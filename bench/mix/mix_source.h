@@ -9,7 +9,7 @@
 
 #include "bench/load/dice.h"
 #include "bench/load/load.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 
 struct mix_object {
     struct fid fid;

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "bench/mode_run.h"
+#include "bench/object_list.h"
 #include "bench/objects/object_cleanup.h"
-#include "bench/objects/object_list.h"
 #include "bench/objects/objects_report.h"
 #include "bench/objects/objects_source.h"
 #include "bench/report/live.h"

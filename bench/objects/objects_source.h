@@ -5,7 +5,7 @@
 
 #include "bench/load/dice.h"
 #include "bench/load/load.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 
 struct objects_source {
     struct object_list *list;  /* write: where acknowledged objects go; else: the objects */

@@ -5,7 +5,7 @@
 #define DFS_BENCH_RECORDS_RECORD_RUN_H
 
 #include "bench/load/load.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 #include "bench/records/record_outcome.h"
 #include "bench/records/record_plan.h"
 #include "bench/records/record_set.h"

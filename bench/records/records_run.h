@@ -4,7 +4,7 @@
 #define DFS_BENCH_RECORDS_RECORDS_RUN_H
 
 #include "bench/mode_run.h"
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 #include "bench/records/record_outcome.h"
 #include "bench/records/record_plan.h"
 #include "bench/records/record_run.h"

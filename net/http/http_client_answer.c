@@ -109,7 +109,8 @@ static int take_head(struct client_conn *conn, struct bytes *in)
         return head.status == 101 || ++conn->interims > CLIENT_INTERIM_MAX ? DFS_EPROTO : 0;
     call->status = head.status;
     frame_body(conn, &head);
-    if (call->proofs_at != 0 && !call->may_be_plain && conn->peer->addr.role == ADDR_OF_MASTER) /* anybody could forge a plain one */
+    /* Anybody could forge a plain response. */
+    if (call->proofs_at != 0 && !call->may_be_plain && conn->peer->addr.role == ADDR_OF_MASTER)
         encryption_learn(http_header_get(&head, ENCRYPTION_HEADER));
     call->challenged = client_request_challenged(call, &head);
     call->wait_ms = call->challenged ? 1 : client_call_patience(call, &head);

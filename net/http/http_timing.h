@@ -22,6 +22,7 @@ struct http_timing {
     char peer[ADDR_TEXT_MAX]; /* the replica that responded last, or "" if none stood out */
 };
 
+/* Whether the request has the header. */
 bool http_timing_is_wanted(const struct http_req *r);
 /* Adds the header to a response that has begun.  The caller sets the times for the disk and the replicas, and the peer.  paused_ns
  * is the time for which it has kept the body from being read. */

@@ -89,7 +89,7 @@ def after_a_backup_by_root(c):
     store_blob(node.start())
     wait_for('a backup', lambda: run(AS_NOBODY + back_up)[0] == 0)
     store_blob(node)
-    wait_for('a backup by root', lambda: run(back_up)[0] == 0)
+    wait_for('a backup by root', lambda: run(back_up, env={'DFS_KEY_PATH': f'{node.directory}/data/dfs.key'})[0] == 0)
     os.chown(f'{backup}/dfs.backup', NOBODY, NOBODY)  # not every run replaces it
     for command in back_up, restore:
         status, said = run(AS_NOBODY + command)

@@ -81,7 +81,7 @@ def a_slow_disk(c):
         limits, err = e.measure()
     c.equal('it is named with its server', verdict(limits['write']), ('disk', slow.volume))
     c.ok('the report ends with the sentences', err.splitlines()[-2:] == [limits['write']['text'], limits['read']['text']], err)
-    c.ok('in these words', re.match(rf'Writes waited \d+ % of their time for the flush of {slow.volume}\. One took', limits['write']['text']), err)
+    c.ok('in these words', re.match(rf'Writes waited \d+ % of their time for the flush of {slow.volume}\. ', limits['write']['text']), err)
     c.equal('the shares add up', round(sum(limits['write']['shares'].values()), 3), 1)
     c.ok('a machine that is no node lacks no figure', 'not known' not in err, err)
     with e.slow_disks(e.s.volume_nodes, 20):

@@ -40,7 +40,7 @@ MODES = (
     ('ops', ['records', '-ops', '-r', '4', '-size', '64k', '-numjobs', '2'], r'^steadiness .*worst second .*at zero .*third/first third$'),
     ('grid', ['records', '-rw', 'randread', '-size', '64k', '-procs', '1,2', '-runtime', '1s'], r'^1 client x 2 processes +[\d.]+ +\d+ '),
 )
-RESOURCE_LINES = (r'[Ss]ervers? read from (?:disk|their disks): +\S', r'(?i)dirty pages at the end: +\S', 
+RESOURCE_LINES = (r'[Ss]ervers? read from (?:disk|their disks): +\S', r'(?i)dirty pages at the end: +\S',
                   r'(?i)^client(?: CPU)?: +\d+% of a core in its busiest thread', r'(?i)durability(?: of the server)?: +none')
 
 

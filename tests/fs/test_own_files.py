@@ -441,7 +441,8 @@ def a_repeated_copy_finishes_a_killed_one(c):
             c.equal('and the copy is whole', tree_of(public / f'again{uid}'), tree_of(m / 'p'))
             c.equal('with its top', [(x.st_mode, x.st_uid) for x in [(public / f'again{uid}').stat()]], [(0o40755, ALICE)])
         mine, others = public / f'again{ALICE}', public / 'again0'
-        do(ALICE, m, f'rm {mine}/b/c/large; chmod 555 p/b/c {mine}/b/c; cd {others}; chmod 1700 d; echo mine >d/new; mv d/new d/hard; chmod 1600 d/hard')
+        do(ALICE, m, f'rm {mine}/b/c/large; chmod 555 p/b/c {mine}/b/c; cd {others}; chmod 1700 d; '
+                     'echo mine >d/new; mv d/new d/hard; chmod 1600 d/hard')
         must('fs', 'snapshot', 'again@t')
         shell(ALICE, m, f'prlimit --core=0 --fsize=100000 env --default-signal=XFSZ dfs get -snapshot t p -o {mine}')
         c.equal('a read-only directory stays open to others', [(mine / x).stat().st_mode for x in ('a', 'b/c')], [0o40555, 0o40755])

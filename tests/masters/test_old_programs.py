@@ -19,6 +19,7 @@ from kit.s3.servers import S3Gateway
 from kit.s3.trash import discard, page
 from kit.security.machines import key_of
 from kit.system import free_port, run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -79,7 +80,7 @@ def a_running_cluster_of_an_earlier_release_is_left_alone(c):
         new.end()
         new.dfs, new.supervised = o.dfs, False
         new.start()
-        c.ok('the new master says why it halts', s.wait('its log', lambda: 'stop all nodes, upgrade them' in new.log_text()))
+        c.ok('the new master says why it halts', eventually(lambda: 'stop all nodes, upgrade them' in new.log_text()))
         new.abort()
         c.equal('the others go on', [s.servers()[0].read(x) for x in (fid, s.put(b'after'))], [b'before', b'after'])
 

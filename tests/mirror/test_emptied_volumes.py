@@ -146,6 +146,7 @@ checks = Checks()
 run_cases(checks, [*((the_record_outlasts_the_masters, *x) for x in ((1, PLAIN), (3, PLAIN), (1, POINTS))),
                    *((a_volume_that_returns_and_is_lost_stays, x) for x in (False, True)),
                    a_dropped_collection_is_only_in_earlier_points, a_collection_is_dropped_while_its_server_is_offline,
-                   a_volume_that_is_lost_before_the_drop_stays, an_expired_volume_stays_deleted, a_rejected_request_for_the_record_fails_the_run,
+                   a_volume_that_is_lost_before_the_drop_stays, an_expired_volume_stays_deleted,
+                   a_rejected_request_for_the_record_fails_the_run,
                    a_kill_during_the_removal_leaves_a_whole_backup])
 checks.done()

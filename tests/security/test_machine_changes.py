@@ -122,7 +122,8 @@ def a_lost_node_takes_force_and_leaves_stale_replicas_stale(c):
         stale.start()
         s.wait('the loss', lambda: list(s[0].nodes()) == [stale.volume])
         c.equal('without -force nothing changes', (tool(s, 'node', 'rm', node.host)[0], is_draining(s, node)), (1, False))
-        c.equal('nor while its drain lasts', [tool(s, *x, node.volume)[0] for x in (['volume', 'drain', '-wait=false'], ['node', 'rm'])], [0, 1])
+        c.equal('nor while its drain lasts',
+                [tool(s, *x, node.volume)[0] for x in (['volume', 'drain', '-wait=false'], ['node', 'rm'])], [0, 1])
         c.equal('with -force', tool(s, 'node', 'rm', '-force', node.host)[0], 0)
         s.join(add(s, 13))
         c.ok('the stale replica is not accepted', s.holds(lambda: stale.volume not in (s.sets()[volume_of(fid)]['Full'] or []), QUIET_S))

@@ -155,7 +155,7 @@ def the_leader_dies_at_the_introduction(c):
         for n in s.nodes:
             n.options.remove(KEYLESS)
         leader = s.up().leader()
-        s.wait('the entry', lambda: 'generated the cluster key' in leader.log_text())
+        s.wait('the entry', lambda: leader.status().get('Security', {}).get('ClusterKeys'))
         leader.kill()
         key = s.await_keys().keys(s.leader())['Key']
         c.equal('all get the same key', {s.up().await_keys().keys(n)['Key'] for n in s.nodes}, {key})

@@ -84,7 +84,7 @@ struct look {
 static bool may_be_live(const struct look *l, const struct idx_row *row)
 {
     struct needle_value now;
-    int rc = volume_gen_find(l->gen, row->key, &now);
+    int rc = needle_map_get(l->gen->map, row->key, &now);
 
     return rc == 0 ? !now.deleted && now.offset.units8 == row->offset.units8 : rc != DFS_ENOTFOUND;
 }

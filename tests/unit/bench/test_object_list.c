@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 #include "needle/err.h"
 
 static char folder[64];

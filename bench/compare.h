@@ -1,6 +1,6 @@
 /* `dfs benchmark compare A.json B.json`: names what differed between two runs, and then prints their figures side by side. */
-#ifndef DFS_BENCH_REPORT_COMPARE_H
-#define DFS_BENCH_REPORT_COMPARE_H
+#ifndef DFS_BENCH_COMPARE_H
+#define DFS_BENCH_COMPARE_H
 
 struct compare_options {
     bool json;

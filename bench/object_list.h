@@ -8,8 +8,8 @@
  * A line "# maybe ID" is of a write without an answer, which may have left an object: it is not counted and not read, but deleted.
  * The file is locked: for itself by who writes or deletes, together by those who read, so a run's objects cannot be deleted under
  * its readers.  Main thread, but for object_list_add(). */
-#ifndef DFS_BENCH_OBJECTS_OBJECT_LIST_H
-#define DFS_BENCH_OBJECTS_OBJECT_LIST_H
+#ifndef DFS_BENCH_OBJECT_LIST_H
+#define DFS_BENCH_OBJECT_LIST_H
 
 #include <stdbool.h>
 #include <stdint.h>

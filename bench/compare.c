@@ -1,6 +1,6 @@
 /* Compares two reports.  Phases are paired by their names, and each ratio is that of the second run to the first.  The same walk
  * prints either the text or the JSON. */
-#include "bench/report/compare.h"
+#include "bench/compare.h"
 
 #include <inttypes.h>
 #include <math.h>

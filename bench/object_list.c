@@ -1,5 +1,5 @@
 /* Making, reading and locking lists of objects. */
-#include "bench/objects/object_list.h"
+#include "bench/object_list.h"
 
 #include <errno.h>
 #include <fcntl.h>
