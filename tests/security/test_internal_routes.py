@@ -87,6 +87,7 @@ def tools_without_certificates(c):
         c.ok(f'dfs {tool} without the key', status == 1 and 'cluster.key_file' in said, said)
     wait_for('dfs undo', lambda: dfs('undo', fid, cwd=directory)[0] == 0)
     c.equal('it is back', ask_signed(s.volume, fid)[::2], (200, b'kept'))
+    c.equal('and deleted again', ask_signed(s.volume, fid, 'DELETE')[0], 202)
     wait_for('dfs purge', lambda: dfs('purge', fid, cwd=directory)[0] == 0)
     c.equal('it ends', s.end(), 0)
 
