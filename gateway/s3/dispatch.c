@@ -133,13 +133,24 @@ static void run_handler(struct s3_request *r)
     r->operation->run(r);
 }
 
+static void run_after_waiting(struct s3_request *r);
+
+/* While a key or bucket is being fetched, turns take no time, so the whole queue may gather behind that lookup. */
+static void run_or_queue_again(struct s3_request *r)
+{
+    if (s3_may_use_cpu(r))
+        run_handler(r);
+    else
+        s3_await_cpu(r, run_after_waiting);
+}
+
 /* A key may lose its rights while its requests wait. */
 static void run_after_waiting(struct s3_request *r)
 {
     if (s3_awaits_key_comparison(r))
         s3_wait(r, COMPARISON_POLL_MS, run_after_waiting);
     else
-        s3_preauthorize_again(r, run_handler);
+        s3_preauthorize_again(r, run_or_queue_again);
 }
 
 static void run_with_current_rights(struct s3_request *r)

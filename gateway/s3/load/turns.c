@@ -36,7 +36,9 @@ static void grant(struct s3_turns *q, struct s3_turn *t, uint64_t now_ms)
         s3_queue_leave(r);
         fair_queue_start(&q->queue, &t->ticket, now_ms);
         begin_turn(q, t);
+        q->is_granting = true;
         t->granted(t);
+        q->is_granting = false;
     }
     s3_leave(r);
 }
@@ -211,6 +213,20 @@ void s3_await_cpu(struct s3_request *r, s3_step *next)
     fair_queue_add(&q->queue, &h->turn.ticket);
     s3_queue_enter(r);
     serve_soon(q);
+}
+
+bool s3_may_use_cpu(struct s3_request *r)
+{
+    struct s3_turns *q = r->gateway->cpu_turns;
+    uint64_t step_ms = loop_now_ms(q->timer.loop);
+
+    if (q->is_granting)
+        return true;
+    if (q->late_step_ms == step_ms)
+        return clock_mono_ms() < q->late_until_ms;
+    q->late_step_ms = step_ms;
+    q->late_until_ms = clock_mono_ms() + STARTING_MS;
+    return true;
 }
 
 int s3_cpu_turns_new(struct loop *loop, struct s3_turns **out)

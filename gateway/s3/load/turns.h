@@ -26,8 +26,10 @@ struct s3_turns {
     TAILQ_HEAD(, s3_turn) running; /* the oldest first */
     struct loop_timer timer;
     bool is_for_cpu;
-    bool is_due;                               /* the timer is set to 0 ms, and setting it again would postpone it */
+    bool is_due; /* the timer is set to 0 ms, and setting it again would postpone it */
+    bool is_granting;
     uint64_t hurried_tenant, hurried_until_ms; /* the last one that had a client time out */
+    uint64_t late_step_ms, late_until_ms;      /* the last step that began requests after their turns, and the end of their time */
 };
 
 /* So many bytes may be in flight however long they take. */
@@ -63,5 +65,8 @@ void s3_cpu_turns_free(struct s3_turns *q);
 /* Continues with `next` when the loop has time for the request, which is usually before this returns.  It follows the conventions
  * of request.h. */
 void s3_await_cpu(struct s3_request *r, s3_step *next);
+/* Whether a request that has had its turn may begin now.  If it has waited for something else since then, it may need another turn,
+ * because all that have waited with it continue in one step.  The first of a step never does, so they cannot starve. */
+bool s3_may_use_cpu(struct s3_request *r);
 
 #endif
