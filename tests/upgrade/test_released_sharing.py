@@ -14,7 +14,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.backup.fixed_site import FixedSite, unpack
 from kit.checks import Checks, arguments, run_cases
-from kit.purge import purge_trash
+from kit.purge import has_emptied
 from kit.system import FIXTURES
 
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'sharing')
@@ -180,7 +180,7 @@ def a_purged_subvolume_is_restored(c):
     with upgraded(c) as s:
         s.must('s3', 'bucket', 'further', '-fs=team/web')
         s.must('fs', 'rm', 'team/web', '-force')
-        purge_trash(o.dfs, s.gateway.masters, 'fs://team/web')
+        assert has_emptied(*s.gateway.command('purge', 'fs://team/web'))
         s.must('restore', str(s.g.mirror.path), 'fs://team/web')
         for bucket in 'site', 'also', 'further':
             s.must('s3', 'bucket', bucket, '-fs=team/web')
