@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
 from kit.network import make_network
 from kit.security.deployment import secured
+from kit.security.machines import give_key
 
 HAND_OVER_S, SITE_WAIT_S, PATROL_CHECK_S, TIMEOUT_S = 8, 30, 180, 1
 MASTER_LOOP, RAFT_THREAD = 'dfs-master', 'dfs-m-raft'
@@ -29,6 +30,8 @@ def cluster(count=3, kind='server', sites='', has_tls=False, last_program=None):
             network.connect(s.add(network.new_host()))
         for _ in range(3 if kind == 'master' else 0):
             network.connect(s.add_server(host=network.new_host()))
+        if s.volume_nodes:  # they would all copy one master's dfs.key, and the status would report them as clones
+            give_key(s.nodes, s.volume_nodes)
         for node, site in zip(s.nodes, sites):
             node.options += [f'-dataCenter={site}', f'{prefix}leaderDataCenter=a']
         s[-1].dfs = last_program or o.dfs
@@ -38,7 +41,8 @@ def cluster(count=3, kind='server', sites='', has_tls=False, last_program=None):
 
 
 def await_health(s):
-    s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
+    s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0,
+           explain=lambda: str(s.ask_leader('/cluster/health').get('Findings')))
 
 
 def claims_to_lead(node):
