@@ -9,7 +9,7 @@ LEFT_ON_PURPOSE = re.compile('may keep content|with a copy|still exists|nothing 
 
 def has_emptied(status, text):
     """Whether a purge has succeeded, or has only named what a pin, a copy or a current version keeps, or has found nothing."""
-    complaints = [line for line in text.splitlines() if line.startswith('dfs purge: ')]
+    complaints = [line for line in text.splitlines() if re.match('dfs purge: (?!warning: )', line)]
     return status == 0 or (status == 1 and bool(complaints) and all(map(LEFT_ON_PURPOSE.search, complaints)))
 
 
