@@ -178,7 +178,9 @@ static void end_own_list(struct bench *b)
         return;
     bool is_whole = ferror(b->kept) == 0;
 
-    b->has_own_list = fclose(b->kept) == 0 && is_whole && b->source.has_kept;
+    b->own_list.count = b->source.listed;
+    b->has_own_list = fclose(b->kept) == 0 && is_whole && (b->source.listed > 0 || b->source.has_doubts) &&
+                      object_list_seal(&b->own_list) == 0;
     if (!b->has_own_list)
         object_list_unlink(&b->own_list);
     b->kept = NULL;

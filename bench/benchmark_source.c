@@ -11,6 +11,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
+#define KEPT_FLUSH_NS (2 * NS_PER_MS) /* a system call for each id would cost a fast run over 1 % of its rate */
+
 struct benchmark_delete {
     struct benchmark_delete *next;
     struct fid fid;
@@ -24,13 +26,24 @@ static bool is_over(const struct benchmark_source *s)
 
 /* ---- the list ---- */
 
+/* The file's owner looks for errors. */
+static void keep_lines(struct benchmark_source *s)
+{
+    uint64_t now_ns = clock_mono_ns();
+
+    fwrite(s->lines, 1, s->lines_n, s->kept);
+    if (now_ns >= s->flushed_ns + KEPT_FLUSH_NS) {
+        fflush(s->kept);
+        s->flushed_ns = now_ns;
+    }
+}
+
 static void write_lines(struct benchmark_source *s)
 {
     int rc = s->lines_n > 0 ? list_file_append(s->list_out, bytes_of(s->lines, s->lines_n)) : 0;
 
-    if (s->kept != NULL)
-        fwrite(s->lines, 1, s->lines_n, s->kept); /* its owner looks for errors */
-    s->has_kept |= s->lines_n > 0;
+    if (s->kept != NULL && s->lines_n > 0)
+        keep_lines(s);
     s->lines_n = 0;
     if (s->list_rc == 0)
         s->list_rc = rc;
@@ -42,6 +55,7 @@ static void add_line(struct benchmark_source *s, const struct fid *fid)
         write_lines(s);
     s->lines_n += fid_format(fid, s->lines + s->lines_n);
     s->lines[s->lines_n++] = '\n';
+    s->listed++;
 }
 
 /* ---- content that does not follow from the id ---- */
@@ -135,7 +149,7 @@ static void write_done(void *arg, uint32_t slot, const struct load_op *op, int r
 
         fid_format(&op->fid, fid);
         fprintf(s->kept, OBJECT_LIST_MAYBE "%s\n", fid);
-        s->has_kept = true;
+        s->has_doubts = true;
     }
     if (op->kind == LOAD_DELETE)
         return;

@@ -41,12 +41,14 @@ struct benchmark_source {
     /* 0 at first */
     uint64_t begun, ended;       /* writes or reads */
     atomic_uint_least64_t deletes; /* that were or are to be done.  Any thread may read it */
-    bool has_kept;               /* `kept` has got a line */
+    uint64_t listed;             /* ids that have gone to the lists */
+    bool has_doubts;               /* `kept` has ids that may have a blob */
     int list_rc;                 /* why ids could not be written to the list, when they could not: nothing more is written then */
     /* private */
     struct benchmark_delete *first, **last; /* to be deleted, in the order of their time */
     char lines[BENCHMARK_LINES_BYTES];      /* acknowledged, not yet in the list */
     size_t lines_n;
+    uint64_t flushed_ns; /* when `kept` last was */
 };
 
 /* *s is borrowed as long as the load runs. */

@@ -121,7 +121,7 @@ static void put_differences(struct comparison *c)
     }
     jsonw_array_end(&c->json);
     if (count == 0 && !c->o->json)
-        puts("The runs have the same settings, servers and releases.");
+        puts("The runs have the same replicas, durability, sizes, clients, servers and releases.");
 }
 
 /* ---- the figures ---- */

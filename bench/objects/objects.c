@@ -351,6 +351,8 @@ static int clean_list(const struct mode_options *o, const char *path, bool plain
         rc = load_new(&lo, &load, error);
     }
     rc = rc != 0 ? mode_complain("cleanup", "%s", error) : object_cleanup("cleanup", &list, load);
+    if (rc == 0 && !plain && list.count == 0 && list.ids.count > 0)
+        puts("That run did not end normally, so its list may lack its last writes. `dfs collection rm` removes all blobs.");
     if (rc == 0)
         remove_twin(o, &list.ids, plain);
     load_free(load);

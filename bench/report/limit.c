@@ -14,6 +14,7 @@
 #define LEAD_MIN      1.5 /* of the limit over the next part */
 #define ALONE_MIN     0.6 /* a server with this share of a part is named */
 #define LOOP_DOUBTED  0.6 /* a loop that is so busy may explain the time that no server has seen */
+#define LATE_SHARE   0.1  /* so may a client that waits this share of it for a CPU, because its servers may wait too */
 #define SERVER_BUSY   0.8
 #define SHORT_TRIP_NS 1e6 /* a round trip in a healthy local network may take this long */
 
@@ -117,6 +118,17 @@ static bool samples_agree(const struct evidence *e)
     return e->load->is_paced || (ratio < MISMATCH_MAX && ratio > 1 / MISMATCH_MAX);
 }
 
+/* Whether waits for a CPU may explain the largest part.  On a busy machine each wakeup is late, however light the load. */
+static bool wakes_late(const struct evidence *e)
+{
+    const struct load_result *load = e->load;
+    double waited_ns = (load->neediest_loop - load->busiest_loop) * load->seconds * load->loops * 1e9, requests = 0;
+
+    for (enum load_kind kind = 0; kind < LOAD_KINDS; kind++)
+        requests += (double)load->kinds[kind].finished;
+    return waited_ns / requests >= LATE_SHARE * e->part_ns / e->times->requests;
+}
+
 /* Why the largest part cannot be called the limit, or NULL. */
 static const char *doubt(const struct evidence *e)
 {
@@ -128,6 +140,8 @@ static const char *doubt(const struct evidence *e)
         return "no part took most of the time";
     if (includes_loops && (e->load->neediest_loop >= LOOP_DOUBTED || (e->part == PART_NETWORK && server_busy(e) >= LOOP_DOUBTED)))
         return "the client or the servers were close to the limit of their CPU time";
+    if (includes_loops && wakes_late(e))
+        return "other programs kept the client's machine busy";
     if (includes_loops && e->part_ns / e->times->requests < SHORT_TRIP_NS)
         return "they mostly waited for short round trips, so more requests at once may raise the rate";
     return NULL;
