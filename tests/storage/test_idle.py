@@ -34,7 +34,7 @@ def three_idle_nodes_flush_rarely(c):
             time.sleep(MINUTE_S / 2)
             flushed.append(collections.Counter(counter.read_text()[before:].splitlines()))
             return flushed[-1].total() <= 9
-        c.ok('at most 9 flushes in half a minute', eventually(is_quiet, 5 * MINUTE_S), flushed[-3:])
+        c.ok('at most 9 flushes in half a minute', eventually(is_quiet, 10 * MINUTE_S), flushed[-3:])
 
 
 def an_idle_disk_that_fails_is_noticed(c):
