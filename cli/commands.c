@@ -1,6 +1,7 @@
 /* Maps each command to the function that runs it. */
 #include "cli/commands.h"
 
+#include <jansson.h>
 #include <string.h>
 
 #include "cli/admin/tool.h"
@@ -137,6 +138,19 @@ static int undo_volumes(const struct tool_options *o, int argc, char **argv)
     return status == 0 && argc == 0 && o->collection[0] == '\0' ? tool_disk_undo(o, 0, argv) : status;
 }
 
+/* Keeps the first of equal arguments, and returns the new count.  A second purge of an address would find nothing, and fail. */
+static int drop_repeated(int argc, char **argv)
+{
+    json_t *seen = json_object();
+    int count = 0;
+
+    for (int i = 0; i < argc; i++)
+        if (json_object_get(seen, argv[i]) == NULL)
+            (void)json_object_set_new_nocheck(seen, argv[count++] = argv[i], json_null());
+    json_decref(seen);
+    return count;
+}
+
 /* With -all, the trash of the disks goes first, because that deletes needles. */
 static int purge_volumes(const struct tool_options *o, int argc, char **argv)
 {
@@ -241,6 +255,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
             return tool_fs_undo(&c->tool, argc, argv);
         return names_scheme(S3_SCHEME, argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : undo_volumes(&c->tool, argc, argv);
     case CMD_PURGE:
+        argc = drop_repeated(argc, argv);
         if (names_scheme(DISK_SCHEME, argc, argv))
             return tool_disk_purge(&c->tool, argc, argv);
         if (names_scheme(FS_SCHEME, argc, argv))

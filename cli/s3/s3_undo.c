@@ -556,8 +556,8 @@ static bool take_purged(struct command *c, const S3__Change *change)
     if (change->error == S3_OK && change->size != 0)
         wipe_note_content(&c->wipe, max_u64(change->version, 1));
     if (count_change(c, "purge", change, "its retention period or legal hold is still in force") && c->o->dry_run)
-        printf("s3://%s/%s as written at %s would be purged.\n", c->target.bucket, shown(change->key).text,
-               phrase_time(change->written_s).text);
+        printf("s3://%s/%s as written at %s would be purged.%s\n", c->target.bucket, shown(change->key).text,
+               phrase_time(change->written_s).text, change->has_copy ? " A copy keeps its content unless it is purged too." : "");
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/journal/journal_admin.h"
 #include "cli/undo/purge_shards.h"
 #include "cli/undo/trash_client.h"
 #include "cli/undo/undo.h"
@@ -16,7 +17,7 @@
 struct purging {
     struct trash_client trash_client;
     struct fids chunks, live_chunks; /* of past versions; those of them that still exist */
-    bool at_chunks;
+    bool at_chunks, has_gateway_data;
     bool leaves_content; /* something that was named is current, or unknown */
     const struct purge_choice *choice;
     uint32_t erased_count; /* of the volumes of that choice */
@@ -96,8 +97,9 @@ static bool purge_whole(struct trash_client *a, struct holdings volume)
 
 static void purge_volume(struct trash_client *a, struct holdings volume)
 {
+    CONTAINER_OF(a, struct purging, trash_client)->has_gateway_data |= a->o->purge_all || volume.first->is_s3;
     if (purge_whole(a, volume))
-        printf("Volume %u: all that was deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
+        printf("Volume %u: all blobs that were deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(a));
 }
 
 static bool has_fid(struct fids list, struct fid f)
@@ -270,6 +272,26 @@ int purge_chosen_volumes(const struct tool_options *o, const struct purge_choice
     return trash_client_close(a);
 }
 
+/* To a volume, what a gateway keeps is live, so this names the commands for each kind of journal that the cluster has. */
+static void mention_gateways(const struct tool_options *o)
+{
+    const char *hints[] = {[JOURNAL_KIND_MAP] = "The trash of buckets stays. To erase it: dfs purge s3://BUCKET",
+                           [JOURNAL_KIND_FS] = "The trash of file systems stays. To erase it: dfs purge fs://NAME",
+                           [JOURNAL_KIND_DISK] = "Disks can keep old blocks. To erase them: dfs purge -force nbd://DISK"};
+    struct journal_admin admin;
+    struct journal_register *all = NULL;
+    uint32_t count = 0;
+
+    if (journal_admin_open(&admin, "purge", o->server, o->timeout_ms) != 0)
+        return;
+    (void)journal_admin_list(&admin, &all, &count);
+    for (uint32_t i = 0; i < count; i++)
+        if (all[i].kind < ARRAY_LEN(hints) && hints[all[i].kind] != NULL && puts(hints[all[i].kind]) != EOF)
+            hints[all[i].kind] = NULL;
+    free(all);
+    journal_admin_close(&admin);
+}
+
 int tool_purge(const struct tool_options *o, int argc, char **argv)
 {
     struct purging p = {.trash_client = {.tool = "purge", .o = o}};
@@ -287,5 +309,7 @@ int tool_purge(const struct tool_options *o, int argc, char **argv)
         TRASH_FAIL(a, "the collection is gone already, or its name is wrong. To repeat a purge, add -force");
     else if (a->count == 0)
         printf("No online server has anything to purge.\n");
+    if (a->status == 0 && p.has_gateway_data)
+        mention_gateways(o);
     return trash_client_close(a);
 }

@@ -175,13 +175,24 @@ def objects(c):
         if rng.random() < 0.5:
             s.restart()
             s3.close()
+        for option in '-all', '-collection=s3':
+            text = s.must('purge', option)
+            c.ok(f'{option} names the command for buckets, and none for disks', 'dfs purge s3://' in text and 'nbd://' not in text, text)
         s.leaves(c, 'a mistyped key after a right one', 's3://pay/odl', 's3://pay/old/0', 's3://pay/odl')
         c.equal('the right one is erased', s.places(contents[:1]), {})
-        s.erases(c, 'objects', contents[1:], 's3://pay/old/', '-prefix')
+        s.erases(c, 'objects that are named twice', contents[1:], 's3://pay/old/', 's3://pay/old/', '-prefix')
         s.leaves(c, 'a current version', 'still exists', 's3://pay/kept', '-force')
+        c.ok('a dry run mentions a copy', 'A copy keeps' in s.must('purge', 's3://pay/a', '-dryRun'))
         s.leaves(c, 'a copy', 's3://pay/a shared its content', 's3://pay/a')
         c.equal('a copy that is purged too is none', s.tool('purge', 's3://pay/c', '-prefix')[0], 0)
         c.ok('the others are whole', (s3.get('pay', 'kept').body, s3.get('pay', 'a.copy').body) == (b'kept', shared.data))
+        s3.create_bucket('two')
+        s3.put('pay', 'r', (own := Content(rng, 1000)).data).must()
+        s3.copy('two', 'r', 'pay', 'r').must()
+        s3.delete_many('pay', ['r']).must()
+        c.equal('a copy in another bucket shares nothing', (s.tool('purge', 's3://pay/r')[0], s3.get('two', 'r').body), (0, own.data))
+        s3.delete_many('two', ['r']).must()
+        s.erases(c, 'that copy', [own], 's3://two/r')
         s3.delete_many('pay', ['kept', 'a.copy']).must()
         s3.delete('pay').must()
         s.erases(c, 'a bucket', [shared], 's3://pay')
@@ -214,7 +225,8 @@ def files(c):
                     calls.truncate(0)
             time.sleep(1)  # a file that the mount has yet to release would count as open
             calls.unlink(f'keys/{len(content.data)}')
-        s.erases(c, 'files', contents, 'fs://team/keys')
+        c.ok('-all names the command for files', 'dfs purge fs://' in s.must('purge', '-all', '-dryRun'))
+        s.erases(c, 'files that are named twice', contents, 'fs://team/keys', 'fs://team/keys')
         s.leaves(c, 'a current file', 'still exists', 'fs://team/kept', '-force')
         c.ok('which is whole', calls.read_file('kept') == kept.data)
 
@@ -255,7 +267,8 @@ def disks(c):
         with data.gateway.attach('vm') as guest:
             c.ok('the cache is filled', guest.read(12 * MIB, 8 * MIB) == contents[-1].data)
         data.disks.must('rm', 'vm')
-        s.erases(c, 'a disk', contents, 'nbd://vm')
+        c.ok('-all names the command for disks', 'dfs purge -force nbd://' in s.must('purge', '-all', '-dryRun'))
+        s.erases(c, 'a disk that is named twice', contents, 'nbd://vm', 'nbd://vm')
         cache = [x for x in pathlib.Path(f'/proc/{data.gateway.pid}/fd').iterdir() if os.readlink(x).endswith('(deleted)') and x.is_file()]
         c.ok("the gateway's cache has none", sum(x.stat().st_size for x in cache) >= 4 * MIB and not s.places(contents, cache), cache)
 
