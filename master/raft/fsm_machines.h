@@ -57,9 +57,6 @@ void machines_change_code(struct codec *c, struct machines_change *change);
 
 /* NULL if there is none; valid until the table changes. */
 const struct fsm_machine *fsm_machines_find(const struct fsm_machines *t, const uint8_t public_key[MACHINE_KEY_BYTES]);
-/* Whether the machines that are listed with that volume server's address are all removed.  A machine may be listed only by its host
- * or by its master, so if there is none, the nodes on that host decide.  False if there is none of those either. */
-bool fsm_machines_have_removed(const struct fsm_machines *t, const char *server);
 /* A full table takes no further machine.  DFS_ENOMEM. */
 int fsm_machines_apply(struct fsm_machines *t, const struct machines_change *change);
 /* The change that rebuilds the table.  It borrows from the table, and from `records`, to which it appends. */
