@@ -121,7 +121,7 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
             c->retention_ms = result->retention_ms;
             c->lacks_path = result->lacks_path;
             c->names_file = result->existed;
-            wipe_note_content(&c->wipe, result->next_content);
+            wipe_note_content(&c->wipe, result->oldest_content);
             c->is_undone = result->is_undone;
         }
         if (rc == 0 && result->undone_run != NULL) {

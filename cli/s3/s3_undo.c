@@ -548,13 +548,13 @@ static bool take_purged(struct command *c, const S3__Change *change)
 {
     char body[S3_BUCKET_NAME_MAX + 20];
 
-    snprintf(body, sizeof body, "%s/%" PRIx64, c->target.bucket, change->version);
+    snprintf(body, sizeof body, "%s/%" PRIx64, c->target.bucket, change->body);
     if (change->error == S3_OK && change->has_copy && !c->o->dry_run)
         c->wipe.leaves_content |= json_object_set_new(c->copied, body, json_string_nocheck(shown(change->key).text)) != 0;
-    else if (change->error == S3_OK && change->version != 0)
+    else if (change->error == S3_OK && change->body != 0)
         (void)json_object_del(c->copied, body);
     if (change->error == S3_OK && change->size != 0)
-        wipe_note_content(&c->wipe, max_u64(change->version, 1));
+        wipe_note_content(&c->wipe, max_u64(change->body, 1));
     if (count_change(c, "purge", change, "its retention period or legal hold is still in force") && c->o->dry_run)
         printf("s3://%s/%s as written at %s would be purged.%s\n", c->target.bucket, shown(change->key).text,
                phrase_time(change->written_s).text, change->has_copy ? " A copy keeps its content unless it is purged too." : "");

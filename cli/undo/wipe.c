@@ -30,12 +30,11 @@ static int time_out(struct journal_admin *a, const struct journal_report *report
 }
 
 /* The caller repeats it, and its reads report an outage. */
-static void request_checkpoint(struct journal_admin *a, uint64_t id, uint64_t checkpoint, const char *name)
+static void send_request(struct journal_admin *a, uint64_t id, enum journal_request_kind kind, uint64_t checkpoint)
 {
     struct register_call call = {.op = REGISTER_REQUEST, .reg.id = id, .request_count = 1};
 
-    call.requests[0] = (struct journal_request){.kind = JOURNAL_REQUEST_CHECKPOINT, .value = checkpoint};
-    snprintf(call.requests[0].name, sizeof call.requests[0].name, "%s", name);
+    call.requests[0] = (struct journal_request){.kind = kind, .value = checkpoint};
     (void)journal_admin_call(a, &call);
 }
 
@@ -59,7 +58,7 @@ static int await_holder(struct journal_admin *a, uint64_t id, uint64_t purged)
 
     while ((rc = journal_admin_get(a, id, NULL, &now)) == 0 && (now.lease_left_ms != 0 || journal_kind_is_map(now.reg.kind))) {
         bool has_renewed = now.lease_left_ms != 0 && now.lease_left_ms + POLL_MS / 2 > lease_left_ms;
-        bool is_unheard = PURGE_ACKNOWLEDGED(&now.report) < purged;
+        bool is_unheard = now.report.purge_checkpoint < purged;
 
         lease_left_ms = now.lease_left_ms;
         renewals += has_renewed;
@@ -72,7 +71,7 @@ static int await_holder(struct journal_admin *a, uint64_t id, uint64_t purged)
         if (clock_mono_ms() >= progress_ms + a->timeout_ms)
             return is_unheard ? journal_admin_fail(a, DFS_ETIMEOUT, PURGE_UNHEARD_TEXT) : time_out(a, &now.report);
         if (purged != 0)
-            request_checkpoint(a, id, purged, PURGE_REQUEST_NAME);
+            send_request(a, id, JOURNAL_REQUEST_PURGE, purged);
         pause_briefly(a);
     }
     return rc;
@@ -124,7 +123,7 @@ static int await_root(const struct wipe *w, struct root_read *r, uint64_t checkp
         if (is_late)
             return time_out(a, &r->report);
         if (left != 0)
-            request_checkpoint(a, r->reg.id, r->root.checkpoint + 1, "");
+            send_request(a, r->reg.id, JOURNAL_REQUEST_CHECKPOINT, r->root.checkpoint + 1);
         pause_briefly(a);
         rc = read_again(a, r);
     }

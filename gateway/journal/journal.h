@@ -61,7 +61,7 @@ struct journal_ops {
     void (*committed)(void *arg);
     /* journal_can_append(), journal_has_lease() or journal_is_full() may have changed. */
     void (*progress)(void *arg);
-    /* JOURNAL_REQUEST_RESIZE or JOURNAL_REQUEST_RELEASE has arrived; the journal handles the other requests itself. */
+    /* A JOURNAL_REQUEST_RESIZE, _RELEASE, _SUCCESSOR or _PURGE has arrived; the journal handles the other requests itself. */
     void (*request)(void *arg, const struct journal_request *request);
     /* Whether a new pin of that name may be taken now.  Otherwise its request is dropped, and its tool repeats it.  May be NULL. */
     bool (*admits_pin)(void *arg, const char *name);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "gateway/journal/injected_bugs.h"
-#include "gateway/journal/purge_request.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/cluster/earlier_collections.h"
@@ -75,7 +74,9 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
     case JOURNAL_REQUEST_CHECKPOINT:
         if (j->root.checkpoint < request->value && !j->root.is_removed)
             journal_want_checkpoint(j);
-        if (strcmp(request->name, PURGE_REQUEST_NAME) == 0 && request->value <= j->checkpoint.committed && journal_has_user(j))
+        break;
+    case JOURNAL_REQUEST_PURGE:
+        if (request->value <= j->checkpoint.committed && journal_has_user(j))
             j->ops->request(j->arg, request);
         break;
     }

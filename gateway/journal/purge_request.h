@@ -1,18 +1,16 @@
 /* How `dfs purge` has the user of a journal rewrite the needles that hold deleted data beside live data.
  *
- * It sends a JOURNAL_REQUEST_CHECKPOINT with this name, whose value is a committed checkpoint, and the journal passes that on to
- * its user.  The report has `common.is_freeing` until the user has retired all such needles of that checkpoint, and a `waiting`
- * while it cannot go on.  The work is not stored, so the tool starts again if the holder changes.  Pure; any thread. */
+ * It sends a JOURNAL_REQUEST_PURGE, which the journal passes on to its user.  The report acknowledges it in `purge_checkpoint`.  It
+ * has `common.is_freeing` until the user has retired all such needles of that checkpoint, and a `waiting` while it cannot go on.
+ * In release 0.9.0 a holder ignores the request and a leader drops the acknowledgment, so the tool fails.  The work is not stored,
+ * so the tool starts again if the holder changes.  Pure; any thread. */
 #ifndef DFS_GATEWAY_JOURNAL_PURGE_REQUEST_H
 #define DFS_GATEWAY_JOURNAL_PURGE_REQUEST_H
 
 #include "net/cluster/journal_register.h"
 
-#define PURGE_REQUEST_NAME         "purge"
-#define PURGE_STUCK_TEXT           "a rewrite lacks space, or cannot read a block"
-#define PURGE_UNHEARD_TEXT         "it does not acknowledge the purge; if it runs release 0.9.0, upgrade it"
-/* The highest checkpoint that the user was asked to purge.  Only the partitions of S3, which are never asked, use that field. */
-#define PURGE_ACKNOWLEDGED(report) ((report)->s3.totals.objects)
+#define PURGE_STUCK_TEXT   "a rewrite lacks space, or cannot read a block"
+#define PURGE_UNHEARD_TEXT "it does not acknowledge the purge; if it or a master runs release 0.9.0, upgrade that"
 
 /* Adds a running purge to a report.  No client waits for it, so its wait stays below the time from which the status shows one. */
 static inline void purge_request_report(struct journal_report *report, bool is_stuck)

@@ -85,7 +85,7 @@ static void on_request(void *arg, const struct journal_request *request)
 
     if (request->kind == JOURNAL_REQUEST_RELEASE) {
         map_close(m);
-    } else if (request->kind == JOURNAL_REQUEST_CHECKPOINT && request->value > m->purge.checkpoint) {
+    } else if (request->kind == JOURNAL_REQUEST_PURGE && request->value > m->purge.checkpoint) {
         m->purge = (struct lsm_purge){.checkpoint = request->value, .is_running = true};
         m->compaction.may_be_due = true;
         lsm_wake(m);
@@ -118,7 +118,7 @@ static void on_report(void *arg, struct journal_report *report)
             report->common.unreadable_tables += level->v[i]->is_unreadable;
     }
     report->common.index_percent = lsm_capacity_percent(m);
-    PURGE_ACKNOWLEDGED(report) = m->purge.checkpoint;
+    report->purge_checkpoint = m->purge.checkpoint;
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);
     if (m->purge.is_running)

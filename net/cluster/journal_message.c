@@ -97,6 +97,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, is_on_ssd, "onSsd", FLAG),
     FIELD(journal_report, has_left_ssd, "leftSsd", FLAG),
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
+    FIELD(journal_report, purge_checkpoint, "purgeCheckpoint", U64),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.is_freeing, "freeing", FLAG),

@@ -162,6 +162,7 @@ enum journal_request_kind {
     JOURNAL_REQUEST_USE,        /* name: a plan's snapshot that a client has open, and that the plan must keep for now */
     JOURNAL_REQUEST_SUCCESSOR,  /* value: 1 if another client may take the place of a disk's writer, else 0; the report shows it */
     JOURNAL_REQUEST_CHECKPOINT, /* value: the number that the root's checkpoint is to reach */
+    JOURNAL_REQUEST_PURGE,      /* value: a committed checkpoint, whose needles are to be rewritten without their deleted data */
 };
 
 struct journal_request {
@@ -249,11 +250,11 @@ struct s3_queues {
 
 #define REPORTED_GATEWAYS_MAX 256u
 
-/* What the partitions of all services report.  Zero for a disk. */
+/* What the partitions of all services report.  A disk sets only is_freeing. */
 struct partition_report {
     uint32_t partitions, gateways; /* of the whole service, as the holder knows them */
     uint64_t overdue_ms;           /* how far the sweep of the trash is behind; 0: less than an hour */
-    bool is_freeing;               /* the sweep is deleting rows that name needles */
+    bool is_freeing;               /* the sweep is deleting rows that name needles, or a purge is rewriting tables or segments */
     uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
     uint32_t index_percent;        /* of the map's capacity; from 100 on, new names are rejected */
     /* The addresses of other gateways, with commas between them, as far as they fit. */
@@ -323,6 +324,7 @@ struct journal_report {
     bool is_on_ssd;                      /* its small records go to journal directories */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
+    uint64_t purge_checkpoint;           /* the highest of a JOURNAL_REQUEST_PURGE that this holder has accepted, or 0 */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

@@ -251,7 +251,7 @@ def a_gateway_of_0_9_0(c):
     with SmallStore(o.dfs, 'tmpfs', '512m').up() as s, FsGateway(released_program('5be93346e'), s.masters).up():
         s.must('fs', 'create', 'team')
         status, text = s.tool('purge', 'fs://team')
-        c.ok('the purge fails', status == 1 and 'upgrade it' in text, f'{status} {text}')
+        c.ok('the purge fails', status == 1 and 'does not acknowledge' in text, f'{status} {text}')
 
 
 def disks(c):

@@ -1054,8 +1054,8 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
         return report(w, g, path, n->row, false, EBUSY);
     uint64_t content = n != NULL ? n->row->content : g->row->truncated->content;
 
-    if (content != 0 && (t->result.next_content == 0 || content < t->result.next_content))
-        t->result.next_content = content;
+    if (content != 0 && (t->result.oldest_content == 0 || content < t->result.oldest_content))
+        t->result.oldest_content = content;
     if (!w->is_dry)
         rc = fs_trash_purge(t, g, &w->budget);
     if (rc != 0)

@@ -128,7 +128,7 @@ static void rewind_purge(struct segment_cleaner *cl, uint32_t slot)
 
 void segment_cleaner_report(const struct segment_cleaner *cl, struct journal_report *report)
 {
-    PURGE_ACKNOWLEDGED(report) = cl->purge;
+    report->purge_checkpoint = cl->purge;
     if (cl->purge_slot != 0)
         purge_request_report(report, is_purge_blocked(cl) || loop_now_ms(cl->context->loop) < cl->paused_until_ms);
 }

@@ -302,7 +302,7 @@ static void on_request(void *arg, const struct journal_request *request)
     } else if (request->kind == JOURNAL_REQUEST_RESIZE && request->value <= VDISK_SIZE_MAX && request->value > next_size(d)) {
         d->wanted_size_bytes = request->value;
         journal_want_checkpoint(d->context.journal);
-    } else if (request->kind == JOURNAL_REQUEST_CHECKPOINT && request->value > d->checkpoint.cleaner.purge) {
+    } else if (request->kind == JOURNAL_REQUEST_PURGE && request->value > d->checkpoint.cleaner.purge) {
         d->checkpoint.cleaner.purge = request->value;
         d->checkpoint.cleaner.purge_slot = 1;
         vdisk_wake(&d->context);

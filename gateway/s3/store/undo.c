@@ -1019,7 +1019,7 @@ static int purge_row(struct undo *u, struct bytes row, struct bytes value)
         (rc = s3_txn_get_number(u->t, row_of_pair(&k, ROW_REFERENCES, u->t->bucket_id, trash->object->body), &references)) != 0)
         return rc;
     change.has_copy = references > 1;
-    change.version = trash->object->body;
+    change.body = trash->object->body;
     if (version_is_locked(u->t, trash->object, false))
         rc = S3_ACCESS_DENIED;
     else if (!u->is_dry)

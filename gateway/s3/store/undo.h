@@ -7,7 +7,6 @@
 
 /* The calls of net/pb/s3.proto.  The bucket of a purge or of a dry undo may be a deleted one. */
 int s3_serve_undo(struct s3_txn *t, const S3__Call *call);
-/* The `version` of each change is the id of its body, or 0 without one. */
 int s3_serve_purge(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call);
 /* It also sets `existed` if the row replaces a null version. */

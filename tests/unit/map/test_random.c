@@ -8,7 +8,6 @@
 
 #include <leveldb/c.h>
 
-#include "gateway/journal/purge_request.h"
 #include "needle/crc.h"
 
 #define KEYS 700u
@@ -269,7 +268,7 @@ static uint64_t purged_tombstones;
 /* The next batch shows that the live rows are unchanged. */
 static void purge(struct holder *h)
 {
-    struct journal_request request = {.kind = JOURNAL_REQUEST_CHECKPOINT, .name = PURGE_REQUEST_NAME};
+    struct journal_request request = {.kind = JOURNAL_REQUEST_PURGE};
 
     flush(h);
     purged_tombstones += count_tombstones(h->map);
