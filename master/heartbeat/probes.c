@@ -15,6 +15,7 @@
 #include "net/pb/master.pb-c.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
+#include "net/tls/encryption.h"
 
 #define PING_EVERY_MS 2000u
 #define PING_DEADLINE_MS 3000u
@@ -112,13 +113,14 @@ static void on_http_response(void *arg, struct http_call *call, int rc, int stat
 }
 
 /* The connection is not kept: it would count against the server's limits, and would outlast a new firewall rule.  It is plain,
- * because a handshake for each probe would take the CPU time of a busy server.  The ping tests the key. */
+ * because a handshake for each probe would take the CPU time of a busy server.  The ping tests the key, but a server that is down
+ * gets none.  So this probe tests it if the host has shown another key: that server must not pass for one behind a firewall. */
 static void probe_http(struct heartbeats *heartbeats, struct data_node *n)
 {
     static const struct http_call_ops ops = {.on_done = on_http_response};
     struct http_call_request request = {.addr = &n->reach, .method = HTTP_GET, .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
                                         .headers = BYTES_LIT("Connection: close\r\n"), .deadline_ms = PING_DEADLINE_MS,
-                                        .may_be_plain = true, .ops = &ops, .arg = n};
+                                        .may_be_plain = n->up || !encryption_has_other_key(n->addr.host), .ops = &ops, .arg = n};
     struct node_probe *p = &n->health->probe;
     uint64_t now_ms = loop_now_ms(heartbeats->loop);
 
