@@ -307,7 +307,7 @@ void client_conn_abandon(struct client_conn *conn)
         return;
     }
     client_conn_detach(conn);
-    wheel_cancel(&conn->client->wheel, &conn->timeout); /* the handshake has its own deadline */
+    wheel_set(&conn->client->wheel, &conn->timeout, ACK_WATCH_PERIOD_MS); /* the handshake has its own deadline */
     conn->state = CONN_ABANDONED;
     LIST_INSERT_HEAD(&conn->peer->abandoned, conn, link);
 }
@@ -349,6 +349,7 @@ static int conn_connect(struct client_conn *conn)
 {
     int rc = DFS_EUNAVAILABLE;
     while (rc != 0 && conn->tried < conn->peer->to.count) {
+        end_watch(conn);
         sock_close(&conn->sock, false);
         conn->tried++;
         conn->attempt_ms = loop_now_ms(conn->client->o.loop);
@@ -409,6 +410,7 @@ static void note_reached(struct client_conn *conn)
 
     conn->peer->is_unreached = false;
     end_handshake(conn);
+    end_watch(conn);
     if (conn->sock.layer != NULL && conn->client->foreign_host == NULL)
         grace_note(&conn->peer->grace, &grace_for_handshakes, now_ms - conn->attempt_ms, now_ms);
 }
@@ -460,18 +462,23 @@ static void check_attempt(struct client_conn *conn)
         wheel_set(&c->wheel, &conn->timeout, due_ms - now_ms);
 }
 
+/* Watches a connection that awaits a response or the end of its handshake.  An abandoned one has no call. */
 static void check_acks(struct client_conn *conn)
 {
     const struct sock *tcp = mux_carrier(&conn->sock);
+    struct client_peer *peer = conn->peer;
     struct http_call *call = conn->call;
-    bool may_repeat = conn->used && !conn->answer_begun;
+    bool may_repeat = conn->in_handshake || (conn->used && !conn->answer_begun);
     enum ack_state state = sock_acks(tcp).is_awaited ? ACKS_AWAITED : ACKS_COMPLETE;
 
     if (has_worked(conn))
         state = ack_watch_look(&conn->acks, tcp, conn_peer(conn), loop_now_ms(conn->client->o.loop));
     if (state == ACKS_LOST) {
         client_conn_close(conn);
-        client_call_lost(call, may_repeat, DFS_ETIMEOUT);
+        if (call != NULL)
+            client_call_lost(call, may_repeat, DFS_ETIMEOUT);
+        else
+            client_peer_dispatch(peer);
         return;
     }
     if (state == ACKS_COMPLETE && !conn->is_probing) {
@@ -485,14 +492,16 @@ static void on_timeout(struct wheel_node *node)
 {
     struct client_conn *conn = CONTAINER_OF(node, struct client_conn, timeout);
     switch (conn->state) {
-    case CONN_ABANDONED:
     case CONN_IDLE:
         client_conn_close(conn);
         break;
     case CONN_CONNECTING:
-        if (!tls_is_under_way(&conn->sock))
+        if (tls_is_under_way(&conn->sock))
+            check_acks(conn);
+        else
             check_attempt(conn);
         break;
+    case CONN_ABANDONED:
     case CONN_BUSY:
         check_acks(conn);
         break;
