@@ -14,7 +14,7 @@
 #define LEAD_MIN      1.5 /* of the limit over the next part */
 #define ALONE_MIN     0.6 /* a server with this share of a part is named */
 #define LOOP_DOUBTED  0.6 /* a loop that is so busy may explain the time that no server has seen */
-#define LATE_SHARE   0.1  /* so may a client that waits this share of it for a CPU, because its servers may wait too */
+#define LATE_SHARE    0.1 /* so may a client that waits this share of it for a CPU, because its servers may wait too */
 #define SERVER_BUSY   0.8
 #define SHORT_TRIP_NS 1e6 /* a round trip in a healthy local network may take this long */
 
