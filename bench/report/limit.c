@@ -21,7 +21,7 @@
 static const struct {
     const char *name, *of_one, *of_several;
 } parts[TIME_PARTS] = {
-    [PART_CLIENT] = {"client"},
+    [PART_CLIENT] = {.name = "client"},
     [PART_MASTER] = {"master", "the master", "the masters"},
     [PART_NETWORK] = {"network", "the network to", "the network"},
     [PART_QUEUE] = {"queue", "the queue of", "the queues of several servers"},
