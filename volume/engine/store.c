@@ -9,9 +9,11 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/direct.h"
+#include "volume/engine/move/move_mark.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/vacuum/vacuum.h"
+#include "volume/engine/taken_ids.h"
+#include "volume/engine/vacuum/vacuum_resources.h"
 
 /* How long a stop waits for vacuums to give up, all of them together. */
 #define VACUUM_END_WAIT_MS 10000u

@@ -15,6 +15,7 @@
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_slots.h"
+#include "volume/engine/taken_ids.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
@@ -193,26 +194,6 @@ static void explain_no_slot(struct store *s, char reason[256])
                    full + low + offline + failed, full, low, offline);
     if (failed > 0)
         (void)snprintf(reason + strlen(reason), 256 - strlen(reason), ", %" PRIu32 " have a stalled or failed disk", failed);
-}
-
-int store_check_untaken(struct store *s, uint32_t id, char reason[256])
-{
-    struct taken_id *taken;
-    uint32_t count;
-    int rc;
-
-    taken_ids_look(s, id);
-    rc = store_taken_ids(s, &taken, &count);
-    if (rc != 0)
-        return rc;
-    for (uint32_t i = 0; i < count && rc == 0; i++) {
-        if (taken[i].id != id)
-            continue;
-        (void)snprintf(reason, 256, "volume id %" PRIu32 " is taken by '%.100s': %s", id, taken[i].name, taken[i].what);
-        rc = DFS_EEXIST;
-    }
-    free(taken);
-    return rc;
 }
 
 /* The first volume of the log collection may be created before the masters have announced its name. */

@@ -13,7 +13,6 @@
 #include "volume/engine/replica/key_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_shared.h"
-#include "volume/engine/taken_ids.h"
 #include "volume/engine/volume.h"
 
 #define STORE_ADMIN_THREADS 4
@@ -91,8 +90,6 @@ void store_load_gateway_collections(struct store *s);
 void store_save_gateway_collections(struct disk_location *loc);
 
 /* ---- store_admin.c ---- */
-/* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */
-int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 /* Writes down what read errors have made of the volume, so that a restart does not forget it; again with the next call, where the
  * disk does not let us now.  Maintenance, and whoever closes the volume, before it does. */
 void store_keep_read_failed(struct volume *v);

@@ -208,17 +208,6 @@ void store_request_load(struct store *s, uint32_t volume_id)
     volume_unref(v);
 }
 
-bool store_loading(const struct store *s)
-{
-    struct store *w = (struct store *)(uintptr_t)s; /* only its lock is touched */
-    bool loading;
-
-    pthread_mutex_lock(&w->lock);
-    loading = w->loading_locations > 0;
-    pthread_mutex_unlock(&w->lock);
-    return loading;
-}
-
 bool store_is_opening(struct store *s)
 {
     pthread_mutex_lock(&s->lock);

@@ -10,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_space.h"
+#include "volume/engine/move/move_mark.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"

@@ -390,3 +390,14 @@ void store_metrics(struct store *s, struct text_buffer *out)
     metric_put_counter(out, "SeaweedFS_volumeServer_index_rebuilds_total", "Damaged LevelDB indexes that were rebuilt.",
                        atomic_load_explicit(&s->map_rebuilds, memory_order_relaxed));
 }
+
+bool store_loading(const struct store *s)
+{
+    struct store *w = (struct store *)(uintptr_t)s; /* only its lock is touched */
+    bool loading;
+
+    pthread_mutex_lock(&w->lock);
+    loading = w->loading_locations > 0;
+    pthread_mutex_unlock(&w->lock);
+    return loading;
+}

@@ -242,3 +242,23 @@ uint32_t store_max_volume_id(struct store *s)
     pthread_mutex_unlock(&s->lock);
     return max;
 }
+
+int store_check_untaken(struct store *s, uint32_t id, char reason[256])
+{
+    struct taken_id *taken;
+    uint32_t count;
+    int rc;
+
+    taken_ids_look(s, id);
+    rc = store_taken_ids(s, &taken, &count);
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        if (taken[i].id != id)
+            continue;
+        (void)snprintf(reason, 256, "volume id %" PRIu32 " is taken by '%.100s': %s", id, taken[i].name, taken[i].what);
+        rc = DFS_EEXIST;
+    }
+    free(taken);
+    return rc;
+}

@@ -12,5 +12,7 @@
 void taken_ids_look(struct store *s, uint32_t id);
 /* Forgets the results for a directory that is released. Any thread. */
 void taken_ids_forget(struct store *s, uint32_t location_index);
+/* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */
+int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 
 #endif

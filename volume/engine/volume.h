@@ -34,11 +34,10 @@
 #include "needle/superblock.h"
 #include "net/sys/disk.h"
 #include "net/sys/work.h"
-#include "volume/engine/append/append_queue.h"
-#include "volume/engine/append/recent_deletes.h"
+#include "volume/engine/append/volume_appends.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
-#include "volume/engine/move/move_mark.h"
+#include "volume/engine/move/volume_move.h"
 #include "volume/engine/read/block_sums.h"
 #include "volume/engine/read/header_cache.h"
 #include "volume/engine/read/read_section.h"
@@ -48,10 +47,12 @@
 #include "volume/engine/vacuum/deferred.h"
 #include "volume/engine/vacuum/punch_state.h"
 #include "volume/engine/volume_info.h"
+#include "volume/engine/writer_cmd.h"
 
 struct disk_location;
 struct digest_file;
 struct digest_successor;
+struct recent_deletes;
 
 #define VOLUME_PATH_MAX 4096
 /* Room kept behind a base path for ".cut-18446744073709551615.tmp" and its like. */
@@ -67,6 +68,11 @@ struct digest_successor;
 #define VOLUME_CHECKPOINT_SUFFIX ".ckp" /* how far the .idx was known to be good */
 #define VOLUME_LDB_SUFFIX ".ldb"        /* folder of the leveldb map */
 #define VOLUME_CUT_INFIX ".cut-"        /* bytes cut off, then their offset in the .dat */
+#define VACUUM_DAT_SUFFIX ".cpd"        /* these four: vacuum/vacuum.h */
+#define VACUUM_IDX_SUFFIX ".cpx"
+#define VACUUM_COMMIT_SUFFIX ".cpc"
+#define VACUUM_LDB_SUFFIX ".cpl"
+#define MOVE_MARK_SUFFIX ".move"        /* move/move_mark.h */
 
 /* What the side file B.ckp says: these many bytes of .idx and .dat are on the disk and belong together. */
 struct volume_checkpoint {

@@ -15,7 +15,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/replica/digest_state.h"
-#include "volume/engine/vacuum/vacuum.h"
+#include "volume/engine/vacuum/vacuum_resources.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
 

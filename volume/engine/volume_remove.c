@@ -13,7 +13,6 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
-#include "volume/engine/vacuum/vacuum.h"
 
 #define QUARANTINE_NAMES_MAX 100
 

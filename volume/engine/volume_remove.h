@@ -11,8 +11,6 @@ struct volume;
 int volume_remove_files(struct volume *v);
 /* Removes a directory of regular files (a leveldb map). A missing directory is not an error. */
 int volume_remove_folder(const char *path);
-/* Quarantines all files with v's id in its directory, the .dat first (location_quarantine.c). */
-int volume_quarantine_files(const struct volume *v);
 /* Renames B<suffix> to B<suffix>.incomplete, adding a number if that name is taken. Returns 0 if the file does not exist. */
 int volume_quarantine_file(const char *base, const char *suffix);
 

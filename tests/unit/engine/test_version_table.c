@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "tests/support/volume_rig.h"
+#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"

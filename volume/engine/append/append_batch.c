@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/file_cache.h"
 #include "net/sys/log.h"
+#include "volume/engine/append/recent_deletes.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
 #include "volume/engine/coded/stub_table.h"

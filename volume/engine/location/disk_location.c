@@ -9,6 +9,7 @@
 #include "volume/engine/location/location_space.h"
 #include "volume/engine/open_files.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_space.h"
 
 /* Space that must be freed before a full disk is written to again. */
@@ -193,4 +194,11 @@ unsigned disk_location_offset_width(struct disk_location *loc)
     }
     store_volumes_free(list, count);
     return any4 && !any5 ? 4 : asked;
+}
+
+int store_dir_writable(struct store *s, uint32_t dir_index)
+{
+    if (disk_location_no_write(s->locations[dir_index]) != 0)
+        return DFS_EIO;
+    return s->locations[dir_index]->read_only ? DFS_EREADONLY : disk_location_verify(s->locations[dir_index]);
 }

@@ -11,7 +11,6 @@
 
 #include "net/sys/disk_monitor.h"
 #include "net/sys/work.h"
-#include "volume/engine/append/append_queue.h"
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/cluster_mark.h"
@@ -247,10 +246,6 @@ void location_cluster_read(struct disk_location *loc);
 /* `uuid` has the bytes of that directory's vol_dir.uuid.  If they differ in one byte from the verified copy in dfs.cluster, this
  * corrects them and returns true.  An id that was replaced on purpose differs in many.  Blocks. */
 bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES]);
-
-/* ---- location_quarantine.c ---- */
-/* Quarantines one file of a volume that is not listed.  `second` is the wall clock, and the same for all its files.  Blocks. */
-int disk_location_quarantine_file(struct disk_location *loc, const char *name, uint64_t second);
 
 /* ---- location_reserve.c ---- */
 /* -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now. Any thread; no I/O. */

@@ -19,6 +19,7 @@
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 

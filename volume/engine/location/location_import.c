@@ -9,7 +9,6 @@
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume.h"
 #include "volume/engine/volume_remove.h"
 

@@ -16,6 +16,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_import.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/move/move_mark.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/replica/version_table.h"

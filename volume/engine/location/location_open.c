@@ -11,6 +11,7 @@
 #include "net/health/file_error.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "volume/engine/append/append_queue.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_preview.h"

@@ -1,4 +1,4 @@
-/* Renames the files of a replica into quarantine, and lists and removes quarantined replicas. */
+/* Takes replicas out of the store and into quarantine, and lists and removes quarantined replicas. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,23 +12,13 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
-#include "volume/engine/volume_remove.h"
 
-#define QUARANTINE_INFIX  ".aside-"
 #define REDUNDANT_SUFFIX  "redundant"
 #define SECOND_DIGITS_MAX 18u
 #define LIST_TIMEOUT_MS 2000u
-#define PATH_BYTES (2 * VOLUME_PATH_MAX)
-
-int store_dir_writable(struct store *s, uint32_t dir_index)
-{
-    if (disk_location_no_write(s->locations[dir_index]) != 0)
-        return DFS_EIO;
-    return s->locations[dir_index]->read_only ? DFS_EREADONLY : disk_location_verify(s->locations[dir_index]);
-}
 
 bool store_dir_release_reserve(struct store *s, uint32_t dir_index)
 {
@@ -56,113 +46,6 @@ bool store_is_draining(struct store *s, uint32_t dir_index)
 }
 
 /* ---- quarantining ---- */
-struct move {
-    struct disk_location *loc;
-    uint32_t volume_id;
-    uint64_t second;
-};
-
-/* Never overwrites another file. */
-static int move_file(struct move *m, struct bytes base, const char *suffix)
-{
-    char from[PATH_BYTES], to[PATH_BYTES];
-    struct stat st;
-    int rc;
-
-    (void)snprintf(from, sizeof from, "%s/%.*s%s", m->loc->dir, (int)base.n, base.p, suffix);
-    rc = disk_stat(from, &st);
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
-    if (S_ISDIR(st.st_mode)) /* a leveldb map, which is only a cache */
-        return volume_remove_folder(from);
-    for (;; m->second++) {
-        (void)snprintf(to, sizeof to, "%s/%.*s" QUARANTINE_INFIX "%" PRIu64 "-%s", m->loc->dir, (int)base.n, base.p, m->second,
-                       suffix + 1);
-        rc = disk_stat(to, &st);
-        if (rc != 0)
-            return rc == DFS_ENOTFOUND ? disk_rename(from, to) : rc;
-    }
-}
-
-static int move_leftover(const char *name, void *arg)
-{
-    struct move *m = arg;
-    struct bytes suffix;
-
-    if (volume_name_id(bytes_str(name), &suffix) != m->volume_id || bytes_eq(suffix, BYTES_LIT(".dat")))
-        return 0;
-    return move_file(m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
-}
-
-int disk_location_quarantine_file(struct disk_location *loc, const char *name, uint64_t second)
-{
-    struct bytes suffix;
-    struct move m = {loc, volume_name_id(bytes_str(name), &suffix), second};
-
-    CHECK(m.volume_id != 0);
-    return move_file(&m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
-}
-
-static int move_leftovers(struct store *s, struct move m)
-{
-    struct volume_info info;
-    struct taken_id *taken = NULL;
-    uint32_t count = 0;
-    int rc;
-
-    taken_ids_look(s, m.volume_id);
-    if (store_volume_info(s, m.volume_id, &info) || store_has_unserved(s, m.volume_id))
-        return 0;
-    rc = store_taken_ids(s, &taken, &count);
-    for (uint32_t i = 0; rc == 0 && i < count; i++) {
-        if (taken[i].id != m.volume_id)
-            continue;
-        m.loc = s->locations[taken[i].location_index];
-        rc = disk_list(m.loc->dir, move_leftover, &m);
-        if (rc == 0)
-            rc = disk_sync_folder(m.loc->dir);
-        taken_ids_look(s, m.volume_id);
-    }
-    free(taken);
-    return rc;
-}
-
-int store_quarantine_leftovers(struct store *s, uint32_t volume_id)
-{
-    return move_leftovers(s, (struct move){.volume_id = volume_id, .second = clock_latest_s()});
-}
-
-static int move_volume(struct move *m, const struct volume *v)
-{
-    static const char *const others[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_LDB_SUFFIX, NULL};
-    struct bytes base = bytes_str(v->base + strlen(m->loc->dir) + 1);
-    int rc = move_file(m, base, ".dat");
-
-    version_table_remove(v);
-    if (rc == 0)
-        rc = disk_sync_folder(m->loc->dir);
-    for (const char *const *suffix = others; rc == 0 && *suffix != NULL && !store_has_shards(m->loc->store, v->id); suffix++)
-        rc = move_file(m, base, *suffix);
-    if (rc == 0)
-        log_info("volume %" PRIu32 " is quarantined as '%s" QUARANTINE_INFIX "%" PRIu64 "-*'", v->id, v->base, m->second);
-    return rc == 0 ? disk_sync_folder(m->loc->dir) : rc;
-}
-
-int volume_quarantine_files(const struct volume *v)
-{
-    struct move m = {v->location, v->id, clock_latest_s()};
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    struct stat st;
-    int rc = 0;
-
-    if (disk_stat(volume_path(v, ".dat", path), &st) == DFS_ENOTFOUND)
-        version_table_remove(v);
-    else
-        rc = move_volume(&m, v);
-    if (rc == 0)
-        rc = disk_list(m.loc->dir, move_leftover, &m);
-    return rc == 0 ? disk_sync_folder(m.loc->dir) : rc;
-}
 
 /* Unlike a file on an unmounted disk, an unlinked file cannot come back. */
 static bool is_unlinked(struct volume *v)
@@ -181,10 +64,10 @@ static bool is_unlinked(struct volume *v)
 static void close_abandoned(struct writer_cmd *cmd)
 {
     struct volume *v = cmd->volume;
-    struct move m = {.loc = v->location, .volume_id = v->id, .second = clock_latest_s()};
+    struct renaming m = {.loc = v->location, .volume_id = v->id, .second = clock_latest_s()};
 
     (void)volume_close(v);
-    if (disk_location_verify(m.loc) != 0 || move_volume(&m, v) != 0)
+    if (disk_location_verify(m.loc) != 0 || quarantine_rename_volume(&m, v) != 0)
         log_warning("the files '%s.*' of a retired replica cannot be renamed, and stay on the drained disk", v->base);
     volume_unref(v);
     free(cmd);
@@ -214,9 +97,9 @@ static int abandon(struct store *s, struct volume *v)
 }
 
 /* If the mark is lost, the replica only stays for its whole time. */
-static void mark_redundant(const struct move *m, const struct volume *v)
+static void mark_redundant(const struct renaming *m, const struct volume *v)
 {
-    char path[PATH_BYTES];
+    char path[QUARANTINE_PATH_BYTES];
     int fd = -1;
 
     (void)snprintf(path, sizeof path, "%s" QUARANTINE_INFIX "%" PRIu64 "-" REDUNDANT_SUFFIX, v->base, m->second);
@@ -227,7 +110,7 @@ static void mark_redundant(const struct move *m, const struct volume *v)
 static int quarantine(struct store *s, uint32_t volume_id, bool is_redundant)
 {
     struct volume *v = store_get(s, volume_id);
-    struct move m = {.volume_id = volume_id, .second = clock_latest_s()};
+    struct renaming m = {.volume_id = volume_id, .second = clock_latest_s()};
     int rc;
 
     if (v == NULL)
@@ -244,11 +127,11 @@ static int quarantine(struct store *s, uint32_t volume_id, bool is_redundant)
         rc = store_close_for_good(v);
     if (rc == 0) {
         CHECK((atomic_load(&v->no_write) & VOLUME_CLOSING) != 0);
-        rc = removed ? 0 : move_volume(&m, v);
+        rc = removed ? 0 : quarantine_rename_volume(&m, v);
         if (rc == 0 && is_redundant && !removed)
             mark_redundant(&m, v);
         store_table_remove(s, v);
-        (void)move_leftovers(s, m); /* on failure they only keep the id taken */
+        (void)quarantine_rename_leftovers(s, m); /* on failure they only keep the id taken */
         shared_changed(&s->shared);
     }
     volume_unref(v);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/volume_remove.h"
 

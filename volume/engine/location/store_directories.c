@@ -16,9 +16,11 @@
 #include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/location/location_preview.h"
+#include "volume/engine/move/move_mark.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/taken_ids.h"
 #include "volume/engine/trash/trash_dir.h"
 
 #define CLOSE_POLL_MS 20u

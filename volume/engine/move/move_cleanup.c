@@ -5,6 +5,7 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/move/move_copy.h"
 #include "volume/engine/move/move_mark.h"
 #include "volume/engine/raw/arrival_files.h"

@@ -15,27 +15,12 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
+#include "volume/engine/move/volume_move.h"
 
-#define MOVE_MARK_SUFFIX ".move"
-#define MOVE_MARK_BYTES  92u
-#define MOVE_UUID_BYTES  36u
+#define MOVE_MARK_BYTES 92u
 
 struct disk_location;
 struct volume;
-
-struct move_mark {
-    char from_uuid[MOVE_UUID_BYTES + 1], to_uuid[MOVE_UUID_BYTES + 1];
-    uint32_t generation;
-    bool source_removed;       /* the source's .dat is gone durably */
-    bool older_source_remains; /* an earlier move has left its source, so the mark is kept to win against that one */
-};
-
-/* Part of struct volume, under its lock. */
-struct volume_move {
-    struct move_mark mark; /* generation 0: the volume has none */
-    bool pending, vouched; /* struct pending_move */
-    bool obsolete;         /* no source has files any more, so the mark is removed once the move is confirmed */
-};
 
 /* Pure. */
 void move_mark_encode(const struct move_mark *m, uint8_t out[MOVE_MARK_BYTES]);

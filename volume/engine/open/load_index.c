@@ -7,7 +7,6 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/replica/digest_state.h"
-#include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 
 /* ---- entries ---- */

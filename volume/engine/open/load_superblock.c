@@ -88,7 +88,7 @@ static int decode_and_repair(struct load *l, uint8_t head[SUPERBLOCK_CODED_BYTES
     return rc;
 }
 
-/* During an in-place vacuum, deferred_copy_reopen() has decoded the superblock. */
+/* During an in-place vacuum, load_reopen_deferred() has decoded the superblock. */
 static void apply_copy_in_memory(struct load *l)
 {
     uint8_t head[SUPERBLOCK_CODED_BYTES] = {0};

@@ -19,7 +19,6 @@
 #include "volume/engine/preallocate.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/vacuum/deferred_copy.h"
 
 /* Rows at either end of an .idx whose records are looked at to tell its width. */
 #define WIDTH_SAMPLES 32u
@@ -65,7 +64,7 @@ static int open_file(struct load *l, const char *suffix, int *fd)
 
 static int open_deferred(struct load *l)
 {
-    int rc = deferred_copy_reopen(l->v, l->fd, l->can_write, &l->sb, &l->deferred);
+    int rc = load_reopen_deferred(l->v, l->fd, l->can_write, &l->sb, &l->deferred);
 
     if (rc == 0)
         return 0;

@@ -95,6 +95,11 @@ void load_remark(struct load *l, bool damaged, const char *fmt, ...) __attribute
 /* Why the volume is not opened; returns rc. */
 int load_broken(struct load *l, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
+/* ---- load_deferred.c ---- */
+/* If the open .dat has DEFERRED_FLAG, reads its superblock and its map, which the caller frees. Otherwise *out is
+ * NULL. DFS_ECORRUPT if B.cpo or B.cpm is missing or damaged, DFS_ENOMEM, or the error of a file call. */
+int load_reopen_deferred(struct volume *v, int dat_fd, bool may_write, struct superblock *sb, struct deferred **out);
+
 /* ---- load_superblock.c ---- */
 /* Sets vif.  A file that cannot be read counts as missing, and the volume as damaged. */
 void load_read_vif(struct load *l);

@@ -8,6 +8,7 @@
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/taken_ids.h"
 #include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/volume_vif.h"
 

@@ -16,9 +16,6 @@ int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uin
  * store_vacuum_resume() goes on later. DFS_EBUSY: a client still reads the old file. DFS_ECANCELLED: the volume is closing or
  * must not be changed, or the function of store_on_vacuum_step() returned false. Otherwise the error of a file call. */
 int deferred_copy_finish(struct volume *v);
-/* For the loader: if the open .dat has DEFERRED_FLAG, reads its superblock and its map, which the caller frees. Otherwise *out is
- * NULL. DFS_ECORRUPT if B.cpo or B.cpm is missing or damaged, DFS_ENOMEM, or the error of a file call. */
-int deferred_copy_reopen(struct volume *v, int dat_fd, bool may_write, struct superblock *sb, struct deferred **out);
 
 /* Whether the file at that path is a .dat that has DEFERRED_FLAG. */
 bool deferred_copy_is_pending(const char *path);

@@ -19,6 +19,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "volume/engine/append/append_queue.h"
 #include "volume/engine/coded/convert_copy.h"
 #include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/location/disk_location.h"

@@ -30,18 +30,9 @@
 
 #include "volume/engine/volume.h"
 
-#define VACUUM_DAT_SUFFIX ".cpd"
-#define VACUUM_IDX_SUFFIX ".cpx"
-#define VACUUM_COMMIT_SUFFIX ".cpc"
-#define VACUUM_LDB_SUFFIX ".cpl"
-
 /* For each volume of a folder before it is opened.  *swapped: a commit was finished, and whatever was derived from the old .dat
  * and .idx (leveldb map, index checkpoint) is void.  0 or DFS_E* of the first file call that failed: then nothing of the volume
  * may be opened for writing.  Blocks. */
 int vacuum_recover(const char *base, bool *swapped);
-
-/* The volume is closing: a run that copies is told to give up, a finished copy is removed.  Before volume->idx_fd is closed.
- * Writer thread. */
-void vacuum_drop(struct volume *v);
 
 #endif

@@ -27,11 +27,6 @@ static void path_of(const char *base, const char *suffix, char out[VOLUME_PATH_M
     (void)snprintf(out, VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX, "%s%s", base, suffix);
 }
 
-const char *vacuum_map_suffix(const struct vacuum *r)
-{
-    return r->ldb_other ? VOLUME_LDB_SUFFIX : VACUUM_LDB_SUFFIX;
-}
-
 static void paths_of(const char *base, struct swap_paths *p)
 {
     const char *slash = strrchr(base, '/');
@@ -71,31 +66,6 @@ int vacuum_remove_files(const char *base)
     if (rc == 0)
         rc = disk_unlink(p.new_idx);
     return rc == 0 ? deferred_copy_remove_leftovers(base) : rc;
-}
-
-/* Whether the name still is that of the open file: somebody may have moved, removed or replaced it since. */
-static bool has_name(int fd, const char *path)
-{
-    struct stat mine, there;
-
-    return fd >= 0 && disk_fstat(fd, &mine) == 0 && disk_stat(path, &there) == 0 && mine.st_dev == there.st_dev &&
-           mine.st_ino == there.st_ino;
-}
-
-void vacuum_remove_copy(const struct vacuum *r)
-{
-    struct swap_paths p;
-    int rc = 0;
-
-    paths_of(r->volume->base, &p);
-    if (has_name(r->dat_fd, p.new_dat))
-        rc = disk_unlink(p.new_dat);
-    if (rc == 0 && has_name(r->idx_fd, p.new_idx))
-        rc = disk_unlink(p.new_idx);
-    if (rc == 0 && has_name(r->deferred_map_fd, p.map))
-        rc = disk_unlink(p.map);
-    if (rc != 0)
-        log_warning("cannot remove the copy of '%s'; the next vacuum or restart will remove it", r->volume->base);
 }
 
 /* With the marker on the disk: the names, then the marker away.  again: after a crash or a failure one or both may have been
@@ -274,8 +244,9 @@ static int take_marker_back(const struct swap_paths *p)
  * permission away, wants them to stay. */
 static int check_names(const struct vacuum *r, const struct swap_paths *p)
 {
-    const char *bad = !has_name(r->dat_fd, p->new_dat) ? p->new_dat : !has_name(r->idx_fd, p->new_idx) ? p->new_idx :
-                      !has_name(r->gen->fd, p->dat) ? p->dat : !has_name(r->idx_in, p->idx) ? p->idx : NULL;
+    const char *bad = !fd_has_name(r->dat_fd, p->new_dat) ? p->new_dat :
+                      !fd_has_name(r->idx_fd, p->new_idx) ? p->new_idx :
+                      !fd_has_name(r->gen->fd, p->dat) ? p->dat : !fd_has_name(r->idx_in, p->idx) ? p->idx : NULL;
     struct stat dat, idx;
 
     if (bad != NULL) {
@@ -296,8 +267,9 @@ static int check_names(const struct vacuum *r, const struct swap_paths *p)
 static int link_source(const struct vacuum *r, const struct swap_paths *p)
 {
     struct stat st;
-    int rc = has_name(r->deferred_map_fd, p->map) && has_name(r->deferred->old_fd, p->dat) ? disk_link(p->dat, p->source)
-                                                                                           : DFS_ESTALE;
+    int rc = fd_has_name(r->deferred_map_fd, p->map) && fd_has_name(r->deferred->old_fd, p->dat)
+                 ? disk_link(p->dat, p->source)
+                 : DFS_ESTALE;
 
     if (rc == 0)
         rc = disk_fstat(r->deferred->old_fd, &st);
@@ -330,7 +302,7 @@ static int swap_files(struct vacuum *r, const struct swap_paths *p, bool *swappe
     }
     log_error("cannot swap the files of '%s': %s", r->volume->base, strerror(errno));
     /* Was the first name changed?  Its old file is gone then, and the copy is what there is. */
-    *swapped = is_dat_first ? !has_name(r->gen->fd, p->dat) : has_name(r->idx_fd, p->idx);
+    *swapped = is_dat_first ? !fd_has_name(r->gen->fd, p->dat) : fd_has_name(r->idx_fd, p->idx);
     if (!*swapped && take_marker_back(p) != 0)
         *swapped = true; /* a crash would finish it: so do we */
     if (*swapped)

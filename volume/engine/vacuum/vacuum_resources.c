@@ -1,14 +1,14 @@
 /* Allocates, cancels and frees the resources of one vacuum run. */
-#include "volume/engine/vacuum/vacuum_run.h"
+#include "volume/engine/vacuum/vacuum_resources.h"
 
 #include <stdlib.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/replica/version_table.h"
-#include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 
 /* How long a commit waits for the old generation's last reader. */
@@ -109,6 +109,34 @@ void vacuum_attach(struct volume *v, struct vacuum *r)
     v->conversion_shard_set = r != NULL ? r->conversion->shard_set : 0;
     pthread_mutex_unlock(&v->lock);
     shared_changed(v->shared);
+}
+
+const char *vacuum_map_suffix(const struct vacuum *r)
+{
+    return r->ldb_other ? VOLUME_LDB_SUFFIX : VACUUM_LDB_SUFFIX;
+}
+
+bool fd_has_name(int fd, const char *path)
+{
+    struct stat mine, there;
+
+    return fd >= 0 && disk_fstat(fd, &mine) == 0 && disk_stat(path, &there) == 0 && mine.st_dev == there.st_dev &&
+           mine.st_ino == there.st_ino;
+}
+
+void vacuum_remove_copy(const struct vacuum *r)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    int rc = 0;
+
+    if (fd_has_name(r->dat_fd, volume_path(r->volume, VACUUM_DAT_SUFFIX, path)))
+        rc = disk_unlink(path);
+    if (rc == 0 && fd_has_name(r->idx_fd, volume_path(r->volume, VACUUM_IDX_SUFFIX, path)))
+        rc = disk_unlink(path);
+    if (rc == 0 && fd_has_name(r->deferred_map_fd, volume_path(r->volume, DEFERRED_MAP_SUFFIX, path)))
+        rc = disk_unlink(path);
+    if (rc != 0)
+        log_warning("cannot remove the copy of '%s'; the next vacuum or restart will remove it", r->volume->base);
 }
 
 void vacuum_drop(struct volume *v)
