@@ -20,7 +20,7 @@
 #include "net/cluster/uuid.h"
 #include "net/text/json_print.h"
 #include "net/text/printable.h"
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 
 #define ROW "%-34s %-22s %-8s %s\n"
 

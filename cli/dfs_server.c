@@ -47,7 +47,7 @@
 #include "net/sys/sock_source.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
-#include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location_journal_dir.h"
 #include "volume/tools/tools.h"
 
 struct process {

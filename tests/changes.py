@@ -35,7 +35,8 @@ SUBJECTS_OF = {
     'volume/': ('http', 'storage'),
     'volume/backup/': ('mirror',),
     'volume/encoding/': ('erasure',),
-    'volume/engine/coded/': ('erasure',),
+    **dict.fromkeys((f'volume/engine/{prefix}' for prefix in (
+        'coded/', 'records/content.', 'records/stub_table.', 'shard_source.', 'store_coded.', 'vacuum/convert_')), ('erasure',)),
     'volume/health/': ('monitoring',),
     'volume/repair/': ('repair',),
     'volume/replica/': ('replication',),

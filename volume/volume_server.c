@@ -24,7 +24,7 @@
 #include "volume/base/tasks.h"
 #include "volume/disks/disks.h"
 #include "volume/encoding/encoding_tasks.h"
-#include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location_journal_dir.h"
 #include "volume/engine/store_health.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"

@@ -21,7 +21,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 
 #define JOIN_CALL_MS  5000u
 #define JOIN_RETRY_MS 250u

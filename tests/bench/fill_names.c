@@ -55,7 +55,7 @@ static FILE *create_file(const char *directory, uint32_t volume, const char *ext
     return f;
 }
 
-/* volume/engine/replica/version_table.c has the format. */
+/* volume/engine/files/version_table.c has the format. */
 static void write_version(FILE *ver, uint64_t offset, const struct needle *n)
 {
     uint8_t entry[32];

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "needle/idx.h"
-#include "volume/engine/epoch.h"
+#include "volume/engine/base/epoch.h"
 #include "volume/engine/map/needle_map.h"
 
 #define OFFSET_WIDTH 5u

@@ -19,7 +19,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/store_raw.h"
 
 #define LATE_BYTES   (1u << 20)

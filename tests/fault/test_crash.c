@@ -32,7 +32,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define VOLUMES 3u
 #define READ_ONLY_ONE_IN 50u /* of the volumes that were open at a cut, at most */

@@ -17,8 +17,8 @@
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/store_health.h"
-#include "volume/engine/store_internal.h"
 
 #define DAT "3.dat"
 #define MIB ((size_t)1 << 20)

@@ -20,7 +20,7 @@
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define VOLUME 3u
 #define LARGE 1500000u

@@ -8,12 +8,12 @@
 #include "net/sys/clock.h"
 #include "tests/support/simdisk.h"
 #include "tests/unit/engine/unit.h"
+#include "volume/engine/core/deferred.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/location/trash_dir.h"
 #include "volume/engine/store_health.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/trash/trash.h"
-#include "volume/engine/trash/trash_dir.h"
-#include "volume/engine/vacuum/deferred.h"
 
 #define KEYS        200u
 #define LARGE_BYTES (3u << 19) /* is read and copied in pieces */

@@ -20,8 +20,8 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/move/store_move.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/trash/trash.h"
 

@@ -17,9 +17,9 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/shards/store_shards.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/store_health.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/store_shards.h"
 #include "volume/engine/trash/trash.h"
 
 #define CLUSTER       "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c90"

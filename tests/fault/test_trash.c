@@ -16,8 +16,8 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/epoch.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/base/epoch.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/trash/trash.h"
 
 #define VOLUME 7

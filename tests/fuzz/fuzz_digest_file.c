@@ -1,7 +1,7 @@
 /* Fuzzes the saved digest state. The input is also tried with a valid length and CRC, so that the fields are reached. */
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "volume/engine/replica/digest_file.h"
+#include "volume/engine/digest/digest_file.h"
 
 #define ROWS 1000u
 

@@ -54,42 +54,45 @@ SERVER_ORDER = [*(f'volume/{part}' for part in (
 MASTER_ORDER = [*(f'master/{part}' for part in (
     'topology', 'raft', 'restore', 'base', 'machines', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
     'repair', 'coding', 'adoption', 'admin', 'heartbeat', 'inventory', 'health', 'api')), 'master']
+# The layers of the storage engine, in the same way.  Its root, which is among them, has only public headers.
+ENGINE_ORDER = [os.path.normpath(f'volume/engine/{part}') for part in (
+    'base', 'cache', 'map', '.', 'digest', 'core', 'records', 'location', 'files', 'shards', 'open', 'replica', 'trash', 'coded',
+    'read', 'append', 'raw', 'vacuum', 'move', 'store', 'scrub')]
 # The only files of master/ that may name struct master_server.
 MASTER_OWNERS = {f'master/{name}' for name in ('master.h', 'master_server.h', 'master_server.c', 'wiring.c', 'leadership.c')}
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
 SERVER = set(SERVER_ORDER)
-ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
-    'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'shards', 'trash', 'vacuum'))}
+ENGINE = set(ENGINE_ORDER)
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
-    'store_health', 'store_loss', 'store_slots', 'store_usage', 'open_files', 'lifetime_stamp',
+    'store_health', 'store_loss', 'store_slots', 'store_usage', 'core/open_files', 'lifetime_stamp',
     'read/cached_read', 'read/listed_reads',
-    'location/location_journal_dir',
-    'location/location_preview',
-    'location/location_returned',
-    'location/store_directories',
+    'location_journal_dir',
+    'store/location_preview',
+    'store/location_returned',
+    'store_directories',
     'trash/trash',
     'store_quarantine',
     'store_space',
     'store_speed',
-    'store_tenants', 'disk_queue',
+    'store_tenants', 'base/disk_queue',
     'store_replica',
     'store_raw',
     'raw/store_legacy',
-    'volume_vif', 'json_trailer', 'checked_file',
+    'files/volume_vif', 'files/json_trailer', 'location/checked_file',
     'store_entries',
     'replica/file_listing',
     'injected_bugs',
     'damage_mark',
     'move/store_move',
-    'shards/store_shards',
-    'coded/store_coded',
-    'coded/shard_source',
+    'store_shards',
+    'store_coded',
+    'shard_source',
 )} | {f'volume/{name}.h' for name in ('backup/backup_reader', 'backup/index_mark', 'backup/key_runs', 'tools/choice', 'tools/tools')}
 # Plain values, which those headers include.
-ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
+ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'base/needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 TENANT_LOAD = {'gateway/client_load.h', 'gateway/tenant_sizes.h', 'gateway/throttles.h'}
 # What a service may use of the peer port and the relays.
@@ -124,10 +127,10 @@ DIRECTORY_MAY_INCLUDE = {
     'net/text': set(),
     'net/tls': {'net', 'net/auth/security_notes.h', 'net/auth/security_options.h', 'net/clock', 'net/load/tenant.h', 'net/sys', 'net/text'},
     **{folder: {*SERVER_ORDER[:i]} | ENGINE_FACE for i, folder in enumerate(SERVER_ORDER)},
-    **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
+    **{folder: {*ENGINE_ORDER[:i]} for i, folder in enumerate(ENGINE_ORDER)},
     'volume/backup': {*ENGINE, *(f'volume/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
     'volume/tools': {*ENGINE, 'volume/backup/backup_dir.h', 'volume/backup/catalog.h'},
-    'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
+    'volume/engine/map': {'volume/engine/base/epoch.h', 'volume/engine/base/needle_value.h'},
     **{folder: {*MASTER_ORDER[:i]} for i, folder in enumerate(MASTER_ORDER)},
     'master/raft': set(),
     'master/restore': {'master/raft'},
@@ -267,14 +270,14 @@ DOORS = {
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'gateway/buffer_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/map/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
-    'volume/engine/append/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
+    'volume/engine/cache/writeback.c': (['read', 'write', 'close'], 'the eventfd that wakes the flusher'),
     'volume/maintenance/dir_watch.c': (['read', 'close'], 'inotify'),
     'volume/read/image_scale.c': (['open', 'write', 'pread', 'fstat', 'close', 'mmap', 'munmap'],
                                   'files in memory, for the process that scales a picture'),
     'volume/read/image_sandbox.c': (['fopen'], '/proc/self/oom_score_adj'),
     'volume/read/image_worker.c': (['write', 'fstat', 'mmap'], 'standard input and output of that process'),
     'net/sys/mounts.c': (['realpath', 'access', 'lstat'], 'finding the mount of a data directory, and whether it can be created'),
-    'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
+    'volume/engine/store/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'cli/nbd/disk_copy.c': (['linkat'], 'gives an exported image its name'),
     'cli/nbd/attach/device.c': (['socket', 'socketpair', 'setsockopt', 'send', 'recv', 'open', 'read', 'write', 'close', 'glob'],
                                 "netlink, the kernel's socket, the device and /sys"),
@@ -772,6 +775,8 @@ def check_walls(t):
     shown = ENGINE_FACE | ENGINE_VALUES
     for path in t.c_files(*MODULES):
         if in_engine(path) and path not in shown:
+            if os.path.dirname(path) == 'volume/engine':
+                yield f'{path}: the root of the engine is for public headers'
             continue
         for line, _, name, _ in includes(t.text[path]):
             if in_engine(name) and name not in (shown if in_engine(path) else ENGINE_FACE):
@@ -787,9 +792,9 @@ def check_walls_of_server(t):
 
 
 def points_up(path, home):
-    """Whether `home` is in a higher directory of the same server than `path`."""
+    """Whether `home` is in a higher directory of the same server, or of the engine, than `path`."""
     here, there = os.path.dirname(path), os.path.dirname(home)
-    return any(here in order and there in order[order.index(here) + 1:] for order in (SERVER_ORDER, MASTER_ORDER))
+    return any(here in order and there in order[order.index(here) + 1:] for order in (SERVER_ORDER, ENGINE_ORDER, MASTER_ORDER))
 
 
 def check_walls_in_objects(t):

@@ -40,7 +40,12 @@ def probes():
     yield 'the engine calls the server', {ENGINE: function('probe', 'of_server')}, f'uses of_server of {SERVER}'
     yield 'the server calls into the engine', {SERVER: function('probe', 'of_engine')}, 'of_engine is inside the engine'
     for path in ('volume/extra.h', 'volume/read/extra.h', 'conf/extra.h', *sorted(lint.ENGINE_FACE), 'volume/engine/volume_info.h'):
-        yield f'{path} shows a fourth header', {path: include('volume/engine/volume.h')}, 'volume.h" is inside the engine'
+        yield f'{path} shows a fourth header', {path: include('volume/engine/core/volume.h')}, 'volume.h" is inside the engine'
+    yield 'the root of the engine gets a source', {'volume/engine/extra.c': function('probe')}, 'the root of the engine is for public'
+    upwards = {'volume/engine/read/extra.h': include('volume/engine/append/direct.h')}
+    yield "the engine's reads include its writer", upwards, 'volume/engine/read includes "volume/engine/append/'
+    upwards = {'volume/engine/read/probe.c': function('probe', 'of_engine')}
+    yield "the engine's reads call its writer", upwards, f'uses of_engine of {ENGINE}, which is above it'
     yield 'the sets include repair', {'volume/sets/extra.h': include('volume/repair/state.h')}, 'volume/sets includes "volume/repair/'
     yield 'a read includes the server', {'volume/read/extra.h': include('volume/volume_server.h')}, 'volume/read includes "volume/vol'
     yield 'the sets call upwards', {'volume/sets/probe.c': function('probe', 'of_server')}, 'which is above it'

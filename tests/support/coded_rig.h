@@ -4,7 +4,7 @@
 #define DFS_TESTS_SUPPORT_CODED_RIG_H
 
 #include "tests/support/replica_rig.h"
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 
 #define CRIG_KEYS 12u /* keys are 1 to this */
 #define CRIG_SETS 3u  /* ids of shard sets are 1 to this */

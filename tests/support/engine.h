@@ -11,10 +11,10 @@
 
 #include "needle/fid.h"
 #include "net/sys/loop.h"
+#include "volume/engine/core/volume.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/stage.h"
 #include "volume/engine/store.h"
-#include "volume/engine/volume.h"
 
 #define ENGINE_LOOPS_MAX 4u
 

@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/core/writer_inbox.h"
 #include "volume/engine/replica/replica_view.h"
 
 #define COOKIE 0x1234abcdu

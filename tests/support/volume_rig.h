@@ -7,8 +7,8 @@
 #include <stdint.h>
 
 #include "needle/idx.h"
+#include "volume/engine/core/volume.h"
 #include "volume/engine/store.h"
-#include "volume/engine/volume.h"
 
 struct rig_volume {
     uint8_t version;

@@ -16,11 +16,11 @@
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 #include "volume/backup/point_lengths.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/damage_mark.h"
-#include "volume/engine/json_trailer.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/files/json_trailer.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/read/salvage.h"
+#include "volume/engine/records/salvage.h"
 
 #define META_FORMAT     1
 #define INFO_FORMAT     3 /* format 1 has no points, and format 2 has never dropped a record between two of them */

@@ -11,7 +11,7 @@
 #include "volume/backup/backup_dir.h"
 #include "volume/backup/lazy_index.h"
 #include "volume/backup/live_records.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/files/volume_vif.h"
 
 #define HEAD_BYTES (NEEDLE_HEADER_BYTES + 4u)
 

@@ -15,10 +15,10 @@
 #include "volume/backup/file_repair.h"
 #include "volume/backup/point_bugs.h"
 #include "volume/backup/point_volume.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/raw/index_check.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/records/stub_table.h"
 
 #define SERVICE            "/volume_server_pb.VolumeServer/"
 #define SILENCE_MS         30000u

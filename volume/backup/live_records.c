@@ -9,7 +9,7 @@
 #include "needle/order.h"
 #include "net/sys/disk.h"
 #include "net/sys/memory.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/records/stub_table.h"
 
 /* A restore leaves the dead records out if they are more than both of these. */
 #define DEAD_PERCENT_MAX 5u

@@ -10,7 +10,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/file_system.h"
 #include "volume/backup/point_volume.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/records/stub_table.h"
 
 #define BLOCK_BYTES 4096u
 

@@ -9,7 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 
 /* The period of a backup is the time that it takes to read at this average rate, within the next two limits. */
 #define AVERAGE_BYTES_PER_S (256u << 10)

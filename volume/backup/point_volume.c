@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/files/volume_vif.h"
 
 uint32_t point_volume_new_file_id(void)
 {

@@ -12,8 +12,8 @@
 #include "volume/backup/restore_source.h"
 #include "volume/backup/restore_target.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/location/store_directories.h"
 #include "volume/engine/store.h"
+#include "volume/engine/store_directories.h"
 #include "volume/tools/tools.h"
 
 struct promotion {

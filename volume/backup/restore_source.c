@@ -11,7 +11,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/tools/choice.h"
 
 #define SOON_S     86400u /* the servers of a restored cluster are expected to start within this time */

@@ -11,9 +11,9 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 
 #define FINISHED_NAME    "dfs.restored"
 #define MARKER_BYTES_MAX 1024u

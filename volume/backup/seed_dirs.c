@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/raw/index_check.h"
-#include "volume/engine/volume_vif.h"
 
 static int add_dir(struct seed_dirs *s, const char *dir, struct console *c)
 {

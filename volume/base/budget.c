@@ -7,9 +7,9 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_shards.h"
 #include "volume/engine/store_tenants.h"
 
 /* The most that is charged at once, so that a large amount neither starves others nor ignores a change of the rate. */

@@ -11,7 +11,7 @@
 #include <limits.h>
 
 #include "net/text/text_buffer.h"
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 
 #define DIR_LIST_NAME      "dfs.directories"
 #define DIR_LIST_BYTES_MAX (2u << 20)

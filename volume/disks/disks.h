@@ -4,7 +4,7 @@
 #define DFS_VOLUME_DISKS_DISKS_H
 
 #include "volume/base/dir_reload.h"
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 #include "volume/http/handlers.h"
 
 struct discovery;

@@ -10,7 +10,7 @@
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 #include "net/text/text_buffer.h"
-#include "volume/engine/checked_file.h"
+#include "volume/engine/location/checked_file.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
 

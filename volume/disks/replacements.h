@@ -8,7 +8,7 @@
 
 #include <limits.h>
 
-#include "volume/engine/location/store_directories.h"
+#include "volume/engine/store_directories.h"
 
 #define REPLACEMENTS_NAME "dfs.replacing"
 

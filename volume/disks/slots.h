@@ -10,7 +10,7 @@
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
 #include "volume/disks/write_marks.h"
-#include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location_journal_dir.h"
 #include "volume/holder/holder.h"
 
 struct slot {

@@ -13,8 +13,8 @@
 #include "needle/needle.h"
 #include "net/http/http_server.h"
 #include "net/sys/work.h"
-#include "volume/engine/disk_queue.h"
-#include "volume/engine/needle_value.h"
+#include "volume/engine/base/disk_queue.h"
+#include "volume/engine/base/needle_value.h"
 #include "volume/engine/stage.h"
 #include "volume/engine/store.h"
 #include "volume/engine/writer_cmd.h"
@@ -190,7 +190,7 @@ struct needle_write {
         bool damaged;          /* those three may not be what was written */
         uint16_t revision;     /* of the .dat that it was read in */
     } old;
-    struct merged *merged;     /* it is a peer's version: replica/replica_rules.h */
+    struct merged *merged;     /* it is a peer's version: append/replica_rules.h */
     int rc;
     bool retried;
 };

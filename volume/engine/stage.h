@@ -43,7 +43,7 @@ int stage_reset(struct stage *s);
 uint64_t stage_bytes(const struct stage *s);
 /* Unmasked CRC-32C of all bytes. */
 uint32_t stage_crc(const struct stage *s);
-/* The block sums of all bytes (read/block_sums.h), or NULL without memory.  After stage_finish(); any thread. */
+/* The block sums of all bytes (cache/block_sums.h), or NULL without memory.  After stage_finish(); any thread. */
 struct block_sums *stage_new_sums(const struct stage *s);
 /* All of it in memory?  Then its pieces, for inspection (gzip, sniffing) and appending; else there is one piece, the first
  * STAGE_HEAD_BYTES. */

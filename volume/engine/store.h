@@ -17,8 +17,8 @@
 #include "net/sys/disk_health.h"
 #include "net/sys/loop.h"
 #include "net/sys/work.h"
+#include "volume/engine/base/needle_value.h"
 #include "volume/engine/cluster_mark.h"
-#include "volume/engine/needle_value.h"
 #include "volume/engine/volume_info.h"
 
 #define STORE_LOCATIONS_MAX 64
@@ -43,7 +43,7 @@ uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes);
  * must find room to copy the volume. */
 #define STORE_SLACK_BYTES (4ull << 30)
 
-/* Whether large records go through the page cache: append/write_cache.h. */
+/* Whether large records go through the page cache: cache/write_cache.h. */
 enum write_cache_mode { WRITE_CACHE_AUTO, WRITE_CACHE_ON, WRITE_CACHE_OFF };
 
 struct store_options {
@@ -53,7 +53,7 @@ struct store_options {
     /* If not NULL, the directory with that id was released and its replacement is awaited: the path is not opened.  Borrowed. */
     const char *released_uuids[STORE_LOCATIONS_MAX];
     uint32_t dir_count;
-    const char *dir_idx;          /* location/location_import.h; NULL = none; must outlive the store */
+    const char *dir_idx;          /* files/location_import.h; NULL = none; must outlive the store */
     enum needle_map_kind index_kind;
     uint32_t leveldb_cache_bytes; /* each volume */
     int durability;               /* enum durability */
@@ -153,7 +153,7 @@ bool store_has_shards(struct store *s, uint32_t id);
 /* The greatest id in any folder, served or not; 0 = none.  Any thread. */
 uint32_t store_max_volume_id(struct store *s);
 
-/* location/store_directories.h has the transitions.  From DIR_CLOSING on, a directory counts as released. */
+/* store_directories.h has the transitions.  From DIR_CLOSING on, a directory counts as released. */
 enum dir_state { DIR_IN_USE, DIR_JOINING, DIR_FENCED, DIR_CLOSING, DIR_CLOSED };
 
 struct location_info {

@@ -10,7 +10,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "volume/base/node.h"
-#include "volume/engine/checked_file.h"
+#include "volume/engine/location/checked_file.h"
 #include "volume/engine/store_quarantine.h"
 
 #define FILE_BYTES_MAX 256u

@@ -13,7 +13,7 @@
 #include "net/sys/system_clock.h"
 #include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
-#include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location_journal_dir.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_space.h"
 #include "volume/engine/store_tenants.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "net/health/findings.h"
-#include "volume/engine/shards/store_shards.h"
+#include "volume/engine/store_shards.h"
 #include "volume/health/directories.h"
 #include "volume/health/sources.h"
 

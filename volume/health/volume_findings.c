@@ -6,7 +6,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-#include "volume/engine/open_files.h"
+#include "volume/engine/core/open_files.h"
 #include "volume/engine/store_loss.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"

@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_HOLDER_HOLDER_H
 #define DFS_VOLUME_HOLDER_HOLDER_H
 
-#include "volume/engine/shards/store_shards.h"
+#include "volume/engine/store_shards.h"
 
 #define HOLDER_PATH "/shards/"
 

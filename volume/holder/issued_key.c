@@ -11,7 +11,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "volume/base/fence.h"
-#include "volume/engine/checked_file.h"
+#include "volume/engine/location/checked_file.h"
 #include "volume/engine/store_health.h"
 #include "volume/holder/state.h"
 

@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_HOLDER_REQUEST_H
 #define DFS_VOLUME_HOLDER_REQUEST_H
 
-#include "volume/engine/disk_queue.h"
+#include "volume/engine/base/disk_queue.h"
 #include "volume/holder/state.h"
 #include "volume/http/disk_wait.h"
 #include "volume/http/handlers.h"

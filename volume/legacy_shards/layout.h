@@ -6,7 +6,7 @@
 #define DFS_VOLUME_LEGACY_SHARDS_LAYOUT_H
 
 #include "needle/erasure/code.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/files/volume_vif.h"
 
 struct legacy_layout {
     struct erasure_code code;

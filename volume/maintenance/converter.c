@@ -6,8 +6,8 @@
 #include "needle/err.h"
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
-#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/store.h"
+#include "volume/engine/store_coded.h"
 #include "volume/sets/shard_sets.h"
 #include "volume/shards/shard_content.h"
 

@@ -2,7 +2,7 @@
 #include "volume/repair/compare_step.h"
 
 #include "needle/err.h"
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 
 DfsPb__Comparison compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns)
 {

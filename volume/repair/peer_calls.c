@@ -8,7 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 #include "volume/engine/store_loss.h"
 #include "volume/repair/pull.h"
 

@@ -5,7 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 
 static int fetch_stubs(void *arg, struct stub_page *page)
 {

@@ -9,7 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 #include "volume/engine/store_replica.h"
 #include "volume/http/request_tenant.h"
 #include "volume/replica/replica_call.h"

@@ -10,9 +10,9 @@
 #include <pthread.h>
 
 #include "net/cluster/unavailable_volumes.h"
-#include "volume/engine/coded/store_coded.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/store.h"
+#include "volume/engine/store_coded.h"
 #include "volume/engine/store_loss.h"
 #include "volume/sets/shard_table.h"
 

@@ -9,9 +9,9 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_call.h"
-#include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_shards.h"
 
 #define WAITING_BYTES_MAX (64u << 20)
 #define MAINTAIN_EVERY_MS 5000u

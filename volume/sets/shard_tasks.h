@@ -5,7 +5,7 @@
 
 #include "net/cluster/transfer_limits.h"
 #include "volume/base/tasks.h"
-#include "volume/engine/shards/store_shards.h"
+#include "volume/engine/store_shards.h"
 #include "volume/sets/replica_table.h"
 
 #define SHARD_TASK_KINDS (TASK_RESTORE + 1u)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/coded/shard_source.h"
+#include "volume/engine/shard_source.h"
 
 static bool describes(const struct shard_manifest *m, const struct shard_layout *layout)
 {

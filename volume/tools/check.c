@@ -2,8 +2,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/dat_scan.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/tools/tools.h"
 #include "volume/tools/visit.h"
 

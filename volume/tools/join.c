@@ -13,8 +13,8 @@
 #include "needle/idx.h"
 #include "net/sys/disk.h"
 #include "net/text/json_print.h"
-#include "volume/engine/volume.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/tools/console.h"
 #include "volume/tools/tools.h"
 

@@ -10,8 +10,8 @@
 #include "net/text/ascii.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/raw/index_check.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/tools/tools.h"
 #include "volume/tools/visit.h"
 

@@ -14,9 +14,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/backup/backup_dir.h"
-#include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/core/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/tools/choice.h"
 

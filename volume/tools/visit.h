@@ -3,7 +3,7 @@
 #define DFS_VOLUME_TOOLS_VISIT_H
 
 #include "needle/fid.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 #include "volume/tools/console.h"
 
 struct visit {

@@ -14,7 +14,7 @@
 #include "needle/err.h"
 #include "tests/support/coded_rig.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/records/stub_table.h"
 
 #define CODED_TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 

@@ -20,8 +20,8 @@
 #include "tests/support/engine.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/engine/volume.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/files/volume_vif.h"
 
 #define VOLUME 3u
 #define END_4 ((uint64_t)1 << 35)

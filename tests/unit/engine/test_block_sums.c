@@ -9,7 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
-#include "volume/engine/read/block_sums.h"
+#include "volume/engine/cache/block_sums.h"
 
 #define BLOCK      SUM_BLOCK_BYTES
 #define DATA_BYTES (5 * BLOCK + 100)

@@ -1,5 +1,5 @@
 /* Data folders: who may open them, what they are called, what is found in them, when they are gone. */
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,8 +21,8 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/store_internal.h"
 
 static char *dir;
 

@@ -1,5 +1,5 @@
 /* Nothing is freed under a reader, and nothing is kept once all of them have moved on. */
-#include "volume/engine/epoch.h"
+#include "volume/engine/base/epoch.h"
 
 #include <pthread.h>
 #include <setjmp.h>

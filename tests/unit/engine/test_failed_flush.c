@@ -17,7 +17,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define VOLUME 3u
 #define KEYS 40u

@@ -15,7 +15,7 @@
 #include "tests/support/engine.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define BEFORE 20u
 #define AFTER 20u

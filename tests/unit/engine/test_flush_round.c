@@ -3,8 +3,8 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
+#include "volume/engine/append/replica_rules.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/replica/replica_rules.h"
 
 #define LARGE_BYTES (1u << 20)
 #define SMALL_BYTES 4096u

@@ -10,8 +10,8 @@
 
 #include "net/sys/disk.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/read/hot_windows.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/hot_windows.h"
+#include "volume/engine/core/volume.h"
 
 #define RANGE_BYTES HOT_RANGE_BYTES_MAX
 /* The range begins in the second window, and ends in the third. */

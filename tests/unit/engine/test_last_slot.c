@@ -12,7 +12,7 @@
 #include "net/sys/log.h"
 #include "tests/support/engine.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
 
 #define CALLERS 4u
 

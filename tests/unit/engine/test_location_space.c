@@ -10,9 +10,9 @@
 #include "net/cluster/master_reserve.h"
 #include "net/sys/mounts.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/store_health.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
 #include "volume/heartbeat/heartbeat_capacity.h"
 

@@ -1,6 +1,6 @@
 /* A leveldb map whose files turn out damaged while they are used: the volume says "loading" for a moment, and then serves every
  * needle as before.  Whatever is damaged, nothing but "loading" may be answered in between. */
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -22,8 +22,8 @@
 #include "tests/support/engine.h"
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 
 #define VOLUME 3u
 #define KEYS 300u

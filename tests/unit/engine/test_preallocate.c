@@ -4,8 +4,8 @@
 
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/location/preallocate.h"
 
 #define LARGE_BYTES 300000u
 #define SMALL_BYTES 1000u

@@ -10,10 +10,10 @@
 #include "needle/crc.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/read/hot_windows.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/hot_windows.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/records/gen_read.h"
 
 #define DATA_MAX (20u << 20)
 #define PAGE 4096u

@@ -5,7 +5,7 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/gen_read.h"
 
 #define SMALL 1000u
 #define LARGE 700000u

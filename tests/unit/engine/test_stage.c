@@ -10,9 +10,9 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/volume.h"
 #include "volume/write/body_check.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/volume.h"
 
 #define BODY_MAX (6u << 20)
 

@@ -23,9 +23,9 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/engine/needle_io.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/volume_vif.h"
 
 static char *dir;
 

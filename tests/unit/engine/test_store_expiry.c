@@ -1,6 +1,6 @@
 /* A volume with a TTL is deleted when the timestamps of its records have expired, and no earlier. The file's mtime, concurrent
  * writes and deletes, and reopening do not change that. */
-#include "volume/engine/store_expiry.h"
+#include "volume/engine/records/store_expiry.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,7 +6,7 @@
 
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define LARGE_BYTES (1u << 20)
 #define WAIT_MS 20000

@@ -1,5 +1,5 @@
 /* Any file that is named like a volume reserves that volume id and is left unchanged. */
-#include "volume/engine/taken_ids.h"
+#include "volume/engine/files/taken_ids.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

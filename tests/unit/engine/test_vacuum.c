@@ -14,9 +14,9 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/core/volume.h"
 
 #define KEYS 200u
 #define DATA_MAX 2000000u

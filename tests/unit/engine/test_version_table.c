@@ -4,13 +4,13 @@
 #include <errno.h>
 
 #include "tests/support/volume_rig.h"
-#include "volume/engine/location/quarantine_files.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/files/quarantine_files.h"
+#include "volume/engine/files/version_table.h"
+#include "volume/engine/files/volume_remove.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/store_space.h"
-#include "volume/engine/volume_remove.h"
 
 #define KEYS        600u
 #define LARGE_BYTES ((1u << 20) + 1000u)

@@ -14,7 +14,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
 
 static char *dir;
 

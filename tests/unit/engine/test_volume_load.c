@@ -1,5 +1,5 @@
 /* Opening volumes that something happened to.  Those that SeaweedFS wrote are in test_volume_peer.c. */
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #include <inttypes.h>
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* Opening volumes that SeaweedFS wrote, whole and damaged, with and without their index. */
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #include <jansson.h>
 #include <setjmp.h>

@@ -7,8 +7,8 @@
 #include "needle/crc.h"
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/volume.h"
 
 #define DATA_MAX (20u << 20)
 

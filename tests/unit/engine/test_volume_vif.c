@@ -1,5 +1,5 @@
 /* The volume info file: SeaweedFS's spelling, missing and odd values, what is kept when it is written again. */
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/files/volume_vif.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

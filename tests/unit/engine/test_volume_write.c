@@ -7,8 +7,8 @@
 #include "net/sys/rand.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/volume.h"
 
 static int setup(void **state)
 {

@@ -1,8 +1,8 @@
 /* What -writeCache auto decides, on machines that are made of files; and that the engine tells it what happens. */
 #include "needle/check.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/append/write_cache.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/cache/write_cache.h"
+#include "volume/engine/core/store_internal.h"
 
 #define MB ((uint64_t)1 << 20)
 #define BURST (WRITE_CACHE_BURST_BYTES / MB)

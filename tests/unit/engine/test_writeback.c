@@ -1,5 +1,5 @@
 /* The window and its gate, over a disk that can be made slow, held, or broken. */
-#include "volume/engine/append/writeback.h"
+#include "volume/engine/cache/writeback.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -4,7 +4,7 @@
 
 #include "net/sys/rand.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define WINDOW ((uint64_t)1 << 20)
 #define LARGE_BYTES 300000u

@@ -15,7 +15,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 #define N 40u
 #define SIZE(key) (100 + (size_t)(key) * 7 % 400)

@@ -3,7 +3,7 @@
 #include "tests/support/replica_rig.h"
 #include "tests/support/volume_rig.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/replica/replica_view.h"
 
 #define T(seconds) (rrig_now_ns + (seconds) * RRIG_SECOND_NS)

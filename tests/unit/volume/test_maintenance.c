@@ -2,7 +2,7 @@
 #include "net/sys/clock.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/base/budget.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/maintenance/scrub_state.h"
 
 #define MB (1ull << 20)

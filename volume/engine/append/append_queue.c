@@ -14,10 +14,10 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
+#include "volume/engine/append/replica_rules.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/files/journal_serial.h"
 #include "volume/engine/injected_bugs.h"
-#include "volume/engine/location/journal_serial.h"
-#include "volume/engine/replica/replica_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
 #define BATCHES_MAX 64u

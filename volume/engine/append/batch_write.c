@@ -12,9 +12,9 @@
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
-#include "volume/engine/file_check.h"
-#include "volume/engine/flush_mark.h"
-#include "volume/engine/preallocate.h"
+#include "volume/engine/core/flush_mark.h"
+#include "volume/engine/location/preallocate.h"
+#include "volume/engine/records/file_check.h"
 
 _Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
 _Static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");

@@ -9,8 +9,8 @@
 #include "needle/err.h"
 #include "net/sys/file_cache.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/vacuum/deferred.h"
+#include "volume/engine/core/deferred.h"
+#include "volume/engine/core/disk_location.h"
 
 /* Pieces in flight per directory. */
 #define PIECES_MAX 8u

@@ -5,7 +5,7 @@
 
 #include "volume/engine/append/direct.h"
 #include "volume/engine/append/flush_round.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/needle_io.h"
 
 /* ---- volume_write.c ---- */

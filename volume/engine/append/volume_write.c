@@ -9,9 +9,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/files/version_table.h"
+#include "volume/engine/records/gen_read.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/store.h"
 
 /* ---- may it be written? ---- */

@@ -8,9 +8,9 @@
 #include "needle/idx.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/location/preallocate.h"
 
 /* The first window of a volume; each further one is twice as long as the one before, so that few writes cost few zeros. */
 #define STEP_MIN ((uint64_t)128 << 10)

@@ -1,11 +1,11 @@
 /* The short calls of store_coded.h and shard_source.h, and the record of a needle that was read as a stub. */
-#include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_coded.h"
 
 #include "needle/err.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/records/content.h"
 #include "volume/engine/replica/replica_view.h"
-#include "volume/engine/store_internal.h"
 
 void store_set_shard_source(struct store *s, const struct shard_source *source)
 {

@@ -2,10 +2,10 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/coded/store_coded.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/gen_read.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/replica/replica_view.h"
+#include "volume/engine/store_coded.h"
 
 /* A corrupt stub is left out, and scrub is told of it when the peer asks for its record. */
 static int keep_live(struct replica_view *view, uint64_t first, uint64_t count, struct stub_page *page)

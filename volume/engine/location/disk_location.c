@@ -1,14 +1,14 @@
 /* Reports the paths, identity, free space and volume slots of one data directory. */
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 
 #include <stdio.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/core/open_files.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_space.h"
-#include "volume/engine/open_files.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_space.h"
 

@@ -11,7 +11,7 @@
 #include "net/sys/file_system.h"
 #include "net/sys/log.h"
 #include "net/sys/loop.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 
 /* Not more than this part of what is free. */
 #define FREE_PARTS 8u

@@ -3,13 +3,13 @@
 
 #include "net/cluster/space_policy.h"
 #include "net/sys/log.h"
-#include "volume/engine/file_check.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_space.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/shards/shard_dir.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/location/preallocate.h"
+#include "volume/engine/location/shard_dir.h"
+#include "volume/engine/location/trash_dir.h"
+#include "volume/engine/records/file_check.h"
 
 /* Volumes whose files are verified per check. */
 #define IDENTITY_CHECKS 512u

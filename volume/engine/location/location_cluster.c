@@ -21,8 +21,8 @@
 #include "net/cluster/fencing_token.h"
 #include "net/health/file_error.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 
 #define CLUSTER_FILE_MAX  4096u
 #define CLUSTER_PATH_MAX  (VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME)

@@ -8,8 +8,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/guarded_call.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 
 /* Threads of one directory that may be left waiting for its disk. */
 #define ABANDONED_MAX 16u

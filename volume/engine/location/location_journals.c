@@ -9,9 +9,9 @@
 #include "net/cluster/uuid.h"
 #include "net/http/http_util.h"
 #include "net/sys/log.h"
-#include "volume/engine/checked_file.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/location/checked_file.h"
 #include "volume/engine/store_health.h"
-#include "volume/engine/store_internal.h"
 
 #define FS_MARK         " fs="
 #define FILE_BYTES_MAX  (4 * (COLLECTION_NAME_MAX + 1) + sizeof FS_MARK)

@@ -3,7 +3,7 @@
 
 #include "needle/check.h"
 #include "net/client/timing.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
 
 /* The data and the file system's log are each written, and then flushed from the device's cache. */
 #define FLUSH_STEPS 4u

@@ -19,12 +19,12 @@
  * writer, so the writer thread asks the file system itself, once for every few megabytes. */
 #include "needle/err.h"
 #include "net/cluster/space_floor.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_space.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/shards/shard_dir.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/location/preallocate.h"
+#include "volume/engine/location/shard_dir.h"
+#include "volume/engine/location/trash_dir.h"
 
 #define AUTO_HYSTERESIS_BYTES ((uint64_t)8 << 20)
 #define HYSTERESIS_DIVISOR 8u /* of a small reserve, so that what cleaners gain with it lets writes resume */

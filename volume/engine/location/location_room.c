@@ -1,9 +1,9 @@
 /* The room of a data directory's file system, and what the leader has asked of it. */
 #include <string.h>
 
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_space.h"
-#include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
 
 void store_refresh_space(struct store *s, uint32_t dir_index)

@@ -5,9 +5,9 @@
 #include "net/cluster/master_reserve.h"
 #include "net/sys/file_system.h"
 #include "net/sys/mounts.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/shards/shard_dir.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/location/preallocate.h"
+#include "volume/engine/location/shard_dir.h"
 #include "volume/engine/store_space.h"
 
 /* Other programs change the free space during a comparison, so one that fails is repeated. */

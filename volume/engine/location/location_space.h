@@ -6,7 +6,7 @@
 #ifndef DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
 #define DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
 
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 
 /* Finds the directory's disk and space among those of the store, which it is about to join.  Blocks. */
 void location_space_identify(struct disk_location *loc);

@@ -13,8 +13,8 @@
 #include <stdint.h>
 
 #include "needle/idx.h"
-#include "volume/engine/epoch.h"
-#include "volume/engine/needle_value.h"
+#include "volume/engine/base/epoch.h"
+#include "volume/engine/base/needle_value.h"
 
 struct needle_map;
 

@@ -4,13 +4,13 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/files/quarantine_files.h"
+#include "volume/engine/files/volume_remove.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/location/quarantine_files.h"
 #include "volume/engine/move/move_copy.h"
 #include "volume/engine/move/move_mark.h"
 #include "volume/engine/raw/arrival_files.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/volume_remove.h"
 
 static int remove_trash_file(void *arg, const struct trash_file *f)
 {

@@ -11,9 +11,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/engine/raw/index_check.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/records/gen_read.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define STOP 1

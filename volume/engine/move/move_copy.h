@@ -3,10 +3,10 @@
 #ifndef DFS_VOLUME_ENGINE_MOVE_MOVE_COPY_H
 #define DFS_VOLUME_ENGINE_MOVE_MOVE_COPY_H
 
+#include "volume/engine/location/trash_dir.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/store_raw.h"
-#include "volume/engine/trash/trash_dir.h"
 
 enum move_pace { MOVE_PACED, MOVE_CATCHING_UP, MOVE_HELD /* writes wait, so the copy is neither delayed nor cancelled */ };
 

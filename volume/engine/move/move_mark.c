@@ -6,7 +6,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/move/store_move.h"
 
 #define SOURCE_REMOVED       1u

@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 #include "needle/bytes.h"
-#include "volume/engine/move/volume_move.h"
+#include "volume/engine/base/volume_move.h"
 
 #define MOVE_MARK_BYTES 92u
 

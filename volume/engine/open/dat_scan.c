@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "needle/hole.h"
 #include "net/sys/disk.h"
-#include "volume/engine/vacuum/deferred.h"
+#include "volume/engine/core/deferred.h"
 
 int dat_scan_init(struct dat_scan *s, int fd, uint8_t version, uint64_t file_bytes)
 {

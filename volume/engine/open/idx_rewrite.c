@@ -9,7 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 
 #define NEW_SUFFIX ".idx.new"

@@ -1,9 +1,9 @@
-/* Opens the files of an in-place vacuum that a stop or a crash interrupted (vacuum/deferred.h).  The volume can then be served
+/* Opens the files of an in-place vacuum that a stop or a crash interrupted (core/deferred.h).  The volume can then be served
  * while the rest of its records are copied. */
 #include <fcntl.h>
 
 #include "needle/err.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 
 static int load_map(struct volume *v, int dat_fd, bool may_write, const struct superblock *sb, struct deferred *d)

@@ -2,10 +2,10 @@
  * match the files, nothing is read: the digest is unknown, and there is no agreed watermark. */
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/version_table.h"
 #include "volume/engine/open/volume_load.h"
-#include "volume/engine/replica/digest_state.h"
-#include "volume/engine/replica/version_id.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/records/version_id.h"
 
 struct replay {
     struct digest_state *digest_state; /* a scratch state */

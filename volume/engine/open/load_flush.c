@@ -19,8 +19,8 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/flush_mark.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/flush_mark.h"
 #include "volume/engine/open/volume_load.h"
 
 #define PIECE_BYTES ((size_t)1 << 20)

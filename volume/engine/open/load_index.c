@@ -3,11 +3,11 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/volume_remove.h"
 #include "volume/engine/open/volume_load.h"
-#include "volume/engine/replica/digest_state.h"
-#include "volume/engine/volume_remove.h"
+#include "volume/engine/records/stub_table.h"
 
 /* ---- entries ---- */
 

@@ -10,10 +10,10 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/flushed_entries.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/flushed_entries.h"
 #include "volume/engine/open/volume_load.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/records/stub_table.h"
 
 struct search {
     uint64_t expected; /* where the previous entry's record ends */

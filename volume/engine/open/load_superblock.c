@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 
 /* The offsets of the fields in a superblock. */

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/volume_load.h"
+#include "volume/engine/records/stub_table.h"
 
 #define STUBS_AT_ONCE 4096u
 

@@ -10,8 +10,8 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/repair_ids.h"
+#include "volume/engine/records/stub_table.h"
 
 /* The least that a disk writes as a whole. */
 #define SECTOR_BYTES 512u

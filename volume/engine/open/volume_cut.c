@@ -10,10 +10,10 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
-#include "volume/engine/flush_mark.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/flush_mark.h"
+#include "volume/engine/location/preallocate.h"
 #include "volume/engine/open/volume_load.h"
-#include "volume/engine/preallocate.h"
 
 #define COPY_BYTES (1u << 20)
 #define NAMES_MAX 100

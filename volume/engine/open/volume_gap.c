@@ -21,7 +21,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
 #include "volume/engine/open/volume_load.h"
 
 /* Damaged records in a row that stepping may cross before one must verify. */

@@ -13,12 +13,12 @@
 #include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/flush_mark.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/store_expiry.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/flush_mark.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/location/preallocate.h"
+#include "volume/engine/records/store_expiry.h"
+#include "volume/engine/records/stub_table.h"
 
 /* Rows at either end of an .idx whose records are looked at to tell its width. */
 #define WIDTH_SAMPLES 32u

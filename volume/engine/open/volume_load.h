@@ -9,9 +9,9 @@
 
 #include "needle/idx.h"
 #include "needle/superblock.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/files/volume_vif.h"
 #include "volume/engine/open/dat_scan.h"
-#include "volume/engine/volume.h"
-#include "volume/engine/volume_vif.h"
 
 /* Bytes of .idx read at once: a whole number of rows of either width. */
 #define IDX_PIECE_BYTES (IDX_ROW_BYTES_4 * IDX_ROW_BYTES_5 * 3855u)

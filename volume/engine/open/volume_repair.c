@@ -18,11 +18,11 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/open/repair_rows.h"
 #include "volume/engine/open/volume_load.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/records/stub_table.h"
 
 /* From which offset on a record of a deleted id would count again. */
 struct deleted_id {

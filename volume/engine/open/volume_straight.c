@@ -8,8 +8,8 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/open/volume_load.h"
+#include "volume/engine/records/stub_table.h"
 
 /* Rows whose records stand in the last so many bytes are compared with them when no checkpoint speaks for them. */
 #define VERIFY_TAIL_OWN ((uint64_t)64 << 20)

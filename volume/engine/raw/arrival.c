@@ -4,13 +4,13 @@
 #include <stdio.h>
 
 #include "needle/err.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/files/taken_ids.h"
+#include "volume/engine/files/volume_vif.h"
+#include "volume/engine/location/trash_dir.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/index_check.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/taken_ids.h"
-#include "volume/engine/trash/trash_dir.h"
-#include "volume/engine/volume_vif.h"
+#include "volume/engine/records/stub_table.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define UNWRITTEN_BYTES (8u << 20) /* flushes of clients' writes wait behind at most this much */

@@ -5,8 +5,8 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "volume/engine/core/volume.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/volume.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 

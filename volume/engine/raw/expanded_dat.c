@@ -8,8 +8,8 @@
 
 #include "needle/err.h"
 #include "needle/order.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/content.h"
+#include "volume/engine/records/gen_read.h"
 
 #define GROUP_STUBS  256u
 #define NO_GROUP     UINT64_MAX

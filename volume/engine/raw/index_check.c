@@ -3,9 +3,9 @@
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
+#include "volume/engine/records/stub_table.h"
 
 #define ENTRIES_AT_ONCE 512u
 

@@ -7,16 +7,16 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/memory.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/files/version_table.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/expanded_dat.h"
 #include "volume/engine/read/doubts.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/gen_read.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/replica/replica_view.h"
-#include "volume/engine/replica/version_table.h"
-#include "volume/engine/store_internal.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define FOUND 1

@@ -8,10 +8,10 @@
 #include "needle/err.h"
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/files/taken_ids.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/taken_ids.h"
-#include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/location/trash_dir.h"
 
 #define HELD_DIR "dfs.adopted"
 

@@ -4,7 +4,7 @@
 #define DFS_VOLUME_ENGINE_READ_DIRECT_READ_H
 
 #include "net/sys/loop.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 /* A record is looked at this often, and gives its buffer up if another read has found no room meanwhile. */
 #define DIRECT_RECORD_HOLD_MS    1000u

@@ -11,7 +11,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 /* The 512 KB are touched only by a server that meets such records. */
 #define SETS             8192u

@@ -2,8 +2,8 @@
 #ifndef DFS_VOLUME_ENGINE_READ_VOLUME_READ_H
 #define DFS_VOLUME_ENGINE_READ_VOLUME_READ_H
 
+#include "volume/engine/core/volume.h"
 #include "volume/engine/needle_io.h"
-#include "volume/engine/volume.h"
 
 static inline bool needle_read_is_large(uint64_t record_bytes)
 {

@@ -22,14 +22,14 @@
 #include "net/gzip.h"
 #include "net/sys/clock.h"
 #include "net/sys/file_cache.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/hot_windows.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/chunk_range.h"
 #include "volume/engine/read/direct_read.h"
 #include "volume/engine/read/doubts.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/read/volume_read.h"
+#include "volume/engine/records/gen_read.h"
 
 /* A piece stays in the CPU's cache between its copy, its CRC and its send. */
 #define PIECE_BYTES        (128u << 10)

@@ -5,8 +5,8 @@
 
 #include "needle/err.h"
 #include "volume/engine/read/direct_read.h"
-#include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
+#include "volume/engine/records/gen_read.h"
 
 static int read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, enum range_effort effort)
 {

@@ -1,7 +1,7 @@
 /* Recomputes the digest from the files while writes continue. It reads what was live at the start, and adds the changes since. */
 #include "needle/err.h"
-#include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/core/writer_inbox.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/replica/replica_view.h"
 
 #define PACE_BYTES (1u << 20)

@@ -6,8 +6,8 @@
 #include "needle/order.h"
 #include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/content.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 
 #define SECOND_NS 1000000000ull

@@ -7,8 +7,8 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
-#include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/core/writer_inbox.h"
+#include "volume/engine/digest/digest_state.h"
 
 #define ENTRIES_PER_READ 4096u
 

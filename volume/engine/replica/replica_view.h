@@ -6,9 +6,9 @@
 
 #include <stdint.h>
 
-#include "volume/engine/replica/time_marks.h"
-#include "volume/engine/replica/version_id.h"
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/digest/time_marks.h"
+#include "volume/engine/records/version_id.h"
 
 struct replica_view {
     struct volume *volume;

@@ -5,10 +5,10 @@
 
 #include "needle/err.h"
 #include "net/sys/rand.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/files/volume_vif.h"
+#include "volume/engine/records/content.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
-#include "volume/engine/volume_vif.h"
 
 /* Limits on the work for one page of a walk. */
 #define PAGE_INDEX_ENTRIES (4u << 20)

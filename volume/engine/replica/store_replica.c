@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/replica/replica_view.h"
-#include "volume/engine/store_internal.h"
 
 /* ---- any thread ---- */
 

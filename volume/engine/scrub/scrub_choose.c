@@ -13,9 +13,9 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/field_variant.h"
-#include "volume/engine/coded/content.h"
 #include "volume/engine/read/doubts.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/content.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
 
 /* Per bucket. */

@@ -5,12 +5,12 @@
 
 #include "needle/err.h"
 #include "net/sys/file_cache.h"
-#include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/file_check.h"
-#include "volume/engine/flush_mark.h"
+#include "volume/engine/core/flush_mark.h"
+#include "volume/engine/core/writer_inbox.h"
+#include "volume/engine/location/preallocate.h"
 #include "volume/engine/open/volume_cut.h"
-#include "volume/engine/preallocate.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/records/file_check.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
 
 #define TAIL_BYTES 512u

@@ -4,8 +4,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/core/writer_inbox.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/scrub/scrub_run.h"
 
 /* ---- on the writer ---- */

@@ -7,14 +7,14 @@
 
 #include "needle/err.h"
 #include "needle/needle_scan.h"
-#include "volume/engine/append/writer_inbox.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/read/hot_windows.h"
-#include "volume/engine/replica/digest_state.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/core/hot_windows.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/core/writer_inbox.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/version_table.h"
+#include "volume/engine/files/volume_vif.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/volume_vif.h"
 
 /* The kernel drops only whole folios, which may be so large. */
 #define FOLIO_BYTES_MAX    (2u << 20)

@@ -7,10 +7,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/replica/meta_sums.h"
-#include "volume/engine/replica/version_id.h"
-#include "volume/engine/scrub/direct_reader.h"
+#include "volume/engine/digest/meta_sums.h"
+#include "volume/engine/records/direct_reader.h"
+#include "volume/engine/records/stub_table.h"
+#include "volume/engine/records/version_id.h"
 #include "volume/engine/store_health.h"
 
 /* A pass repairs at most this many records, and leaves the rest to the next one. */

@@ -9,7 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/memory.h"
 #include "volume/engine/append/direct.h"
-#include "volume/engine/replica/replica_rules.h"
+#include "volume/engine/append/replica_rules.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/scrub/scrub_run.h"
 

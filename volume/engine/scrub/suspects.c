@@ -2,8 +2,8 @@
 #include "volume/engine/store_health.h"
 
 #include "needle/check.h"
+#include "volume/engine/core/store_internal.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/store_internal.h"
 
 uint64_t store_bad_read_count(struct store *s, uint32_t dir_index)
 {

@@ -6,8 +6,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/open_files.h"
-#include "volume/engine/shards/shard_dir.h"
+#include "volume/engine/core/open_files.h"
+#include "volume/engine/location/shard_dir.h"
 
 #define FOREIGN_FAULT "belongs to another cluster"
 

@@ -3,7 +3,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "volume/engine/shards/shard_dir.h"
+#include "volume/engine/location/shard_dir.h"
 
 #define BLOCKS_AT_ONCE 16u
 

@@ -9,9 +9,9 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/shards/shard_dir.h"
-#include "volume/engine/store_internal.h"
-#include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/location/shard_dir.h"
+#include "volume/engine/location/trash_dir.h"
 
 #define BASE_MAX  200
 #define ID_DIGITS (SHARD_SET_ID_TEXT_MAX - 1)

@@ -5,7 +5,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/shards/shard_dir.h"
+#include "volume/engine/location/shard_dir.h"
 
 #define LOG_EVERY_MS  60000u
 #define CLOSE_POLL_MS 20u

@@ -8,8 +8,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "volume/engine/scrub/direct_reader.h"
-#include "volume/engine/shards/shard_dir.h"
+#include "volume/engine/location/shard_dir.h"
+#include "volume/engine/records/direct_reader.h"
 
 #define LOG_EVERY_MS 1000u
 

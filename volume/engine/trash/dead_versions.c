@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "needle/hole.h"
 #include "net/sys/file_system.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/store_space.h"
 
 /* Non-live entries per partition of the keys. Adjacent keys stay together, because they are adjacent in the file. */

@@ -2,7 +2,7 @@
 #ifndef DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 #define DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 /* Writes the recently dead versions that are in no segment yet to a segment. Vacuum calls it after copying the live needles.
  * pace() receives the number of bytes, and cancels by returning an error. Lack of space is not an error. A dead stub whose

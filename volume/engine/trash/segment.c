@@ -7,7 +7,7 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/trash/trash_dir.h"
+#include "volume/engine/location/trash_dir.h"
 
 #define MAGIC 0x646673626f78310aull
 #define HEAD_BYTES 16u

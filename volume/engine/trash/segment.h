@@ -9,8 +9,8 @@
 #ifndef DFS_VOLUME_ENGINE_TRASH_SEGMENT_H
 #define DFS_VOLUME_ENGINE_TRASH_SEGMENT_H
 
+#include "volume/engine/core/volume.h"
 #include "volume/engine/trash/trash.h"
-#include "volume/engine/volume.h"
 
 /* past.file is either a segment's TIME or the revision of the .dat. */
 static inline bool past_is_in_segment(const struct file_version *p)

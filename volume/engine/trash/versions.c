@@ -5,12 +5,12 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/coded/content.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/location/trash_dir.h"
+#include "volume/engine/records/content.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/trash/dead_versions.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/trash/segment.h"
-#include "volume/engine/trash/trash_dir.h"
 
 /* ---- listing ---- */
 

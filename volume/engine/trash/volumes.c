@@ -9,16 +9,16 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/taken_ids.h"
+#include "volume/engine/files/volume_remove.h"
 #include "volume/engine/location/location_names.h"
-#include "volume/engine/replica/digest_state.h"
-#include "volume/engine/shards/shard_dir.h"
-#include "volume/engine/store_internal.h"
+#include "volume/engine/location/shard_dir.h"
+#include "volume/engine/location/trash_dir.h"
 #include "volume/engine/store_quarantine.h"
-#include "volume/engine/taken_ids.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/trash/segment.h"
-#include "volume/engine/trash/trash_dir.h"
-#include "volume/engine/volume_remove.h"
 
 #define DONE 1
 #define NAME_BYTES (TRASH_PATH_MAX + VOLUME_SUFFIX_MAX)

@@ -10,9 +10,9 @@
 #include "needle/idx.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
-#include "volume/engine/coded/stub_table.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/open/dat_scan.h"
+#include "volume/engine/records/stub_table.h"
 
 /* Bytes at either end of a .dat whose records are verified: a start waits for it. */
 #define LOOK_BYTES ((uint64_t)256 << 20)

@@ -14,10 +14,10 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/core/store_internal.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/store.h"
-#include "volume/engine/store_internal.h"
 
 #define BUF_BYTES         ((size_t)1 << 20)
 /* A step takes deferred_copy_spare_bytes(), but no more than this. */

@@ -3,7 +3,7 @@
 #ifndef DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 #define DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 /* Returns the free bytes that copying needs while the volume is served. */
 uint64_t deferred_copy_room(void);

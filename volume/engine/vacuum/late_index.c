@@ -9,8 +9,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
-#include "volume/engine/read/gen_read.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 static int write_new_files(struct vacuum *r)

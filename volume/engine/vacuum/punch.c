@@ -17,10 +17,10 @@
 #include "net/sys/clock.h"
 #include "net/sys/file_system.h"
 #include "net/sys/log.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/files/version_table.h"
 #include "volume/engine/raw/index_check.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/records/gen_read.h"
 #include "volume/engine/store_space.h"
 
 /* When punching has made no progress for this long, the dead records that wait for it count as garbage for vacuum. */

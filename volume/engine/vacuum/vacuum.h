@@ -15,7 +15,7 @@
  *                        when it is not whole any more, of another revision, or lacks files that the volume has (copy_check.h):
  *                        then the old pair stays, which has all of it, and the copy is set aside
  *
- * A CONVERSION (coded/store_coded.h) renames B.cpd first, and syncs the folder before it renames B.cpx.  A start never makes that
+ * A CONVERSION (store_coded.h) renames B.cpd first, and syncs the folder before it renames B.cpx.  A start never makes that
  * first rename, because the holders' confirmation is stale by then: it removes the copy, and finds the old pair whole.
  * An IN-PLACE vacuum (deferred.h) does the same, after it has linked the old .dat as B.cpo.
  *
@@ -28,7 +28,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "volume/engine/volume.h"
+#include "volume/engine/core/volume.h"
 
 /* For each volume of a folder before it is opened.  *swapped: a commit was finished, and whatever was derived from the old .dat
  * and .idx (leveldb map, index checkpoint) is void.  0 or DFS_E* of the first file call that failed: then nothing of the volume

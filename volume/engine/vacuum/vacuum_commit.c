@@ -6,13 +6,13 @@
 
 #include "needle/err.h"
 #include "net/sys/log.h"
-#include "volume/engine/file_check.h"
-#include "volume/engine/location/disk_location.h"
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/files/volume_remove.h"
+#include "volume/engine/records/file_check.h"
 #include "volume/engine/vacuum/copy_check.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
-#include "volume/engine/volume_remove.h"
 
 struct swap_paths {
     char folder[VOLUME_PATH_MAX];

@@ -17,17 +17,17 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
-#include "volume/engine/coded/convert_digest.h"
-#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/files/version_table.h"
+#include "volume/engine/files/volume_remove.h"
 #include "volume/engine/read/doubts.h"
-#include "volume/engine/read/gen_read.h"
-#include "volume/engine/replica/digest_state.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/records/gen_read.h"
+#include "volume/engine/records/stub_table.h"
 #include "volume/engine/trash/intake.h"
+#include "volume/engine/vacuum/convert_digest.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/vacuum/vacuum_run.h"
-#include "volume/engine/volume_remove.h"
 
 #define PACE_SLEEP_MAX_MS 100u
 

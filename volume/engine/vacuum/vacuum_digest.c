@@ -1,11 +1,11 @@
-/* Keeps the digest state (replica/digest_state.h) correct across a vacuum. Writer thread.
+/* Keeps the digest state (digest/digest_state.h) correct across a vacuum. Writer thread.
  *
  * INVARIANT: a tombstone or an expired needle leaves the files only if its time is at most digest_state_keep_after() and at most
  * forgot_ns. For a managed replica, both are durable before that. */
 #include "needle/err.h"
-#include "volume/engine/coded/convert_digest.h"
+#include "volume/engine/digest/digest_state.h"
 #include "volume/engine/injected_bugs.h"
-#include "volume/engine/replica/digest_state.h"
+#include "volume/engine/vacuum/convert_digest.h"
 #include "volume/engine/vacuum/vacuum_run.h"
 
 /* Like a fetched record, a seed is valid only in the generation in which it was begun.  A backfilling replica is vacuumed only for

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "volume/engine/vacuum/vacuum_resources.h"
+#include "volume/engine/files/vacuum_resources.h"
 
 /* Rows read, looked up and copied at a time. */
 #define VACUUM_ROWS 4096u
@@ -55,7 +55,7 @@ int vacuum_copy_superblock(struct vacuum *r, const struct superblock *sb);
 /* Does the copy hold what the volume holds?  While nothing is written to either.  DFS_ESTALE. */
 int vacuum_copy_verify(const struct vacuum *r);
 
-/* These serve coded/convert_copy.c as well.  Appends n <= VACUUM_BUF_BYTES bytes to the new .dat. */
+/* These serve vacuum/convert_copy.c as well.  Appends n <= VACUUM_BUF_BYTES bytes to the new .dat. */
 int vacuum_put_bytes(struct vacuum *r, const void *p, size_t n);
 /* Appends an entry to the new .idx.  DFS_EFULL: its offset is too large for the index. */
 int vacuum_put_row(struct vacuum *r, const struct idx_row *row);

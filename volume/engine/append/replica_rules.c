@@ -1,0 +1,209 @@
+/* Orders writes, rollbacks and versions from peers against the local version of their key. */
+#include "volume/engine/append/replica_rules.h"
+
+#include "needle/err.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/digest/digest_state.h"
+#include "volume/engine/injected_bugs.h"
+#include "volume/engine/records/version_id.h"
+
+/* ---- the local version ---- */
+
+static bool has_times(const struct needle_write *w)
+{
+    return w->volume->sb.version == NEEDLE_V3;
+}
+
+/* Returns the time of the key's current version, live or not; 0 if there is none, or if it is no longer known. */
+static uint64_t time_here(const struct needle_write *w)
+{
+    const struct digest_state *l = w->volume->digest_state;
+
+    if (!w->old.live || !has_times(w))
+        return key_table_get(&l->recent, w->fid.key);
+    /* No checksum covers the time. An impossible time must not make its record win forever. */
+    return w->old.append_at_ns <= l->kept.newest_ns ? w->old.append_at_ns : 0;
+}
+
+/* Returns whether w equals the local version, apart from the time. */
+static bool is_alike(const struct needle_write *w)
+{
+    if (w->is_delete || !w->old.live)
+        return w->is_delete && !w->old.live;
+    return w->old.cookie == w->meta.cookie && w->old.value.size == w->meta.body_bytes && w->old.checksum == w->meta.checksum;
+}
+
+/* ---- writes ---- */
+
+bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
+{
+    for (uint32_t i = 0; i < u->count; i++)
+        if (u->stamps_ns[i] == time_ns)
+            return true;
+    return false;
+}
+
+/* A write that was sent in several rounds may have replaced itself. What matters is the version that its first round replaced. */
+static bool rollback_applies(const struct needle_write *w, const struct rollback_log *rollbacks, uint64_t time_ns)
+{
+    const struct digest_state *l = w->volume->digest_state;
+    const struct rollback_entry *e = NULL;
+
+    if (digest_state_guard(l).backfilling || w->old.live == w->undo.of_delete)
+        return false;
+    for (uint32_t round = 0; round < w->undo.count && needle_undo_names(&w->undo, time_ns); round++) {
+        e = rollback_log_find(rollbacks, atomic_load(&l->era), w->fid.key, time_ns);
+        if (e == NULL || e->merged)
+            return false;
+        time_ns = e->old_ns;
+    }
+    if (e == NULL || e->old_live == w->is_delete)
+        return false;
+    if (!e->old_live)
+        return w->undo.before_ns == 0;
+    return has_times(w) ? e->old_ns == w->undo.before_ns : e->old_checksum == w->meta.checksum;
+}
+
+static int decide_write(struct needle_write *w, const struct rollback_log *rollbacks)
+{
+    const struct digest_state *l = w->volume->digest_state;
+    uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
+
+    if (at_ns == 0 && w->old.same)
+        return DFS_EEXIST;
+    if (at_ns != 0) {
+        if (at_ns <= atomic_load(&l->closed_ns) || at_ns < here_ns || (here_ns == 0 && at_ns <= l->recent_from_ns))
+            return DFS_ESTALE;
+        if (at_ns == here_ns)
+            return is_alike(w) && !w->old.damaged ? DFS_EEXIST : DFS_ESTALE;
+    }
+    w->replaced_ns = w->old.live && has_times(w) ? here_ns : 0;
+    return w->undo.count == 0 || rollback_applies(w, rollbacks, here_ns) ? 0 : DFS_ESTALE;
+}
+
+/* ---- versions from a peer ---- */
+
+static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
+{
+    uint64_t yields_ns = w->merged->call->terms.yields_ns;
+
+    return here_ns <= yields_ns && (has_times(w) || yields_ns != 0);
+}
+
+/* The local record is kept if it is intact. */
+static int decide_same_version(struct needle_write *w)
+{
+    const struct merged *m = w->merged;
+
+    if (!m->intact)
+        return DFS_EEXIST;
+    if (w->old.damaged)
+        return 0;
+    if (!m->looked_at_old || m->old_offset.units8 != w->old.value.offset.units8 || m->old_revision != w->old.revision)
+        return DFS_EAGAIN;
+    if (m->old_intact)
+        return DFS_EEXIST;
+    w->old.damaged = !is_alike(w);
+    return 0;
+}
+
+static int decide_against_record(struct needle_write *w)
+{
+    uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
+    bool rival = !w->is_delete &&
+                 (has_times(w) ? w->meta.append_at_ns == w->old.append_at_ns : w->old.value.size == w->meta.body_bytes);
+
+    if (rival && is_alike(w))
+        return decide_same_version(w);
+    if (is_superseded(w, here_ns) || (has_times(w) && at_ns > here_ns))
+        return 0;
+    if (!rival)
+        return DFS_EEXIST;
+    return has_times(w) && w->merged->intact && w->meta.checksum > w->old.checksum ? 0 : decide_same_version(w);
+}
+
+static int decide_against_tombstone(const struct needle_write *w)
+{
+    const struct digest_state *l = w->volume->digest_state;
+    struct merged *m = w->merged;
+    uint64_t here_ns = time_here(w);
+
+    if (w->is_delete && w->append_at_ns == TOMBSTONE_TIME_MIN_NS)
+        return DFS_EEXIST;
+    if (!has_times(w))
+        return is_superseded(w, here_ns) ? 0 : DFS_EEXIST;
+    m->after_ns = w->is_delete ? w->append_at_ns - 1 : max_u64(w->append_at_ns, m->call->terms.yields_ns);
+    if (here_ns != 0 || l->recent_from_ns <= m->after_ns)
+        return here_ns > m->after_ns ? DFS_EEXIST : 0;
+    if (m->tombstone_ns > m->after_ns)
+        return DFS_EEXIST;
+    if (m->looked_for_tombstone && m->recent_drops == l->recent_drops)
+        return 0;
+    m->recent_drops = l->recent_drops;
+    return DFS_EAGAIN;
+}
+
+/* ---- both ---- */
+
+bool replica_rules_apply(const struct needle_write *w)
+{
+    return w->generation != 0 || w->merged != NULL || digest_state_guard(w->volume->digest_state).generation != 0;
+}
+
+int replica_rules_check_terms(const struct volume *v, const struct merge_terms *terms)
+{
+    const struct digest_state *l = v->digest_state;
+
+    return terms->generation == digest_state_guard(l).generation && terms->agreed_ns == l->kept.agreed_ns ? 0 : DFS_ESTALE;
+}
+
+int replica_rules_admit(const struct needle_write *w)
+{
+    if (w->merged != NULL)
+        return replica_rules_check_terms(w->volume, &w->merged->call->terms);
+    if (INJECTED(BUG_NO_GENERATION_CHECK))
+        return 0;
+    return w->generation >= digest_state_guard(w->volume->digest_state).generation ? 0 : DFS_EVERSION;
+}
+
+int replica_rules_decide(struct needle_write *w, const struct rollback_log *rollbacks)
+{
+    if (w->merged == NULL)
+        return decide_write(w, rollbacks);
+    return w->old.live ? decide_against_record(w) : decide_against_tombstone(w);
+}
+
+uint64_t replica_rules_time_to_pass(const struct volume *v)
+{
+    return max_u64(v->digest_state->kept.newest_ns, atomic_load(&v->digest_state->closed_ns));
+}
+
+static uint64_t change_of_digest(const struct needle_write *w, const struct needle *n)
+{
+    struct version_id new = version_id_of(w->volume->sb.version, n);
+    struct version_id old = {w->fid.key, w->old.append_at_ns, w->old.cookie, w->old.value.size, w->old.checksum};
+    uint64_t inherited_ns = w->volume->digest_state->kept.inherited_ns, gone = w->old.live ? version_hash(&old, inherited_ns) : 0;
+
+    if (w->is_delete)
+        return -gone;
+    return version_hash(&new, inherited_ns) - (!INJECTED(BUG_DIGEST_BLIND) ? gone : 0);
+}
+
+void replica_rules_stored(const struct needle_write *w, const struct needle *n, struct rollback_log *rollbacks)
+{
+    struct digest_state *l = w->volume->digest_state;
+    uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : l->recent_from_ns;
+
+    if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(l).backfilling)
+        rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&l->era), n->key, w->stamped_ns, old_ns, w->old.checksum,
+                                                             w->old.live, w->merged != NULL});
+    /* Once an older version has replaced a later one, the ring can no longer give digests from before the later one. */
+    if (old_max_ns > w->stamped_ns)
+        l->steps_from_ns = max_u64(l->steps_from_ns, old_max_ns);
+    if (w->old.live)
+        digest_state_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
+    digest_state_add(l, n->key, w->stamped_ns, change_of_digest(w, n));
+    meta_sums_add(&l->kept.meta_sums, w->volume->sb.version, n);
+    if (has_times(w) ? w->is_delete : w->merged == NULL)
+        digest_state_remember(l, n->key, w->stamped_ns, digest_state_guard(l).generation != 0 || w->generation != 0);
+}

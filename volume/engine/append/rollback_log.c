@@ -1,0 +1,28 @@
+/* A ring buffer of recent writes, used to decide whether a rollback applies. */
+#include "volume/engine/append/rollback_log.h"
+
+#include <stdlib.h>
+
+void rollback_log_add(struct rollback_log *log, const struct rollback_entry *e)
+{
+    if (log->entries == NULL)
+        log->entries = malloc(ROLLBACK_LOG_ENTRIES * sizeof *log->entries);
+    if (log->entries != NULL)
+        log->entries[log->count++ % ROLLBACK_LOG_ENTRIES] = *e;
+}
+
+const struct rollback_entry *rollback_log_find(const struct rollback_log *log, uint64_t era, uint64_t key, uint64_t time_ns)
+{
+    for (uint64_t back = 1; back <= log->count && back <= ROLLBACK_LOG_ENTRIES; back++) {
+        const struct rollback_entry *e = &log->entries[(log->count - back) % ROLLBACK_LOG_ENTRIES];
+
+        if (e->time_ns == time_ns && e->key == key && e->era == era)
+            return e;
+    }
+    return NULL;
+}
+
+void rollback_log_release(struct rollback_log *log)
+{
+    free(log->entries);
+}

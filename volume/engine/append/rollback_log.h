@@ -1,0 +1,33 @@
+/* Records what the latest writes to managed replicas replaced, for all volumes of a data directory. It is a ring buffer that is
+ * searched from its end, because writes are frequent and rollbacks rare. A rollback that finds no entry is not applied, and
+ * reconciliation resolves the difference. Writer thread. */
+#ifndef DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
+#define DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define ROLLBACK_LOG_ENTRIES 32768u
+
+struct rollback_entry {
+    uint64_t era; /* of the volume's digest state */
+    uint64_t key, time_ns;
+    uint64_t old_ns; /* time of the previous version, live or not; 0 = unknown */
+    uint32_t old_checksum;
+    bool old_live;
+    bool merged; /* a version from a peer; it hides a write with the same time */
+};
+
+/* A zeroed log is empty. */
+struct rollback_log {
+    struct rollback_entry *entries;
+    uint64_t count; /* ever added */
+};
+
+/* Drops the entry if memory runs out. */
+void rollback_log_add(struct rollback_log *log, const struct rollback_entry *e);
+/* The result is valid until the next entry is added; NULL if the entry is no longer in the log. */
+const struct rollback_entry *rollback_log_find(const struct rollback_log *log, uint64_t era, uint64_t key, uint64_t time_ns);
+void rollback_log_release(struct rollback_log *log);
+
+#endif

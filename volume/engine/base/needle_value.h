@@ -1,0 +1,24 @@
+/* The kinds of needle map, and the value that a map holds for a key. The structs of store.h and needle_io.h embed these types. */
+#ifndef DFS_VOLUME_ENGINE_BASE_NEEDLE_VALUE_H
+#define DFS_VOLUME_ENGINE_BASE_NEEDLE_VALUE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/idx.h"
+
+enum needle_map_kind { NEEDLE_MAP_MEMORY, NEEDLE_MAP_LEVELDB };
+
+struct needle_value {
+    struct needle_offset offset; /* of the live record; of the deleted one when deleted */
+    uint32_t size;               /* body size of that record */
+    bool deleted;
+};
+
+/* A reader's claim against hole punching (base/read_section.h). Zeroed, it is not entered. */
+struct read_section {
+    atomic_uint *count;
+};
+
+#endif

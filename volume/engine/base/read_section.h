@@ -1,0 +1,53 @@
+/* Tells hole punching when the reads have ended that may have found a record while it was live.
+ *
+ * A reader enters a section before it looks a key up, and leaves it after its last access to the record's data. Sections are
+ * counted in two phases, and new ones always join the current phase, so the other phase drains however busy the volume is. Once
+ * both counts have been seen at zero after a record died, no reader has it. Unlike an epoch (epoch.h), a section may span loop
+ * steps and threads. Any thread; nothing blocks. */
+#ifndef DFS_VOLUME_ENGINE_BASE_READ_SECTION_H
+#define DFS_VOLUME_ENGINE_BASE_READ_SECTION_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "volume/engine/base/needle_value.h"
+
+struct read_sections {
+    atomic_uint phase;
+    atomic_uint open[2];
+};
+
+/* Zeroed, it begins a grace period. */
+struct grace_period {
+    unsigned drained_phases;
+};
+
+/* s must outlive the section. */
+static inline struct read_section read_section_enter(struct read_sections *s)
+{
+    struct read_section section = {&s->open[atomic_load(&s->phase) % 2]};
+
+    /* This and the operation in grace_period_is_over() both modify the count, which orders a later lookup after the delete. */
+    atomic_fetch_add(section.count, 1);
+    return section;
+}
+
+/* Does nothing if the section is not entered. */
+static inline void read_section_leave(struct read_section *section)
+{
+    if (section->count != NULL)
+        atomic_fetch_sub(section->count, 1);
+    section->count = NULL;
+}
+
+/* Returns whether all sections have ended that were open at the first call for g. One period at a time may be in progress. */
+static inline bool grace_period_is_over(struct grace_period *g, struct read_sections *s)
+{
+    while (g->drained_phases < 2 && atomic_fetch_add(&s->open[(atomic_load(&s->phase) + 1) % 2], 0) == 0)
+        if (++g->drained_phases == 1)
+            atomic_fetch_add(&s->phase, 1);
+    return g->drained_phases == 2;
+}
+
+#endif

@@ -1,0 +1,28 @@
+/* Keeps the trash from being emptied needlessly: after a start with the clock ahead, or when evicting frees no space because a
+ * snapshot holds the blocks. Internal to the engine. It does no I/O. */
+#ifndef DFS_VOLUME_ENGINE_BASE_TRASH_GUARD_H
+#define DFS_VOLUME_ENGINE_BASE_TRASH_GUARD_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct trash_guard {
+    /* Constant once the directory is attached. Until doubted_until_ns, ages are measured by the monotonic clock plus the offset. */
+    uint64_t doubted_until_ns, offset_ns;
+
+    pthread_mutex_t lock;  /* protects the fields below; held during an eviction */
+    uint32_t futile_count; /* consecutive evictions that freed too little */
+    uint64_t futile_bytes; /* bytes that they should have freed */
+    uint64_t free_bytes;   /* free space before the first of them */
+    uint64_t futile_ms;    /* time of the last of them */
+};
+
+/* The caller of these holds the lock. */
+
+/* Returns whether an eviction is worth trying, given the current free space. */
+bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes);
+/* Records the eviction of a file of `bytes` bytes. */
+void trash_guard_note_removal(struct trash_guard *b, uint64_t bytes, uint64_t free_before, uint64_t free_after);
+
+#endif

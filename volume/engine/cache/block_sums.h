@@ -1,0 +1,75 @@
+/* Checksums of the blocks of large records, so that a read can verify a range without reading the whole record.
+ *
+ * A record stores one CRC of all its data.  Whoever computes that CRC, on an upload or in a verification, also notes its value at
+ * the end of each block, which costs no second pass.  A block is intact if it continues the CRC from the value before it to the
+ * value after it.
+ *
+ * One cache for the whole process keeps the sums that were used last.  Only the chunks of S3 also store theirs (chunk_range.h). Any
+ * other record without cached sums is verified in full before any of it is sent.  Any thread. */
+#ifndef DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
+#define DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "needle/bytes.h"
+
+#define SUM_BLOCK_BYTES (16u * 1024u) /* of computed sums */
+
+/* ---- computing ---- */
+
+/* Zeroed, it has seen no data.  One thread at a time. */
+struct running_crc {
+    uint32_t crc; /* unmasked CRC-32C of all bytes so far */
+    uint64_t bytes;
+
+    /* private */
+    uint32_t *ends; /* the CRC at the end of each whole block */
+    uint32_t count, cap;
+};
+
+/* Without memory the CRC stays right, and only block_sums_new() fails. */
+void running_crc_add(struct running_crc *c, struct bytes data);
+/* Leaves it zeroed. */
+void running_crc_release(struct running_crc *c);
+
+/* ---- verifying ---- */
+
+/* Immutable, and counted by references. */
+struct block_sums;
+
+/* Returns the sums of the data that c has seen, or NULL if memory is exhausted. */
+struct block_sums *block_sums_new(const struct running_crc *c);
+/* The same from the CRC at the end of each block but the last, and the CRC of all data.  block_bytes is a power of two. */
+struct block_sums *block_sums_from(const uint32_t *ends, uint32_t block_bytes, uint64_t data_bytes, uint32_t crc);
+struct block_sums *block_sums_ref(struct block_sums *s);
+/* NULL is allowed. */
+void block_sums_unref(struct block_sums *s);
+uint64_t block_sums_data_bytes(const struct block_sums *s);
+uint32_t block_sums_block_bytes(const struct block_sums *s);
+/* The CRC of the data before `off`, which is the start of a block or the end of the data. */
+uint32_t block_sums_crc_before(const struct block_sums *s, uint64_t off);
+/* Whether these are the right bytes at `off`.  They begin and end at such offsets. */
+bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes data);
+
+/* ---- the cache ---- */
+
+/* The cached sums of one file, by the position of their records.  Zeroed, it has none.  It must not move. */
+struct file_sums {
+    LIST_HEAD(, block_sums) list; /* private, like the next */
+    uint64_t memory_bytes;
+};
+
+/* Takes a reference of its own to s, which must not have been cached before.  Drops the least recently used sums of any file,
+ * except these, until the cache is no larger than limit_bytes. */
+void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint64_t limit_bytes);
+/* Returns a reference, or NULL. */
+struct block_sums *file_sums_get(const struct file_sums *f, uint64_t pos);
+/* For a record that has been found damaged, so that its next read verifies all of it first. */
+void file_sums_forget(const struct file_sums *f, uint64_t pos);
+/* Drops all sums of the file. */
+void file_sums_release(struct file_sums *f);
+uint64_t file_sums_memory_bytes(const struct file_sums *f);
+
+#endif

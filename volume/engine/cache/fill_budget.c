@@ -1,0 +1,56 @@
+/* Keeps the CPU time of filling as a debt, which time pays. */
+#include "volume/engine/cache/fill_budget.h"
+
+#include "needle/bytes.h"
+#include "net/sys/clock.h"
+
+/* Filling may take these fractions (1/n) of the CPUs, and of each directory's writer. */
+#define CPU_PART        16u
+#define WRITER_PART     2u
+/* No byte is charged more, so that one stall of a virtual CPU cannot spend the budget. */
+#define NS_PER_BYTE_MAX 4u
+#define DEBT_ALLOWED_NS (FILL_BUDGET_FIRST_BYTES * NS_PER_BYTE_MAX)
+/* Writes that have to use the cache are charged too, and must not keep the others out long after their end. */
+#define DEBT_MAX_NS     (2 * DEBT_ALLOWED_NS)
+/* The latest write has this weight (1/n) in the average cost. */
+#define LATEST_PART     8u
+
+void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_count)
+{
+    *b = (struct fill_budget){.ns_per_ms = min_u64(millicpus * NS_PER_MS / 1000 / CPU_PART, dir_count * NS_PER_MS / WRITER_PART)};
+}
+
+static void pay(struct fill_budget *b, uint64_t now_ms)
+{
+    if (now_ms <= b->debt_at_ms)
+        return;
+    b->debt_ns -= min_u64(b->debt_ns, (now_ms - b->debt_at_ms) * b->ns_per_ms);
+    b->debt_at_ms = now_ms;
+}
+
+bool fill_budget_allows_write(struct fill_budget *b, uint64_t now_ms)
+{
+    pay(b, now_ms);
+    if (now_ms >= b->paused_until_ms && b->debt_ns > DEBT_ALLOWED_NS)
+        b->paused_until_ms = now_ms + FILL_BUDGET_PAUSE_MS;
+    return now_ms >= b->paused_until_ms;
+}
+
+void fill_budget_charge_write(struct fill_budget *b, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms)
+{
+    cpu_ns = min_u64(cpu_ns, bytes * NS_PER_BYTE_MAX);
+    pay(b, now_ms);
+    b->debt_ns = min_u64(b->debt_ns + cpu_ns, DEBT_MAX_NS);
+    b->ns_per_kb = ((LATEST_PART - 1) * b->ns_per_kb + cpu_ns * 1024 / bytes) / LATEST_PART;
+}
+
+bool fill_budget_takes_read(struct fill_budget *b, uint64_t bytes, uint64_t now_ms)
+{
+    uint64_t cpu_ns = bytes / 1024 * b->ns_per_kb;
+
+    pay(b, now_ms);
+    if (b->debt_ns + cpu_ns > DEBT_ALLOWED_NS)
+        return false;
+    b->debt_ns += cpu_ns;
+    return true;
+}

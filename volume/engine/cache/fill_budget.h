@@ -1,0 +1,32 @@
+/* Limits the CPU time that large records may spend on filling the page cache.  The cost of a new page differs tenfold between
+ * machines, and one thread fills the pages for a whole data directory.
+ *
+ * A part of write_cache.h, whose lock protects it.  now_ms is monotonic, but another thread may have passed a later one. */
+#ifndef DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
+#define DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* So many bytes fit into an unused budget, whatever they cost. */
+#define FILL_BUDGET_FIRST_BYTES ((uint64_t)16 << 20)
+/* Writes that find the budget spent leave it alone for so long, because caching a small part of them would help no reader. */
+#define FILL_BUDGET_PAUSE_MS    4000u
+
+/* All fields are private. */
+struct fill_budget {
+    uint64_t ns_per_ms; /* the rate at which the debt is paid */
+    uint64_t debt_ns, debt_at_ms;
+    uint64_t ns_per_kb; /* what recent writes have cost */
+    uint64_t paused_until_ms;
+};
+
+/* millicpus: the thousandths of a CPU that the process may use. */
+void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_count);
+bool fill_budget_allows_write(struct fill_budget *b, uint64_t now_ms);
+/* Writing so many bytes, at least one, through the cache has taken cpu_ns. */
+void fill_budget_charge_write(struct fill_budget *b, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);
+/* Returns whether the budget has room to load so many bytes from the disk, and then charges what writing them would cost. */
+bool fill_budget_takes_read(struct fill_budget *b, uint64_t bytes, uint64_t now_ms);
+
+#endif

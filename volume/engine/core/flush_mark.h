@@ -1,0 +1,25 @@
+/* The marker file B.unflushed records that a flush of the volume's files has failed.
+ *
+ * After a failed write-back the kernel keeps the pages and marks them clean. Reads return what was written and fsync succeeds,
+ * but a power failure or memory pressure brings back the older contents of the disk. The kernel reports the error only once, to
+ * a process that may exit at any moment. The marker therefore records it, with the offset from which data may be affected. If
+ * even the marker cannot be written, the missing checkpoint has the same effect (load_flush.c). */
+#ifndef DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
+#define DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct volume;
+
+#define VOLUME_UNFLUSHED_SUFFIX ".unflushed"
+
+/* Written bytes may be lost: sets VOLUME_FLUSH_FAILED and writes the marker, if the disk allows. May block; not on a loop. */
+void volume_flush_failed(struct volume *v, const char *reason_fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* Returns whether the marker exists. *from: the length of the .dat that a checkpoint covered before the failure. Loader thread. */
+bool flush_mark_is_there(const struct volume *v, uint64_t *from);
+/* Removes the marker, after the whole volume has been verified to be on disk. */
+int flush_mark_remove(const struct volume *v);
+
+#endif

@@ -1,0 +1,140 @@
+/* Derives from RLIMIT_NOFILE which volumes keep their files open, and how many can have a leveldb. */
+#include "volume/engine/core/open_files.h"
+
+#include <fcntl.h>
+#include <sys/resource.h>
+
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/sys/file_cache.h"
+#include "net/sys/process.h"
+#include "volume/engine/core/store_internal.h"
+
+/* The .dat and the .idx. */
+#define FILES_PER_VOLUME  2u
+/* Its lock, log, manifest and info log. */
+#define FILES_PER_LEVELDB 4u
+/* New volumes leave this many descriptors for connections, direct writes, the tables of leveldb and background work. */
+#define CLIENT_FILES_MIN  128u
+/* A server whose volumes leave less than this part of a high limit is at risk too. */
+#define CLIENT_DIVISOR    16u
+/* A start leaves this many descriptors, so that the server can report the problem and serve its other volumes. */
+#define SPARE_FILES       32u
+/* The file cache gets this part of the limit.  Volumes do not use it while they need less than that. */
+#define CACHE_DIVISOR     8u
+#define ADVISED_LIMIT     1048576u
+
+/* A limit that is lowered later does not close the files that are open, so the highest one counts. */
+static uint64_t highest_limit(void)
+{
+    static _Atomic uint64_t highest;
+
+    atomic_raise_u64(&highest, process_limit(RLIMIT_NOFILE));
+    return atomic_load(&highest);
+}
+
+/* It keeps its own files open, so the file cache would not lift the limit on volumes. */
+static bool uses_leveldb(const struct store *s)
+{
+    return s->shared.options.index_kind != NEEDLE_MAP_MEMORY;
+}
+
+struct open_files open_files_of(struct store *s)
+{
+    struct open_files f = {.limit = highest_limit()};
+    uint64_t files_each = FILES_PER_VOLUME;
+
+    if (uses_leveldb(s))
+        files_each += FILES_PER_LEVELDB;
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+
+        if (!disk_location_is_released(loc))
+            f.volumes += atomic_load(&loc->volume_count);
+    }
+    uint64_t kept = min_u64(CLIENT_FILES_MIN, f.limit / 2);
+    uint64_t taken = f.volumes * files_each;
+
+    f.volumes_max = uses_leveldb(s) ? (f.limit - kept) / files_each : UINT32_MAX;
+    f.is_tight = f.volumes >= f.limit / 2 / files_each;
+    f.is_critical = uses_leveldb(s) && taken + max_u64(kept, f.limit / CLIENT_DIVISOR) > f.limit;
+    f.advised = max_u64(ADVISED_LIMIT, 4 * taken);
+    return f;
+}
+
+/* The kernel returns the lowest free descriptor, so one in the upper half shows that the lower half is taken. */
+static bool is_in_upper_half(int fd)
+{
+    return fd >= 0 && (uint64_t)fd >= highest_limit() / 2;
+}
+
+/* A file that the cache rejects keeps its descriptor. */
+static bool add_to_cache(const char *path, int *fd)
+{
+    file_cache_set_capacity((uint32_t)(highest_limit() / CACHE_DIVISOR));
+    return file_cache_add(path, fd) == 0;
+}
+
+void open_files_cache_shard_if_short(const char *path, int *fd)
+{
+    if (is_in_upper_half(*fd))
+        (void)add_to_cache(path, fd);
+}
+
+void open_files_cache_if_short(struct volume_gen *g)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct volume *v = g->volume;
+    struct store *s = v->location->store;
+
+    if (!is_in_upper_half(g->fd) && !is_in_upper_half(v->idx_fd))
+        return;
+    if (uses_leveldb(s) || open_files_of(s).volumes * FILES_PER_VOLUME < highest_limit() / CACHE_DIVISOR)
+        return;
+    if (!add_to_cache(volume_path(v, ".dat", path), &g->fd))
+        return;
+    disk_residency_free(g->residency);
+    g->residency = NULL;
+    (void)disk_residency_new(g->fd, &g->residency);
+    if (v->idx_fd != -1)
+        (void)add_to_cache(volume_path(v, ".idx", path), &v->idx_fd);
+}
+
+bool open_files_are_cached(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct volume_gen *g = v != NULL ? volume_gen_ref(v) : NULL;
+    bool is_cached = g != NULL && file_cache_is_handle(g->fd);
+
+    volume_gen_unref(g);
+    volume_unref(v);
+    return is_cached;
+}
+
+/* The kernel returns the lowest free descriptor, which shows how many are left without a walk over all. */
+bool open_files_admit_volume(struct store *s, const char *dir)
+{
+    struct open_files f = open_files_of(s);
+    int first = -1, second = -1;
+
+    if (!f.is_tight || !uses_leveldb(s))
+        return true;
+    int rc = disk_open(dir, O_RDONLY | O_DIRECTORY, &first);
+
+    if (rc == 0)
+        rc = disk_open(dir, O_RDONLY | O_DIRECTORY, &second);
+    bool is_short = rc == DFS_ENOFILES || (rc == 0 && (uint64_t)second + SPARE_FILES >= f.limit);
+
+    disk_close(&first);
+    disk_close(&second);
+    return !is_short;
+}
+
+bool open_files_kept_closed(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    bool is_closed = v != NULL && atomic_load(&v->lacks_descriptors);
+
+    volume_unref(v);
+    return is_closed;
+}

@@ -1,0 +1,360 @@
+/* A lock-free stack that senders push onto. The writer takes the whole stack and reverses it. */
+#include "volume/engine/core/writer_inbox.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/disk_speed.h"
+#include "net/sys/loop.h"
+#include "net/sys/roll_call.h"
+#include "net/sys/thread.h"
+#include "volume/engine/core/disk_location.h"
+
+/* This many loops wake the writer once per step for their small writes; further loops wake it for each write. */
+#define WAKERS_MAX 64u
+
+/* A message from a loop to itself, which runs at the end of the loop's step. */
+struct waker {
+    struct loop_msg msg;
+    struct writer_inbox *inbox;
+    bool posted; /* used only by that loop */
+};
+
+struct writer_inbox {
+    _Alignas(64) _Atomic(struct writer_cmd *) newest;
+    atomic_bool closed;
+    atomic_bool sleeping; /* set before the writer's last check of the inbox */
+    pthread_mutex_t lock; /* for sleeping only */
+    pthread_cond_t wake;
+    struct roll_member roll;
+    struct disk_location *location; /* of the roll call */
+    struct waker wakers[WAKERS_MAX];
+};
+
+static _Thread_local const struct writer_inbox *claimed;
+
+int writer_inbox_new(struct writer_inbox **out)
+{
+    struct writer_inbox *in = aligned_alloc(_Alignof(struct writer_inbox), sizeof *in);
+
+    if (in == NULL)
+        return DFS_ENOMEM;
+    memset(in, 0, sizeof *in);
+    pthread_mutex_init(&in->lock, NULL);
+    pthread_cond_init(&in->wake, NULL);
+    *out = in;
+    return 0;
+}
+
+void writer_inbox_free(struct writer_inbox *in)
+{
+    if (in == NULL)
+        return;
+    pthread_cond_destroy(&in->wake);
+    pthread_mutex_destroy(&in->lock);
+    free(in);
+}
+
+/* ---- senders ---- */
+
+static void push(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    struct writer_cmd *head = atomic_load_explicit(&in->newest, memory_order_relaxed);
+
+    roll_member_call(&in->roll);
+    do
+        cmd->next = head;
+    while (!atomic_compare_exchange_weak(&in->newest, &head, cmd));
+}
+
+/* Called after a push. Either the writer sees the command before it sleeps, or this sees that it is about to sleep. */
+static void wake(struct writer_inbox *in)
+{
+    if (!atomic_load(&in->sleeping))
+        return;
+    /* Taking the lock orders this after a check of the inbox in progress. Signalling after the unlock spares the writer a wait. */
+    pthread_mutex_lock(&in->lock);
+    pthread_mutex_unlock(&in->lock);
+    pthread_cond_signal(&in->wake);
+}
+
+void writer_post(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    push(in, cmd);
+    wake(in);
+}
+
+static void run_waker(struct loop_msg *msg)
+{
+    struct waker *waker = CONTAINER_OF(msg, struct waker, msg);
+
+    waker->posted = false;
+    wake(waker->inbox);
+}
+
+/* A loop submits the writes of all readable requests in one step. If the first one woke the writer, it would handle that write
+ * alone and often preempt the loop, causing more system calls, more context switches and smaller batches. */
+static void wake_after_step(struct writer_inbox *in)
+{
+    struct loop *loop = loop_current();
+    int i = loop != NULL ? loop_index(loop) : -1;
+
+    if (i < 0 || i >= (int)WAKERS_MAX) {
+        wake(in);
+    } else if (!in->wakers[i].posted && atomic_load(&in->sleeping)) {
+        in->wakers[i].posted = true;
+        in->wakers[i].msg.run = run_waker;
+        in->wakers[i].inbox = in;
+        loop_post(loop, &in->wakers[i].msg);
+    }
+}
+
+void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    push(in, cmd);
+    wake_after_step(in);
+}
+
+struct waiting_cmd {
+    struct writer_cmd cmd;
+    struct writer_cmd *inner;
+    pthread_mutex_t lock;
+    pthread_cond_t ran;
+    bool done;
+};
+
+static void run_waiting(struct writer_cmd *cmd)
+{
+    struct waiting_cmd *wait = CONTAINER_OF(cmd, struct waiting_cmd, cmd);
+
+    wait->inner->run(wait->inner);
+    pthread_mutex_lock(&wait->lock);
+    wait->done = true;
+    pthread_cond_signal(&wait->ran);
+    pthread_mutex_unlock(&wait->lock);
+}
+
+void writer_run(struct writer_inbox *in, struct writer_cmd *cmd)
+{
+    struct waiting_cmd wait = {
+        .cmd = {.run = run_waiting, .volume = cmd->volume, .at_once = cmd->at_once},
+        .inner = cmd,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .ran = PTHREAD_COND_INITIALIZER,
+    };
+
+    if (atomic_load_explicit(&in->closed, memory_order_acquire)) {
+        cmd->run(cmd);
+        return;
+    }
+    CHECK(claimed != in); /* it would wait for itself */
+    writer_post(in, &wait.cmd);
+    pthread_mutex_lock(&wait.lock);
+    while (!wait.done)
+        pthread_cond_wait(&wait.ran, &wait.lock);
+    pthread_mutex_unlock(&wait.lock);
+    pthread_cond_destroy(&wait.ran);
+    pthread_mutex_destroy(&wait.lock);
+}
+
+struct writer_call {
+    struct writer_cmd cmd;
+    struct volume *volume;
+    int (*fn)(struct volume *v, void *arg);
+    void *arg;
+    int rc;
+};
+
+static void run_writer_call(struct writer_cmd *cmd)
+{
+    struct writer_call *c = CONTAINER_OF(cmd, struct writer_call, cmd);
+
+    c->rc = c->fn(c->volume, c->arg);
+}
+
+int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg)
+{
+    struct writer_call c = {.cmd = {.run = run_writer_call, .volume = v}, .volume = v, .fn = fn, .arg = arg};
+
+    writer_run(v->location->inbox, &c.cmd);
+    return c.rc;
+}
+
+/* A call that its sender may cancel until the writer begins it.  The writer frees one that was cancelled. */
+struct cancellable_call {
+    struct writer_call call;
+    pthread_mutex_t lock;
+    pthread_cond_t ran;
+    enum { CALL_QUEUED, CALL_RUNNING, CALL_DONE, CALL_CANCELLED } state;
+};
+
+static void free_cancellable(struct cancellable_call *c)
+{
+    volume_unref(c->call.volume);
+    pthread_cond_destroy(&c->ran);
+    pthread_mutex_destroy(&c->lock);
+    free(c);
+}
+
+static void run_cancellable(struct writer_cmd *cmd)
+{
+    struct cancellable_call *c = CONTAINER_OF(cmd, struct cancellable_call, call.cmd);
+
+    pthread_mutex_lock(&c->lock);
+    bool cancelled = c->state == CALL_CANCELLED;
+
+    c->state = CALL_RUNNING;
+    pthread_mutex_unlock(&c->lock);
+    if (cancelled) {
+        free_cancellable(c);
+        return;
+    }
+    run_writer_call(cmd);
+    pthread_mutex_lock(&c->lock);
+    c->state = CALL_DONE;
+    pthread_cond_signal(&c->ran);
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Returns false if the call was cancelled. */
+static bool wait_or_cancel(struct cancellable_call *c, const struct disk_monitor *monitor)
+{
+    pthread_mutex_lock(&c->lock);
+    while (c->state != CALL_DONE && !(c->state == CALL_QUEUED && disk_monitor_hangs(monitor))) {
+        struct timespec deadline = thread_deadline(DISK_TICK_MS);
+
+        (void)thread_wait(&c->ran, &c->lock, &deadline);
+    }
+    bool done = c->state == CALL_DONE;
+
+    if (!done)
+        c->state = CALL_CANCELLED;
+    pthread_mutex_unlock(&c->lock);
+    return done;
+}
+
+int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg)
+{
+    struct disk_location *loc = v->location;
+
+    if (!atomic_load(&loc->monitored) || atomic_load(&loc->inbox->closed))
+        return volume_on_writer(v, fn, arg);
+    if (disk_monitor_hangs(loc->monitor))
+        return DFS_EUNAVAILABLE;
+    struct cancellable_call *c = malloc(sizeof *c);
+
+    if (c == NULL)
+        return DFS_ENOMEM;
+    *c = (struct cancellable_call){
+        .call = {.cmd = {.run = run_cancellable, .volume = v}, .volume = v, .fn = fn, .arg = arg},
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+        .ran = PTHREAD_COND_INITIALIZER,
+    };
+    CHECK(claimed != loc->inbox);
+    volume_ref(v);
+    writer_post(loc->inbox, &c->call.cmd);
+    if (!wait_or_cancel(c, loc->monitor))
+        return DFS_EUNAVAILABLE;
+    int rc = c->call.rc;
+
+    free_cancellable(c);
+    return rc;
+}
+
+/* ---- the writer ---- */
+
+void writer_inbox_claim(const struct writer_inbox *in)
+{
+    CHECK(claimed == NULL);
+    claimed = in;
+}
+
+static bool waits_for_disk(struct roll_member *m)
+{
+    struct writer_inbox *in = CONTAINER_OF(m, struct writer_inbox, roll);
+    struct disk_location *loc = in->location;
+
+    if (atomic_load(&in->sleeping))
+        return false;
+    return !atomic_load(&loc->monitored) || disk_monitor_speed(loc->monitor) != DISK_FAST ||
+           disk_monitor_has_old_call(loc->monitor);
+}
+
+void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *loc, const char *name)
+{
+    snprintf(in->roll.name, sizeof in->roll.name, "%s", name);
+    in->roll.waits_for_disk = waits_for_disk;
+    in->location = loc;
+    roll_call_join(&in->roll, true);
+}
+
+void writer_inbox_leave_roll_call(struct writer_inbox *in)
+{
+    roll_call_leave(&in->roll);
+}
+
+bool writer_is_current(const struct writer_inbox *in)
+{
+    return claimed == in || atomic_load_explicit(&in->closed, memory_order_acquire);
+}
+
+bool writer_is_foreign(const struct writer_inbox *in)
+{
+    return claimed != NULL && claimed != in;
+}
+
+struct writer_cmd *writer_inbox_take(struct writer_inbox *in)
+{
+    struct writer_cmd *newest = atomic_exchange_explicit(&in->newest, NULL, memory_order_acquire), *first = NULL;
+
+    roll_member_respond(&in->roll);
+    while (newest != NULL) {
+        struct writer_cmd *next = newest->next;
+        newest->next = first;
+        first = newest;
+        newest = next;
+    }
+    return first;
+}
+
+bool writer_inbox_empty(const struct writer_inbox *in)
+{
+    return atomic_load_explicit(&in->newest, memory_order_relaxed) == NULL;
+}
+
+/* Returns 0 or DFS_ETIMEOUT. */
+static int wait_locked(struct writer_inbox *in, uint64_t end_ns)
+{
+    if (end_ns == UINT64_MAX) {
+        pthread_cond_wait(&in->wake, &in->lock);
+        return 0;
+    }
+    struct timespec deadline = thread_deadline(0);
+    uint64_t ns = (uint64_t)deadline.tv_nsec + end_ns - min_u64(end_ns, clock_mono_ns());
+
+    deadline.tv_sec += (time_t)(ns / NS_PER_S);
+    deadline.tv_nsec = (long)(ns % NS_PER_S);
+    return thread_wait(&in->wake, &in->lock, &deadline);
+}
+
+void writer_inbox_sleep(struct writer_inbox *in, uint64_t end_ns)
+{
+    int rc = 0;
+
+    pthread_mutex_lock(&in->lock);
+    atomic_store(&in->sleeping, true);
+    while (rc == 0 && atomic_load(&in->newest) == NULL)
+        rc = wait_locked(in, end_ns);
+    atomic_store(&in->sleeping, false);
+    pthread_mutex_unlock(&in->lock);
+}
+
+void writer_inbox_close(struct writer_inbox *in)
+{
+    atomic_store_explicit(&in->closed, true, memory_order_release);
+}

@@ -1,0 +1,113 @@
+/* The digest state of a replica (store_replica.h): its digest, its watermarks, and the times of recent tombstones. It does no
+ * I/O. Internal to the engine. The loader owns it and then the writer, unless noted otherwise.
+ *
+ * INVARIANTS
+ * 1. digest is the sum of the buckets. If `summed` is set, it is also the sum over the live needles.
+ * 2. No version is later than newest_ns, and agreed_ns <= closed_ns.
+ * 3. A key's last tombstone is in `recent`, or no later than recent_from_ns. In versions 1 and 2, so is its last write. */
+#ifndef DFS_VOLUME_ENGINE_DIGEST_DIGEST_STATE_H
+#define DFS_VOLUME_ENGINE_DIGEST_DIGEST_STATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "volume/engine/base/key_table.h"
+#include "volume/engine/base/needle_value.h"
+#include "volume/engine/digest/digest_file.h"
+
+#define DIGEST_STEPS           (WATERMARK_STEPS + 1u)
+/* 2 MB. An agreed watermark removes the entries up to its time. */
+#define DIGEST_RECENT_MAX      65536u
+/* The agreed watermark on an offline replica's disk may be one checkpoint older than the local one. */
+#define DIGEST_AWAIT_MARGIN_NS (300ull * 1000000000u)
+
+/* Tracks changes for a computation of the digest, which must know what was live when it started. */
+struct digest_watch {
+    struct digest_watch *next;
+    uint64_t dat_bytes;                 /* length of the .dat at the start */
+    struct needle_map *replaced;        /* records before that offset that have died since */
+    int rc;                             /* nonzero if a change could not be tracked */
+    uint64_t corrected[DIGEST_BUCKETS]; /* corrections by other computations since the start */
+};
+
+struct digest_state {
+    struct digest_persistent kept;
+    uint64_t digest, opening, opened_ns, changes;
+    uint64_t guessed_ns;          /* the forgot_ns that opening derived from the mtime of the .dat, or 0 */
+    uint64_t last_record_ns;      /* time of the last record in that .dat */
+    uint64_t entry_count;         /* entries of the .idx, including unwritten ones */
+    uint64_t steps[DIGEST_STEPS]; /* ring buffer: the change of the digest in each WATERMARK_STEP_NS */
+    uint64_t steps_from_ns;       /* the ring does not cover watermarks before this */
+    struct key_table recent;
+    uint64_t recent_from_ns;
+    uint64_t recent_drops; /* increases whenever `recent` drops or misses an entry */
+    struct digest_watch *watches;
+
+    /* any thread */
+    _Atomic uint64_t guard; /* digest_state_guard_pack() */
+    _Atomic uint64_t era;   /* changes with each opening and each backfill: see rollback_log.h */
+    _Atomic uint64_t closed_ns;
+    _Atomic uint64_t held_until_ms; /* vacuum is blocked until then: replica_view.h */
+    atomic_uint views;
+    atomic_bool unsaved;           /* a checkpoint is due even if nothing was appended */
+    atomic_bool lost_stubs;        /* opening found a stub whose key is unknown; a conversion clears it */
+    pthread_mutex_t lock;          /* protects `shown`; taken last */
+    struct replica_facts shown;
+};
+
+/* No checksum covers a record's time. A time over a year ahead is corruption, and must not advance the replica set's clocks. */
+static inline bool append_time_is_plausible(uint64_t time_ns, uint64_t now_ns)
+{
+    return time_ns <= now_ns || (time_ns - now_ns) / 1000000000u <= 365ull * 86400;
+}
+
+/* Returns NULL if out of memory. */
+struct digest_state *digest_state_new(void);
+void digest_state_free(struct digest_state *l);
+/* Initializes the state from `kept`, which covers entry_count index entries, when the volume is opened. */
+void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t entry_count);
+/* CHECKs invariants 1 and 2 as far as is possible without I/O, so that an inconsistent state never reaches the disk. */
+void digest_state_check(const struct digest_state *l);
+/* Makes changes visible to digest_state_facts(). */
+void digest_state_publish(struct digest_state *l);
+
+/* ---- any thread ---- */
+void digest_state_facts(struct digest_state *l, struct replica_facts *out);
+/* Packs a guard into one word, which is never 0. */
+uint64_t digest_state_guard_pack(struct replica_guard guard);
+void digest_state_set_guard(struct digest_state *l, uint64_t packed);
+struct replica_guard digest_state_guard(const struct digest_state *l);
+void digest_state_close(struct digest_state *l, uint64_t time_ns);
+/* Blocks vacuum for the next hold_ms. */
+void digest_state_hold(struct digest_state *l, uint32_t hold_ms);
+/* Returns whether a view is open or held, which blocks vacuum. */
+bool digest_state_is_being_read(const struct digest_state *l);
+
+/* ---- versions ---- */
+/* Accounts for a new index entry: a version with this time has changed the digest by `delta`. */
+void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, uint64_t delta);
+/* Changes the digest without an index entry or a time. */
+void digest_state_adjust(struct digest_state *l, uint32_t bucket, uint64_t delta);
+/* Versions up to time_ns have arrived otherwise than by digest_state_add(), so no earlier digest can be given any more. */
+void digest_state_skip_to(struct digest_state *l, uint64_t time_ns);
+/* Call this before a live record leaves the map. known: its hash was subtracted; otherwise the digest becomes unknown. */
+void digest_state_replace(struct digest_state *l, uint64_t key, const struct needle_value *old, bool known);
+/* See store_replica_inherit(). */
+void digest_state_inherit(struct digest_state *l, uint64_t time_ns);
+/* Maintains invariant 3 for a new version. wanted: its time may be looked up later. */
+void digest_state_remember(struct digest_state *l, uint64_t key, uint64_t time_ns, bool wanted);
+/* Removes the times up to time_ns from `recent`. */
+void digest_state_drop_recent(struct digest_state *l, uint64_t time_ns);
+/* Returns the time marks, plus one for the current end of the index. */
+void digest_state_marks(const struct digest_state *l, struct time_marks *out);
+
+/* ---- watermarks ---- */
+/* Returns the digest as of a watermark, with the errors of store_replica_close(). */
+int digest_state_at(const struct digest_state *l, uint64_t watermark_ns, uint64_t *out);
+void digest_state_agree(struct digest_state *l, uint64_t watermark_ns);
+/* Vacuum keeps the tombstones that are later than this. */
+uint64_t digest_state_keep_after(struct digest_state *l);
+
+#endif

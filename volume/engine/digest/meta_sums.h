@@ -1,0 +1,32 @@
+/* Sums over the metadata that neither a record's checksum nor the digest covers: flags, name, MIME type, date, TTL and pairs.
+ * Scrub uses them to detect changed metadata, and to tell which replica has the original. They are local to a replica, and never
+ * compared with a peer's. Dead records stay in the sums, so an overwrite needs no extra read. Pure. */
+#ifndef DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
+#define DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/needle.h"
+#include "volume/engine/store_replica.h"
+
+/* A zeroed struct describes an empty volume. */
+struct meta_sums {
+    uint64_t entry_count;      /* entries of the .idx */
+    uint64_t gap_from, gap_to; /* entries that the writer has not seen; excluded until scrub has read them */
+    uint16_t sums[DIGEST_BUCKETS];
+};
+
+/* Returns 0 for a record without metadata. */
+uint16_t meta_hash(uint8_t version, const struct needle *n);
+/* Adds the record of the next index entry. */
+void meta_sums_add(struct meta_sums *l, uint8_t version, const struct needle *n);
+/* Advances to an .idx of entry_count entries, where the metadata of the new ones is unknown. */
+void meta_sums_skip_to(struct meta_sums *l, uint64_t entry_count);
+
+static inline bool meta_sums_cover(const struct meta_sums *l, uint64_t row)
+{
+    return row < l->gap_from || row >= l->gap_to;
+}
+
+#endif

@@ -1,0 +1,25 @@
+/* A sparse index from append times to entries of an .idx, which are in order of arrival and so allow no binary search by time.
+ * Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those it needs. Pure. */
+#ifndef DFS_VOLUME_ENGINE_DIGEST_TIME_MARKS_H
+#define DFS_VOLUME_ENGINE_DIGEST_TIME_MARKS_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define TIME_MARKS_MAX 64u
+
+struct time_mark {
+    uint64_t time_ns, row; /* no version before entry `row` is later than time_ns */
+};
+
+struct time_marks {
+    uint32_t count;
+    struct time_mark at[TIME_MARKS_MAX]; /* neither times nor entry numbers decrease */
+};
+
+/* Appends a mark. If the table is full it drops another mark, but never one that is needed to look up a pinned time. */
+void time_marks_add(struct time_marks *m, struct time_mark mark, const uint64_t *pinned_ns, size_t pinned_count);
+/* All versions later than time_ns are at or after the returned entry. */
+uint64_t time_marks_entry_after(const struct time_marks *m, uint64_t time_ns);
+
+#endif

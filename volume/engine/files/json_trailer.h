@@ -1,0 +1,33 @@
+/* A checksum for a JSON file that other programs read and rewrite, in a last line of white space.
+ *
+ * SeaweedFS may reject a key that it does not know, and earlier releases of dfs would keep such a key when they change the others.
+ * But every reader skips white space, and every writer drops it.  So a file has either a checksum that was computed for it, or
+ * none.
+ *
+ * The trailer is a line feed, a space for each 0 and a tab for each 1 of the following bytes, and another line feed:
+ *
+ *   a payload, whose length the kind of file decides
+ *   the CRC-32C of the text before the trailer and of the payload, in 4 bytes, big-endian
+ *
+ * Pure; any thread. */
+#ifndef DFS_VOLUME_ENGINE_FILES_JSON_TRAILER_H
+#define DFS_VOLUME_ENGINE_FILES_JSON_TRAILER_H
+
+#include "needle/bytes.h"
+
+#define JSON_TRAILER_PAYLOAD_MAX          8u
+#define JSON_TRAILER_BYTES(payload_bytes) (8u * ((payload_bytes) + 4u) + 2u)
+
+enum json_integrity {
+    JSON_UNVERIFIED, /* it has no trailer */
+    JSON_EDITED,     /* it has one that does not match, and not because of a single bit */
+    JSON_CORRECTED,  /* one bit was flipped */
+    JSON_INTACT,
+};
+
+/* Returns `json` with its trailer, malloc'd, and sets *n to that length.  NULL if out of memory. */
+char *json_trailer_append(struct bytes json, struct bytes payload, size_t *n);
+/* Verifies the n bytes of a file, and corrects a flipped bit in place.  The payload is set with JSON_CORRECTED and JSON_INTACT. */
+enum json_integrity json_trailer_verify(char *file, size_t n, void *payload, size_t payload_bytes);
+
+#endif

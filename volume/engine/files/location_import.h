@@ -1,0 +1,20 @@
+/* -dir.idx: SeaweedFS can keep indexes in a directory of their own, and dfs keeps each beside its .dat.  So it moves them there
+ * when it starts.  An index may hold deletes that its .dat lacks, so it is not simply rebuilt; and none is left behind to become
+ * stale.  SeaweedFS prefers an index beside the .dat, so the way back needs no step.  Blocks. */
+#ifndef DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
+#define DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
+
+#include <stdbool.h>
+
+#include "needle/bytes.h"
+
+struct disk_location;
+
+/* Moves the index of the volume with that base name ("pictures_7") into its data directory, unless one is there: SeaweedFS would
+ * use that one too.  After a crash the next call finishes the work.  False, after a line in the log: the index is still in
+ * -dir.idx, and the volume must not be opened without it. */
+bool location_import_index(const struct disk_location *loc, struct bytes base);
+/* The same if a vacuum of that volume was interrupted in its commit.  False: the commit must not be recovered yet. */
+bool location_import_vacuum(const struct disk_location *loc, struct bytes base);
+
+#endif

@@ -1,0 +1,18 @@
+/* Tracks volume ids that occur in the names of unserved files: erasure-coded shards, the .vif of a volume on a remote tier, an
+ * .idx without its .dat, a second .dat with the same id, or an unmounted volume. Such files hold or locate somebody's data, so
+ * the id stays taken: no volume is created with it, and the master and /status report it (store_taken_ids()). */
+#ifndef DFS_VOLUME_ENGINE_FILES_TAKEN_IDS_H
+#define DFS_VOLUME_ENGINE_FILES_TAKEN_IDS_H
+
+#include <stdint.h>
+
+#include "volume/engine/store.h"
+
+/* Rescans all directories for files with this id (0 = any). An unreadable directory keeps its previous results. Blocks. */
+void taken_ids_look(struct store *s, uint32_t id);
+/* Forgets the results for a directory that is released. Any thread. */
+void taken_ids_forget(struct store *s, uint32_t location_index);
+/* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */
+int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
+
+#endif

@@ -1,0 +1,118 @@
+/* What one run of a vacuum holds: its files, maps and buffers, and the calls that allocate and free them.  vacuum/vacuum_run.h has
+ * the steps of a run.  This part is in a lower layer, because closing a volume cancels its run and removes a finished copy.
+ * Internal to the engine. */
+#ifndef DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
+#define DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "volume/engine/base/epoch.h"
+#include "volume/engine/core/volume.h"
+#include "volume/engine/digest/time_marks.h"
+#include "volume/engine/records/version_id.h"
+#include "volume/engine/store_coded.h"
+#include "volume/engine/store_replica.h"
+
+/* A run goes through these in order, and may be given up in any of them. */
+enum vacuum_state { VACUUM_NEW, VACUUM_COPYING, VACUUM_READY, VACUUM_COMMITTING };
+
+/* The index of a run that has no room for it until the swap: late_index.c. */
+struct late_index {
+    bool is_used;
+    uint8_t *entries; /* the contents of the new .idx */
+    size_t cap;
+    int old_fd;
+    uint8_t *old_entries; /* not NULL once the old .idx may have been truncated */
+};
+
+struct vacuum {
+    struct volume *volume;   /* a reference */
+    struct volume_gen *gen;  /* the one that is copied; a reference */
+    enum vacuum_state state; /* writer thread */
+    uint64_t token;          /* chosen by the caller that started it; 0 = none was given */
+    atomic_bool cancel;
+    struct epoch_slot *epoch;
+    struct superblock sb; /* of the copy */
+    bool ldb_other;       /* the volume's, at the start */
+
+    /* as of the last look at the volume on its writer */
+    uint64_t idx_end, dat_end, dat_end_before;
+    uint64_t newest_ns;
+
+    /* the volume's files, read */
+    int idx_in;
+    uint64_t idx_done; /* rows before are dealt with */
+    uint8_t *rows_raw;
+    struct idx_row *rows;
+    char *window; /* of the .dat */
+    uint64_t window_pos;
+    size_t window_n;
+
+    /* the copy */
+    int dat_fd, idx_fd;
+    uint64_t dat_bytes, idx_bytes; /* buffered ones included */
+    uint64_t started_pos;          /* write-back was started up to here */
+    uint32_t idx_crc;
+    char *dat_buf;
+    size_t dat_buf_n;
+    uint8_t *idx_buf;
+    size_t idx_buf_n;
+    struct needle_map *map;
+    bool map_in_folder;               /* leveldb, in the folder that the volume does not use */
+    struct needle_map *dropped;       /* expired ones that the old map still has, with their old places */
+    struct version_builder *versions; /* may be NULL */
+    uint64_t corrupt;
+
+    /* for an in-place vacuum */
+    struct deferred *deferred; /* NULL: every record is copied before the swap */
+    bool defers;               /* the next record may be deferred */
+    int deferred_map_fd;
+    struct late_index late;
+    bool has_ballast; /* location_ballast_lend() */
+
+    /* for the digest state */
+    struct version_reader reader;
+    bool frees_space;                 /* it is no conversion, and began while the directory was low on space */
+    uint64_t inherited_ns;            /* of the hashes in `expired` */
+    uint64_t keep_after_ns;           /* later tombstones and expired needles stay */
+    uint64_t forgot_ns;               /* none that was left out is later */
+    struct time_marks marks;          /* the volume's at the start; each becomes the copy's when its rows are copied */
+    uint64_t rows_ns;                 /* none of the rows that are being copied is later */
+    uint64_t expired[DIGEST_BUCKETS]; /* the digest of `dropped` */
+
+    /* for a conversion */
+    const struct conversion *conversion; /* NULL: this is a plain vacuum */
+    uint64_t newest_stub_ns;             /* of the new table */
+    uint64_t saved_bytes;                /* by the new table: see struct volume_gen */
+    struct volume_gen *copy_gen;         /* these three: vacuum/convert_digest.h; it borrows dat_fd and deferred */
+    struct version_reader copy_reader;
+    uint64_t copy_digest[DIGEST_BUCKETS];
+
+    int (*progress)(void *arg, uint64_t bytes);
+    void *progress_arg;
+    uint64_t bytes_per_s, paced_from_ns, paced_bytes;
+    bool hurry; /* writes are held: no pacing, no progress */
+};
+
+/* Takes a reference of v.  DFS_ENOMEM, or the error of epoch_register(). */
+int vacuum_run_new(struct volume *v, struct vacuum **out);
+/* Closes the copy's files and leaves them where they are. */
+void vacuum_run_free(struct vacuum *r);
+/* Makes r, or NULL, the volume's run.  Writer thread. */
+void vacuum_attach(struct volume *v, struct vacuum *r);
+/* Waits a moment for the readers of generations before the present one. */
+void vacuum_wait_for_old(struct volume *v);
+/* Removes the files of this run, which are open still: what has their names by now may be another run's, begun after the volume was
+ * closed and opened again. */
+void vacuum_remove_copy(const struct vacuum *r);
+/* The suffix of the folder, of the two for a leveldb map, that the volume's map is not in. */
+const char *vacuum_map_suffix(const struct vacuum *r);
+/* The volume is closing: a run that copies is told to give up, a finished copy is removed.  Before volume->idx_fd is closed.
+ * Writer thread. */
+void vacuum_drop(struct volume *v);
+/* Whether the name still is that of the open file: somebody may have moved, removed or replaced it since. */
+bool fd_has_name(int fd, const char *path);
+
+#endif

@@ -1,0 +1,28 @@
+/* A small file whose format has no room for a checksum, because SeaweedFS or an earlier release has defined it.  NAME.crc32c beside
+ * it has its CRC-32C, in 4 bytes, big-endian.
+ *
+ * Those programs rewrite the file and leave the checksum, so a mismatch alone is no damage.  One flipped bit is corrected, because
+ * it could give another valid value.  Any other content is returned unverified, and the caller's parser rejects zeros and junk.
+ * These functions block.  Any thread, but only one at a time may write a file. */
+#ifndef DFS_VOLUME_ENGINE_LOCATION_CHECKED_FILE_H
+#define DFS_VOLUME_ENGINE_LOCATION_CHECKED_FILE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+
+struct store;
+
+/* disk_read_file(), with its errors.  Sets *is_intact, which may be NULL, to whether the file matches its checksum as it is. */
+int checked_file_read(const char *path, size_t max, char **content, size_t *n, bool *is_intact);
+
+/* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the
+ * result for the file, which is usable without its checksum. */
+int checked_file_write(const char *path, struct bytes content, int (*replace)(const char *path, const void *buf, size_t n));
+/* The same with store_replace_file(), for the directory at that index.  Empty content removes both files. */
+int checked_file_store(struct store *s, uint32_t index, const char *path, struct bytes content);
+/* Removes both files, not durably. */
+void checked_file_remove(const char *path);
+
+#endif

@@ -1,0 +1,139 @@
+/* The shards of one data directory.  Internal to the engine.
+ *
+ * `names_lock` is held across each change of the directory and the matching change of the table, so a scan never sees half of one.
+ * `lock` is taken after it, and is never held during a file call, so loops may take it. */
+#ifndef DFS_VOLUME_ENGINE_LOCATION_SHARD_DIR_H
+#define DFS_VOLUME_ENGINE_LOCATION_SHARD_DIR_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "volume/engine/core/disk_location.h"
+#include "volume/engine/store_shards.h"
+
+#define SHARD_TEMP_SUFFIX ".tmp"
+#define SHARD_CRC_BYTES   4u
+#define SHARD_PATH_MAX    (VOLUME_PATH_MAX + 64)
+
+struct stored_shard {
+    struct shard_dir *dir;
+    uint64_t set_id; /* these two are its name, which the manifest of a damaged file may contradict */
+    uint32_t index;
+    int fd; /* -1 if the file could not be opened */
+    ino_t ino;
+    uint64_t file_bytes;
+    bool has_manifest;
+    bool unreadable; /* an error that may pass has kept the footer from being read */
+    struct shard_manifest manifest;
+    uint32_t footer_crc;      /* the last four bytes of the file */
+    atomic_uint refs;         /* not counting the directory's own */
+    _Atomic uint64_t used_ms; /* when it was last asked for or left the table */
+
+    /* under dir->lock */
+    enum shard_file_state state;
+    const char *fault;
+    uint64_t changed_ns;  /* st_ctim, as of this server's last change or scan */
+    uint64_t verified_ms; /* a scrub is due while this is below wanted_ms */
+    uint64_t wanted_ms;
+    uint64_t *bad; /* a bit for each block; NULL until one is bad */
+    uint32_t bad_count, repairs;
+    bool listed;         /* it is in the table; otherwise in `retired` */
+    atomic_bool lingers; /* it is retired, and is still served */
+    bool in_trash;       /* under names_lock */
+    LIST_ENTRY(stored_shard) link;
+};
+
+/* The part of the reserve that a re-encode has taken.  It returns when either the new shard or the one that it replaces is removed,
+ * so it need not be kept free a second time.  A directory tracks one at a time. */
+struct reserve_loan {
+    uint64_t new_set_id, old_set_id; /* 0 = none */
+    uint64_t limit_bytes;            /* the length of the old shard */
+    uint64_t written_ms;
+    _Atomic uint64_t bytes;
+};
+
+struct shard_dir {
+    struct disk_location *loc;
+    pthread_mutex_t names_lock, lock;
+    atomic_bool loaded;
+    atomic_bool used;            /* it has had a shard; lookups skip the other directories without a lock */
+    struct stored_shard **table; /* ordered by name; changed under both locks */
+    uint32_t count, cap;
+    _Atomic uint64_t largest_shard_bytes; /* of the files in the table; changed under names_lock */
+    _Atomic uint64_t reencode_bytes;      /* the most that a coded replica needs beside that, as of the last maintenance */
+    LIST_HEAD(, stored_shard) retired; /* the same; shard_dir_sweep() closes them */
+    LIST_HEAD(, shard_intake) intakes; /* the same */
+    struct reserve_loan loan;          /* changed under `lock` */
+};
+
+/* ---- shard_dir.c ---- */
+/* Returns NULL for an index that names no directory, or a released one. */
+struct shard_dir *shard_dir_at(struct store *s, uint32_t dir_index);
+/* Both return `out`. */
+const char *shard_dir_path(const struct shard_dir *d, char out[SHARD_PATH_MAX]);
+const char *shard_path(const struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, char out[SHARD_PATH_MAX]);
+/* Creates dfs.shards durably, unless it exists.  Blocks. */
+int shard_dir_create(struct shard_dir *d);
+/* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
+int shard_dir_check(const struct shard_dir *d);
+void shard_dir_changed(struct shard_dir *d);
+/* The lengths of the files in the table, added up.  Any thread; no I/O. */
+uint64_t shard_dir_stored_bytes(struct shard_dir *d);
+/* The free space that the directories on this one's disk need so that any of their coded volumes can be encoded again.  Any thread;
+ * no I/O. */
+uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);
+/* Records that so many bytes were written to a shard of that volume's new set.  Any thread; no I/O. */
+void shard_dir_borrow(struct shard_dir *d, uint64_t set_id, uint32_t volume_id, uint64_t bytes);
+/* Records that a file of that set is gone.  The caller holds `lock`. */
+void shard_dir_repay_locked(struct shard_dir *d, uint64_t set_id);
+
+/* The caller of these four holds names_lock. */
+/* The result is valid until that lock is released. */
+struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32_t index);
+/* Takes ownership of f, also after DFS_ENOMEM.  It replaces a shard of the same name. */
+int shard_dir_add(struct shard_dir *d, struct stored_shard *f);
+void shard_dir_remove(struct shard_dir *d, struct stored_shard *f, bool lingers);
+/* Closes the retired files that nobody needs any more, and lowers largest_shard_bytes if their shards were the largest. */
+void shard_dir_sweep(struct shard_dir *d);
+
+void stored_shard_free(struct stored_shard *f);
+/* Takes a whole shard out of service, and logs that. */
+void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state, const char *fault);
+
+/* ---- shard_open.c ---- */
+/* Opens the file with that name and suffix, and judges it by its footer.  DFS_ENOTFOUND, DFS_ENOMEM.  Blocks. */
+int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
+/* Records a change of the file that this server has made.  Blocks. */
+void stored_shard_note_change(struct stored_shard *f);
+/* Makes the table agree with the file of that name.  The caller holds names_lock.  DFS_ENOMEM. */
+int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
+
+/* ---- shard_scan.c ---- */
+/* Returns NULL if memory is exhausted. */
+struct shard_dir *shard_dir_new(struct disk_location *loc);
+/* Closes the files of a released directory.  It waits for their readers, unless the store stops. */
+void shard_dir_close(struct shard_dir *d);
+void shard_dir_free(struct shard_dir *d);
+/* Reviews all files, and removes what crashes and abandoned transfers have left.  Loader and maintenance; blocks. */
+void shard_dir_scan(struct shard_dir *d);
+
+/* ---- shard_verify.c ---- */
+/* Records whether a block is bad. */
+void stored_shard_mark_block(struct stored_shard *f, uint64_t block, bool bad);
+/* stored_shard_scrub() for the file with that suffix. */
+int stored_shard_verify(struct stored_shard *f, const char *suffix, struct shard_pace pace);
+
+/* ---- shard_intake.c; the caller holds names_lock ---- */
+/* Removes the temporary file of that name, unless it has been written to recently. */
+void shard_intake_expire(struct shard_dir *d, uint64_t set_id, uint32_t index);
+/* Forgets the new files that are idle, or with `all` every one that is not in use.  Returns whether none is left. */
+bool shard_intakes_close(struct shard_dir *d, bool all);
+
+/* ---- shard_retire.c ---- */
+/* Stops serving the retired shards of that shard set or volume; 0 names none.  Any thread. */
+void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id);
+/* Removes a listed shard and its file.  The caller holds names_lock.  Blocks. */
+int stored_shard_dispose(struct stored_shard *f, enum shard_disposal disposal);
+
+#endif

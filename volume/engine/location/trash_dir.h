@@ -1,0 +1,63 @@
+/* Manages the file names and the space of the trash directory, dfs.attic in each data directory. Internal to the engine. Calls
+ * block.
+ *
+ * Files are named TIME-B.SUFFIX, where B is the volume's base name. TIME is when the last version in the file died, in nanoseconds.
+ * It has 20 digits, so names sort oldest first. A file is removed -undoDays after TIME, or earlier if its disk needs the space.
+ * The segments of the S3 collection stay for at most a day, because S3 has kept those needles in its own trash before. */
+#ifndef DFS_VOLUME_ENGINE_LOCATION_TRASH_DIR_H
+#define DFS_VOLUME_ENGINE_LOCATION_TRASH_DIR_H
+
+#include "volume/engine/core/disk_location.h"
+
+#define TRASH_DIR_NAME        "dfs.attic"
+#define TRASH_TIME_DIGITS     20
+#define TRASH_PATH_MAX        (2 * VOLUME_PATH_MAX)
+#define TRASH_SEGMENT_SUFFIX  ".box"
+#define TRASH_TEMP_SUFFIX     ".new"
+#define TRASH_ROLLBACK_SUFFIX ".refused"
+#define TRASH_SHARD_SUFFIX    ".shard-" /* followed by ID-NN */
+
+struct trash_file {
+    struct disk_location *loc;
+    uint64_t time_ns;
+    uint32_t volume_id;
+    struct bytes base, collection;
+    const char *suffix, *path;
+};
+typedef int trash_file_fn(void *arg, const struct trash_file *file);
+
+/* While a directory is attached, a write of this process that finds the disk full evicts trash files and is retried. */
+void trash_dir_attach(struct disk_location *loc);
+void trash_dir_detach(struct disk_location *loc);
+
+/* Versions that died before the returned time have expired. */
+uint64_t trash_dir_horizon_ns(const struct volume *v);
+/* Formats the path of a trash file into out, and returns out. */
+const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
+/* The same for a volume with that base name, which need not be on this server. */
+const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
+                              char out[TRASH_PATH_MAX]);
+/* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
+int trash_dir_create(struct disk_location *loc);
+/* Makes renames and removals durable. */
+int trash_dir_sync(const struct disk_location *loc);
+/* Describes the file of the trash directory that has this name, except for its path.  Returns false for any other name. */
+bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out);
+/* The Unix time at which the file expires. */
+uint64_t trash_file_expiry_s(const struct trash_file *f);
+/* Calls fn for the files of a volume (0 = all); each is valid during the call. A nonzero result of fn stops the iteration. */
+int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg);
+
+/* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without
+ * approaching -minFreeSpace, no file is left, or evicting frees nothing (trash_guard.h). */
+void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
+/* Only evicts, until the disk has free_bytes free. Returns whether a file was removed. Never on a loop. */
+bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
+/* Returns how many bytes the trash could accept if all of its present files were evicted. */
+uint64_t trash_dir_capacity(struct disk_location *loc);
+/* Releases preallocated space until `bytes` can be written without an eviction. Returns trash_dir_capacity(). Never on a loop. */
+uint64_t trash_dir_prepare(struct disk_location *loc, uint64_t bytes);
+/* Returns how many bytes can be written before the trash loses a file. */
+uint64_t trash_dir_spare_bytes(struct disk_location *loc);
+
+#endif

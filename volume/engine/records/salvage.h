@@ -1,0 +1,13 @@
+/* Reads what a disk can still read of a range.  Blocks; any thread but a loop. */
+#ifndef DFS_VOLUME_ENGINE_RECORDS_SALVAGE_H
+#define DFS_VOLUME_ENGINE_RECORDS_SALVAGE_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+typedef int salvage_read_fn(const void *file, void *buf, size_t n, uint64_t pos);
+
+/* Reads page by page, and fills a page that fails with DFS_EIO with bytes of the value `fill`.  Returns any other error. */
+int salvage_pages(salvage_read_fn *read_at, const void *file, void *buf, size_t n, uint64_t pos, uint8_t fill);
+
+#endif

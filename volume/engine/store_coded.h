@@ -1,0 +1,73 @@
+/* The engine's interface to coded replicas, whose .dat has a table of stubs in front of its records (DESIGN.md).
+ *
+ * Calls block unless noted otherwise, and may return the errors of store_replica.h and shard_source.h. */
+#ifndef DFS_VOLUME_ENGINE_STORE_CODED_H
+#define DFS_VOLUME_ENGINE_STORE_CODED_H
+
+#include <stdint.h>
+
+#include "needle/bytes.h"
+#include "needle/erasure/stub.h"
+
+struct store;
+struct vacuum_outcome;
+
+/* ---- the shard sets that a replica uses; 0 = none ---- */
+struct shard_set_uses {
+    uint64_t by_superblock;
+    uint64_t by_conversion; /* the target of a running conversion; after an interrupted swap, what the former files name */
+};
+/* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
+ * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
+int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
+/* Whether damage has removed files from the replica without a trace of their keys. Any thread; does not block. */
+bool store_has_lost_stubs(struct store *s, uint32_t volume_id);
+
+/* ---- the record of a stub that needle_read_start() has returned ---- */
+/* Reads all stub_record_bytes() of it from the shards, and checks them against the stub. */
+int store_read_stub_record(struct store *s, uint64_t shard_set, const struct stub *stub, void *out);
+
+/* ---- the live stubs of a replica, in the order of their keys ---- */
+#define STUB_PAGE_MAX 16384u
+
+struct stub_page {
+    uint64_t shard_set;
+    uint64_t position; /* in: 0, or what the previous page has left here; out: 0 after the last page */
+    uint8_t *stubs;    /* the caller's room for STUB_PAGE_MAX encoded stubs */
+    uint32_t count;    /* out; it may be 0 on any page */
+};
+/* DFS_ESTALE: the superblock does not name that shard set. */
+int store_list_stubs(struct store *s, uint32_t volume_id, struct stub_page *page);
+
+/* ---- conversion ---- */
+typedef int conversion_use_fn(void *arg, struct bytes record);
+
+struct conversion {
+    uint32_t volume_id;
+    uint64_t shard_set; /* the target; 0 = every record is stored whole */
+    /* Receives the number of bytes read so far, may sleep, and cancels by returning an error. It is first called when
+     * store_shard_set_uses() shows the target, and before anything is read. */
+    int (*progress)(void *arg, uint64_t bytes);
+    /* Passes each peer replica's live record of the key to use(), until that returns 0. It is called for a stub whose record the
+     * shards cannot supply. Returns 0 if a record was used. May be NULL. */
+    int (*fetch)(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg);
+    /* Called just before the swap. It must return 0 only if every holder of the target confirms an intact shard. */
+    int (*confirm)(void *arg);
+    /* If it is not NULL, the conversion seeds a replica that is being backfilled in `generation` and is not coded. The new table
+     * then has the stubs that this call fetches from the source, as by store_list_stubs(), and all that the replica has stored
+     * follows it as if it were newer. Only such a conversion changes the digest. It needs no shard and no holder's word. */
+    int (*seed)(void *arg, struct stub_page *page);
+    uint32_t generation;
+    /* While the shards of dead stubs that the trash wants are offline, conversions fail with DFS_EUNAVAILABLE. So long after the
+     * first such failure, those versions are given up. */
+    uint64_t outage_wait_ms;
+    void *arg;
+};
+/* Rewrites the replica as a vacuum does, while reads and writes continue. A live record that the target's catalog has in the same
+ * version becomes a stub, and any other is stored whole. The replica is unchanged after an error, unless the swap itself has
+ * failed. DFS_EBUSY: try again, because a vacuum or a reader of the files is at work, or the digest is not known yet. DFS_ESTALE:
+ * the digest would have changed, or the replica's role has. DFS_EVERSION: the volume is not of version 3. DFS_ECANCELLED,
+ * DFS_ENOSPC, DFS_EREADONLY, or the error of confirm(). out->why may say more. */
+int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out);
+
+#endif

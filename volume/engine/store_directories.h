@@ -1,0 +1,65 @@
+/* Adds data directories to a running store, and releases them.
+ *
+ * The store has a table of slots, whose number only grows.  A directory keeps its slot, and so its index, for as long as it is in
+ * use.  A released directory stays in its slot until another one takes it, and its struct is freed only with the store.  Readers of
+ * the table therefore need no lock, and the strings of struct location_info stay valid.
+ *
+ *   store_dirs_open() ... store_dir_publish() -> JOINING -> store_dir_serve() -> IN_USE <-> store_dir_fence() <-> FENCED
+ *   FENCED -> store_dir_unlist(), store_dir_close() -> CLOSING -> (its thread) -> CLOSED
+ *
+ * One thread at a time may call these functions, after store_load_start() and before store_stop().  It must not be a loop.  The
+ * enum dir_state is in store.h. */
+#ifndef DFS_VOLUME_ENGINE_STORE_DIRECTORIES_H
+#define DFS_VOLUME_ENGINE_STORE_DIRECTORIES_H
+
+#include "net/marker_files.h"
+#include "volume/engine/store.h"
+
+#define DIR_WHY_MAX 1024u
+
+/* Writes the reason of a failure into `why`, and returns rc. */
+int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
+struct dir_spec {
+    const char *path;
+    uint32_t max_volumes; /* 0 = by free space */
+    const char *disk_type;
+    struct min_free min_free;
+};
+
+struct disk_location;
+
+/* Opens and locks existing directories, all or none, without putting them into the table.  Each must be writable, belong to no
+ * cluster or to cluster_id, and share neither its id nor a volume with another directory.  On failure `why` is one sentence without
+ * a full stop.  Each result must be passed to store_dir_publish() or store_dir_discard().  Blocks. */
+int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id,
+                    struct disk_location **out, char why[DIR_WHY_MAX]);
+void store_dir_discard(struct disk_location *loc);
+/* Starts the directory's threads, and puts it into a slot that is CLOSED or is the next new one.  It takes ownership of loc, also
+ * on failure.  DFS_ENOMEM, DFS_ENOTHREAD, or an error of journal_serial_open().  Blocks. */
+int store_dir_publish(struct disk_location *loc, uint32_t index);
+/* Lists the volumes of a JOINING directory, begins to load them, and lets it accept new ones.  After an error,
+ * the directory must be released.  Blocks. */
+int store_dir_serve(struct store *s, uint32_t index);
+
+/* store_count_unserved(), after listing the directories again.  A disk that hangs keeps its last result.  Blocks. */
+uint32_t store_dir_count_unserved(struct store *s, uint32_t index);
+/* While a directory is fenced, no volume can be added to it. */
+void store_dir_fence(struct store *s, uint32_t index, bool fenced);
+/* Removes the volumes of a fenced directory from the store, without touching the disk.  After DFS_ENOMEM nothing has changed. */
+int store_dir_unlist(struct store *s, uint32_t index);
+/* After store_dir_unlist(), starts a thread that closes all files of the directory.  The state becomes CLOSED when no thread uses
+ * the directory any more, which takes as long as its disk hangs.  Until then no other disk may be served at that path, because a
+ * thread that resumes could change the files there. */
+void store_dir_close(struct store *s, uint32_t index);
+/* Sets location_info.awaited. */
+void store_dir_await(struct store *s, uint32_t index, bool awaited);
+
+/* Reads the id of a directory that is not open.  DFS_ENOTFOUND: it has none.  DFS_ECORRUPT, or the error of a file call. */
+int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX]);
+/* No server uses a directory that has this file (backup/restore_target.h). */
+#define RESTORE_MARKER_NAME "dfs.restoring"
+/* Returns whether such a directory belongs to a cluster. */
+bool store_dir_read_cluster(const char *path, struct cluster_mark *out);
+
+#endif

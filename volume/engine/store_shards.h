@@ -1,0 +1,144 @@
+/* The shards that this server stores: the files dfs.shards/ID.NN of its data directories, each a shard followed by its manifest.
+ *
+ * This is the engine's interface to them.  It knows nothing of the log or of other servers; volume/holder/ decides what is
+ * written and retired.  DESIGN.md has the states of a file and what a crash leaves.  Calls marked "blocks" are never for a loop. */
+#ifndef DFS_VOLUME_ENGINE_STORE_SHARDS_H
+#define DFS_VOLUME_ENGINE_STORE_SHARDS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/bytes.h"
+#include "needle/erasure/manifest.h"
+#include "net/sys/work.h"
+
+#define SHARD_ANY_DIR         UINT32_MAX
+#define SHARDS_UNFINISHED_MAX 64u /* the new files of one directory */
+
+struct store;
+struct stored_shard;
+
+/* Names one shard in one data directory.  Two directories have the same shard while it moves between them. */
+struct shard_place {
+    uint64_t set_id;
+    uint32_t index;
+    uint32_t dir_index; /* SHARD_ANY_DIR where that is allowed */
+};
+
+enum shard_file_state {
+    SHARD_FILE_WHOLE,   /* it matches its name, and has the length that its manifest states; it may have bad blocks */
+    SHARD_FILE_DAMAGED, /* its manifest is unreadable, or contradicts its name or length; it is never served */
+    SHARD_FILE_FOREIGN, /* it belongs to another cluster; it is never served, and never overwritten */
+};
+
+struct shard_file_info {
+    struct shard_place place;
+    enum shard_file_state state;
+    const char *fault; /* a constant phrase, such as "has a corrupt manifest"; NULL for a whole file */
+    uint64_t file_bytes;
+    uint32_t volume_id; /* from the manifest, like the next three; 0 if that is unreadable */
+    uint32_t data_shards, parity_shards;
+    uint64_t shard_bytes;
+    uint32_t bad_blocks;  /* known to be corrupt or unreadable */
+    uint32_t repairs;     /* of blocks, since the file was opened */
+    uint64_t verified_ms; /* Unix time at which the last complete check began; 0 = unknown */
+    bool scrub_due;       /* a scrub was requested, or another process has changed the file */
+    bool available;       /* its disk neither hangs nor has failed or vanished */
+};
+
+/* ---- listing: any thread, no I/O ---- */
+/* Finds the data directory whose vol_dir.uuid that is.  Returns false if there is none, or it is released. */
+bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
+/* Whether the directory rejects writes for lack of space. */
+bool store_directory_is_low(struct store *s, uint32_t dir_index);
+/* Whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
+bool store_shards_loaded(struct store *s);
+/* Changes whenever store_shards_list() would, except for `scrub_due` and `available`.
+ * Each change also triggers store_on_change(). */
+uint64_t store_shards_version(struct store *s);
+/* The shards of one directory or of SHARD_ANY_DIR, ordered by directory, set and index.  The caller frees *out, which is NULL if
+ * there are none.  Files that are still being written are not listed.  DFS_ENOMEM. */
+int store_shards_list(struct store *s, uint32_t dir_index, struct shard_file_info **out, uint32_t *count);
+/* Returns false if there is no such shard.  With SHARD_ANY_DIR it describes the best copy. */
+bool store_shard_info(struct store *s, struct shard_place place, struct shard_file_info *out);
+/* The collection that the shard's manifest names; "" if that is unreadable. */
+void store_shard_collection(struct store *s, struct shard_place place, char out[COLLECTION_NAME_MAX + 1]);
+
+/* ---- reading ---- */
+/* Takes a reference to the best copy of a shard, or to the one in that directory.  A shard that was retired a short time ago is
+ * still found, so that downloads can finish.  DFS_ENOTFOUND, DFS_ELOADING, DFS_ECORRUPT (it is not whole).  Any thread. */
+int store_shard_get(struct store *s, struct shard_place place, struct stored_shard **out);
+/* The same for a file that may be damaged, whose bytes the caller must verify.  It has no manifest. */
+int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out);
+/* Never closes a file, so a loop may call it.  NULL is allowed. */
+void stored_shard_unref(struct stored_shard *f);
+/* The footer of its manifest, without the table.  Valid as long as the reference. */
+const struct shard_manifest *stored_shard_manifest(const struct stored_shard *f);
+
+/* Reads a range of the file.  With `verify`, the range must consist of whole blocks of the shard; they are checked against the
+ * manifest.  A corrupt or unreadable block is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).
+ * Blocks. */
+int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
+/* The same from the page cache, for a loop.  DFS_EAGAIN: call stored_shard_read() on stored_shard_readers(). */
+int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
+/* The threads that read from the file's disk; valid as long as the store. */
+struct work_pool *stored_shard_readers(struct stored_shard *f);
+/* The queue in which such a read takes its turn, and the counters for its cost.  Both live as long as the store. */
+struct disk_queue *stored_shard_queue(struct stored_shard *f);
+struct tenant_load *stored_shard_tenants(struct stored_shard *f);
+/* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
+ * DFS_ENOTFOUND (also if it is retired), DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE, DFS_ENOMEM.  Blocks. */
+int stored_shard_confirm(struct stored_shard *f);
+
+/* ---- writing: blocks, unless noted ---- */
+/* Receives the number of bytes that are about to be read; it may sleep, and cancels the work by returning an error. */
+struct shard_pace {
+    int (*spend)(void *arg, uint64_t bytes);
+    void *arg;
+};
+
+/* Writes a range of a new file, which has a temporary name until it is committed.  Ranges may come in any order, and from several
+ * threads.  A directory that is low on space accepts it only if it has a replica or a shard of the volume that is
+ * being encoded, because the encode then frees space there.  volume_id is that volume, or 0 for a rebuild or a move.
+ * DFS_ENOSPC, DFS_EBUSY (it is being committed), DFS_EUNAVAILABLE, DFS_EREADONLY, DFS_ETOOBIG, DFS_EIO. */
+int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, uint32_t volume_id);
+/* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
+ * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
+ * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
+ * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
+int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
+/* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
+uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms,
+                                 struct shard_place out[SHARDS_UNFINISHED_MAX]);
+/* Removes a new file that has not been committed.  DFS_EBUSY: it is in use. */
+int store_shard_abandon(struct store *s, struct shard_place place);
+
+/* ---- retiring: blocks ---- */
+enum shard_disposal {
+    SHARD_TO_TRASH, /* kept for -undoDays, and served to downloads that are in progress */
+    SHARD_REMOVE,   /* another holder has it */
+    SHARD_PURGE,    /* removed also from the trash, and no longer readable */
+};
+/* Gives up the shard in that directory or in all, including a new file.  A shard that is not there is no error. */
+int store_shard_retire(struct store *s, struct shard_place place, enum shard_disposal disposal);
+/* Moves all shards of that set back from the trash.  DFS_ENOTFOUND: this server has none, neither there nor in place. */
+int store_shards_restore(struct store *s, uint64_t set_id);
+
+/* ---- scrub ---- */
+/* Makes a scrub due unless one has begun at since_ms (Unix time) or later.  Any thread. */
+void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms);
+/* Restores verified_ms after a start.  If the file has changed since that time, a scrub becomes due instead.  Any thread. */
+void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
+/* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults,
+ * and otherwise the error of `pace` or of opening the file.  Blocks. */
+int stored_shard_scrub(struct stored_shard *f, struct shard_pace pace);
+/* Finds the first bad block from *block on.  Any thread; does not block. */
+bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
+/* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
+ * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
+int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
+/* Gives a file that contains another shard of the same set the name of that shard.  DFS_ENOTFOUND: it contains no shard of the set.
+ * DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
+int store_shard_correct_name(struct store *s, struct shard_place place);
+
+#endif

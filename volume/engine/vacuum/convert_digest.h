@@ -1,0 +1,16 @@
+/* The digest of a conversion's new files. It is summed from what is read back from them, and must equal the volume's digest before
+ * they may replace it. Internal to the engine. Calls block, and run on the vacuum's thread unless noted otherwise. */
+#ifndef DFS_VOLUME_ENGINE_VACUUM_CONVERT_DIGEST_H
+#define DFS_VOLUME_ENGINE_VACUUM_CONVERT_DIGEST_H
+
+#include "volume/engine/vacuum/vacuum_run.h"
+
+/* Sums the live records of the new files, once the table and the records from before the conversion are written and flushed. */
+int convert_digest_begin(struct vacuum *r);
+/* Adds (sign 1) or subtracts (sign -1) the key's live record in the new files, if they have one. They must be flushed. */
+int convert_digest_count(struct vacuum *r, uint64_t key, int sign);
+/* Compares the sum with the volume's digest, while writes are held. DFS_ESTALE: they differ, and scrub is told where. DFS_EBUSY:
+ * the volume's digest is unknown. A seed may differ. Writer thread. */
+int convert_digest_verify(const struct vacuum *r);
+
+#endif
