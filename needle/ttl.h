@@ -6,13 +6,13 @@
 
 #include "needle/bytes.h"
 
-enum ttl_unit { TTL_NONE = 0, TTL_MINUTE, TTL_HOUR, TTL_DAY, TTL_WEEK, TTL_MONTH, TTL_YEAR };
+enum ttl_unit : uint8_t { TTL_NONE = 0, TTL_MINUTE, TTL_HOUR, TTL_DAY, TTL_WEEK, TTL_MONTH, TTL_YEAR };
 
 #define TTL_TEXT_MAX 8
 
 struct ttl {
     uint8_t count;
-    uint8_t unit; /* enum ttl_unit */
+    enum ttl_unit unit;
 };
 
 /* "" and "0" -> none; "5" and "5m" -> 5 minutes; units m h d w M y.  The largest unit that says it exactly is taken, as

@@ -13,7 +13,7 @@
 #define DFS_KEY_BYTES_MAX        16384u
 
 /* The steps of a rotation.  Processes that are one step apart accept each other.  These numbers are stored. */
-enum key_phase {
+enum key_phase : uint8_t {
     KEY_SINGLE,
     KEY_ADOPTED,  /* the only key is a configured one, and a rotation follows once all daemons are listed */
     KEY_STAGED,   /* the second key is the next one */
@@ -27,8 +27,8 @@ struct known_master {
 
 /* What the masters give to every machine. */
 struct shared_secrets {
-    uint64_t generation;           /* rises with each change of this struct; 0 without a key */
-    uint8_t phase;                 /* enum key_phase */
+    uint64_t generation; /* rises with each change of this struct; 0 without a key */
+    enum key_phase phase;
     bool is_optional;              /* keyring_set_optional() */
     struct keyring keys;           /* callers use the first; there are none until the machine has joined */
     char adopted[KEYRING_ID_TEXT]; /* the configured key that these keys have replaced, or "" */

@@ -71,7 +71,7 @@ struct fsm_ids {
 };
 
 /* The drain of a server and that of one directory are marked independently, so that cancelling one leaves the other. */
-enum location_use {
+enum location_use : uint8_t {
     LOCATION_IN_USE,
     LOCATION_DRAINING, /* with its whole server */
     LOCATION_REPLACED,
@@ -82,7 +82,7 @@ enum location_use {
 /* A location: one data directory of a volume server. */
 struct fsm_location {
     uint32_t number; /* from 1, without gaps */
-    uint8_t use;     /* enum location_use */
+    enum location_use use;
     char uuid[UUID_BYTES + 1];
     char server[ADDR_TEXT_MAX]; /* "host:port" */
 };

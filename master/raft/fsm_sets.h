@@ -26,7 +26,7 @@
 /* The limit for all sets in a snapshot, which is sent as one frame: four million volumes with two replicas. */
 #define FSM_SETS_BYTES_MAX        (128u << 20)
 
-enum replica_role {
+enum replica_role : uint8_t {
     ROLE_FULL,
     ROLE_BACKFILLING,
     ROLE_EXPECTED, /* it went OUT of the set, and is backfilled when it returns */

@@ -5,7 +5,7 @@
 #include "master/raft/codec.h"
 #include "master/raft/raft_cluster.h"
 
-enum member_role {
+enum member_role : uint8_t {
     MEMBER_NEW, /* gets no entries yet, so a non-member that has a log must have been removed, and is not added again */
     MEMBER_STANDBY,
     MEMBER_VOTER,
@@ -13,7 +13,7 @@ enum member_role {
 
 struct member {
     uint64_t id;  /* random, and new with each new log, so a master never votes as a member whose promises it has lost */
-    uint8_t role; /* enum member_role */
+    enum member_role role;
     struct addr addr;
 };
 

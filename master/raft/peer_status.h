@@ -7,6 +7,8 @@
 #include "master/raft/peer_list.h"
 #include "net/cluster/node_version.h"
 
+enum leader_preference : uint8_t;
+
 struct peer_status {
     /* The process. */
     struct addr from;
@@ -19,8 +21,8 @@ struct peer_status {
     uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()) */
     struct node_version version;
     char data_center[LABEL_MAX + 1];
-    uint8_t leader_preference; /* enum leader_preference */
-    uint8_t voters_up;         /* as it sees them, including itself */
+    enum leader_preference leader_preference;
+    uint8_t voters_up; /* as it sees them, including itself */
 
     /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;

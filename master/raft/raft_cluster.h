@@ -29,7 +29,7 @@ struct raft_cluster;
 struct loop;
 
 /* What a master's -leaderDataCenter says about that master.  The masters exchange these numbers. */
-enum leader_preference { LEADER_PREFERRED_NOWHERE, LEADER_PREFERRED_HERE, LEADER_PREFERRED_ELSEWHERE };
+enum leader_preference : uint8_t { LEADER_PREFERRED_NOWHERE, LEADER_PREFERRED_HERE, LEADER_PREFERRED_ELSEWHERE };
 
 /* The strings must outlive the raft_cluster. */
 struct raft_options {
@@ -58,7 +58,7 @@ enum master_role {
 };
 
 /* What a check finds at one port of another master (master/sets/port_check.h).  The masters exchange these numbers. */
-enum port_state {
+enum port_state : uint8_t {
     PORT_WORKS,
     PORT_BREAKS,      /* its connections end without a response */
     PORT_UNREACHABLE, /* no connection is established */
@@ -68,7 +68,7 @@ enum port_state {
 };
 
 struct port_states {
-    uint8_t http, grpc; /* enum port_state */
+    enum port_state http, grpc;
 };
 
 static inline bool ports_work(struct port_states p)

@@ -28,7 +28,7 @@
 /* Terms and indexes stay below it, so that adding to them never wraps. */
 #define RAFTLOG_NUMBER_END  (1ull << 62)
 
-enum raftlog_kind {
+enum raftlog_kind : uint8_t {
     RAFTLOG_COMMAND, /* an entry of fsm.h */
     RAFTLOG_BARRIER, /* empty: a new leader commits inherited entries with an entry of its own term */
     RAFTLOG_MEMBERS,
@@ -36,7 +36,7 @@ enum raftlog_kind {
 
 struct raftlog_entry {
     uint64_t term;
-    uint8_t kind; /* enum raftlog_kind */
+    enum raftlog_kind kind;
     struct bytes data;
 };
 

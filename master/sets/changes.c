@@ -15,7 +15,7 @@
 
 struct move {
     uint32_t volume_id, location;
-    uint8_t from, to; /* enum replica_role */
+    enum replica_role from, to;
     uint8_t cause;
 };
 

@@ -12,7 +12,7 @@
 #include "net/cluster/unavailable_volumes.h"
 
 /* Why a member's role has changed. */
-enum set_cause {
+enum set_cause : uint8_t {
     CAUSE_DISCOVERED,   /* a new set, one that a server reported, or an unmanaged one that follows the heartbeats */
     CAUSE_LOST,         /* OUT: its server is unresponsive or stopping */
     CAUSE_STEPPED_DOWN, /* OUT: the replica's report says why */

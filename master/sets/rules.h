@@ -15,7 +15,7 @@ struct decision {
     bool again;            /* the decision may change with time alone */
     bool follows_move;     /* the only change is that a member's location is replaced by the target of its move */
     /* Indexed like the view's replicas: */
-    uint8_t causes[VIEW_REPLICAS_MAX]; /* enum set_cause */
+    enum set_cause causes[VIEW_REPLICAS_MAX];
     uint8_t orders[VIEW_REPLICAS_MAX]; /* DfsPb__OrderKind, for the present generation */
 };
 

@@ -29,7 +29,7 @@ struct placement {
 /* The other kind of rule, for the replicas of a coded volume: `count` servers that span at least `domains` failure domains. */
 struct spread {
     uint8_t count, domains;
-    uint8_t domain; /* enum failure_domain */
+    enum failure_domain domain;
 };
 
 /* Racks of one name in two data centers are two racks. */

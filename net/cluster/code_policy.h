@@ -12,13 +12,13 @@
 #define CODE_POLICY_SYNTAX     "K+M such as 4+2, with K >= 2 data shards, M >= 1 parity shards and at most 24 in all"
 
 /* The values are stored in the Raft log. */
-enum failure_domain { DOMAIN_HOST, DOMAIN_RACK, DOMAIN_DATA_CENTER, FAILURE_DOMAINS };
+enum failure_domain : uint8_t { DOMAIN_HOST, DOMAIN_RACK, DOMAIN_DATA_CENTER, FAILURE_DOMAINS };
 
 /* Zeroed, it is the code "none", which asks for coded volumes to be decoded. */
 struct code_policy {
     uint8_t k, m;     /* data and parity shards */
     uint8_t survive;  /* the number of domains that may be lost together, from 1 to m */
-    uint8_t domain;   /* enum failure_domain */
+    enum failure_domain domain;
     uint32_t quiet_s; /* a volume is encoded once it has had no write for this long */
 };
 
