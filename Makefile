@@ -28,7 +28,7 @@ HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
 STD ?= gnu23
 # Without this option, GCC 15 and later let `= {0}` zero only the first member of a union.  Other compilers zero it all, and lack the option.
 ZERO_UNIONS := $(shell option=-fzero-init-padding-bits=unions; $(CC) $$option -E -x c /dev/null >/dev/null 2>&1 && echo $$option)
-CFLAGS_ALL := -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
+CFLAGS_ALL := -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -I. --embed-dir=. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The tests are hundreds of programs, and gold links them faster than the default linker.
@@ -117,9 +117,8 @@ $(B)/%.o: %.c
 # The C tests spend their time in the program, so they are compiled quickly.  A sanitizer needs some optimization.
 $(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += $(if $(SAN),-Og,-O0 -U_FORTIFY_SOURCE)
 
-$(B)/net/page/frame.o: net/page/page.css net/page/page.js
-$(B)/net/page/symptoms.o: docs/symptoms.md
-$(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/*.,css html js))
+# In its direct mode, ccache 4.7 does not notice that an embedded file has changed.
+$(patsubst %.c,$(B)/%.o,$(shell grep -l '^.embed ' $(SRC) /dev/null)): export CCACHE_NODIRECT = 1
 
 # Any file may include the generated protobuf headers, so they are built first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check

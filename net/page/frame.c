@@ -12,8 +12,13 @@
 #include "net/text/reporter.h"
 #include "net/version.h"
 
-EMBED(page_css, EMBEDDED("net/page/page.css"));
-EMBED(page_js, EMBEDDED("net/page/page.js"));
+static const unsigned char page_css[] = {
+#embed "net/page/page.css" suffix(, 0)
+};
+
+static const unsigned char page_js[] = {
+#embed "net/page/page.js" suffix(, 0)
+};
 
 static const char *const verdicts[] = {
     [SEVERITY_FINE] = "All is well",

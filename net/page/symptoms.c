@@ -4,11 +4,12 @@
 
 #include <string.h>
 
-#include "net/page/embed.h"
 #include "net/page/html.h"
 #include "net/text/ascii.h"
 
-EMBED(symptoms_md, EMBEDDED("docs/symptoms.md"));
+static const unsigned char symptoms_md[] = {
+#embed "docs/symptoms.md" suffix(, 0)
+};
 
 static void write_between(const char *before, struct bytes text, const char *after, struct text_buffer *out)
 {
@@ -64,7 +65,7 @@ static void write_table(struct bytes lines, struct text_buffer *out)
 void symptoms_write(struct text_buffer *out)
 {
     text_printf(out, "<section class='symptoms'>");
-    for (const char *at = symptoms_md; *at != '\0'; at += strspn(at, "\n")) {
+    for (const char *at = (const char *)symptoms_md; *at != '\0'; at += strspn(at, "\n")) {
         const char *end = strstr(at, "\n\n");
         struct bytes block = bytes_of(at, end != NULL ? (size_t)(end - at) : strlen(at));
         size_t level = strspn(at, "#");

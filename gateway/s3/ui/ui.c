@@ -4,11 +4,25 @@
 #include "net/page/embed.h"
 #include "net/text/text_buffer.h"
 
-#define UI_FILE(name) EMBEDDED("gateway/s3/ui/" name)
-EMBED(ui_style, EMBEDDED("net/page/page.css") UI_FILE("ui.css"));
-EMBED(ui_body, UI_FILE("body.html"));
-EMBED(ui_script, UI_FILE("sha256.js") UI_FILE("client.js") UI_FILE("elements.js") UI_FILE("uploads.js") UI_FILE("admin.js")
-                     UI_FILE("history.js") UI_FILE("objects.js") UI_FILE("views.js"));
+static const unsigned char ui_style[] = {
+#embed "net/page/page.css" suffix(, )
+#embed "gateway/s3/ui/ui.css" suffix(, 0)
+};
+
+static const unsigned char ui_body[] = {
+#embed "gateway/s3/ui/body.html" suffix(, 0)
+};
+
+static const unsigned char ui_script[] = {
+#embed "gateway/s3/ui/sha256.js" suffix(, )
+#embed "gateway/s3/ui/client.js" suffix(, )
+#embed "gateway/s3/ui/elements.js" suffix(, )
+#embed "gateway/s3/ui/uploads.js" suffix(, )
+#embed "gateway/s3/ui/admin.js" suffix(, )
+#embed "gateway/s3/ui/history.js" suffix(, )
+#embed "gateway/s3/ui/objects.js" suffix(, )
+#embed "gateway/s3/ui/views.js" suffix(, 0)
+};
 
 /* The script and the style are allowed by their hashes, because 'self' would include every stored object. */
 static void put_headers(struct http_req *req)
