@@ -166,24 +166,24 @@ struct journal_write {
 /* Whether a record of that payload size can start now.  Otherwise the user collects more for it, and waits for progress(). */
 bool journal_can_append(const struct journal *j, uint32_t bytes);
 /* Appends the next record; journal_can_append() must be true.  DFS_ENOMEM. */
-int journal_append(struct journal *j, struct journal_write *w);
+[[nodiscard]] int journal_append(struct journal *j, struct journal_write *w);
 
 /* Asks for a checkpoint soon.  The journal also starts them itself: by the size of the tail, when idle, and for pins. */
 void journal_want_checkpoint(struct journal *j);
 /* These five are allowed between checkpoint() and journal_checkpoint_finish().  DFS_ENOMEM, DFS_ETOOBIG. */
-int journal_write_blob(struct journal *j, struct journal_write *w);
+[[nodiscard]] int journal_write_blob(struct journal *j, struct journal_write *w);
 /* Declares an upper bound on the large blobs that the checkpoint must still write; 0 once they are stored.  A full store accepts
  * each of them only if the rest fit too, so that concurrent checkpoints cannot use up the reserve before one has finished. */
 void journal_expect_blobs(struct journal *j, uint64_t bytes);
 /* The checkpoint no longer uses this needle of this journal.  It is deleted after the commit, once no pin keeps it and the reads
  * that began before the commit have ended. */
-int journal_retire(struct journal *j, const struct journal_needle *needle);
+[[nodiscard]] int journal_retire(struct journal *j, const struct journal_needle *needle);
 /* The same for 1 to 16,384 consecutive ids that the user has written itself.  `born` is what journal_born() returned when the
  * user began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later.
  * `bytes` is the sum of their payloads, or 0 if that is not known; it is only reported. */
-int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes);
+[[nodiscard]] int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes);
 /* Call it after all blobs are done.  The manifest is copied. */
-int journal_checkpoint_finish(struct journal *j, struct bytes manifest);
+[[nodiscard]] int journal_checkpoint_finish(struct journal *j, struct bytes manifest);
 
 /* A read of a part of a needle's payload. */
 struct journal_read {

@@ -27,10 +27,10 @@ struct pin_change {
 
 /* The client's holder id is not used, so the caller may itself hold the journal.  Returns 0 if done() will be called;
  * DFS_ENOMEM. */
-int pin_change_start(const struct journal_client *client, struct pin_change *p);
+[[nodiscard]] int pin_change_start(const struct journal_client *client, struct pin_change *p);
 /* Ends the change without done(); it may still take effect.  Does nothing if it is not running. */
 void pin_change_cancel(struct pin_change *p);
 /* The waiting form (net/sys/await.h).  It sets `arg` and done(), and ends the change with DFS_ETIMEOUT after that time. */
-int pin_change_await(const struct journal_client *client, struct pin_change *p, uint64_t patience_ms);
+[[nodiscard]] int pin_change_await(const struct journal_client *client, struct pin_change *p, uint64_t patience_ms);
 
 #endif

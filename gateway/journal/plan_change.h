@@ -30,6 +30,6 @@ struct plan_change {
 
 /* Waits (net/sys/await.h).  DFS_EDENIED: it would cost snapshots without a confirmation.  DFS_ETOOBIG: it does not fit the limits.
  * Those of root_read and pin_change. */
-int plan_change_await(const struct journal_client *client, struct plan_change *p);
+[[nodiscard]] int plan_change_await(const struct journal_client *client, struct plan_change *p);
 
 #endif

@@ -51,7 +51,7 @@ struct register_call {
 
 /* Returns 0 if done() will be called; otherwise call->error says why not.  A successful REGISTER_TAKE or REGISTER_RENEW grants a
  * lease that counts from this function's call. */
-int register_call_start(const struct object_client *c, struct register_call *call);
+[[nodiscard]] int register_call_start(const struct object_client *c, struct register_call *call);
 /* Prepares the call that checks a collection which a user has named for a disk, a bucket (JOURNAL_KIND_MAP) or a file system.  It
  * ends with 0, or with a message for the user and DFS_ENOTFOUND (the name is not valid) or DFS_EUNSUPPORTED (the leader is too
  * old).  Replaces all of *call.  A value for which collection_is_none() holds needs no check. */
@@ -64,6 +64,6 @@ int register_call_take_keys(const struct register_call *call, struct disk_keys *
 /* Ends a call without done(); it may still take effect.  Does nothing if the call is not running. */
 void register_call_cancel(struct register_call *call);
 /* The waiting form (net/sys/await.h).  It sets `arg` and done(). */
-int register_call_await(const struct object_client *c, struct register_call *call);
+[[nodiscard]] int register_call_await(const struct object_client *c, struct register_call *call);
 
 #endif

@@ -67,7 +67,7 @@ struct journal_create {
 };
 
 /* Starts the creation. */
-int journal_create_start(const struct object_client *c, struct journal_create *create);
+[[nodiscard]] int journal_create_start(const struct object_client *c, struct journal_create *create);
 /* Ends it without done(), as a crash would.  Does nothing if it is not running. */
 void journal_create_cancel(struct journal_create *create);
 
@@ -97,6 +97,6 @@ struct journal_rollback {
 };
 
 /* Starts the rollback. */
-int journal_rollback_start(const struct journal_client *client, struct journal_rollback *r);
+[[nodiscard]] int journal_rollback_start(const struct journal_client *client, struct journal_rollback *r);
 
 #endif

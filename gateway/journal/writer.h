@@ -101,7 +101,7 @@ struct writer_send {
 };
 
 /* Starts or cancels the write.  The start returns 0 if done() will be called; otherwise nothing was sent. */
-int writer_send_start(struct writer *w, struct writer_send *s, const struct fid *fid, const struct addr *server);
+[[nodiscard]] int writer_send_start(struct writer *w, struct writer_send *s, const struct fid *fid, const struct addr *server);
 void writer_send_cancel(struct writer_send *s);
 
 /* Stores a whole needle, and retries under further ids.  Each is from an assign of its own, unless the caller supplies them. */

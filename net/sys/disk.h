@@ -72,12 +72,12 @@ int disk_read_direct(int fd, void *buf, size_t n, uint64_t pos, size_t *got);
 /* From the page cache only: DFS_EAGAIN when any byte of it is not there, with errno EAGAIN; another errno: the file system cannot
  * tell.  Never waits, but the kernel may begin to read what is missing. */
 int disk_read_cached(int fd, void *buf, size_t n, uint64_t pos);
-int disk_write(int fd, const void *buf, size_t n, uint64_t pos);
+[[nodiscard]] int disk_write(int fd, const void *buf, size_t n, uint64_t pos);
 /* The same for a range that has never been written. Long runs of zeros are skipped, except at the end, and so take no space. */
-int disk_write_sparse(int fd, const void *buf, size_t n, uint64_t pos);
-int disk_write_zeros(int fd, uint64_t pos, uint64_t n);
+[[nodiscard]] int disk_write_sparse(int fd, const void *buf, size_t n, uint64_t pos);
+[[nodiscard]] int disk_write_zeros(int fd, uint64_t pos, uint64_t n);
 /* Consumes iov (it is changed).  Any count; split by IOV_MAX inside. */
-int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos);
+[[nodiscard]] int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos);
 
 /* What place and length of a direct write to that file are multiples of, so that it shares neither a block nor a page with other
  * writes.  DFS_EUNSUPPORTED: the file system would use the cache anyway, or its blocks are odd or too large. */
@@ -85,11 +85,11 @@ int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos);
 int disk_direct_block(int fd, uint32_t *bytes);
 
 /* One call each, never repeated: an error means that written bytes may be lost, whatever a second call would say. */
-int disk_datasync(int fd);
-int disk_sync(int fd);
+[[nodiscard]] int disk_datasync(int fd);
+[[nodiscard]] int disk_sync(int fd);
 /* Starts writing a range back / waits for it; an error is a failed flush and must be treated as one. */
-int disk_writeback_start(int fd, uint64_t pos, uint64_t n);
-int disk_writeback_wait(int fd, uint64_t pos, uint64_t n);
+[[nodiscard]] int disk_writeback_start(int fd, uint64_t pos, uint64_t n);
+[[nodiscard]] int disk_writeback_wait(int fd, uint64_t pos, uint64_t n);
 void disk_drop_cache(int fd, uint64_t pos, uint64_t n);
 /* Starts to load exactly that range into the page cache.  May wait for the device. */
 void disk_prefetch(int fd, uint64_t pos, uint64_t n);
@@ -99,14 +99,14 @@ void disk_disable_read_ahead(int fd);
 /* fallocate(KEEP_SIZE).  DFS_EUNSUPPORTED where the file system cannot. */
 int disk_preallocate(int fd, uint64_t pos, uint64_t n);
 /* The same, and the file is at least pos + n long afterwards.  No byte of it changes. */
-int disk_extend(int fd, uint64_t pos, uint64_t n);
+[[nodiscard]] int disk_extend(int fd, uint64_t pos, uint64_t n);
 /* Frees the blocks of a range, which then reads as zeros; the length stays. DFS_EUNSUPPORTED where the file system cannot. */
-int disk_punch_hole(int fd, uint64_t pos, uint64_t n);
+[[nodiscard]] int disk_punch_hole(int fd, uint64_t pos, uint64_t n);
 /* A hole returns only the aligned units of this size that it covers.  0: the file system may return nothing at all. */
 uint64_t disk_hole_unit_bytes(int fd);
 /* Whether the range is known to have no blocks. This is only a hint, so it bypasses the table. It moves the file offset. */
 bool disk_is_hole(int fd, uint64_t pos, uint64_t n);
-int disk_truncate(int fd, uint64_t n);
+[[nodiscard]] int disk_truncate(int fd, uint64_t n);
 int disk_size(int fd, uint64_t *n);
 int disk_stat(const char *path, struct stat *out); /* DFS_ENOTFOUND */
 int disk_fstat(int fd, struct stat *out);
@@ -127,17 +127,17 @@ struct disk_space {
 int disk_space(const char *folder, struct disk_space *out);
 
 /* Last after a power cut only once the folder has been synced. */
-int disk_rename(const char *from, const char *to);
-int disk_link(const char *from, const char *to);
+[[nodiscard]] int disk_rename(const char *from, const char *to);
+[[nodiscard]] int disk_link(const char *from, const char *to);
 int disk_unlink(const char *path); /* a missing file is 0 */
 int disk_mkdir(const char *path);  /* an existing folder is 0 */
 int disk_rmdir(const char *path);
 /* fsync of the folder itself, after creating, renaming or removing in it. */
-int disk_sync_folder(const char *path);
+[[nodiscard]] int disk_sync_folder(const char *path);
 /* Writes a small file so that after a crash it is the old or the new one, whole: tmp, fsync, rename, fsync of the folder. */
-int disk_replace_file(const char *path, const void *buf, size_t n);
+[[nodiscard]] int disk_replace_file(const char *path, const void *buf, size_t n);
 /* The same for a secret: only the owner may read the file. */
-int disk_replace_private_file(const char *path, const void *buf, size_t n);
+[[nodiscard]] int disk_replace_private_file(const char *path, const void *buf, size_t n);
 /* Reads a small file whole into malloc'd memory with a closing zero; DFS_ETOOBIG over `max`, DFS_EINVAL for what is no file. */
 int disk_read_file(const char *path, size_t max, char **buf, size_t *n);
 /* Creates the file if need be and locks it against other processes until *fd is closed; DFS_EBUSY when another holds it. */

@@ -154,7 +154,7 @@ void fence_keep(struct fence *f)
     f->dirty = false;
     pthread_mutex_unlock(&f->lock);
     if (dirty) {
-        store_join_cluster(f->store, &mark, joined);
+        (void)store_join_cluster(f->store, &mark, joined);
         pthread_mutex_lock(&f->lock);
         f->kept = mark;
         pthread_mutex_unlock(&f->lock);

@@ -206,6 +206,6 @@ struct needle_write {
  * In a managed set (store_replica.h) a write that names an older generation, or none, is DFS_EVERSION.  Times count for each
  * needle: DFS_ESTALE when the time is closed or the needle has a later version, and last_ns is then a time to pass.  A delete that
  * finds nothing leaves a tombstone all the same, and is DFS_ENOTFOUND when that is stored. */
-int needle_write_start(struct needle_write *w);
+[[nodiscard]] int needle_write_start(struct needle_write *w);
 
 #endif

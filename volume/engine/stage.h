@@ -32,7 +32,7 @@ void stage_expect(struct stage *s, uint64_t bytes);
 /* The tenant_id() whose turns the body takes at the disk; 0: the collection.  Before the first append. */
 void stage_set_tenant(struct stage *s, uint64_t tenant);
 /* 0: all taken.  DFS_EAGAIN: *taken bytes were; wait for on_ready.  DFS_ETOOBIG, DFS_ENOSPC, DFS_ENOMEM, DFS_EIO. */
-int stage_append(struct stage *s, struct bytes in, size_t *taken);
+[[nodiscard]] int stage_append(struct stage *s, struct bytes in, size_t *taken);
 /* The same without a copy, where that can be now: memory for the next bytes in *p, and how much of it; 0: stage_append() is to
  * take them (and says what there is to wait for).  stage_filled() then tells how many were put there, before anything else is
  * asked of the stage; what goes wrong in it is told by the next call. */
@@ -52,7 +52,7 @@ size_t stage_pieces(const struct stage *s);
 struct bytes stage_piece(const struct stage *s, size_t i);
 /* The content is complete.  Not before every spill is done and the body let in: DFS_EAGAIN then, and on_ready, and call again.
  * DFS_ENOSPC, DFS_EIO: a spill failed. */
-int stage_finish(struct stage *s);
+[[nodiscard]] int stage_finish(struct stage *s);
 /* The content is in its volume, and the stage is kept only for others to read.  Lets further uploads in, as stage_free() does. */
 void stage_note_stored(struct stage *s);
 /* Whether it waits for a chunk or a turn that other uploads hold, and not for a call to the disk that takes long. */

@@ -208,7 +208,7 @@ void store_metrics(struct store *s, struct text_buffer *out);
 void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out);
 /* Writes it durably into each folder that belongs to that cluster or to one that it succeeds; with `strangers` also into those that
  * belong to none.  Blocks.  DFS_EINVAL: no id; or why one could not be written, which has been logged. */
-int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers);
+[[nodiscard]] int store_join_cluster(struct store *s, const struct cluster_mark *m, bool strangers);
 
 /* ---- the gateway collections (DESIGN.md, "Volumes of journals" and "Volumes of S3") ---- */
 /* Applies the names to all present and future volumes. The next store_maintain() saves them in every data directory. Names that
@@ -226,17 +226,18 @@ int store_journal_volumes(struct store *s, uint32_t disk, enum collection_role r
 /* Runs one round of hole punching in a volume of the data collection, and does nothing for any other. Only one thread may call
  * this for a volume. Blocks. Returns 0 also if work is left for the next round; DFS_ENOVOLUME, DFS_ENOMEM, or the error of a file
  * call, after which the round can be repeated. */
-int store_punch_holes(struct store *s, uint32_t volume_id);
+[[nodiscard]] int store_punch_holes(struct store *s, uint32_t volume_id);
 /* Marks a directory as low on space, or clears that mark, if its free space calls for it before store_maintain() runs. Blocks. */
 void store_review_space(struct store *s, uint32_t dir_index);
 
 /* ---- blocks ---- */
 /* DFS_EEXIST, DFS_ENOSPC (no slot or no room; *reason says which), DFS_EINVAL (names). */
-int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp, struct ttl ttl,
-                   uint8_t version, uint64_t preallocate_bytes, char reason[256]);
+[[nodiscard]] int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection, struct replica_placement rp,
+                                 struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256]);
 /* The same in a directory of that canonical disk type; NULL: of any. */
-int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
-                      struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256]);
+[[nodiscard]] int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
+                                    struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes,
+                                    char reason[256]);
 /* Removes the files.  only_empty: DFS_EBUSY when there are live needles, and a volume that has had any goes to the trash. */
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty);
 struct expiry_terms {
@@ -253,12 +254,12 @@ int store_drop_volume(struct store *s, uint32_t volume_id);
 int store_delete_collection(struct store *s, struct bytes collection, uint32_t *deleted);
 enum volume_mark { VOLUME_MARK_NONE, VOLUME_MARK_READONLY, VOLUME_MARK_DELETES_ONLY };
 /* What an operator wants it to take.  persist: written to .vif, else until it is opened again. */
-int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool persist);
+[[nodiscard]] int store_mark(struct store *s, uint32_t volume_id, enum volume_mark mark, bool persist);
 /* Stop serving a volume and close it cleanly, files kept / serve it again. */
 int store_unmount(struct store *s, uint32_t volume_id);
 int store_mount(struct store *s, uint32_t volume_id);
 /* Other replica placement, into superblock and .vif. */
-int store_configure(struct store *s, uint32_t volume_id, struct replica_placement rp);
+[[nodiscard]] int store_configure(struct store *s, uint32_t volume_id, struct replica_placement rp);
 
 /* ---- vacuum (vacuum.c); blocks ---- */
 /* A coded replica has no garbage that a vacuum could free, and store_vacuum_compact() refuses it with DFS_EUNSUPPORTED. */
@@ -277,11 +278,11 @@ struct vacuum_outcome {
  * (DFS_ENOSPC, with the figures in *out, which may be NULL); where only the location's reserve makes enough, it is given up for
  * this.  A run that is under way: DFS_EBUSY; so is a finished copy to a caller without a token.  With one, the copy is
  * taken for that of a master that is gone: it is dropped, and a late commit of it refused. */
-int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
-                         void *arg, struct vacuum_outcome *out);
+[[nodiscard]] int store_vacuum_compact(struct store *s, uint32_t volume_id, uint64_t token,
+                                       int (*progress)(void *arg, uint64_t bytes), void *arg, struct vacuum_outcome *out);
 /* Catches up and swaps.  Without a finished copy of this run: DFS_ESTALE.  out may be NULL.  A vacuum that had no room for a copy
  * then moves the live records in place.  If that fails, so does the call, and store_vacuum_resume() does the rest. */
-int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
+[[nodiscard]] int store_vacuum_commit(struct store *s, uint32_t volume_id, uint64_t token, struct vacuum_outcome *out);
 /* Goes on with the unfinished in-place vacuums of a directory, and logs what prevents that.  Cheap if there are none. */
 void store_vacuum_resume(struct store *s, uint32_t location_index);
 /* In-place vacuums call may() before each step, on their own threads, and are interrupted if it returns false.  Call this before

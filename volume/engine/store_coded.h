@@ -68,6 +68,6 @@ struct conversion {
  * failed. DFS_EBUSY: try again, because a vacuum or a reader of the files is at work, or the digest is not known yet. DFS_ESTALE:
  * the digest would have changed, or the replica's role has. DFS_EVERSION: the volume is not of version 3. DFS_ECANCELLED,
  * DFS_ENOSPC, DFS_EREADONLY, or the error of confirm(). out->why may say more. */
-int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out);
+[[nodiscard]] int store_convert(struct store *s, const struct conversion *c, struct vacuum_outcome *out);
 
 #endif

@@ -37,7 +37,7 @@ struct disk_job {
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
 /* disk_replace_file() as an ordered job, so that the directory is not released under it.  Empty content removes the file.
  * DFS_ENOMEM; DFS_EUNAVAILABLE: the directory is gone, or the disk hangs and the file may still be replaced.  Blocks. */
-int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
+[[nodiscard]] int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
 
 /* ---- scrub triggers ---- */
 /* A subset of a volume, as a bitmap of digest buckets. */

@@ -34,8 +34,8 @@ int store_list_quarantined(struct store *s, struct quarantined **out, uint32_t *
 int store_remove_quarantined(struct store *s, const struct quarantined *a);
 
 /* Like store_allocate(), but only in the given directory. */
-int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, struct bytes collection, struct replica_placement rp,
-                      struct ttl ttl, uint8_t version, char reason[256]);
+[[nodiscard]] int store_allocate_in(struct store *s, uint32_t dir_index, uint32_t volume_id, struct bytes collection,
+                                    struct replica_placement rp, struct ttl ttl, uint8_t version, char reason[256]);
 /* Registers fn, which runs on the deleting thread after a volume's files are gone, for whatever reason, and before the volume
  * leaves the store. There is one listener, which must be registered before volumes are loaded. */
 void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id), void *arg);

@@ -59,8 +59,8 @@ void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES])
 
 /* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL as above;
  * DFS_EDENIED: the suffix belongs to one of the volume's own files; DFS_EEXIST: another file is being received; DFS_ENOSPC. */
-int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix, int (*next)(void *arg, struct bytes *piece),
-                     void *arg);
+[[nodiscard]] int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix,
+                                   int (*next)(void *arg, struct bytes *piece), void *arg);
 
 /* Finds the collection of a volume by the name of its file, so also if it is not mounted.  Blocks on the disks. */
 bool raw_find_collection(struct store *s, uint32_t volume_id, char out[COLLECTION_NAME_MAX + 1]);
@@ -93,12 +93,12 @@ struct arrival {
 };
 /* Chooses a directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or it is already being received. */
 int arrival_begin(struct arrival *a);
-int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);
+[[nodiscard]] int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);
 /* Flushes the files, and verifies each live index entry and its record. A few corrupt records are accepted if the volume is
  * under-replicated: there may be no other source, and it then rejects deletes. DFS_ECORRUPT, DFS_ECANCELLED. */
 int arrival_verify(struct arrival *a);
 /* Gives the files their final names and opens the volume. DFS_EEXIST: the store already has a volume with this id. */
-int arrival_mount(struct arrival *a);
+[[nodiscard]] int arrival_mount(struct arrival *a);
 /* Must follow arrival_begin(), whether or not that succeeded. */
 void arrival_release(struct arrival *a);
 

@@ -65,16 +65,16 @@ int store_replica_facts(struct store *s, uint32_t volume_id, struct replica_fact
  * (digest may be NULL). The digest is available for any watermark from newest_ns on, and for multiples of WATERMARK_STEP_NS up
  * to WATERMARK_STEPS before newest_ns, but not from before the volume was opened; otherwise DFS_ESTALE. DFS_ENOTFOUND: the
  * digest is unknown. The watermark is closed in spite of either error. */
-int store_replica_close(struct store *s, uint32_t volume_id, uint64_t watermark_ns, uint64_t *digest);
+[[nodiscard]] int store_replica_close(struct store *s, uint32_t volume_id, uint64_t watermark_ns, uint64_t *digest);
 /* Returns the current digest of each bucket. DFS_ENOTFOUND: the digest is unknown. */
 int store_replica_buckets(struct store *s, uint32_t volume_id, uint64_t out[DIGEST_BUCKETS]);
 /* Records an agreed watermark. It becomes durable with the next checkpoint, and before vacuum drops a tombstone because of it.
  * DFS_ESTALE: the guard has a different generation. */
-int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
+[[nodiscard]] int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
 /* Raises forgot_ns durably. A backfilled replica lacks the tombstones that its source had already dropped. */
 int store_replica_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Raises inherited_ns, after which the digest is unknown. */
-int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
+[[nodiscard]] int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Recomputes the digest from the files while writes continue, and stores the result. pace() receives the number of bytes read,
  * may sleep, and cancels by returning an error. *differed is set if the previous digest was different. DFS_ESTALE: a damaged
  * record was replaced meanwhile. DFS_ECORRUPT: the map has needles that the files lack. A limited number of unreadable records
@@ -104,7 +104,7 @@ struct merge_terms {
  * mismatch, a sealed volume and an operator's read-only flag do not prevent this. Of several versions of a key, only the last is
  * used. A corrupt local record is replaced by an intact one with the same time. DFS_ESTALE: the terms have changed. DFS_EBUSY:
  * try again. DFS_ENOSPC, DFS_EREADONLY. After an error, some versions may have been stored. */
-int store_replica_merge(struct store *s, uint32_t volume_id, const struct merge_terms *terms, struct replica_version *v,
-                        uint32_t count);
+[[nodiscard]] int store_replica_merge(struct store *s, uint32_t volume_id, const struct merge_terms *terms,
+                                      struct replica_version *v, uint32_t count);
 
 #endif

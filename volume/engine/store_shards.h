@@ -101,12 +101,14 @@ struct shard_pace {
  * threads.  A directory that is low on space accepts it only if it has a replica or a shard of the volume that is
  * being encoded, because the encode then frees space there.  volume_id is that volume, or 0 for a rebuild or a move.
  * DFS_ENOSPC, DFS_EBUSY (it is being committed), DFS_EUNAVAILABLE, DFS_EREADONLY, DFS_ETOOBIG, DFS_EIO. */
-int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data, uint32_t volume_id);
+[[nodiscard]] int store_shard_write(struct store *s, struct shard_place place, uint64_t offset, struct bytes data,
+                                    uint32_t volume_id);
 /* Flushes the first file_bytes of the new file, reads them back from the disk, checks the manifest and every block, and gives the
  * file its name.  Up to `tolerated` blocks may be bad.  It replaces an earlier file of the same shard.  Without a new file, it
  * succeeds if the shard is in place.  DFS_ECORRUPT, DFS_ENOTFOUND, DFS_EDENIED (another cluster's), DFS_EEXIST (a foreign file
  * has the name), or as above.  Except after DFS_EBUSY, no temporary file remains. */
-int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated, struct shard_pace pace);
+[[nodiscard]] int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_bytes, uint32_t tolerated,
+                                     struct shard_pace pace);
 /* Lists the new files that have had no write for idle_ms, and returns how many.  Any thread; does not block. */
 uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t idle_ms,
                                  struct shard_place out[SHARDS_UNFINISHED_MAX]);
@@ -120,7 +122,7 @@ enum shard_disposal {
     SHARD_PURGE,    /* removed also from the trash, and no longer readable */
 };
 /* Gives up the shard in that directory or in all, including a new file.  A shard that is not there is no error. */
-int store_shard_retire(struct store *s, struct shard_place place, enum shard_disposal disposal);
+[[nodiscard]] int store_shard_retire(struct store *s, struct shard_place place, enum shard_disposal disposal);
 /* Moves all shards of that set back from the trash.  DFS_ENOTFOUND: this server has none, neither there nor in place. */
 int store_shards_restore(struct store *s, uint64_t set_id);
 
@@ -136,7 +138,7 @@ int stored_shard_scrub(struct stored_shard *f, struct shard_pace pace);
 bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
 /* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
  * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
-int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
+[[nodiscard]] int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
 /* Gives a file that contains another shard of the same set the name of that shard.  DFS_ENOTFOUND: it contains no shard of the set.
  * DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
 int store_shard_correct_name(struct store *s, struct shard_place place);

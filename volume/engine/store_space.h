@@ -64,7 +64,7 @@ void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantin
 
 /* Like store_punch_holes(), for a volume of S3 or of file systems.  Undo can restore its dead records, so they are punched only if
  * their space `is_needed`.  Otherwise the first call counts the holes that the volume has from earlier runs. */
-int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed);
+[[nodiscard]] int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed);
 /* Like store_vacuum_check(), but what punching frees in a volume of S3 or of file systems is no garbage.  Any thread. */
 int store_vacuum_check_beside_holes(struct store *s, uint32_t volume_id, double *garbage_ratio);
 /* Whether a vacuum of the volume could have to copy deleted files to the trash.  Any thread. */

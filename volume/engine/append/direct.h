@@ -48,7 +48,8 @@ void direct_end(struct direct *d, struct direct_run *run);
 bool direct_may_send(const struct direct *d, const struct direct_run *run);
 /* Submits the run's next piece, whose bytes `fill` supplies. Fails only if `fill` does.
  * may_block: nobody else waits for the writer, so it writes a run of one piece itself, which saves two changes of threads. */
-int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*fill)(void *arg, char *to, size_t n), void *arg);
+[[nodiscard]] int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*fill)(void *arg, char *to, size_t n),
+                              void *arg);
 /* Returns the bytes in flight in all runs. */
 uint64_t direct_bytes_under_way(const struct direct *d);
 

@@ -125,7 +125,7 @@ bool append_batch_fill(struct append_batch *b, struct volume *v);
 /* Moves the writes of `behind` into the batch directly ahead of it, and leaves it empty.  Both are written, and wait for a sync. */
 void append_batch_absorb(struct append_batch *b, struct append_batch *behind);
 /* Any thread. */
-int append_batch_sync(struct append_batch *b);
+[[nodiscard]] int append_batch_sync(struct append_batch *b);
 /* A sync that began after the batch was written has ended. */
 void append_batch_synced(struct append_batch *b, int rc, uint64_t took_ns);
 /* The volume's last batch, with no write in flight: the file is cut back to where it began, and the writes are answered

@@ -74,7 +74,7 @@ void writeback_wrote(struct writeback_file *f, uint64_t pos, bool datasync);
  * this function met it, an fdatasync beside or after that says 0 for bytes that are lost: each waits for the others that are under
  * way, and one error counts for all.  wb is that of the file's location; with NULL, or for a file that is not attached (any more),
  * it is a bare fdatasync of fd.  on_error is not called: the caller tells the volume.  Not on a loop thread. */
-int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd);
+[[nodiscard]] int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd);
 /* All bytes of f up to pos are on the disk (the writer did its own fdatasync). */
 void writeback_synced(struct writeback_file *f, uint64_t pos);
 

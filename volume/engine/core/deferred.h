@@ -57,7 +57,7 @@ uint64_t deferred_new_pos(const struct deferred *d, uint64_t old_pos);
 uint64_t deferred_first_end(const struct deferred *d);
 
 /* Writes the map for the new .dat with that superblock, without flushing it. DFS_ENOMEM, or an error of disk_write(). */
-int deferred_save(const struct deferred *d, const struct superblock *sb, int fd);
+[[nodiscard]] int deferred_save(const struct deferred *d, const struct superblock *sb, int fd);
 /* Reads the map of a .dat with that superblock and length into an empty d. DFS_ECORRUPT if it is damaged or belongs to another
  * file, DFS_ENOMEM, or an error of disk_read(). */
 int deferred_load(struct deferred *d, const struct superblock *sb, uint64_t dat_bytes, int fd);

@@ -20,6 +20,6 @@ void volume_flush_failed(struct volume *v, const char *reason_fmt, ...) __attrib
 /* Returns whether the marker exists. *from: the length of the .dat that a checkpoint covered before the failure. Loader thread. */
 bool flush_mark_is_there(const struct volume *v, uint64_t *from);
 /* Removes the marker, after the whole volume has been verified to be on disk. */
-int flush_mark_remove(const struct volume *v);
+[[nodiscard]] int flush_mark_remove(const struct volume *v);
 
 #endif

@@ -241,9 +241,9 @@ void volume_gen_unref(struct volume_gen *g);
 int volume_gen_open_direct(const struct volume_gen *g, int access_mode, int *fd);
 /* fdatasync of its .dat, as writeback_datasync() has it: the only way to do that.  The caller marks the volume when it fails.  Not
  * on a loop thread. */
-int volume_gen_datasync(struct volume_gen *g);
+[[nodiscard]] int volume_gen_datasync(struct volume_gen *g);
 /* The same, and marks it. */
-int volume_gen_sync_or_mark(struct volume_gen *g);
+[[nodiscard]] int volume_gen_sync_or_mark(struct volume_gen *g);
 /* Within one step of a registered epoch thread, without a reference. */
 static inline struct volume_gen *volume_gen_peek(struct volume *v)
 {
@@ -325,7 +325,7 @@ int volume_load_again(struct volume *v, bool in_memory, char why[256]);
 
 /* ---- volume_create.c ---- */
 /* Creates the files of a new volume, preallocates, syncs files and folder, publishes.  May block. */
-int volume_create(struct volume *v, const struct superblock *sb, uint64_t preallocate_bytes);
+[[nodiscard]] int volume_create(struct volume *v, const struct superblock *sb, uint64_t preallocate_bytes);
 /* Clean close: index rows, sync, checkpoint, tail of zeros cut, preallocation beyond a sealed end given back.  Writer thread. */
 int volume_close(struct volume *v);
 /* The same, for volume_on_writer(). */
@@ -346,14 +346,14 @@ void volume_map_retry(struct volume *v);
 int volume_index_reserve(struct volume *v, uint32_t count);
 /* Remembers a row to be written, which cannot fail where there is room for it; volume_index_flush writes all rows of the batch in
  * one call.  A failed write marks the volume index-behind and is tried again later: it never fails a request that is on disk. */
-int volume_index_add(struct volume *v, const struct idx_row *row);
+[[nodiscard]] int volume_index_add(struct volume *v, const struct idx_row *row);
 void volume_index_flush(struct volume *v);
 /* Call before the entries of a batch with puts are added, so that the checkpoint never claims more for them than is true. */
 void volume_index_note_puts(struct volume *v, bool are_flushed);
 /* fsync of .idx, then a side file with its length and the .dat position covered: rows before it need no check when loading. */
-int volume_index_checkpoint(struct volume *v);
+[[nodiscard]] int volume_index_checkpoint(struct volume *v);
 /* The same for the sake of the digest state, also beside a vacuum that is not exchanging the files.  successor may be NULL. */
-int volume_index_save_digest(struct volume *v, const struct digest_successor *successor);
+[[nodiscard]] int volume_index_save_digest(struct volume *v, const struct digest_successor *successor);
 /* What binds a stored digest state to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
 int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out);
 /* The same for a .dat without an in-place vacuum. */
@@ -363,9 +363,9 @@ int volume_checkpoint_read(const char *base, struct volume_checkpoint *out);
 /* The same with the digest state behind it; DFS_ECORRUPT also when there is none. */
 int volume_checkpoint_read_digest(const char *base, struct volume_checkpoint *out, struct digest_file *digest_state);
 /* Writes one without a digest state. */
-int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
+[[nodiscard]] int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
 /* Durably changes these two fields of B.ckp, and nothing else.  The errors are those of reading and of writing it. */
-int volume_checkpoint_amend(const char *base, bool entries_follow_flushes, enum loss loss);
+[[nodiscard]] int volume_checkpoint_amend(const char *base, bool entries_follow_flushes, enum loss loss);
 /* The .idx is another file now (loading, vacuum): rows go on at its end; crc is that of its bytes. */
 void volume_index_attach(struct volume *v, int idx_fd, uint64_t idx_bytes, uint32_t idx_crc);
 

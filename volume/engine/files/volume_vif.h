@@ -59,6 +59,6 @@ int volume_vif_read(const char *path, struct volume_vif *out);
 /* The replication that holds: the one that it names, else the superblock's. */
 struct replica_placement volume_vif_placement(const struct volume_vif *vif, struct replica_placement of_superblock);
 /* Replaces the file, whole or not at all, synced.  Keys in an existing file that are not ours stay. */
-int volume_vif_write(const char *path, const struct volume_vif *vif);
+[[nodiscard]] int volume_vif_write(const char *path, const struct volume_vif *vif);
 
 #endif

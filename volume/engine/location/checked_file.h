@@ -19,9 +19,10 @@ int checked_file_read(const char *path, size_t max, char **content, size_t *n, b
 
 /* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the
  * result for the file, which is usable without its checksum. */
-int checked_file_write(const char *path, struct bytes content, int (*replace)(const char *path, const void *buf, size_t n));
+[[nodiscard]] int checked_file_write(const char *path, struct bytes content,
+                                     int (*replace)(const char *path, const void *buf, size_t n));
 /* The same with store_replace_file(), for the directory at that index.  Empty content removes both files. */
-int checked_file_store(struct store *s, uint32_t index, const char *path, struct bytes content);
+[[nodiscard]] int checked_file_store(struct store *s, uint32_t index, const char *path, struct bytes content);
 /* Removes both files, not durably. */
 void checked_file_remove(const char *path);
 

@@ -15,10 +15,10 @@ int volume_preallocate(struct disk_location *loc, int fd, uint64_t bytes);
 /* Cuts fd, a .dat that goes on being written, at pos.  With the bytes go the blocks behind them, those too that were reserved: they
  * are asked for again, up to reserved_bytes of the file (0: none).  0, or why it could not be cut; blocks that are not given are no
  * error.  Never on a loop. */
-int volume_cut_dat(int fd, uint64_t pos, uint64_t reserved_bytes);
+[[nodiscard]] int volume_cut_dat(int fd, uint64_t pos, uint64_t reserved_bytes);
 /* The same for fd, the .dat of a volume that is open: nothing stands ahead of its data any more but what is reserved for all of it.
  * Writer thread. */
-int volume_cut(struct volume *v, int fd, uint64_t pos);
+[[nodiscard]] int volume_cut(struct volume *v, int fd, uint64_t pos);
 /* Returns the bytes that the .dat occupies beyond its data: preallocated blocks, zeros written ahead, and the speculative
  * preallocation of XFS. Never on a loop. */
 uint64_t volume_unused_bytes(struct volume *v);

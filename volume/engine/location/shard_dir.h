@@ -74,7 +74,7 @@ struct shard_dir *shard_dir_at(struct store *s, uint32_t dir_index);
 const char *shard_dir_path(const struct shard_dir *d, char out[SHARD_PATH_MAX]);
 const char *shard_path(const struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, char out[SHARD_PATH_MAX]);
 /* Creates dfs.shards durably, unless it exists.  Blocks. */
-int shard_dir_create(struct shard_dir *d);
+[[nodiscard]] int shard_dir_create(struct shard_dir *d);
 /* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
 int shard_dir_check(const struct shard_dir *d);
 void shard_dir_changed(struct shard_dir *d);

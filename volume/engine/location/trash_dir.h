@@ -40,7 +40,7 @@ const char *trash_dir_path_of(const struct disk_location *loc, const char *base,
 /* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
 int trash_dir_create(struct disk_location *loc);
 /* Makes renames and removals durable. */
-int trash_dir_sync(const struct disk_location *loc);
+[[nodiscard]] int trash_dir_sync(const struct disk_location *loc);
 /* Describes the file of the trash directory that has this name, except for its path.  Returns false for any other name. */
 bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out);
 /* The Unix time at which the file expires. */

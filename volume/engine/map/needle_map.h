@@ -60,14 +60,14 @@ void needle_map_prefetch(const struct needle_map *m, uint64_t key);
 
 /* Writer.  *old (may be NULL) is what was there before when *had (may be NULL), deleted or not.  DFS_EINVAL: offset past what
  * offset_width can say, or size over NEEDLE_BODY_MAX.  DFS_ENOMEM: nothing changed. */
-int needle_map_put(struct needle_map *m, uint64_t key, struct needle_offset offset, uint32_t size,
-                   struct needle_value *old, bool *had);
+[[nodiscard]] int needle_map_put(struct needle_map *m, uint64_t key, struct needle_offset offset, uint32_t size,
+                                 struct needle_value *old, bool *had);
 /* Marks deleted, keeping offset and size of what was live.  DFS_ENOTFOUND when there is no live entry. */
-int needle_map_delete(struct needle_map *m, uint64_t key, struct needle_value *old);
+[[nodiscard]] int needle_map_delete(struct needle_map *m, uint64_t key, struct needle_value *old);
 /* Batches for leveldb: everything between begin and commit goes into one WriteBatch with the checkpoint; no-ops for memory.
  * Readers see entries at once or at commit.  A failed commit: the caller rebuilds. */
 void needle_map_begin(struct needle_map *m);
-int needle_map_commit(struct needle_map *m, const struct needle_map_checkpoint *checkpoint);
+[[nodiscard]] int needle_map_commit(struct needle_map *m, const struct needle_map_checkpoint *checkpoint);
 
 /* Writer or stopped.  Every entry, deleted too when with_deleted; in no particular order for memory, by key for leveldb. */
 int needle_map_each(struct needle_map *m, bool with_deleted, int (*fn)(uint64_t key, const struct needle_value *v, void *arg),

@@ -26,13 +26,13 @@ int move_fail(struct move_copy *c, int rc, const char *fmt, ...) __attribute__((
 int move_check(struct move_copy *c);
 
 /* Copies the .dat and .idx up to dat_end and idx_end, flushes them, and verifies the new bytes by reading them from the disk. */
-int move_copy_round(struct move_copy *c);
+[[nodiscard]] int move_copy_round(struct move_copy *c);
 /* Copies the trash segments. */
-int move_copy_segments(struct move_copy *c);
+[[nodiscard]] int move_copy_segments(struct move_copy *c);
 /* Builds the target's map up to the source's checkpoint, so that opening the target has little to add. */
 void move_copy_build_map(struct move_copy *c);
 /* Copies and flushes what changes in place: the superblock, .vif, checkpoint and the trash's rollbacks. Writes must be held. */
-int move_copy_metadata(struct move_copy *c);
+[[nodiscard]] int move_copy_metadata(struct move_copy *c);
 
 /* Whether the trash file belongs to the served volume, and not to a dropped one. */
 static inline bool move_takes_trash_file(const struct trash_file *f)

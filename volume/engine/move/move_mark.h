@@ -29,7 +29,7 @@ int move_mark_decode(struct bytes file, struct move_mark *out);
 /* Reads the mark beside v's files. Returns false, and zeroes *out, if there is no usable one. */
 bool move_mark_read(const struct volume *v, struct move_mark *out);
 /* Replaces it durably. */
-int move_mark_write(const struct volume *v, const struct move_mark *m);
+[[nodiscard]] int move_mark_write(const struct volume *v, const struct move_mark *m);
 
 /* Gives a volume that is not yet in the table its pending move. Does not block. */
 void move_mark_attach(struct volume *v, const struct move_mark *m, bool vouched);

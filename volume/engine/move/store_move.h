@@ -26,7 +26,7 @@ struct store_move {
 /* Copies and verifies the files, switches to the copy, and removes the source. After an error the volume is served from its source
  * as before. Only one move may run for a volume, and it must end before store_stop(). Blocks. DFS_ENOSPC; DFS_EEXIST: the target
  * has files with this id; DFS_ECORRUPT; the errors of store_replica.h, of pace() and of file calls. */
-int store_move(struct store *s, struct store_move *m);
+[[nodiscard]] int store_move(struct store *s, struct store_move *m);
 
 /* A move that has switched, but that the replica set may not have followed yet. It survives a restart. */
 struct pending_move {

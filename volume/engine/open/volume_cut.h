@@ -10,6 +10,6 @@ struct volume;
 uint64_t volume_cut_room(const struct volume *v, uint64_t kept);
 /* Copies [from, to) of dat_fd (borrowed) to a new file, durably, and adds it to v->cut_bytes.  The caller checks the limit.  On an
  * error of the disk, or DFS_ENOMEM, no file is left.  Blocks. */
-int volume_cut_save(struct volume *v, int dat_fd, uint64_t from, uint64_t to);
+[[nodiscard]] int volume_cut_save(struct volume *v, int dat_fd, uint64_t from, uint64_t to);
 
 #endif

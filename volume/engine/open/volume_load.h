@@ -129,7 +129,7 @@ int load_measure_table(struct load *l);
 
 /* ---- load_flush.c ---- */
 /* What was found is on the disk, or it is not written to (unflushed).  Before anything of it is read.  DFS_ENOMEM. */
-int load_flush_found(struct load *l);
+[[nodiscard]] int load_flush_found(struct load *l);
 
 /* ---- load_digest.c ---- */
 /* Sets up the volume's digest state; g is about to be published.  What cannot be read leaves the digest unknown. */
@@ -169,7 +169,7 @@ bool load_is_sole_replica(const struct load *l);
 
 /* ---- volume_repair.c ---- */
 /* The rows do not cover the data: finds out what is there, builds the map, cuts a torn tail, writes the .idx anew. */
-int load_repair(struct load *l);
+[[nodiscard]] int load_repair(struct load *l);
 
 /* ---- idx_rewrite.c: an .idx written beside the old one ---- */
 struct idx_rewrite {
@@ -184,11 +184,11 @@ struct idx_rewrite {
     size_t tail_cap;
 };
 int idx_rewrite_open(struct load *l, struct idx_rewrite *w);
-int idx_rewrite_row(struct idx_rewrite *w, const struct idx_row *row);
+[[nodiscard]] int idx_rewrite_row(struct idx_rewrite *w, const struct idx_row *row);
 /* Rows of the old file as they are: its first n bytes. */
-int idx_rewrite_prefix(struct idx_rewrite *w, uint64_t n);
+[[nodiscard]] int idx_rewrite_prefix(struct idx_rewrite *w, uint64_t n);
 /* Synced, renamed over the .idx, folder synced; the load goes on with it. */
-int idx_rewrite_commit(struct idx_rewrite *w);
+[[nodiscard]] int idx_rewrite_commit(struct idx_rewrite *w);
 void idx_rewrite_discard(struct idx_rewrite *w);
 
 /* ---- volume_gap.c: what stands in bytes that no row covers ---- */
@@ -210,16 +210,16 @@ int load_scan_gap(struct load *l, uint64_t from, uint64_t to, const struct gap_s
 
 /* ---- volume_cut.c ---- */
 /* Keeps [from, to) in a file of its own as far as the bound allows: *kept says whether all of it. */
-int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept);
+[[nodiscard]] int load_save_aside(struct load *l, uint64_t from, uint64_t to, bool *kept);
 uint64_t load_keep_left(const struct load *l);
 /* What opening changed in the .dat is on the disk.  If not, it is served as it is, nothing is written that points at it, and
  * the next opening knows. */
 void load_sync_dat(struct load *l);
 /* Cuts the .dat at `pos`. */
-int load_cut(struct load *l, uint64_t pos);
+[[nodiscard]] int load_cut(struct load *l, uint64_t pos);
 /* The same where nothing but zeros stands from `pos` on, and says so. */
-int load_cut_zeros(struct load *l, uint64_t pos);
+[[nodiscard]] int load_cut_zeros(struct load *l, uint64_t pos);
 /* Covers dead bytes [from, to) with fillers and tells each. */
-int load_fill(struct load *l, uint64_t from, uint64_t to, const struct gap_sink *sink);
+[[nodiscard]] int load_fill(struct load *l, uint64_t from, uint64_t to, const struct gap_sink *sink);
 
 #endif

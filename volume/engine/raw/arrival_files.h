@@ -14,12 +14,12 @@ extern const char *const arriving_suffixes[ARRIVAL_FILES];
 
 /* The steps of an arrival that concern only its files, for a caller that has set a->volume itself (arrival.c). They block.
  * Discarding closes the files, and removes those that still have their temporary names. */
-int arrival_create_files(struct arrival *a);
-int arrival_name_files(struct arrival *a);
+[[nodiscard]] int arrival_create_files(struct arrival *a);
+[[nodiscard]] int arrival_name_files(struct arrival *a);
 void arrival_discard_files(struct arrival *a);
 
 /* Removes the temporary files of `base` in `dir` or, if the .dat has its final name, renames the others. Blocks. */
-int arrival_files_settle(const char *dir, const char *base);
+[[nodiscard]] int arrival_files_settle(const char *dir, const char *base);
 /* At start-up: calls arrival_files_settle() if `name` is one of the temporary names. */
 void arrival_files_recover(const char *dir, const char *name);
 

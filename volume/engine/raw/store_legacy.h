@@ -29,11 +29,11 @@ int store_legacy_each(struct store *s, int (*fn)(void *arg, const struct legacy_
 int store_legacy_path(struct store *s, struct legacy_place place, const char *base, const char *suffix, char out[LEGACY_PATH_MAX]);
 
 /* Creates or replaces a small held file, durably. */
-int store_legacy_write_held(struct store *s, uint8_t dir, const char *base, const char *suffix, struct bytes content);
+[[nodiscard]] int store_legacy_write_held(struct store *s, uint8_t dir, const char *base, const char *suffix, struct bytes content);
 /* Holds all files of the volume, durably.  The store must not have a replica of it, unless they are all held already. */
-int store_legacy_hold(struct store *s, uint32_t volume_id);
+[[nodiscard]] int store_legacy_hold(struct store *s, uint32_t volume_id);
 /* Moves the held files of the volume to the trash.  Those in -dir.idx, which has no trash, stay there under the trash's names. */
-int store_legacy_retire(struct store *s, uint32_t volume_id);
+[[nodiscard]] int store_legacy_retire(struct store *s, uint32_t volume_id);
 /* Calls the listener of store_on_change(), so that the masters get a heartbeat.  Does not block. */
 void store_legacy_changed(struct store *s);
 

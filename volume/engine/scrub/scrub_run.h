@@ -163,10 +163,10 @@ int scrub_fetch_chosen(struct scrub_run *r, const struct suspect *d, uint8_t **r
 
 /* ---- scrub_write.c. DFS_EREADONLY; DFS_ESTALE; DFS_EIO; DFS_ECORRUPT: the write could damage another record ---- */
 /* Both calls return after the bytes are durable and have been read back from the disk. */
-int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n);
+[[nodiscard]] int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n);
 /* Writes the superblock that the volume was opened with to `out`, and returns its length. */
 size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES]);
 /* Rewrites the framing of a dead record or a tombstone, so that a scan skips it correctly. Its data is kept. */
-int scrub_reframe(struct scrub_run *r, const struct inspection *seen);
+[[nodiscard]] int scrub_reframe(struct scrub_run *r, const struct inspection *seen);
 
 #endif

@@ -7,7 +7,7 @@
 /* Writes the recently dead versions that are in no segment yet to a segment. Vacuum calls it after copying the live needles.
  * pace() receives the number of bytes, and cancels by returning an error. Lack of space is not an error. A dead stub whose
  * shards are offline gives DFS_EUNAVAILABLE, or with tolerates_outage counts as a loss. */
-int trash_take_dead(struct volume *v, bool tolerates_outage, int (*pace)(void *arg, uint64_t bytes), void *arg);
+[[nodiscard]] int trash_take_dead(struct volume *v, bool tolerates_outage, int (*pace)(void *arg, uint64_t bytes), void *arg);
 /* Moves the .dat of a closed volume into the trash and hard-links its other files. The caller removes the rest. Logs a failure. */
 void trash_take_volume(struct volume *v);
 /* Returns a number that changes with each trash_purge(), and is odd while one runs. Does not block. */

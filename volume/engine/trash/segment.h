@@ -19,7 +19,7 @@ static inline bool past_is_in_segment(const struct file_version *p)
 }
 
 /* Writes a segment from a sorted list of dead versions. */
-int segment_write(struct volume *v, const struct version_list *list, trash_source_fn *source, void *arg);
+[[nodiscard]] int segment_write(struct volume *v, const struct version_list *list, trash_source_fn *source, void *arg);
 /* Records that a write was rolled back. It is not flushed, because the writer calls this and the other replicas record it too. */
 void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns);
 /* Calls fn for the versions that died at or after since_ns, and for all rolled-back writes. keys: sorted; NULL = all. */
@@ -27,6 +27,6 @@ int segment_each(struct volume *v, uint64_t since_ns, const struct version_list 
 /* Finds the key's last version in a segment, and opens that as a generation without a map, like a .dat. DFS_ENOTFOUND. */
 int segment_find(struct volume *v, uint64_t key, struct file_version *found, struct volume_gen **out);
 /* Overwrites the records that match the keys and cookies of a sorted list. */
-int segment_wipe(const char *path, const struct version_list *files);
+[[nodiscard]] int segment_wipe(const char *path, const struct version_list *files);
 
 #endif

@@ -22,9 +22,9 @@ struct trash_query {
 /* Calls fn for dead versions, the live versions of their keys, and rolled-back writes. The order is arbitrary, and some repeat. */
 int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn, void *arg);
 /* Updates *p if a vacuum has moved the dead version since it was listed. If the version is gone, *p is unchanged. */
-int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p);
+[[nodiscard]] int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p);
 /* Removes from a sorted list the versions that this replica already has or does not need. */
-int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
+[[nodiscard]] int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
 
 /* n bytes, starting at `offset`, of the concatenated records of dead versions. The bytes are not verified. */
 struct trash_span {
@@ -39,7 +39,7 @@ typedef int trash_source_fn(void *arg, const struct trash_span *span, char *out)
 /* Reads a span. Missing or unreadable parts are returned as zeros. DFS_ESTALE: a vacuum has moved a version since it was listed. */
 int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *span, char *out);
 /* Stores the dead and rolled-back versions of the list, and modifies the list. If space is short, the oldest are skipped. */
-int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg);
+[[nodiscard]] int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg);
 /* Counts one failure to bring versions into this trash. Does not block. */
 void trash_count_loss(struct store *s, uint32_t volume_id);
 
@@ -54,7 +54,7 @@ struct trash_volume {
 int trash_each_volume(struct store *s, int (*fn)(void *arg, const struct trash_volume *v), void *arg);
 /* Moves a dropped volume's files back, ready for store_mount(). DFS_ENOTFOUND, DFS_EEXIST, or DFS_EUNAVAILABLE if its
  * directory is not in service. */
-int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
+[[nodiscard]] int trash_restore_volume(struct store *s, uint32_t volume_id, uint64_t dropped_ns);
 /* Overwrites the versions that match the keys and cookies of a sorted list in all segments; NULL removes the segments. Always
  * removes the volume's dropped replicas and retired shards. DFS_EEXIST: done, but a directory has a second .dat with this id, or
  * SeaweedFS's shards. */

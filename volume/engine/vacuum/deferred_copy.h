@@ -11,11 +11,11 @@ uint64_t deferred_copy_room(void);
  * reserve, so that writes go on, or half of all free space if they are rejected anyway.  Any thread. */
 uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_space *space);
 /* Copies the bytes [from, to) of the new file from the old one, without flushing them. DFS_ENOMEM, or the error of a file call. */
-int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
+[[nodiscard]] int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
 /* Finishes the in-place vacuum of a served volume, if there is one. After an error the volume is still served, and
  * store_vacuum_resume() goes on later. DFS_EBUSY: a client still reads the old file. DFS_ECANCELLED: the volume is closing or
  * must not be changed, or the function of store_on_vacuum_step() returned false. Otherwise the error of a file call. */
-int deferred_copy_finish(struct volume *v);
+[[nodiscard]] int deferred_copy_finish(struct volume *v);
 
 /* Whether the file at that path is a .dat that has DEFERRED_FLAG. */
 bool deferred_copy_is_pending(const char *path);

@@ -33,6 +33,6 @@
 /* For each volume of a folder before it is opened.  *swapped: a commit was finished, and whatever was derived from the old .dat
  * and .idx (leveldb map, index checkpoint) is void.  0 or DFS_E* of the first file call that failed: then nothing of the volume
  * may be opened for writing.  Blocks. */
-int vacuum_recover(const char *base, bool *swapped);
+[[nodiscard]] int vacuum_recover(const char *base, bool *swapped);
 
 #endif
