@@ -20,8 +20,9 @@ HAVE_RAFT := $(WITH_RAFT) pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/de
 LIBS := $(RAFT_LIBS) -lssl -lcrypto -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
 	-lexpat -lxxhash -lpthread -lm
 
+# Clang's -Wconversion also covers CHECK(!"text"), and any enum that is stored in a smaller integer, so those two groups are off.
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
-	-Wformat=2 -Wundef
+	-Wformat=2 -Wundef -Wconversion -Wno-sign-conversion -Wno-string-conversion -Wno-implicit-int-conversion
 # Line tables suffice for backtraces and profiles.  For a debugger, build with OPT='-O2 -g', which takes a fifth longer.
 OPT ?= -O2 -g1
 HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
@@ -54,7 +55,8 @@ MODEL_BIN := $(patsubst %.c,$(B)/%,$(shell grep -l '^int main' tests/model/*.c))
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c tests/fuzz/*/*.c)
 
-ASAN_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DDFS_DEBUG
+# UBSan's instrumentation hides from GCC that a value fits its type, so -Wconversion would report correct code.
+ASAN_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -DDFS_DEBUG -Wno-conversion
 TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
 # Sub-makes use every core unless the caller has set the number of jobs.
 JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),,-j$(shell nproc))

@@ -283,7 +283,7 @@ static int parse_options(struct master_server *m)
         .http_exposed = !addr_text_is_loopback(o->ip_bind),
         .grpc_exposed = !addr_text_is_loopback(o->ip_bind_cluster),
         .has_admin_port = o->port_admin != 0,
-        .identity = {.host = o->ip, .port = o->port, .grpc_port = o->port_grpc},
+        .identity = {.host = o->ip, .port = (uint16_t)o->port, .grpc_port = (uint16_t)o->port_grpc},
     };
     return gate_init(&m->gate, &gate);
 }

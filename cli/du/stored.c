@@ -148,7 +148,7 @@ void du_stored_collect(struct du_stored *out, struct admin *admin, struct du_rep
     struct list_walk walk = {.target = admin_target("/node/ls"), .array = "Nodes", .take = take_node, .arg = &c};
     struct tool_options brief = *admin->options;
 
-    brief.timeout_ms = min_u64(brief.timeout_ms, PROBE_MS);
+    brief.timeout_ms = (uint32_t)min_u64(brief.timeout_ms, PROBE_MS);
     *out = (struct du_stored){.kinds = json_object(), .is_complete = true};
     if (admin_open_for_servers(&c.probe, DU_TOOL, &brief) != 0 || list_walk_run(admin, &walk) != 0 || c.left_out > 0)
         out->is_complete = false;

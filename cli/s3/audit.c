@@ -81,7 +81,7 @@ static int add_fact(struct audit *a, uint64_t bucket, uint64_t body, enum fact_k
 {
     if (value >> FACT_VALUE_BITS != 0)
         return DFS_ECORRUPT;
-    struct body_fact fact = {.body = body, .bucket = bucket, .value = value, .kind = kind};
+    struct body_fact fact = {.body = body, .bucket = bucket, .value = value & ((1ull << FACT_VALUE_BITS) - 1), .kind = kind};
 
     return paged_array_append(&a->facts, &fact, sizeof fact);
 }

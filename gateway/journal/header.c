@@ -44,7 +44,7 @@ int journal_header_peek(struct bytes start, struct journal_header *out)
     uint16_t flags = be16_get(start.p + 6);
     bool has_plans = kind == JOURNAL_ROOT && (flags & FLAG_PLANS) != 0;
     if (has_plans)
-        flags -= FLAG_PLANS;
+        flags &= (uint16_t)~FLAG_PLANS;
     bool has_known_flags = flags == 0 || (kind == JOURNAL_ROOT && (flags == FLAG_FS_ROOT || flags == FLAG_COLLECTION));
     if (version != FORMAT_VERSION || kind < JOURNAL_RECORD || kind > JOURNAL_PROBE || !has_known_flags)
         return DFS_EVERSION;

@@ -158,7 +158,8 @@ bool set_record_put(struct set_record *set, uint32_t location, enum replica_role
     uint32_t at = position(set, location);
 
     if (role == ROLE_OUTSIDE) {
-        set->count -= at < set->count;
+        if (at < set->count)
+            set->count--;
         for (; at < set->count; at++)
             set->members[at] = set->members[at + 1];
         return true;
@@ -167,7 +168,7 @@ bool set_record_put(struct set_record *set, uint32_t location, enum replica_role
         return false;
     if (at == set->count)
         set->members[set->count++] = (struct set_member){.location = location & 0xffffff};
-    set->members[at].role = role & 3;
+    set->members[at].role = role & 3u;
     return true;
 }
 
@@ -196,7 +197,7 @@ static void code_member(struct codec *c, struct set_member *m)
 
     codec_u32(c, &word);
     *m = (struct set_member){
-        .location = word & 0xffffff, .part = word >> 24 & 31, .leaving = word >> 29 & 1, .role = word >> 30 & 3};
+        .location = word & 0xffffff, .part = word >> 24 & 31, .leaving = word >> 29 & 1, .role = (uint8_t)(word >> 30) & 3u};
 }
 
 void set_change_code(struct codec *c, uint32_t *replaces, struct set_record *set)

@@ -105,7 +105,7 @@ static void code_holder(struct codec *c, struct shard_holder *h)
     uint32_t word = c->reads ? 0 : (uint32_t)h->role << 29 | (uint32_t)h->shard << 24 | h->location;
 
     codec_u32(c, &word);
-    *h = (struct shard_holder){.location = word & 0xffffff, .shard = word >> 24 & 31, .role = word >> 29 & 7};
+    *h = (struct shard_holder){.location = word & 0xffffff, .shard = word >> 24 & 31, .role = (uint8_t)(word >> 29) & 7u};
 }
 
 void shard_change_code(struct codec *c, uint32_t *replaces, struct shard_record *r)

@@ -118,9 +118,11 @@ void succession_note_transfer(struct succession *s, enum leader_fault fault, uin
     succession_follow(s);
     if (fault == LEADER_SOUND) {
         s->site_transfer_ms = now_ms;
-        s->site_transfers += s->site_transfers < SITE_DOUBLINGS_MAX;
+        if (s->site_transfers < SITE_DOUBLINGS_MAX)
+            s->site_transfers++;
     } else if (fault != LEADER_CANNOT_WRITE) {
-        s->fault_transfers += s->fault_transfers < FAULT_DOUBLINGS_MAX;
+        if (s->fault_transfers < FAULT_DOUBLINGS_MAX)
+            s->fault_transfers++;
     }
 }
 

@@ -52,7 +52,8 @@ void planner_note(struct repair *r, struct event e)
 
 uint64_t planner_back_off(const struct repair *r, uint8_t *failures)
 {
-    *failures += *failures < UINT8_MAX;
+    if (*failures < UINT8_MAX)
+        (*failures)++;
     return planner_now_ms(r) + backoff_ms(RETRY, *failures);
 }
 

@@ -46,7 +46,7 @@ static void note_failure(const struct configure_call *call, struct reconfigurati
         return;
     state->until_ms = planner_now_ms(r) + REPORTED_MS;
     state->retry_ms = state->until_ms + backoff_ms(RETRY, state->failures + 1u);
-    state->failures = is_busy(why) ? 0 : state->failures + (state->failures < UINT8_MAX);
+    state->failures = is_busy(why) ? 0 : (uint8_t)min_u64(state->failures + 1u, UINT8_MAX);
     if (state->failures == FAILURES_TOLD)
         log_warning("%s", r->conversions.failure);
 }

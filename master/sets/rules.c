@@ -847,7 +847,7 @@ static bool follow_move(const struct set_view *s, struct decision *v)
         set_record_put(&v->set, c->move_to, ROLE_OUTSIDE);
         for (struct set_member *m = v->set.members; m < v->set.members + v->set.count; m++)
             if (m->location == r->move_from)
-                m->location = c->move_to;
+                m->location = c->move_to & 0xffffff;
         v->follows_move = true;
         return true;
     }

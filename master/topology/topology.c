@@ -933,7 +933,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->placement = r->placement;
     rep->compact_revision = (uint16_t)r->compact_revision;
     rep->modified_s = r->modified_s > 0 ? (uint32_t)min_u64((uint64_t)r->modified_s, UINT32_MAX) : 0;
-    rep->disk_id = (uint16_t)min_u64(r->disk_id, DISK_ID_MAX);
+    rep->disk_id = min_u64(r->disk_id, DISK_ID_MAX) & DISK_ID_MAX;
     rep->disk_type = r->disk_type;
     rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;

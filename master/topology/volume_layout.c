@@ -190,7 +190,7 @@ static bool index_replica(struct disk_index *set, struct topo_volume *v, struct 
     volume_layout_unindex(r);
     r->disk_entry = disk_index_add(set, r->node, r->disk_id % INDEX_DISKS_MAX, v);
     if (r->disk_entry != NULL)
-        r->entry_pos = r->disk_entry->count - 1;
+        r->entry_pos = (r->disk_entry->count - 1) & 0xffffff;
     return r->disk_entry != NULL;
 }
 

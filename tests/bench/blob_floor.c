@@ -84,7 +84,7 @@ static void *flusher(void *arg)
 
 static int tcp(const char *address, int port, bool listens)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {inet_addr(address)}};
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr = {inet_addr(address)}};
     int fd = socket(AF_INET, SOCK_STREAM, 0), on = 1;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
@@ -112,7 +112,7 @@ static void acknowledge(int fd)
 
 static unsigned key_of(const char *path)
 {
-    return path[1] == '1' ? strtoull(path + 3, NULL, 16) >> 32 : next_key++;
+    return path[1] == '1' ? (uint32_t)(strtoull(path + 3, NULL, 16) >> 32) : next_key++;
 }
 
 /* The body is the blob, or a form with one part. */

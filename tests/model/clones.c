@@ -323,7 +323,8 @@ static bool begin_run(void *state, int node, int way)
     if (node != 0 || z->runs_left == 0)
         return false;
     z->runs_left--;
-    b->run += mistake != ONE_PIN_NAME || b->run == 0 || b->stage == IDLE || b->stage == DROPPING;
+    if (mistake != ONE_PIN_NAME || b->run == 0 || b->stage == IDLE || b->stage == DROPPING)
+        b->run++;
     b->stage = LISTING;
     b->pending = ALL;
     b->listed = b->began_removed = 0;

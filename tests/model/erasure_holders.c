@@ -192,7 +192,7 @@ static bool admit_holder(void *state, int n, int dir)
 
     if (z->phase != CURRENT || h->role != FILLING || !h->has_reported)
         return false;
-    z->shards[n].faulted &= ~(obtainable_blocks(z, n) & (mistake == COPY_UNCHECKED ? ALL_BLOCKS : h->intact));
+    z->shards[n].faulted &= (uint8_t)~(obtainable_blocks(z, n) & (mistake == COPY_UNCHECKED ? ALL_BLOCKS : h->intact));
     h->role = ADMITTED;
     return forget_reports(z);
 }
@@ -334,7 +334,7 @@ static bool count_fault(struct state *z, int n, int blocks)
     if (exceeds_code && z->excess_left == 0)
         return false;
     z->faults_left--;
-    z->shards[n].faulted |= blocks;
+    z->shards[n].faulted |= (uint8_t)blocks;
     if (exceeds_code) {
         z->excess_left--;
         z->survived = (uint8_t)decodable_blocks(z, ANYWHERE);
@@ -371,7 +371,7 @@ static bool corrupt(void *state, int n, int way)
 
     if (!may_fail(z, h) || !(h->intact & block))
         return false;
-    h->intact &= ~block;
+    h->intact &= (uint8_t)~block;
     return count_fault(z, n, block);
 }
 

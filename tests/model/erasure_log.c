@@ -59,7 +59,7 @@ static uint8_t listed_as(const struct state *z, enum listing listing)
     uint8_t mask = 0;
 
     for (int id = 0; id < SETS; id++)
-        mask |= (z->log[id] == listing) << id;
+        mask |= (uint8_t)((z->log[id] == listing) << id);
     return mask;
 }
 
@@ -73,7 +73,7 @@ static uint8_t with_shards(const struct state *z, enum shards shards)
     uint8_t mask = 0;
 
     for (int id = 0; id < SETS; id++)
-        mask |= (z->shards[id] == shards) << id;
+        mask |= (uint8_t)((z->shards[id] == shards) << id);
     return mask;
 }
 

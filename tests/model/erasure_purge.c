@@ -49,7 +49,7 @@ static uint8_t listed_as(const struct state *z, enum listing listing)
     uint8_t mask = 0;
 
     for (int id = 0; id < SETS; id++)
-        mask |= (z->sets[id].listing == listing) << id;
+        mask |= (uint8_t)((z->sets[id].listing == listing) << id);
     return mask;
 }
 

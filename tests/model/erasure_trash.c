@@ -164,7 +164,7 @@ static bool write_or_delete(void *state, int node, int deletes)
 
     if (node != 0 || z->phase > EXPIRING || replicas_in_place(z) == 0)
         return false;
-    z->is_file_deleted |= deletes;
+    z->is_file_deleted |= (uint8_t)deletes;
     z->has_young_write |= !deletes;
     return true;
 }

@@ -230,7 +230,8 @@ static bool step_purge(void *state, int node, int way)
         return false;
     if (f != NULL && (z->reported & bit((int)(f - z->files))) == 0) {
         *f = (struct file){.place = PURGED};
-        z->used -= mistake == PURGE_SUBTRACTS;
+        if (mistake == PURGE_SUBTRACTS)
+            z->used--;
     }
     if (z->purge_at++ == (mistake == PURGES_LATER_ENTRIES ? z->entries : z->purge_until)) {
         z->purge_at = z->purge_until = z->reported = 0;

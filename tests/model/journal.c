@@ -378,7 +378,8 @@ static bool send_blob(void *state, int p, int way)
     if (a->stage != IDLE || a->blob != NO_BLOB || a->blobs == 2 ||
         (a->phase != FIRST_CHECKPOINT && (a->phase != SERVE || z->checkpoints == bounds->checkpoints)))
         return false;
-    z->checkpoints += a->phase == SERVE;
+    if (a->phase == SERVE)
+        z->checkpoints++;
     a->covered = (uint8_t)(a->phase == SERVE ? stored_up_to(a, p) : length(a->history));
     send_needle(z, a, BLOB(p, a->blobs++));
     a->blob = BLOB_SENT;
@@ -429,7 +430,8 @@ static bool write_root(void *state, int p, int pin)
     r->open &= ~closed & ~r->used;
     r->history = prefix(a->history, a->covered);
     r->pinned = pin == PIN_SET ? r->used : pin == PIN_DROPPED ? 0 : r->pinned;
-    z->pins += pin == PIN_SET;
+    if (pin == PIN_SET)
+        z->pins++;
     a->covered = 0;
     a->blob = NO_BLOB;
     return true;
@@ -474,7 +476,8 @@ static bool learn_of_commit(void *state, int p, int way)
     a->stage = IDLE;
     if (a->phase == FIRST_CHECKPOINT)
         a->acked = (uint8_t)length(a->history);
-    a->phase += a->phase != SERVE;
+    if (a->phase != SERVE)
+        a->phase++;
     return true;
 }
 
@@ -541,7 +544,7 @@ static bool successor_fails(struct state z)
     const int p = HOLDERS - 1;
     struct holder *a = &z.h[p];
 
-    z.holder = p;
+    z.holder = (uint8_t)p;
     load(&z, a);
     a->phase = REPLAY;
     while (a->phase == REPLAY) {

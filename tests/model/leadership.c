@@ -77,8 +77,8 @@ static void run_checks(struct state *z)
 
             if (i == k || !fails)
                 z->checking_s[i][k] = 0;
-            else if (is_round || k == z->leader || z->checking_s[i][k] > 0)
-                z->checking_s[i][k] += !has_failed(z, i, k);
+            else if ((is_round || k == z->leader || z->checking_s[i][k] > 0) && !has_failed(z, i, k))
+                z->checking_s[i][k]++;
         }
     }
     if (is_round)
@@ -121,7 +121,8 @@ static void transfer(struct state *z, enum leader_fault fault, uint8_t to)
     z->rule[to].fault_transfers = rule->fault_transfers;
     z->leader = to;
     z->faulty_lead_s = 0;
-    z->transfers += z->transfers < UINT8_MAX;
+    if (z->transfers < UINT8_MAX)
+        z->transfers++;
 }
 
 static void pass_second(struct state *z)

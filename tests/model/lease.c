@@ -42,7 +42,11 @@ struct state {
     uint8_t excluded[LEADERS], excluded_ticks; /* the latter count up, for the present leader */
 };
 
-static void count_down(uint8_t *ticks) { *ticks -= *ticks > 0; }
+static void count_down(uint8_t *ticks)
+{
+    if (*ticks > 0)
+        (*ticks)--;
+}
 
 static bool tick(void *state, int node, int way)
 {
@@ -51,7 +55,8 @@ static bool tick(void *state, int node, int way)
     (void)way;
     count_down(&z->lease);
     count_down(&z->renewal_lease);
-    z->excluded_ticks += z->excluded[z->leader] && z->excluded_ticks < LEASE + CONFIRMED;
+    if (z->excluded[z->leader] && z->excluded_ticks < LEASE + CONFIRMED)
+        z->excluded_ticks++;
     for (int i = 0; i < LEADERS; i++) {
         count_down(&z->confirmed[i]);
         count_down(&z->granted[i]);
@@ -144,7 +149,7 @@ static bool elect(void *state, int i, int commits_take)
         return false;
     z->leader = (uint8_t)i;
     z->excluded_ticks = 0;
-    z->taken |= commits_take;
+    z->taken |= (uint8_t)commits_take;
     z->granted[i] = mistake == NEW_LEADER_FORGETS ? 0 : mistake == WAITS_LEASE_ONLY ? LEASE : LEASE + CONFIRMED;
     return true;
 }

@@ -262,7 +262,8 @@ static bool order_move(void *state, int i, int way)
     if (z->served != z->log.member || !z->heard || z->target != NO_DIR || z->pending.generation != 0 || z->proposed != NO_DIR ||
         to->missing || to->has_files || to->draining || z->moves_left-- == 0)
         return false;
-    z->log.generation += mistake != KEEPS_GENERATION || z->log.generation == 0;
+    if (mistake != KEEPS_GENERATION || z->log.generation == 0)
+        z->log.generation++;
     install(z);
     z->target = (uint8_t)i;
     return true;

@@ -92,7 +92,8 @@ static uint8_t raise_born(const struct state *z, uint8_t born, enum scope scope)
 {
     const struct root *newest = z->next.checkpoint != 0 ? &z->next : &z->committed;
     const struct root *r = mistake == IGNORES_PIN_BEING_DROPPED ? newest : &z->committed;
-    uint8_t limit = mistake == STOPS_AT_NEXT_ROOT ? newest->checkpoint : z->committed.checkpoint + (mistake == PASSES_COMMITTED);
+    uint8_t limit =
+        mistake == STOPS_AT_NEXT_ROOT ? newest->checkpoint : (uint8_t)(z->committed.checkpoint + (mistake == PASSES_COMMITTED));
     uint8_t found = 0;
 
     for (const struct pin *p = r->pins; p < r->pins + PINS; p++) {

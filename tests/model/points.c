@@ -226,7 +226,8 @@ static bool fail(void *state, int node, int way)
         z->stale = z->logs[0];
         z->stale_layout = z->layout[0];
     }
-    z->layout[0] += way == 0;
+    if (way == 0)
+        z->layout[0]++;
     z->pin = way == 1 ? NO_PIN : z->pin;
     z->run = way == 2 ? (struct run){0} : z->run;
     return true;

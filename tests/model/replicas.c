@@ -170,7 +170,7 @@ static uint8_t stopped_servers(const struct state *z)
     uint8_t bits = 0;
 
     for (int x = 0; x < SERVERS; x++)
-        bits |= (z->s[x].life == STOPPED) << x;
+        bits |= (uint8_t)((z->s[x].life == STOPPED) << x);
     return bits;
 }
 
@@ -263,8 +263,11 @@ static bool begin_write(struct state *z, int x, bool deletes, bool behind)
     }
     if (i == bounds.writes || (behind && !bounds.skew) || z->s[x].life == STOPPED)
         return false;
-    z->w[i] = (struct write){
-        .state = RUNNING, .bytes = deletes ? 0 : FIRST_BYTES + 1 + i, .first = x, .before = z->s[x].has, .follows = follows};
+    z->w[i] = (struct write){.state = RUNNING,
+                             .bytes = deletes ? 0 : (uint8_t)(FIRST_BYTES + 1 + i),
+                             .first = (uint8_t)x,
+                             .before = z->s[x].has,
+                             .follows = follows};
     return send_round(z, &z->w[i], behind);
 }
 
@@ -630,7 +633,7 @@ static bool log_out(void *state, int x, int way)
     if (z->s[x].life == STOPPED ? !out_is_needed(z) : z->outs++ == bounds.outs)
         return false;
     z->tolerates = 0;
-    commit(z, x, z->log.full & ~(1 << x), z->log.backfilling & ~(1 << x));
+    commit(z, x, z->log.full & (uint8_t)~(1 << x), z->log.backfilling & (uint8_t)~(1 << x));
     return true;
 }
 
@@ -665,7 +668,7 @@ static bool log_in(void *state, int x, int way)
     (void)way;
     if (!z->s[x].in_asked || !among(z->log.backfilling, x))
         return false;
-    commit(z, x, z->log.full | 1 << x, z->log.backfilling & ~(1 << x));
+    commit(z, x, z->log.full | 1 << x, z->log.backfilling & (uint8_t)~(1 << x));
     return true;
 }
 
@@ -708,7 +711,7 @@ static bool fetch_at(struct state *z, int x, int y, uint8_t watermark)
 
     if (s->job.phase == COPYING || (s->job.phase == COPIED && equal) || !call_source(z, x, y))
         return false;
-    s->job = (struct job){COPYING, y, MAX(watermark, s->has.time), source->forgot, source->agreed, source->has};
+    s->job = (struct job){COPYING, (uint8_t)y, MAX(watermark, s->has.time), source->forgot, source->agreed, source->has};
     if (equal && (s->has.bytes != 0 || s->has.time > source->has.time || mistake == TOMBSTONES_NOT_COPIED))
         s->job.fetched = s->has;
     close_backfill_watermark(source, s->job.watermark);
@@ -901,7 +904,7 @@ static bool may_be_read(const struct state *z, uint8_t bytes)
     uint8_t made_by = 0, replaced = 0;
 
     for (int i = 0; i < WRITES; i++) {
-        made_by |= (z->w[i].state != UNUSED && z->w[i].bytes == bytes) << i;
+        made_by |= (uint8_t)((z->w[i].state != UNUSED && z->w[i].bytes == bytes) << i);
         if (z->w[i].state == ACKNOWLEDGED)
             replaced |= z->w[i].follows | 1 << WRITES;
     }
@@ -1019,7 +1022,7 @@ static void begin(void *state, int trial, bool wide)
     z->clock = 1;
     z->setting = (uint8_t)bounds.setting;
     z->floor = (uint8_t)required(bounds.setting);
-    z->log = (struct set){.generation = 1, .full = (1 << REPLICAS) - 1};
+    z->log = (struct set){.generation = 1, .full = (uint8_t)((1 << REPLICAS) - 1)};
     for (int x = 0; x < REPLICAS; x++) {
         z->s[x] = (struct server){.set = z->log, .agreed = bounds.compares, .setting = z->setting};
         keep(&z->s[x], (struct version){1, FIRST_BYTES});

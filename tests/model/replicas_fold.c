@@ -29,7 +29,8 @@ uint8_t replicas_time_after(struct state *z, uint8_t time)
 
     find_times(z, times);
     for (int i = 0; i < TIMES; i++)
-        *times[i] += *times[i] > time && *times[i] != UNKNOWN;
+        if (*times[i] > time && *times[i] != UNKNOWN)
+            (*times[i])++;
     z->clock++;
     return time + 1;
 }
@@ -90,7 +91,7 @@ static void forget_times(struct state *z)
             s->closed--;
     }
     for (int t = 1; t <= z->clock; t++)
-        rank[t] = rank[t - 1] + (sent[t] || kept[t]);
+        rank[t] = (uint8_t)(rank[t - 1] + (sent[t] || kept[t]));
     find_times(z, times);
     for (int i = 0; i < TIMES; i++)
         *times[i] = rank[*times[i]];

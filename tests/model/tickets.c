@@ -55,7 +55,8 @@ static bool send_attempt(void *state, int node, int way)
     if (z->ticket.call == CALLS || z->sent == ATTEMPTS || z->ticket.counter > counters)
         return false;
     z->may_have_run |= z->awaited != 0;
-    z->ticket.counter += z->may_have_run && mistake == NEW_COUNTER;
+    if (z->may_have_run && mistake == NEW_COUNTER)
+        z->ticket.counter++;
     z->attempts[z->sent++] = z->ticket;
     z->awaited = z->sent;
     z->response = NO_RESPONSE;
@@ -100,7 +101,8 @@ static bool take_response(void *state, int node, int way)
     bool moves = z->response == REJECTED && (!z->may_have_run || mistake == NEW_SESSION);
 
     z->succeeded[z->ticket.call] = z->response == SUCCEEDED;
-    z->ticket.session += z->response == REJECTED;
+    if (z->response == REJECTED)
+        z->ticket.session++;
     begin_call(z, z->ticket.call + !moves, true);
     return true;
 }

@@ -527,7 +527,8 @@ static inline void rig_audit_needles(void)
         const Grants__Grant *grant = arena_unpack(&arena, &grants__grant__descriptor, (*r)->value);
 
         for (uint32_t i = 0; i < grant->count; i++)
-            places[grant->first_key + i] += !grant_is_used(grant, i);
+            if (!grant_is_used(grant, i))
+                places[grant->first_key + i]++;
     }
     for (const struct memory_retired *r = memory_map.retired; r != NULL && r < memory_map.retired + memory_map.retired_count; r++) {
         CHECK(r->first.volume_id == RIG_VOLUME && r->first.cookie == RIG_COOKIE && r->first.key + r->count <= rig.end_key);

@@ -153,7 +153,7 @@ static void a_page_has_few_long_links(void **state)
     (void)state;
     memset(target, 'x', sizeof target);
     for (uint32_t i = 0; i < 40; i++)
-        RIG_CALL(CREATE, Create, create, .directory = FS_ROOT_ID, .name = {1, &(uint8_t){'A' + i}}, .mode = S_IFLNK,
+        RIG_CALL(CREATE, Create, create, .directory = FS_ROOT_ID, .name = {1, &(uint8_t){(uint8_t)('A' + i)}}, .mode = S_IFLNK,
                  .target = {sizeof target, target});
     const Fs__Result *r = RIG_CALL(LIST, List, list, .directory = FS_ROOT_ID, .wants_inodes = true);
     assert_true(r->has_more && r->n_entries == 33);

@@ -780,7 +780,7 @@ static void crash_at_random(uint64_t seed)
 
     begin(seed, 6);
     large_percent = 10;
-    fake.failure_percent = seed % 3;
+    fake.failure_percent = (uint32_t)(seed % 3);
     for (unsigned round = 0; round < 8; round++) {
         u = start_opening(0, (struct journal_open_options){.id = 1});
         run_a_while(u);

@@ -294,7 +294,7 @@ struct total {
 static void count_in(struct total *t, const struct suspect *d, int sign)
 {
     t->hash += (uint64_t)sign * d->candidates[d->chosen].hash;
-    t->meta_sums += (uint16_t)(d->meta_covered ? sign * d->candidates[d->chosen].meta_sum : 0);
+    t->meta_sums = (uint16_t)(t->meta_sums + (d->meta_covered ? sign * d->candidates[d->chosen].meta_sum : 0));
 }
 
 /* Keeping a corrupt record is not a candidate if a peer has the same version. */
