@@ -409,7 +409,7 @@ UNITS := $(wildcard conf/package/*.service)
 EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json conf/package/*.rules)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
 DOCS := README.md LICENSE $(wildcard docs/*.md docs/*.png $(MODULES:%=%/*.md) $(MODULES:%=%/*/*.md) $(MODULES:%=%/*/*/*.md) \
-	tests/README.md tests/sim/DESIGN.md bench/*.svg conf/package/*.yml conf/package/*.json conf/container/*.yaml)
+	tests/*.md tests/*/DESIGN.md bench/*.svg conf/package/*.yml conf/package/*.json conf/container/*.yaml)
 zshdir = share/zsh/site-functions
 for_zsh = $(DESTDIR)$(prefix)/$(zshdir)/_dfs
 for_bash = $(DESTDIR)$(prefix)/share/bash-completion/completions/dfs
