@@ -94,10 +94,11 @@ class Page:
         return table(['load', *(SYSTEMS[x].title for x in systems), *(f'{SYSTEMS[x].title} / {SYSTEMS[peer].title}' for x in ours)], lines)
 
     def comparisons(self) -> list[Comparison]:
-        """MooseFS flushes nothing, so only `writeback` does the same work."""
-        return [Comparison(SMALL_FILES, f'Mount: {row.title}, with `writeback`; files/s', self.median(row, 'writeback', 'rate'),
-                           {SYSTEMS['moosefs'].title: theirs}, is_headline=row.name == HEADLINE)
-                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate'))]
+        """MooseFS flushes nothing, so the headline has `writeback`.  The default options take part too, or the worst result would be a win."""
+        return [Comparison(SMALL_FILES, f'Mount: {row.title}{remark}; files/s', self.median(row, system, 'rate'),
+                           {SYSTEMS['moosefs'].title: theirs}, is_headline=(row.name, system) == (HEADLINE, 'writeback'))
+                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate'))
+                for system, remark in (('dfs', ''), ('writeback', ', with `writeback`'))]
 
     def results(self):
         sections = {'Round trips that a program waits for, for each file': self.waits(),
