@@ -165,9 +165,9 @@ static void report_file(struct trash_client *a, struct holdings volume, const st
     bool chunk = purging->at_chunks;
     const char *remark = "";
     if (live && chunk)
-        remark = " It still exists, as after an overwrite: if no file needs it any more, `dfs delete` it and purge it.";
+        remark = " It still exists, as after an overwrite: if no file needs it any more, `dfs rm` it and purge it.";
     else if (live)
-        remark = " The file itself still exists: to remove it, `dfs delete` it and purge again.";
+        remark = " The file itself still exists: to remove it, `dfs rm` it and purge again.";
     else if (count == 0 && !chunk && !a->o->force)
         remark = " Nothing is kept under this id: it is gone already, or the id is wrong. To repeat a purge, add -force.";
     purging->leaves_content |= remark[0] != '\0';
