@@ -25,18 +25,18 @@ const struct holding *dropped_best(struct holdings volume)
 }
 
 /* The masters accept the volume again only when every replica has been dropped or its server retired. */
-static bool await_drop(struct trash_client *a, uint32_t volume_id)
+static bool await_drop(struct trash_client *client, uint32_t volume_id)
 {
     char waited_for[ADDR_TEXT_MAX];
 
-    for (int poll = 0; poll < (a->status == 0 ? DROPPED_SET_POLLS : 1); poll++) {
-        json_t *set = trash_replica_set(a, volume_id), *left = json_object_get(set, "Leftover");
+    for (int poll = 0; poll < (client->status == 0 ? DROPPED_SET_POLLS : 1); poll++) {
+        json_t *set = trash_replica_set(client, volume_id), *left = json_object_get(set, "Leftover");
 
         waited_for[0] = '\0';
         for (size_t i = 0; i < json_array_size(left); i++) {
             const char *url = json_string_value(json_array_get(left, i));
 
-            if (url != NULL && !trash_server_is_retired(a, set, url))
+            if (url != NULL && !trash_server_is_retired(client, set, url))
                 (void)snprintf(waited_for, sizeof waited_for, "%s", url);
         }
         json_decref(set);
@@ -44,13 +44,13 @@ static bool await_drop(struct trash_client *a, uint32_t volume_id)
             return true;
         clock_sleep_ms(SET_PAUSE_MS);
     }
-    TRASH_FAIL(a, "volume %u waits for %s, which may have its newest replica", volume_id, waited_for);
+    TRASH_FAIL(client, "volume %u waits for %s, which may have its newest replica", volume_id, waited_for);
     return false;
 }
 
-bool dropped_lacks_set(struct trash_client *a, uint32_t volume_id)
+bool dropped_lacks_set(struct trash_client *client, uint32_t volume_id)
 {
-    json_t *set = trash_replica_set(a, volume_id);
+    json_t *set = trash_replica_set(client, volume_id);
     bool lacks =
         json_integer_value(json_object_get(set, "Level")) >= VERSION_OF_SETS && json_array_size(json_object_get(set, "Sets")) == 0;
 
@@ -58,18 +58,18 @@ bool dropped_lacks_set(struct trash_client *a, uint32_t volume_id)
     return lacks;
 }
 
-void dropped_await_set(struct trash_client *a, uint32_t volume_id, int polls)
+void dropped_await_set(struct trash_client *client, uint32_t volume_id, int polls)
 {
     for (int poll = 0; poll < polls; poll++) {
-        if (!dropped_lacks_set(a, volume_id))
+        if (!dropped_lacks_set(client, volume_id))
             return;
         clock_sleep_ms(SET_PAUSE_MS);
     }
-    TRASH_FAIL(a, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
+    TRASH_FAIL(client, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
 }
 
 /* Replicas that were stale stay in the trash; repair creates new ones. */
-static uint32_t restore_equal_replicas(struct trash_client *a, struct holdings volume, const struct holding *best)
+static uint32_t restore_equal_replicas(struct trash_client *client, struct holdings volume, const struct holding *best)
 {
     const struct trash_server *last = NULL;
     uint32_t replicas = 0;
@@ -79,29 +79,29 @@ static uint32_t restore_equal_replicas(struct trash_client *a, struct holdings v
             continue;
         DfsPb__TrashRequest q = {.time_ns = h->dropped_ns};
         last = h->server;
-        h->member = !a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Return", q, NULL, NULL, NULL) == 0;
-        if (h->member || a->o->dry_run)
+        h->member = !client->o->dry_run && trash_call(client, h, TRASH_SERVICE "Return", q, NULL, NULL, NULL) == 0;
+        if (h->member || client->o->dry_run)
             replicas++;
         else
-            TRASH_FAIL(a, "cannot restore a replica of volume %u: %s", h->volume_id, a->why);
+            TRASH_FAIL(client, "cannot restore a replica of volume %u: %s", h->volume_id, client->why);
     }
     return replicas;
 }
 
-uint32_t dropped_restore(struct trash_client *a, struct holdings volume, const struct holding *best)
+uint32_t dropped_restore(struct trash_client *client, struct holdings volume, const struct holding *best)
 {
-    return await_drop(a, best->volume_id) ? restore_equal_replicas(a, volume, best) : 0;
+    return await_drop(client, best->volume_id) ? restore_equal_replicas(client, volume, best) : 0;
 }
 
-void dropped_restore_if_empty(struct trash_client *a, struct holdings volume)
+void dropped_restore_if_empty(struct trash_client *client, struct holdings volume)
 {
     const struct holding *best = dropped_best(volume);
 
     HOLDINGS_EACH (h, volume)
         if (h->served || h->member)
             return;
-    if (best == NULL || !holding_was_dropped_empty(best) || best->is_s3 || a->o->dry_run)
+    if (best == NULL || !holding_was_dropped_empty(best) || best->is_s3 || client->o->dry_run)
         return;
-    if (dropped_restore(a, volume, best) > 0)
-        dropped_await_set(a, best->volume_id, DROPPED_SET_POLLS);
+    if (dropped_restore(client, volume, best) > 0)
+        dropped_await_set(client, best->volume_id, DROPPED_SET_POLLS);
 }

@@ -18,12 +18,12 @@ static inline bool holding_was_dropped_empty(const struct holding *h)
 const struct holding *dropped_best(struct holdings volume);
 /* Mounts the replicas that equal `best`, marks their holdings as members, and returns their number.  With -dryRun it only counts.
  */
-uint32_t dropped_restore(struct trash_client *a, struct holdings volume, const struct holding *best);
+uint32_t dropped_restore(struct trash_client *client, struct holdings volume, const struct holding *best);
 /* True from the moment of the drop, which the servers carry out later, until the masters have accepted the volume again. */
-bool dropped_lacks_set(struct trash_client *a, uint32_t volume_id);
+bool dropped_lacks_set(struct trash_client *client, uint32_t volume_id);
 /* Waits until they have, for up to `polls` tenths of a second. */
-void dropped_await_set(struct trash_client *a, uint32_t volume_id, int polls);
+void dropped_await_set(struct trash_client *client, uint32_t volume_id, int polls);
 /* Restores a volume that was removed without a live file, so that its deleted files can be listed.  Does nothing otherwise. */
-void dropped_restore_if_empty(struct trash_client *a, struct holdings volume);
+void dropped_restore_if_empty(struct trash_client *client, struct holdings volume);
 
 #endif

@@ -108,7 +108,7 @@ static void print_story(const struct coding *c)
 }
 
 /* The request is repeated, because a new leader does not know of it, and an encoding that was under way does not satisfy it. */
-static bool await_retirement(struct trash_client *a, struct admin *admin, uint32_t volume_id, struct coding *c)
+static bool await_retirement(struct trash_client *client, struct admin *admin, uint32_t volume_id, struct coding *c)
 {
     const struct shard_set_ids former = c->sets;
     uint64_t changed_ms = clock_mono_ms(), printed_ms = changed_ms, next_request_ms = 0;
@@ -126,7 +126,7 @@ static bool await_retirement(struct trash_client *a, struct admin *admin, uint32
             give_up_ms = !failed ? 0 : give_up_ms != 0 ? give_up_ms : now_ms + REJECTED_MS;
             next_request_ms = now_ms + (failed ? RETRY_MS : REMIND_MS);
             if (failed && clock_mono_ms() >= give_up_ms) {
-                TRASH_FAIL(a, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin->error);
+                TRASH_FAIL(client, "volume %u is not purged, because it cannot be encoded again: %s", volume_id, admin->error);
                 return false;
             }
         }
@@ -135,7 +135,8 @@ static bool await_retirement(struct trash_client *a, struct admin *admin, uint32
             print_story(c);
         }
         if (now_ms - changed_ms > UNCHANGED_MS) {
-            TRASH_FAIL(a, "volume %u is not purged, because its former shards are still needed: see `dfs ec status`", volume_id);
+            TRASH_FAIL(client, "volume %u is not purged, because its former shards are still needed: see `dfs ec status`",
+                       volume_id);
             return false;
         }
         clock_sleep_ms(POLL_MS);
@@ -149,44 +150,44 @@ static bool await_retirement(struct trash_client *a, struct admin *admin, uint32
     return true;
 }
 
-static bool renew(struct trash_client *a, struct admin *admin, uint32_t volume_id, struct shard_set_ids *fresh)
+static bool renew(struct trash_client *client, struct admin *admin, uint32_t volume_id, struct shard_set_ids *fresh)
 {
     struct coding c;
     bool done = ask_leader(admin, volume_id, &c);
 
     if (!done) {
-        TRASH_FAIL(a, "volume %u is not purged, because the leader does not say whether it has shards: %s", volume_id,
+        TRASH_FAIL(client, "volume %u is not purged, because the leader does not say whether it has shards: %s", volume_id,
                    admin->error);
-    } else if (c.sets.count > 0 && a->o->dry_run) {
+    } else if (c.sets.count > 0 && client->o->dry_run) {
         printf("Volume %u has shards, and would be encoded again.\n", volume_id);
-    } else if (c.sets.count > 0 && a->misses_servers) { /* the next run would have to encode it once more */
-        TRASH_FAIL(a, "volume %u has shards, and is left unchanged until all servers and directories are back", volume_id);
+    } else if (c.sets.count > 0 && client->misses_servers) { /* the next run would have to encode it once more */
+        TRASH_FAIL(client, "volume %u has shards, and is left unchanged until all servers and directories are back", volume_id);
         done = false;
     } else if (c.sets.count > 0) {
         printf("Volume %u has shards, and is being encoded again.\n", volume_id);
         (void)fflush(stdout);
-        done = await_retirement(a, admin, volume_id, &c);
+        done = await_retirement(client, admin, volume_id, &c);
         *fresh = c.sets;
     }
     json_decref(c.response);
     return done;
 }
 
-bool purge_may_find_shards(const struct trash_client *a)
+bool purge_may_find_shards(const struct trash_client *client)
 {
-    return json_integer_value(json_object_get(json_object_get(a->master.status, "Group"), "Level")) >= VERSION_OF_SHARDS;
+    return json_integer_value(json_object_get(json_object_get(client->master.status, "Group"), "Level")) >= VERSION_OF_SHARDS;
 }
 
-bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_set_ids *fresh)
+bool purge_renew_shards(struct trash_client *client, uint32_t volume_id, struct shard_set_ids *fresh)
 {
     struct admin admin;
 
-    if (admin_open(&admin, a->tool, a->o) != 0) {
-        a->status = 1;
+    if (admin_open(&admin, client->tool, client->o) != 0) {
+        client->status = 1;
         return false;
     }
     admin.is_quiet = true;
-    bool done = renew(a, &admin, volume_id, fresh);
+    bool done = renew(client, &admin, volume_id, fresh);
     admin_close(&admin);
     return done;
 }

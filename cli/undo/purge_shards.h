@@ -13,10 +13,10 @@ struct shard_set_ids {
 };
 
 /* Whether the cluster has ever had a code. */
-bool purge_may_find_shards(const struct trash_client *a);
+bool purge_may_find_shards(const struct trash_client *client);
 /* Waits until every shard set that the volume has now is retired, and asks for a new encoding where that takes one. A dry run only
  * says so. The sets that were begun meanwhile hold nothing that was deleted before the call, and are stored in *fresh. Returns
  * false after an error message. */
-bool purge_renew_shards(struct trash_client *a, uint32_t volume_id, struct shard_set_ids *fresh);
+bool purge_renew_shards(struct trash_client *client, uint32_t volume_id, struct shard_set_ids *fresh);
 
 #endif

@@ -17,19 +17,20 @@
 
 /* ---- calls ---- */
 
-static int call(struct trash_client *a, struct grpc_sync_call request, int (*take)(void *arg, const ProtobufCMessage *response),
-                void *arg)
+static int call(struct trash_client *client, struct grpc_sync_call request,
+                int (*take)(void *arg, const ProtobufCMessage *response), void *arg)
 {
     char url[ADDR_TEXT_MAX];
-    int rc = take != NULL ? grpc_caller_each(a->caller, &request, take, arg) : grpc_caller_call(a->caller, &request, NULL);
+    int rc =
+        take != NULL ? grpc_caller_each(client->caller, &request, take, arg) : grpc_caller_call(client->caller, &request, NULL);
 
     addr_format(request.to, url);
     if (rc != 0)
-        (void)snprintf(a->why, sizeof a->why, "%s: %s", url, request.why[0] != '\0' ? request.why : dfs_err_text(rc));
+        (void)snprintf(client->why, sizeof client->why, "%s: %s", url, request.why[0] != '\0' ? request.why : dfs_err_text(rc));
     return rc;
 }
 
-int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__TrashRequest q,
+int trash_call(struct trash_client *client, const struct holding *h, const char *path, DfsPb__TrashRequest q,
                const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *response), void *arg)
 {
     struct grpc_sync_call request = {.to = &h->server->addr,
@@ -47,7 +48,7 @@ int trash_call(struct trash_client *a, const struct holding *h, const char *path
         return DFS_ENOMEM;
     for (size_t i = 0; i < count; i++)
         file_version_encode(&rows->v[i], q.versions.data + i * VERSION_ENTRY_BYTES);
-    int rc = call(a, request, take, arg);
+    int rc = call(client, request, take, arg);
     free(q.versions.data);
     return rc;
 }
@@ -59,8 +60,8 @@ static int take_rows(void *list, const ProtobufCMessage *response)
     return file_version_each(bytes_of(m->data.data, m->data.len), version_list_add, list);
 }
 
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__TrashRequest q, const struct version_list *keys,
-                         struct version_list *all)
+bool trash_list_versions(struct trash_client *client, struct holdings volume, DfsPb__TrashRequest q,
+                         const struct version_list *keys, struct version_list *all)
 {
     const char *why = "no online server has a complete replica of it and supports undo";
     int rc = DFS_ENOVOLUME;
@@ -68,13 +69,13 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns != 0)
             why = "its collection was dropped: name the collection with -collection";
-        if (holding_was_dropped_empty(h) && a->o->dry_run)
+        if (holding_was_dropped_empty(h) && client->o->dry_run)
             why = "it was removed without a live file, and only a run without -dryRun mounts it again";
         if (!h->member)
             continue;
         h->versions.count = 0;
-        rc = trash_call(a, h, TRASH_SERVICE "List", q, keys, take_rows, &h->versions);
-        why = rc != 0 ? a->why : "there are too many versions for one run";
+        rc = trash_call(client, h, TRASH_SERVICE "List", q, keys, take_rows, &h->versions);
+        why = rc != 0 ? client->why : "there are too many versions for one run";
         version_list_sort(&h->versions);
         for (size_t i = 0; i < h->versions.count && rc == 0; i++)
             rc = version_list_add(all, &h->versions.v[i]);
@@ -83,7 +84,7 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
     }
     version_list_sort(all);
     if (rc != 0)
-        TRASH_FAIL(a, "cannot list the versions in volume %u: %s", volume.first->volume_id, why);
+        TRASH_FAIL(client, "cannot list the versions in volume %u: %s", volume.first->volume_id, why);
     return rc == 0;
 }
 
@@ -104,39 +105,39 @@ static int take_chunks(void *fids, const ProtobufCMessage *response)
     return add_fids(fids, m->chunks, m->n_chunks);
 }
 
-int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__TrashRequest q,
-                       const struct file_version *p, struct fids *chunks)
+int trash_call_version(struct trash_client *client, struct holdings volume, const char *path, DfsPb__TrashRequest q,
+                       const struct file_version *file, struct fids *chunks)
 {
     int rc = DFS_ECORRUPT;
 
     HOLDINGS_EACH(h, volume) {
-        struct version_list own = version_list_of_key(&h->versions, p->key);
+        struct version_list own = version_list_of_key(&h->versions, file->key);
 
         for (size_t i = 0; i < own.count && rc == DFS_ECORRUPT; i++)
-            if (own.v[i].kind == p->kind && own.v[i].written_ns == p->written_ns)
-                rc = trash_call(a, h, path, q, &(struct version_list){.v = &own.v[i], .count = 1},
+            if (own.v[i].kind == file->kind && own.v[i].written_ns == file->written_ns)
+                rc = trash_call(client, h, path, q, &(struct version_list){.v = &own.v[i], .count = 1},
                                 chunks != NULL ? take_chunks : NULL, chunks);
     }
     return rc;
 }
 
-json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id)
+json_t *trash_replica_set(struct trash_client *client, uint32_t volume_id)
 {
     char target[64];
 
     (void)snprintf(target, sizeof target, "/vol/sets?volumeId=%u", volume_id);
-    return sync_get_json(a->client, &a->master.addr, target, NULL);
+    return sync_get_json(client->client, &client->master.addr, target, NULL);
 }
 
 /* ---- volumes ---- */
 
-static struct holdings holdings_of(const struct trash_client *a, uint32_t volume_id)
+static struct holdings holdings_of(const struct trash_client *client, uint32_t volume_id)
 {
     struct holdings of = {NULL, NULL};
 
-    for (size_t i = 0; i < a->count && a->v[i].volume_id <= volume_id; i++)
-        if (a->v[i].volume_id == volume_id)
-            of = (struct holdings){of.first != NULL ? of.first : &a->v[i], &a->v[i + 1]};
+    for (size_t i = 0; i < client->count && client->v[i].volume_id <= volume_id; i++)
+        if (client->v[i].volume_id == volume_id)
+            of = (struct holdings){of.first != NULL ? of.first : &client->v[i], &client->v[i + 1]};
     return of;
 }
 
@@ -148,16 +149,16 @@ static void forget_versions(struct holdings volume)
     }
 }
 
-bool trash_each_chosen(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume))
+bool trash_each_chosen(struct trash_client *client, void (*fn)(struct trash_client *client, struct holdings volume))
 {
     uint32_t last = 0;
 
-    for (size_t i = 0; i < a->count; i++) {
-        if (!a->v[i].chosen || a->v[i].volume_id == last)
+    for (size_t i = 0; i < client->count; i++) {
+        if (!client->v[i].chosen || client->v[i].volume_id == last)
             continue;
-        last = a->v[i].volume_id;
-        fn(a, holdings_of(a, last));
-        forget_versions(holdings_of(a, last));
+        last = client->v[i].volume_id;
+        fn(client, holdings_of(client, last));
+        forget_versions(holdings_of(client, last));
     }
     return last != 0;
 }
@@ -172,12 +173,12 @@ static int by_fid(const void *a, const void *b)
 }
 
 /* fn gets a private copy of the holdings, because the calls nest for the chunks of a file in the same volume. */
-static int visit(struct trash_client *a, struct holdings volume, const struct version_list *files,
-                 void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files))
+static int visit(struct trash_client *client, struct holdings volume, const struct version_list *files,
+                 void (*fn)(struct trash_client *client, struct holdings volume, const struct version_list *files))
 {
     if (volume.first == NULL)
         return DFS_ENOVOLUME;
-    dropped_restore_if_empty(a, volume);
+    dropped_restore_if_empty(client, volume);
     struct holding *own = calloc((size_t)(volume.end - volume.first), sizeof *own), *end = own;
     if (own == NULL)
         return DFS_ENOMEM;
@@ -185,14 +186,14 @@ static int visit(struct trash_client *a, struct holdings volume, const struct ve
         *end = *h;
         end++->versions = (struct version_list){0};
     }
-    fn(a, (struct holdings){own, end}, files);
+    fn(client, (struct holdings){own, end}, files);
     forget_versions((struct holdings){own, end});
     free(own);
     return 0;
 }
 
-void trash_each_volume_of(struct trash_client *a, struct fids files,
-                          void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files))
+void trash_each_volume_of(struct trash_client *client, struct fids files,
+                          void (*fn)(struct trash_client *client, struct holdings volume, const struct version_list *files))
 {
     if (files.count > 0)
         qsort(files.v, files.count, sizeof *files.v, by_fid);
@@ -206,32 +207,32 @@ void trash_each_volume_of(struct trash_client *a, struct fids files,
                 rc = version_list_add(
                     &keys, &(struct file_version){.key = files.v[i].key, .cookie = files.v[i].cookie, .kind = VERSION_DEAD});
         if (rc == 0 && keys.count > 0) /* an empty list would mean all keys */
-            rc = visit(a, holdings_of(a, id), &keys, fn);
+            rc = visit(client, holdings_of(client, id), &keys, fn);
         if (rc != 0)
-            TRASH_FAIL(a, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no online server has it" : dfs_err_text(rc));
+            TRASH_FAIL(client, "volume %u: %s", id, rc == DFS_ENOVOLUME ? "no online server has it" : dfs_err_text(rc));
         free(keys.v);
     }
 }
 
-struct fid_text trash_fid(struct holdings volume, const struct file_version *p)
+struct fid_text trash_fid(struct holdings volume, const struct file_version *file)
 {
     struct fid_text words;
 
-    fid_format(&(struct fid){volume.first->volume_id, p->cookie, p->key}, words.text);
+    fid_format(&(struct fid){volume.first->volume_id, file->cookie, file->key}, words.text);
     return words;
 }
 
 /* ---- finding the servers ---- */
 
 /* Adds a holding of the server that was added last. */
-static int add_holding(struct trash_client *a, const char *collection, struct holding h)
+static int add_holding(struct trash_client *client, const char *collection, struct holding h)
 {
-    if (!ARRAY_RESERVE(a->v, a->cap, a->count + 1))
+    if (!ARRAY_RESERVE(client->v, client->cap, client->count + 1))
         return DFS_ENOMEM;
-    h.server = a->servers;
+    h.server = client->servers;
     (void)snprintf(h.collection, sizeof h.collection, "%s", collection);
-    h.chosen = a->o->collection[0] == '\0' || collection_name_is(bytes_str(a->o->collection), collection);
-    a->v[a->count++] = h;
+    h.chosen = client->o->collection[0] == '\0' || collection_name_is(bytes_str(client->o->collection), collection);
+    client->v[client->count++] = h;
     return 0;
 }
 
@@ -244,7 +245,7 @@ static int take_volume(void *a, const ProtobufCMessage *response)
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
 }
 
-static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *node)
+static int take_legacy(struct trash_client *client, const MasterPb__DataNodeInfo *node)
 {
     int rc = 0;
 
@@ -252,7 +253,7 @@ static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *nod
         const MasterPb__DiskInfo *disk = node->disk_infos[d]->info;
 
         for (size_t i = 0; disk != NULL && i < disk->n_volume_infos && rc == 0; i++)
-            rc = add_holding(a, disk->volume_infos[i]->collection,
+            rc = add_holding(client, disk->volume_infos[i]->collection,
                              (struct holding){.volume_id = disk->volume_infos[i]->id, .served = true, .legacy = true});
     }
     return rc;
@@ -260,75 +261,75 @@ static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *nod
 
 static int query_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
 {
-    struct trash_client *a = arg;
+    struct trash_client *client = arg;
     DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
     (void)is_near;
     if (s == NULL || addr_parse(bytes_str(url), &s->addr) != 0) {
-        TRASH_FAIL(a, "cannot query the server '%.100s'", url);
+        TRASH_FAIL(client, "cannot query the server '%.100s'", url);
         free(s);
         return 0;
     }
     if (node->grpc_port != 0)
         s->addr.grpc_port = (uint16_t)node->grpc_port;
     addr_format(&s->addr, s->url);
-    s->next = a->servers;
-    a->servers = s;
-    int rc = call(a,
+    s->next = client->servers;
+    client->servers = s;
+    int rc = call(client,
                   (struct grpc_sync_call){.to = &s->addr,
                                           .path = TRASH_SERVICE "Volumes",
                                           .request = &q.base,
                                           .response_type = &dfs_pb__trash_volume__descriptor,
-                                          .silence_ms = a->o->timeout_ms},
-                  take_volume, a);
+                                          .silence_ms = client->o->timeout_ms},
+                  take_volume, client);
     s->has_trash = rc == 0;
     if (rc == DFS_EUNSUPPORTED)
-        rc = take_legacy(a, node);
+        rc = take_legacy(client, node);
     if (rc != 0)
-        TRASH_FAIL(a, "cannot query %s", a->why);
+        TRASH_FAIL(client, "cannot query %s", client->why);
     return 0;
 }
 
-static bool is_online(const struct trash_client *a, const char *url)
+static bool is_online(const struct trash_client *client, const char *url)
 {
-    const struct trash_server *s = a->servers;
+    const struct trash_server *s = client->servers;
 
     while (s != NULL && strcmp(s->url, url) != 0)
         s = s->next;
     return s != NULL;
 }
 
-bool trash_server_is_retired(const struct trash_client *a, const json_t *set, const char *url)
+bool trash_server_is_retired(const struct trash_client *client, const json_t *set, const char *url)
 {
-    return !is_online(a, url) && json_is_true(json_object_get(json_object_get(set, "Drained"), url));
+    return !is_online(client, url) && json_is_true(json_object_get(json_object_get(set, "Drained"), url));
 }
 
-static void report_offline_servers(struct trash_client *a)
+static void report_offline_servers(struct trash_client *client)
 {
-    json_t *set = trash_replica_set(a, 1), *servers = json_object_get(set, "Drained"), *drained;
+    json_t *set = trash_replica_set(client, 1), *servers = json_object_get(set, "Drained"), *drained;
     const char *url;
 
     if (servers == NULL)
-        tool_say(a->o, "The master does not report which servers are offline, so only online servers are queried.\n");
+        tool_say(client->o, "The master does not report which servers are offline, so only online servers are queried.\n");
     json_object_foreach(servers, url, drained) {
-        if (trash_server_is_retired(a, set, url))
-            tool_say(a->o, "%s was drained and is offline: its disks are left unchanged.\n", url);
-        else if (!is_online(a, url))
-            TRASH_FAIL(a, "%s is offline: run this again when it is back, or after `dfs volume drain` if it is permanently lost",
-                       url);
+        if (trash_server_is_retired(client, set, url))
+            tool_say(client->o, "%s was drained and is offline: its disks are left unchanged.\n", url);
+        else if (!is_online(client, url))
+            TRASH_FAIL(client,
+                       "%s is offline: run this again when it is back, or after `dfs volume drain` if it is permanently lost", url);
     }
     json_decref(set);
 }
 
 /* A server that has started without its disk does not know what is on it. */
-static void report_missing_directories(struct trash_client *a)
+static void report_missing_directories(struct trash_client *client)
 {
-    json_t *health = sync_get_json(a->client, &a->master.addr, "/cluster/health", NULL);
+    json_t *health = sync_get_json(client->client, &client->master.addr, "/cluster/health", NULL);
 
     if (json_object_get(json_object_get(health, "Kinds"), finding_kind_name(FINDING_DIRECTORY_MISSING)) != NULL)
-        TRASH_FAIL(a, "a data directory is missing: run this again when `dfs status` no longer reports that");
+        TRASH_FAIL(client, "a data directory is missing: run this again when `dfs status` no longer reports that");
     json_decref(health);
 }
 
@@ -339,52 +340,53 @@ static int by_volume(const void *a, const void *b)
     return x->volume_id != y->volume_id ? (x->volume_id < y->volume_id ? -1 : 1) : strcmp(x->server->url, y->server->url);
 }
 
-bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs_all)
+bool trash_client_open(struct trash_client *client, int argc, char **argv, bool needs_all)
 {
-    if (a->o->is_prefix) {
-        a->status = tool_usage(a->tool, "-prefix applies only to an s3:// address");
+    if (client->o->is_prefix) {
+        client->status = tool_usage(client->tool, "-prefix applies only to an s3:// address");
         return false;
     }
-    if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
-        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id, nor an address such as s3://BUCKET/KEY or fs://NAME/PATH",
-                       argv[a->named.count]);
-        a->status = tool_usage(a->tool, a->why);
+    if (add_fids(&client->named, argv, (size_t)argc) == DFS_EINVAL) {
+        (void)snprintf(client->why, sizeof client->why,
+                       "'%.100s' is not a file id, nor an address such as s3://BUCKET/KEY or fs://NAME/PATH",
+                       argv[client->named.count]);
+        client->status = tool_usage(client->tool, client->why);
         return false;
     }
-    a->client = tool_client(a->tool, a->o);
-    a->status = a->client == NULL;
-    if (a->client == NULL)
+    client->client = tool_client(client->tool, client->o);
+    client->status = client->client == NULL;
+    if (client->client == NULL)
         return false;
-    masters_await_service(a->tool, a->o->server, a->client);
-    if (a->named.v == NULL || grpc_caller_new(TLS_GRPC_CLIENT, &a->caller) != 0 ||
-        survey_find_master(a->o->server, a->o->status_timeout_ms, false, &a->master) != 0 ||
-        survey_each_server(&a->master, a->caller, a->o->timeout_ms, query_server, a) != 0) {
-        TRASH_FAIL(a, "no master lists the volume servers (%s): see -master and -security", a->master.why);
+    masters_await_service(client->tool, client->o->server, client->client);
+    if (client->named.v == NULL || grpc_caller_new(TLS_GRPC_CLIENT, &client->caller) != 0 ||
+        survey_find_master(client->o->server, client->o->status_timeout_ms, false, &client->master) != 0 ||
+        survey_each_server(&client->master, client->caller, client->o->timeout_ms, query_server, client) != 0) {
+        TRASH_FAIL(client, "no master lists the volume servers (%s): see -master and -security", client->master.why);
         return false;
     }
-    if (a->count > 0)
-        qsort(a->v, a->count, sizeof *a->v, by_volume);
+    if (client->count > 0)
+        qsort(client->v, client->count, sizeof *client->v, by_volume);
     if (needs_all) {
-        report_offline_servers(a);
-        report_missing_directories(a);
+        report_offline_servers(client);
+        report_missing_directories(client);
     }
-    if (a->servers == NULL)
-        TRASH_FAIL(a, "no volume server is online");
-    a->misses_servers = a->status != 0;
-    return a->servers != NULL;
+    if (client->servers == NULL)
+        TRASH_FAIL(client, "no volume server is online");
+    client->misses_servers = client->status != 0;
+    return client->servers != NULL;
 }
 
-int trash_client_close(struct trash_client *a)
+int trash_client_close(struct trash_client *client)
 {
-    grpc_caller_stop(a->caller);
-    grpc_caller_free(a->caller);
-    sync_client_free(a->client);
-    json_decref(a->master.status);
-    for (struct trash_server *s = a->servers, *next; s != NULL; s = next) {
+    grpc_caller_stop(client->caller);
+    grpc_caller_free(client->caller);
+    sync_client_free(client->client);
+    json_decref(client->master.status);
+    for (struct trash_server *s = client->servers, *next; s != NULL; s = next) {
         next = s->next;
         free(s);
     }
-    free(a->v);
-    free(a->named.v);
-    return a->status;
+    free(client->v);
+    free(client->named.v);
+    return client->status;
 }

@@ -63,35 +63,35 @@ struct trash_client {
 
 /* Parses the file ids and queries all servers.  Returns false after an error message.  Call trash_client_close() in any case; it
  * returns the exit status.  needs_all: an offline server or a missing directory is a failure. */
-bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs_all);
-int trash_client_close(struct trash_client *a);
+bool trash_client_open(struct trash_client *client, int argc, char **argv, bool needs_all);
+int trash_client_close(struct trash_client *client);
 
 /* Calls fn for each volume of -collection, or for every volume.  Returns false if there is none. */
-bool trash_each_chosen(struct trash_client *a, void (*fn)(struct trash_client *a, struct holdings volume));
+bool trash_each_chosen(struct trash_client *client, void (*fn)(struct trash_client *client, struct holdings volume));
 /* Calls fn for each volume of the files, with their keys and cookies as a sorted list; repeatedly if there are very many. */
-void trash_each_volume_of(struct trash_client *a, struct fids files,
-                          void (*fn)(struct trash_client *a, struct holdings volume, const struct version_list *files));
+void trash_each_volume_of(struct trash_client *client, struct fids files,
+                          void (*fn)(struct trash_client *client, struct holdings volume, const struct version_list *files));
 
-/* Calls the server of that holding; rows and take may be NULL.  Returns the errors of grpc_caller.h, described in a->why. */
-int trash_call(struct trash_client *a, const struct holding *h, const char *path, DfsPb__TrashRequest q,
+/* Calls the server of that holding; rows and take may be NULL.  Returns the errors of grpc_caller.h, described in client->why. */
+int trash_call(struct trash_client *client, const struct holding *h, const char *path, DfsPb__TrashRequest q,
                const struct version_list *rows, int (*take)(void *arg, const ProtobufCMessage *response), void *arg);
 /* Adds the versions that the in-sync replicas have to `all`, sorted.  Returns false after an error message if one of them fails
  * or there is none. */
-bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__TrashRequest q, const struct version_list *keys,
-                         struct version_list *all);
+bool trash_list_versions(struct trash_client *client, struct holdings volume, DfsPb__TrashRequest q,
+                         const struct version_list *keys, struct version_list *all);
 /* Makes a call about a version from the last list, trying each replica that has it.  Adds the chunk ids of the response to
  * `chunks` unless that is NULL. */
-int trash_call_version(struct trash_client *a, struct holdings volume, const char *path, DfsPb__TrashRequest q,
-                       const struct file_version *p, struct fids *chunks);
+int trash_call_version(struct trash_client *client, struct holdings volume, const char *path, DfsPb__TrashRequest q,
+                       const struct file_version *file, struct fids *chunks);
 /* Returns /vol/sets for one volume, which the caller releases; NULL if the master keeps no replica sets. */
-json_t *trash_replica_set(struct trash_client *a, uint32_t volume_id);
+json_t *trash_replica_set(struct trash_client *client, uint32_t volume_id);
 /* Whether the server is offline and, according to that result of trash_replica_set(), drained. */
-bool trash_server_is_retired(const struct trash_client *a, const json_t *set, const char *url);
+bool trash_server_is_retired(const struct trash_client *client, const json_t *set, const char *url);
 
 struct fid_text {
     char text[FID_TEXT_MAX];
 };
 /* The file id of a version in that volume. */
-struct fid_text trash_fid(struct holdings volume, const struct file_version *p);
+struct fid_text trash_fid(struct holdings volume, const struct file_version *file);
 
 #endif

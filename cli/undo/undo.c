@@ -30,9 +30,9 @@ struct undoing {
     bool met_drop; /* while a drop is in progress, the masters accept no volume of that collection */
 };
 
-static struct undoing *undoing_of(struct trash_client *a)
+static struct undoing *undoing_of(struct trash_client *client)
 {
-    return CONTAINER_OF(a, struct undoing, trash_client);
+    return CONTAINER_OF(client, struct undoing, trash_client);
 }
 
 /* ---- servers that date by an earlier time ---- */
@@ -95,13 +95,13 @@ static struct choice choose(struct version_list versions, const struct file_vers
         if (versions.v[i].kind == VERSION_LIVE)
             c.live = &versions.v[i];
     for (size_t i = 0; i < versions.count; i++) {
-        const struct file_version *p = &versions.v[i];
+        const struct file_version *file = &versions.v[i];
 
-        if (p->kind != VERSION_DEAD || (i > 0 && p[-1].written_ns == p->written_ns) ||
-            (named != NULL && named->cookie != p->cookie))
+        if (file->kind != VERSION_DEAD || (i > 0 && file[-1].written_ns == file->written_ns) ||
+            (named != NULL && named->cookie != file->cookie))
             continue;
-        if (since_ns != 0 ? c.dead == NULL && p->died_ns >= since_ns : !same_content(p, c.live))
-            c.dead = p;
+        if (since_ns != 0 ? c.dead == NULL && file->died_ns >= since_ns : !same_content(file, c.live))
+            c.dead = file;
     }
     return c;
 }
@@ -112,85 +112,87 @@ static bool has_returned(struct version_list versions, const struct file_version
 {
     const struct file_version *kept = NULL; /* the last version with that content */
 
-    for (const struct file_version *p = versions.v; p <= live; p++) {
-        if (p->kind == VERSION_ROLLED_BACK || (p > versions.v && p[-1].written_ns == p->written_ns))
+    for (const struct file_version *file = versions.v; file <= live; file++) {
+        if (file->kind == VERSION_ROLLED_BACK || (file > versions.v && file[-1].written_ns == file->written_ns))
             continue;
-        if (kept != NULL && (!same_content(p, live) || kept->died_ns < p->written_ns))
+        if (kept != NULL && (!same_content(file, live) || kept->died_ns < file->written_ns))
             return true;
-        if (same_content(p, live))
-            kept = p;
+        if (same_content(file, live))
+            kept = file;
     }
     return false;
 }
 
 /* A replica that is silent for a second causes writes to be rejected.  This waits for it. */
-static int rewrite_version(struct trash_client *a, struct holdings volume, struct choice c)
+static int rewrite_version(struct trash_client *client, struct holdings volume, struct choice c)
 {
     DfsPb__TrashRequest q = {.time_ns = c.live != NULL ? c.live->written_ns : 0};
     uint64_t until_ms = clock_mono_ms() + REJECTED_S * 1000;
 
     for (bool first = true;; first = false) {
-        int rc = trash_call_version(a, volume, TRASH_SERVICE "Restore", q, c.dead, NULL);
+        int rc = trash_call_version(client, volume, TRASH_SERVICE "Restore", q, c.dead, NULL);
 
-        if (rc != DFS_EBUSY || undoing_of(a)->waited_in_vain)
+        if (rc != DFS_EBUSY || undoing_of(client)->waited_in_vain)
             return rc;
         if (first)
-            fprintf(stderr, "dfs undo: %s; trying again for %u s\n", a->why, REJECTED_S);
-        undoing_of(a)->waited_in_vain = clock_mono_ms() >= until_ms;
+            fprintf(stderr, "dfs undo: %s; trying again for %u s\n", client->why, REJECTED_S);
+        undoing_of(client)->waited_in_vain = clock_mono_ms() >= until_ms;
         clock_sleep_ms(REJECTED_PAUSE_MS);
     }
 }
 
-static bool restore(struct trash_client *a, struct holdings volume, struct choice c)
+static bool restore(struct trash_client *client, struct holdings volume, struct choice c)
 {
-    if (a->o->dry_run || rewrite_version(a, volume, c) == 0)
+    if (client->o->dry_run || rewrite_version(client, volume, c) == 0)
         return true;
-    TRASH_FAIL(a, "cannot restore %s: %s", trash_fid(volume, c.dead).text, a->why);
+    TRASH_FAIL(client, "cannot restore %s: %s", trash_fid(volume, c.dead).text, client->why);
     return false;
 }
 
-static void undo_chunks(struct trash_client *a, struct holdings volume, const struct version_list *chunks)
+static void undo_chunks(struct trash_client *client, struct holdings volume, const struct version_list *chunks)
 {
     struct version_list all = {0};
-    bool ok = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, chunks, &all);
+    bool ok = trash_list_versions(client, volume, (DfsPb__TrashRequest){0}, chunks, &all);
 
     for (size_t i = 0; i < chunks->count && ok; i++) {
         struct choice c = choose(version_list_of_key(&all, chunks->v[i].key), &chunks->v[i], 0);
 
         if (c.live == NULL && c.dead == NULL)
-            TRASH_FAIL(a, "the chunk %s is no longer kept", trash_fid(volume, &chunks->v[i]).text);
-        ok = c.live != NULL || (c.dead != NULL && restore(a, volume, c));
+            TRASH_FAIL(client, "the chunk %s is no longer kept", trash_fid(volume, &chunks->v[i]).text);
+        ok = c.live != NULL || (c.dead != NULL && restore(client, volume, c));
     }
     free(all.v);
 }
 
 /* A manifest is restored after its chunks, or not at all. */
-static bool restore_chunks(struct trash_client *a, struct holdings volume, const struct file_version *dead)
+static bool restore_chunks(struct trash_client *client, struct holdings volume, const struct file_version *dead)
 {
     struct fids chunks = {0};
-    int before = a->status, rc = trash_call_version(a, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, dead, &chunks);
+    int before = client->status,
+        rc = trash_call_version(client, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, dead, &chunks);
 
-    a->status = 0;
+    client->status = 0;
     if (rc == 0)
-        trash_each_volume_of(a, chunks, undo_chunks);
+        trash_each_volume_of(client, chunks, undo_chunks);
     free(chunks.v);
-    bool ok = rc == 0 && a->status == 0;
-    a->status = before;
+    bool ok = rc == 0 && client->status == 0;
+    client->status = before;
     if (!ok)
-        TRASH_FAIL(a, "cannot restore %s: %s", trash_fid(volume, dead).text, rc != 0 ? a->why : "a chunk of it is missing");
+        TRASH_FAIL(client, "cannot restore %s: %s", trash_fid(volume, dead).text,
+                   rc != 0 ? client->why : "a chunk of it is missing");
     return ok;
 }
 
-static void undo_file(struct trash_client *a, struct holdings volume, struct choice c)
+static void undo_file(struct trash_client *client, struct holdings volume, struct choice c)
 {
-    if (c.dead == NULL || same_content(c.dead, c.live) || !restore_chunks(a, volume, c.dead) || !restore(a, volume, c))
+    if (c.dead == NULL || same_content(c.dead, c.live) || !restore_chunks(client, volume, c.dead) || !restore(client, volume, c))
         return;
-    undoing_of(a)->files++;
-    if (undo_json_print(a->o, &(struct undone){.kind = "blob",
+    undoing_of(client)->files++;
+    if (undo_json_print(client->o, &(struct undone){.kind = "blob",
                                                .name = bytes_str(trash_fid(volume, c.dead).text),
                                                .lost_s = c.dead->died_ns / NS_PER_S}))
         return;
-    printf("%s %s as written at %s", trash_fid(volume, c.dead).text, a->o->dry_run ? "would be restored" : "is restored",
+    printf("%s %s as written at %s", trash_fid(volume, c.dead).text, client->o->dry_run ? "would be restored" : "is restored",
            phrase_time(c.dead->written_ns / NS_PER_S).text);
     if (c.live != NULL)
         printf(", in place of the version of %s.\n", phrase_time(c.live->written_ns / NS_PER_S).text);
@@ -198,39 +200,40 @@ static void undo_file(struct trash_client *a, struct holdings volume, struct cho
         printf("; it was deleted at %s.\n", phrase_time(c.dead->died_ns / NS_PER_S).text);
 }
 
-static void undo_named(struct trash_client *a, struct holdings volume, const struct version_list *files)
+static void undo_named(struct trash_client *client, struct holdings volume, const struct version_list *files)
 {
     struct version_list all = {0};
-    bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, files, &all);
+    bool listed = trash_list_versions(client, volume, (DfsPb__TrashRequest){0}, files, &all);
 
     for (size_t i = 0; i < files->count && listed; i++) {
         struct version_list versions = version_list_of_key(&all, files->v[i].key);
-        struct choice c = choose(versions, &files->v[i], undoing_of(a)->since_ns);
+        struct choice c = choose(versions, &files->v[i], undoing_of(client)->since_ns);
         bool is_live = c.live != NULL && c.live->cookie == files->v[i].cookie;
 
-        if (undoing_of(a)->since_ns == 0 && is_live && has_returned(versions, c.live)) {
-            tool_say(a->o, "%s is left as it is, because it has got an earlier content back at %s, as from an undo. To go further "
-                           "back, or to revert that, add -since.\n",
+        if (undoing_of(client)->since_ns == 0 && is_live && has_returned(versions, c.live)) {
+            tool_say(client->o,
+                     "%s is left as it is, because it has got an earlier content back at %s, as from an undo. To go further "
+                     "back, or to revert that, add -since.\n",
                      trash_fid(volume, c.live).text, phrase_time(c.live->written_ns / NS_PER_S).text);
             continue;
         }
         if (c.dead == NULL)
-            TRASH_FAIL(a, "%s: %s", trash_fid(volume, &files->v[i]).text,
+            TRASH_FAIL(client, "%s: %s", trash_fid(volume, &files->v[i]).text,
                        is_live
                            ? "the file exists, and no such earlier version is kept"
                            : "no such version is kept: the id is wrong, or it expired, was purged, or was removed to free space");
-        undo_file(a, volume, c);
+        undo_file(client, volume, c);
     }
     free(all.v);
 }
 
 /* Versions of every age are listed: a replica that was offline dates a deletion too late, and only its peer has the right time. */
-static void undo_recent(struct trash_client *a, struct holdings volume)
+static void undo_recent(struct trash_client *client, struct holdings volume)
 {
-    struct undoing *u = undoing_of(a);
+    struct undoing *u = undoing_of(client);
     uint64_t earlier_ns = servers_since_ns(u, volume);
     struct version_list all = {0};
-    bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, NULL, &all);
+    bool listed = trash_list_versions(client, volume, (DfsPb__TrashRequest){0}, NULL, &all);
 
     for (size_t i = 0; i < all.count && listed;) {
         struct version_list versions = version_list_of_key(&all, all.v[i].key);
@@ -239,7 +242,7 @@ static void undo_recent(struct trash_client *a, struct holdings volume)
 
         if (earlier.dead != chosen.dead && !same_content(earlier.dead, earlier.live))
             note_doubtful(u, earlier_ns);
-        undo_file(a, volume, chosen);
+        undo_file(client, volume, chosen);
         i += versions.count;
     }
     free(all.v);
@@ -261,24 +264,24 @@ static void report_volume(const struct tool_options *o, const struct holding *dr
 }
 
 /* Returns whether the volume is served now. */
-static bool undo_drop(struct trash_client *a, struct holdings volume, const struct holding *best)
+static bool undo_drop(struct trash_client *client, struct holdings volume, const struct holding *best)
 {
     uint32_t id = best->volume_id;
-    uint32_t replicas = dropped_restore(a, volume, best);
+    uint32_t replicas = dropped_restore(client, volume, best);
 
     if (replicas == 0)
         return false;
-    undoing_of(a)->volumes++;
-    report_volume(a->o, best, replicas);
-    if (!a->o->dry_run)
-        dropped_await_set(a, id, undoing_of(a)->met_drop ? POLLS_IN_A_DROP : DROPPED_SET_POLLS);
-    return !a->o->dry_run;
+    undoing_of(client)->volumes++;
+    report_volume(client->o, best, replicas);
+    if (!client->o->dry_run)
+        dropped_await_set(client, id, undoing_of(client)->met_drop ? POLLS_IN_A_DROP : DROPPED_SET_POLLS);
+    return !client->o->dry_run;
 }
 
-static void undo_volume(struct trash_client *a, struct holdings volume)
+static void undo_volume(struct trash_client *client, struct holdings volume)
 {
-    uint64_t since_ns = undoing_of(a)->since_ns;
-    uint64_t earlier_ns = servers_since_ns(undoing_of(a), volume);
+    uint64_t since_ns = undoing_of(client)->since_ns;
+    uint64_t earlier_ns = servers_since_ns(undoing_of(client), volume);
     const struct holding *best = dropped_best(volume);
     bool served = false, by_dfs = false, is_s3 = false;
 
@@ -287,46 +290,48 @@ static void undo_volume(struct trash_client *a, struct holdings volume)
         is_s3 |= h->is_s3;
         by_dfs |= h->served && !h->legacy;
     }
-    if (is_s3 && a->o->collection[0] == '\0') /* no object refers to its dead needles */
+    if (is_s3 && client->o->collection[0] == '\0') /* no object refers to its dead needles */
         return;
     if (is_s3 && !served && best != NULL) { /* `dfs s3 check -repair` would delete its files as orphans */
-        TRASH_FAIL(a, "volume %u is not restored, because a gateway now uses the name of its collection", volume.first->volume_id);
+        TRASH_FAIL(client, "volume %u is not restored, because a gateway now uses the name of its collection",
+                   volume.first->volume_id);
         return;
     }
-    if (by_dfs && dropped_lacks_set(a, volume.first->volume_id)) {
-        undoing_of(a)->met_drop = true;
-        TRASH_FAIL(a, "volume %u is still being dropped, or is rejected by the masters: run this again", volume.first->volume_id);
+    if (by_dfs && dropped_lacks_set(client, volume.first->volume_id)) {
+        undoing_of(client)->met_drop = true;
+        TRASH_FAIL(client, "volume %u is still being dropped, or is rejected by the masters: run this again",
+                   volume.first->volume_id);
         return;
     }
     if (!served && best != NULL && best->dropped_ns >= since_ns)
-        served = undo_drop(a, volume, best);
+        served = undo_drop(client, volume, best);
     else if (!served && best != NULL && best->dropped_ns >= earlier_ns)
-        note_doubtful(undoing_of(a), earlier_ns);
+        note_doubtful(undoing_of(client), earlier_ns);
     if (served && since_ns != 0)
-        undo_recent(a, volume);
+        undo_recent(client, volume);
 }
 
 /* ---- the command ---- */
 
 static void run(struct undoing *u)
 {
-    struct trash_client *a = &u->trash_client;
+    struct trash_client *client = &u->trash_client;
 
     u->began_ns = clock_wall_ns();
     if (u->since_ns != 0)
-        tool_say(a->o, "Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
-    if (a->named.count > 0)
-        trash_each_volume_of(a, a->named, undo_named);
-    else if (!trash_each_chosen(a, undo_volume) && a->o->collection[0] != '\0')
-        TRASH_FAIL(a, "no online server has any volume of the collection '%.100s'", a->o->collection);
-    else if (u->since_ns == 0 && u->volumes == 0 && a->status == 0)
-        TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
+        tool_say(client->o, "Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
+    if (client->named.count > 0)
+        trash_each_volume_of(client, client->named, undo_named);
+    else if (!trash_each_chosen(client, undo_volume) && client->o->collection[0] != '\0')
+        TRASH_FAIL(client, "no online server has any volume of the collection '%.100s'", client->o->collection);
+    else if (u->since_ns == 0 && u->volumes == 0 && client->status == 0)
+        TRASH_FAIL(client, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", client->o->collection);
     else
-        tool_say(a->o, "%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
+        tool_say(client->o, "%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
                  phrase_count(u->files, "single file", "single files").text,
-                 a->o->dry_run ? "would be restored" : "were restored");
-    if (a->named.count == 0 && a->status == 0 && u->volumes + u->files == 0)
-        tool_say(a->o, "No blob is left to restore since then, so check the time. The trash keeps blobs for -undoDays, or for "
+                 client->o->dry_run ? "would be restored" : "were restored");
+    if (client->named.count == 0 && client->status == 0 && u->volumes + u->files == 0)
+        tool_say(client->o, "No blob is left to restore since then, so check the time. The trash keeps blobs for -undoDays, or for "
                        "less when space is short. Objects and files need an address such as s3://BUCKET or fs://NAME.\n");
     report_doubtful(u);
 }

@@ -96,20 +96,20 @@ struct replica_tally {
 };
 
 /* A replica that has not been verified since its server restarted does not serve reads by itself. */
-static bool can_stand_alone(const struct condition *v, const struct replica_view *r)
+static bool can_stand_alone(const struct condition *condition, const struct replica_view *r)
 {
-    return replica_serves(r) && (v->unmanaged || r->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY);
+    return replica_serves(r) && (condition->unmanaged || r->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY);
 }
 
-static struct replica_tally tally_set(const struct check *c, const struct condition *v)
+static struct replica_tally tally_set(const struct check *c, const struct condition *condition)
 {
-    struct replica_tally t = {.wanted = v->set_view.wanted, .required = v->set_view.required};
+    struct replica_tally t = {.wanted = condition->set_view.wanted, .required = condition->set_view.required};
 
-    FOREACH_REPLICA (r, &v->set_view) {
+    FOREACH_REPLICA (r, &condition->set_view) {
         if (stop_targets_have_server(c->targets, r->node))
             t.stopping += r->role == ROLE_FULL;
         else if (!stop_targets_have_server(&c->absent, r->node))
-            t.left += can_stand_alone(v, r);
+            t.left += can_stand_alone(condition, r);
     }
     return t;
 }
@@ -342,15 +342,15 @@ static bool is_drained(const struct data_node *n, uint8_t disk_type, const void 
 }
 
 void stop_check_drain(struct policies *policies, const struct data_node *n, const struct disk_report *disk,
-                      const struct reporter *s)
+                      const struct reporter *reporter)
 {
     struct loss loss = {.includes = is_drained, .arg = &(struct drained){n, disk}, .is_drain = true};
     struct loss_effect effect;
 
     if (assess(policies, &loss, &effect) != 0 || effect.count == 0)
         return;
-    reportf(s, "Warning: without this %s, some collections can get no new volumes.", disk != NULL ? "disk" : "server");
-    loss_effect_report(policies, &effect, s);
+    reportf(reporter, "Warning: without this %s, some collections can get no new volumes.", disk != NULL ? "disk" : "server");
+    loss_effect_report(policies, &effect, reporter);
 }
 
 /* ---- masters ---- */
@@ -608,11 +608,11 @@ static void note_planned_stops(const struct check *c)
 }
 
 /* The other daemons of a node with slow disks or a wrong clock still work. */
-static bool counts_as_stopped(const struct controller *k, const struct data_node *n)
+static bool counts_as_stopped(const struct controller *controller, const struct data_node *n)
 {
     struct verdict v;
 
-    return node_is_faulty(k, n, &v) && v.cause != VERDICT_SLOW && v.cause != VERDICT_CLOCK;
+    return node_is_faulty(controller, n, &v) && v.cause != VERDICT_SLOW && v.cause != VERDICT_CLOCK;
 }
 
 static int add_faulty_nodes(struct check *c)
@@ -677,16 +677,16 @@ void stop_check_retirement(struct stop_checker *checker, const struct data_node 
     stop_targets_release(&t);
 }
 
-static void report_lines(const char *text, const struct reporter *s)
+static void report_lines(const char *text, const struct reporter *reporter)
 {
     for (const char *end; (end = strchr(text, '\n')) != NULL; text = end + 1)
-        reportf(s, "%.*s", (int)(end - text), text);
+        reportf(reporter, "%.*s", (int)(end - text), text);
 }
 
-void stop_verdict_report(const struct stop_verdict *v, const struct reporter *s)
+void stop_verdict_report(const struct stop_verdict *v, const struct reporter *reporter)
 {
-    report_lines(v->reasons, s);
-    report_lines(v->notes, s);
+    report_lines(v->reasons, reporter);
+    report_lines(v->notes, reporter);
 }
 
 void stop_verdict_json(const struct stop_verdict *v, struct jsonw *w)

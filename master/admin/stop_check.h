@@ -43,10 +43,10 @@ void stop_check_retirement(struct stop_checker *checker, const struct data_node 
 
 /* Warns of the writes that a drain stops or has stopped.  `disk` is a directory of the server, or NULL for all of them. */
 void stop_check_drain(struct policies *policies, const struct data_node *n, const struct disk_report *disk,
-                      const struct reporter *s);
+                      const struct reporter *reporter);
 
 /* Reports the reasons and the notes. */
-void stop_verdict_report(const struct stop_verdict *v, const struct reporter *s);
+void stop_verdict_report(const struct stop_verdict *v, const struct reporter *reporter);
 /* Adds "OkToStop" and "Obstacles" to the open object. */
 void stop_verdict_json(const struct stop_verdict *v, struct jsonw *w);
 

@@ -43,10 +43,10 @@ static void call(struct adoption_step *s, DfsPb__AdoptionStep step, struct data_
 
 void adoption_check_servers(struct adoption *adoption, char why[ADOPTION_WHY_MAX])
 {
-    const struct fsm *a = raft_cluster_fsm(adoption->raft);
+    const struct fsm *fsm = raft_cluster_fsm(adoption->raft);
 
     why[0] = '\0';
-    for (const struct fsm_location *l = a->locations; l < a->locations + a->location_count; l++) {
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++) {
         if (l->use != LOCATION_IN_USE)
             continue;
         if (locations_server(adoption->locations, l->number) == NULL)
@@ -163,22 +163,23 @@ static void decide_decoding(const struct adoption_volume *v, const struct adopti
 }
 
 /* The members of a set whose replicas were quarantined would keep the new replica out of it. */
-static bool ends_old_set(struct controller *k, uint32_t volume_id, const struct adoption_task *task, struct adoption_step *s)
+static bool ends_old_set(struct controller *controller, uint32_t volume_id, const struct adoption_task *task,
+                         struct adoption_step *s)
 {
     struct set_view view;
 
-    if (!set_view_get(k, volume_id, &view))
+    if (!set_view_get(controller, volume_id, &view))
         return false;
-    FOREACH_REPLICA (c, &view) {
-        if (c->role == ROLE_FULL && !c->missing && !c->draining && !c->dir_gone) {
+    FOREACH_REPLICA (replica, &view) {
+        if (replica->role == ROLE_FULL && !replica->missing && !replica->draining && !replica->dir_gone) {
             s->kind = ADOPTION_IS_BLOCKED;
-            say(s->why, "%s may still have a replica of it", c->url);
+            say(s->why, "%s may still have a replica of it", replica->url);
             return true;
         }
     }
     wait_for(s, "its former replica set is being deleted");
     if (task->wanted)
-        (void)controller_write_off(k, volume_id);
+        (void)controller_write_off(controller, volume_id);
     return true;
 }
 
@@ -228,20 +229,20 @@ static void decide_opening(const struct raft_cluster *raft, const struct adoptio
         wait_for(s, "its replica set is changing");
         return;
     }
-    FOREACH_REPLICA (c, view) {
-        if (c->role != ROLE_FULL)
+    FOREACH_REPLICA (replica, view) {
+        if (replica->role != ROLE_FULL)
             continue;
-        if (c->replica == NULL) {
+        if (replica->replica == NULL) {
             s->kind = ADOPTION_IS_BLOCKED;
-            say(s->why, "its replica on %s is offline", c->url);
+            say(s->why, "its replica on %s is offline", replica->url);
             return;
         }
-        is_open &= is_same(c->replica->placement, s->replication) ||
-                   (policy_sets(policy, POLICY_REPLICATION) && is_same(c->replica->placement, policy->replication));
+        is_open &= is_same(replica->replica->placement, s->replication) ||
+                   (policy_sets(policy, POLICY_REPLICATION) && is_same(replica->replica->placement, policy->replication));
     }
-    FOREACH_REPLICA (c, view)
-        if (!is_open && c->role == ROLE_FULL)
-            call(s, STEP(OPEN), c->node);
+    FOREACH_REPLICA (replica_view, view)
+        if (!is_open && replica_view->role == ROLE_FULL)
+            call(s, STEP(OPEN), replica_view->node);
     FOREACH_HOLDER (h, v)
         if (is_open && h->node->up && h->has.closed)
             call(s, STEP(OPENED), h->node);
@@ -250,9 +251,9 @@ static void decide_opening(const struct raft_cluster *raft, const struct adoptio
 /* Whether a replica is as DECODE has made it. */
 static bool has_closed_replica(const struct set_view *view)
 {
-    FOREACH_REPLICA (c, view)
-        if (c->role == ROLE_FULL && c->replica != NULL && refuses_all_writes(c->replica) &&
-            replica_placement_copies(c->replica->placement) == 1)
+    FOREACH_REPLICA (replica, view)
+        if (replica->role == ROLE_FULL && replica->replica != NULL && refuses_all_writes(replica->replica) &&
+            replica_placement_copies(replica->replica->placement) == 1)
             return true;
     return false;
 }
@@ -274,8 +275,8 @@ static bool is_complete(const struct set_view *view)
 {
     uint32_t in_sync = 0;
 
-    FOREACH_REPLICA (c, view)
-        in_sync += c->role == ROLE_FULL && c->heard && c->replica != NULL && c->report->corrupt == 0;
+    FOREACH_REPLICA (replica, view)
+        in_sync += replica->role == ROLE_FULL && replica->heard && replica->replica != NULL && replica->report->corrupt == 0;
     return in_sync >= view->wanted && !(view->set.flags & SET_IS_UNCONFIRMED);
 }
 

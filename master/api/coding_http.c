@@ -52,8 +52,8 @@ static void reply_volume(struct master_req *q, uint32_t volume_id)
         http_reply_error(q->http, 404, "there is no volume %u", volume_id);
         return;
     }
-    struct reporter s = master_req_begin_story(q, &w);
-    struct coding_counts n = volume_report_describe(c, &v, &s);
+    struct reporter reporter = master_req_begin_story(q, &w);
+    struct coding_counts n = volume_report_describe(c, &v, &reporter);
     bool is_done = n.unsettled == 0 && !v.replicas.set_view.changing && coding_is_up_to_date(c);
 
     jsonw_array_end(&w);
@@ -63,18 +63,18 @@ static void reply_volume(struct master_req *q, uint32_t volume_id)
     end_reply(q, &w);
 }
 
-static void describe_collection(const struct coding *c, const struct coding_counts *n, const struct reporter *s)
+static void describe_collection(const struct coding *c, const struct coding_counts *n, const struct reporter *reporter)
 {
     const struct coding_stats *stats = coding_stats(c);
 
-    coding_counts_say_progress(n, s);
-    coding_counts_say_rebuilds(n, s);
+    coding_counts_say_progress(n, reporter);
+    coding_counts_say_rebuilds(n, reporter);
     if (n->missing_shards > 0)
-        reportf(s, "%s missing: see `dfs status`.", phrase_count(n->missing_shards, "shard is", "shards are").text);
+        reportf(reporter, "%s missing: see `dfs status`.", phrase_count(n->missing_shards, "shard is", "shards are").text);
     for (uint32_t i = 0; n->unsettled > 0 && i < stats->waits.count; i++)
-        s->say(s->arg, stats->waits.first[i]);
+        reporter->say(reporter->arg, stats->waits.first[i]);
     for (uint32_t i = 0; n->unsettled > 0 && i < stats->blocked.count; i++)
-        s->say(s->arg, stats->blocked.first[i]);
+        reporter->say(reporter->arg, stats->blocked.first[i]);
 }
 
 /* `collection` is NULL for the whole cluster. */
@@ -83,18 +83,18 @@ static void reply_counts(struct master_req *q, const char *collection)
     struct coding *c = q->api->coding;
     struct coding_counts n = collection != NULL ? coding_counts_of(c, fsm_collection_hash(collection)) : coding_stats(c)->all;
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
     if (n.volumes == 0 && collection != NULL)
-        reportf(&s, "No volume of collection '%s' is coded.", collection);
+        reportf(&reporter, "No volume of collection '%s' is coded.", collection);
     else if (n.volumes == 0)
-        reportf(&s, "No volume is coded.");
-    coding_counts_say_summary(&n, &s);
-    coding_counts_say_not_quiet(&n, &s);
+        reportf(&reporter, "No volume is coded.");
+    coding_counts_say_summary(&n, &reporter);
+    coding_counts_say_not_quiet(&n, &reporter);
     if (collection != NULL)
-        describe_collection(c, &n, &s);
+        describe_collection(c, &n, &reporter);
     else
-        health_report(q->api->monitor, check_coding, &s);
+        health_report(q->api->monitor, check_coding, &reporter);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Done", n.unsettled == 0 && coding_is_up_to_date(c));
     coding_counts_json(&n, &w);
@@ -157,7 +157,7 @@ static void collect_unknown(void *arg, const struct unknown_shard *u)
 }
 
 /* Returns how many were kept. */
-static uint32_t discard_unknown(const struct unknown_list *list, bool applies, const struct reporter *s)
+static uint32_t discard_unknown(const struct unknown_list *list, bool applies, const struct reporter *reporter)
 {
     uint32_t kept = 0;
 
@@ -168,7 +168,7 @@ static uint32_t discard_unknown(const struct unknown_list *list, bool applies, c
 
         kept += rc != 0;
         if (i < UNKNOWN_SHOWN_MAX)
-            reportf(s, "%s of volume %u (%s)%s%s", shard_name_format(u->id, u->shard, name), u->volume_id,
+            reportf(reporter, "%s of volume %u (%s)%s%s", shard_name_format(u->id, u->shard, name), u->volume_id,
                     phrase_bytes(u->bytes).text, rc == 0 ? "" : " is kept: ",
                     rc == 0             ? ""
                     : rc == DFS_EDENIED ? "a replica may still use it"
@@ -194,16 +194,16 @@ void master_coding_discard(struct master_req *q)
     }
     shard_sets_each_unknown(q->api->controller, collect_unknown, &list);
 
-    struct reporter s = master_req_begin_story(q, &w);
-    uint32_t kept = discard_unknown(&list, applies, &s);
+    struct reporter reporter = master_req_begin_story(q, &w);
+    uint32_t kept = discard_unknown(&list, applies, &reporter);
 
     if (list.count == 0)
-        reportf(&s, "%s has no unknown shards.", list.server->url);
+        reportf(&reporter, "%s has no unknown shards.", list.server->url);
     else if (applies)
-        reportf(&s, "%s to the trash, with the other shards of their sets.",
+        reportf(&reporter, "%s to the trash, with the other shards of their sets.",
                 phrase_count(list.count - kept, "shard goes", "shards go").text);
     else
-        reportf(&s, "This was a dry run: -apply moves %s to the trash, with the other shards of their sets.",
+        reportf(&reporter, "This was a dry run: -apply moves %s to the trash, with the other shards of their sets.",
                 phrase_count(list.count, "shard", "shards").text);
     jsonw_array_end(&w);
     jsonw_put_u64(&w, "Shards", list.count);

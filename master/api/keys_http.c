@@ -97,9 +97,9 @@ static void put_token(struct jsonw *w, const struct vault_token *t)
     jsonw_put_u64(w, "ExpiresAt", t->expires_s);
 }
 
-static void say_token(const struct reporter *s, const struct vault_token *t)
+static void say_token(const struct reporter *reporter, const struct vault_token *t)
 {
-    reportf(s, "Token %s admits %s as %s until %s.", id_text(join_token_id(t->secret)).text,
+    reportf(reporter, "Token %s admits %s as %s until %s.", id_text(join_token_id(t->secret)).text,
             phrase_count(t->uses_left, "machine", "machines").text, machine_role_name(t->role), phrase_time(t->expires_s).text);
 }
 
@@ -110,12 +110,12 @@ static void reply_tokens(struct master_req *q)
 
     if (v == NULL)
         return;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
     for (uint32_t i = 0; i < v->token_count; i++)
-        say_token(&s, &v->tokens[i]);
+        say_token(&reporter, &v->tokens[i]);
     if (v->token_count == 0)
-        reportf(&s, "There is no token.");
+        reportf(&reporter, "There is no token.");
     jsonw_array_end(&w);
     jsonw_put_array(&w, "Tokens");
     for (uint32_t i = 0; i < v->token_count; i++) {
@@ -135,9 +135,9 @@ static void reply_new_token(struct master_req *q)
     const struct vault_token *t = &v->tokens[v->token_count - 1];
     char text[TOKEN_TEXT_MAX];
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    say_token(&s, t);
+    say_token(&reporter, t);
     jsonw_array_end(&w);
     jsonw_put_str(&w, "Token", join_token_format(t->secret, t->role, &v->shared, text));
     put_token(&w, t);
@@ -208,25 +208,25 @@ void master_token(struct master_req *q)
 
 /* ---- the key ---- */
 
-static void say_rotation(struct machines *m, const struct vault *v, const struct reporter *s)
+static void say_rotation(struct machines *m, const struct vault *v, const struct reporter *reporter)
 {
     const struct shared_secrets *shared = &v->shared;
     char id[KEYRING_ID_TEXT];
 
     keyring_id_of(shared->keys.keys[shared->phase == KEY_STAGED], id);
     if (shared->phase == KEY_ADOPTED)
-        reportf(s, "The running daemons are being listed.");
+        reportf(reporter, "The running daemons are being listed.");
     else if (shared->phase == KEY_STAGED)
-        reportf(s, "Step 1 of 3: the daemons accept the new key %s.", id);
+        reportf(reporter, "Step 1 of 3: the daemons accept the new key %s.", id);
     else if (shared->phase == KEY_SWITCHED)
-        reportf(s, "Step 2 of 3: the daemons use the new key %s.", id);
+        reportf(reporter, "Step 2 of 3: the daemons use the new key %s.", id);
     else if (v->needs_rotation || machines_count_lagging(m, NULL) != 0)
-        reportf(s, "Step 3 of 3: the daemons reject every key but %s.", id);
+        reportf(reporter, "Step 3 of 3: the daemons reject every key but %s.", id);
     else if (shared->is_optional)
-        reportf(s, "Key %s is optional, so the cluster is open until `dfs key enforce`.", id);
+        reportf(reporter, "Key %s is optional, so the cluster is open until `dfs key enforce`.", id);
     else
-        reportf(s, "Key %s is in use by all running daemons, and earlier keys are rejected.", id);
-    machines_count_lagging(m, s);
+        reportf(reporter, "Key %s is in use by all running daemons, and earlier keys are rejected.", id);
+    machines_count_lagging(m, reporter);
 }
 
 static void put_machines(const struct machines *m, struct jsonw *w)
@@ -259,9 +259,9 @@ void master_reply_key_status(struct master_req *q)
 
     if (v == NULL)
         return;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    say_rotation(m, v, &s);
+    say_rotation(m, v, &reporter);
     jsonw_array_end(&w);
     jsonw_put_str(&w, "Key", keyring_id_of(v->shared.keys.keys[0], id));
     jsonw_put_str(&w, "Phase", phases[v->shared.phase]);

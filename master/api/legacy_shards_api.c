@@ -98,18 +98,18 @@ static void reply_progress(struct master_req *q, const struct adoption_request *
 {
     struct adoption_progress p = {0};
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
-    int rc = adoption_request(q->api->adoption, request, &s, &p);
+    struct reporter reporter = master_req_begin_story(q, &w);
+    int rc = adoption_request(q->api->adoption, request, &reporter, &p);
 
     if (rc != 0)
-        reportf(&s, "The leader is out of memory.");
+        reportf(&reporter, "The leader is out of memory.");
     else if (p.volumes == 0)
-        reportf(&s, "No volume of collection '%s' is left in SeaweedFS's shards.", request->collection);
+        reportf(&reporter, "No volume of collection '%s' is left in SeaweedFS's shards.", request->collection);
     else if (request->apply)
-        reportf(&s, "%u %s still in SeaweedFS's shards.", p.volumes, p.volumes == 1 ? "volume is" : "volumes are");
+        reportf(&reporter, "%u %s still in SeaweedFS's shards.", p.volumes, p.volumes == 1 ? "volume is" : "volumes are");
     else
-        reportf(&s, "%u %s would be decoded and replicated, and the shards moved to the trash. This was a dry run.", p.volumes,
-                p.volumes == 1 ? "volume" : "volumes");
+        reportf(&reporter, "%u %s would be decoded and replicated, and the shards moved to the trash. This was a dry run.",
+                p.volumes, p.volumes == 1 ? "volume" : "volumes");
     jsonw_array_end(&w);
     jsonw_put_u64(&w, "VolumesLeft", p.volumes);
     jsonw_put_u64(&w, "Blocked", p.blocked);

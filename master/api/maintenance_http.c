@@ -150,15 +150,15 @@ static bool seals(const struct master_req *q)
 }
 
 /* Returns the server of a member that is offline, or NULL. */
-static const char *offline_member(struct controller *k, uint32_t volume_id)
+static const char *offline_member(struct controller *controller, uint32_t volume_id)
 {
     struct set_view set;
 
-    if (!controller_is_active(k) || !set_view_get(k, volume_id, &set))
+    if (!controller_is_active(controller) || !set_view_get(controller, volume_id, &set))
         return NULL;
-    FOREACH_REPLICA(c, &set)
-        if (c->role != ROLE_OUTSIDE && c->node == NULL)
-            return c->url;
+    FOREACH_REPLICA(replica, &set)
+        if (replica->role != ROLE_OUTSIDE && replica->node == NULL)
+            return replica->url;
     return NULL;
 }
 
@@ -167,14 +167,15 @@ static void reply_marked(struct master_req *q)
     const char *state = seals(q) ? "sealed" : "unsealed", *offline;
     uint32_t id = 0;
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
     (void)volume_id_parse(http_params_get(&q->params, "volumeId"), &id);
     offline = offline_member(q->api->controller, id);
-    reportf(&s, "Volume %u %s %s%s.", id, applies(q) ? "is" : "would be", state,
+    reportf(&reporter, "Volume %u %s %s%s.", id, applies(q) ? "is" : "would be", state,
             seals(q) ? ": it serves reads and deletes, and takes no writes" : "");
     if (offline != NULL)
-        reportf(&s, "Its replica at %s is offline and keeps its state: repeat the command when that server is back.", offline);
+        reportf(&reporter, "Its replica at %s is offline and keeps its state: repeat the command when that server is back.",
+                offline);
     jsonw_array_end(&w);
     jsonw_put_u64(&w, "Id", id);
     jsonw_put_bool(&w, "AllReplicas", offline == NULL);
@@ -225,12 +226,12 @@ static void reply_contents(struct master_req *q, const char *name)
     uint64_t all = fsm_sets_count(&raft_cluster_fsm(q->api->raft)->sets, fsm_collection_hash(name));
     struct topo_usage usage = usage_of(q->api->topology, name);
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    reportf(&s, "Collection '%s' has %s with %s in %s.", name, phrase_files(usage.files).text, phrase_bytes(usage.bytes).text,
-            phrase_count(usage.volumes, "volume", "volumes").text);
+    reportf(&reporter, "Collection '%s' has %s with %s in %s.", name, phrase_files(usage.files).text,
+            phrase_bytes(usage.bytes).text, phrase_count(usage.volumes, "volume", "volumes").text);
     if (all > usage.volumes)
-        reportf(&s, "It also has %s offline.", phrase_count(all - usage.volumes, "volume that is", "volumes that are").text);
+        reportf(&reporter, "It also has %s offline.", phrase_count(all - usage.volumes, "volume that is", "volumes that are").text);
     jsonw_array_end(&w);
     jsonw_put_u64(&w, "Volumes", usage.volumes);
     jsonw_put_u64(&w, "Files", usage.files);
@@ -242,11 +243,11 @@ static void reply_contents(struct master_req *q, const char *name)
 static void reply_removed(struct master_req *q, const char *name)
 {
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
     if (policy_find(q->api->policies, name) != NULL)
-        reportf(&s, "The policy of '%s' is kept.", name);
-    reportf(&s, "Collection '%s' is removed. While the trash keeps it (-undoDays), this restores it: %s", name,
+        reportf(&reporter, "The policy of '%s' is kept.", name);
+    reportf(&reporter, "Collection '%s' is removed. While the trash keeps it (-undoDays), this restores it: %s", name,
             advice_command("dfs undo -collection %s -master %s", name, q->api->self->address).text);
     jsonw_array_end(&w);
     jsonw_object_end(&w);

@@ -29,7 +29,7 @@ static void on_list(struct grpc_call *call, struct bytes message)
     grpc_call_reply(call, &resp.base);
 }
 
-typedef int raft_view_fn(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg);
+typedef int raft_view_fn(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg);
 
 static void start_change(struct grpc_call *call, struct bytes message, raft_view_fn *change, const char *address,
                          raft_done_fn *done)

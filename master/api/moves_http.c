@@ -25,17 +25,17 @@ static const char *text_of(const struct master_req *q, const char *key)
 static bool find_end(struct master_req *q, const char *server_key, const char *dir_key, bool needs_dir, struct move_end *out)
 {
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->api->repair, &said);
-    struct data_node *n = disk_name_server(q->api->topology, text_of(q, server_key), &s);
+    struct reporter reporter = planner_speaker(q->api->repair, &said);
+    struct data_node *n = disk_name_server(q->api->topology, text_of(q, server_key), &reporter);
     bool has_dir = n != NULL && (needs_dir || text_of(q, dir_key)[0] != '\0');
-    const struct disk_report *disk = has_dir && n->up ? disk_name_dir(n, text_of(q, dir_key), &s) : NULL;
+    const struct disk_report *disk = has_dir && n->up ? disk_name_dir(n, text_of(q, dir_key), &reporter) : NULL;
 
     if (n != NULL && !n->up)
-        reportf(&s, "%s is offline: start it, or give it up with `dfs volume drain`.", n->url);
+        reportf(&reporter, "%s is offline: start it, or give it up with `dfs volume drain`.", n->url);
     else if (disk != NULL && (disk->number >= n->uuid_count || disk->uuid[0] == '\0'))
-        reportf(&s, "'%.200s' on %s is not in use.", disk->path, n->url);
+        reportf(&reporter, "'%.200s' on %s is not in use.", disk->path, n->url);
     else if (n != NULL && repair_nodes_of(&q->api->repair->repair_nodes, n) == NULL)
-        reportf(&s, "The leader is out of memory.");
+        reportf(&reporter, "The leader is out of memory.");
     if (n != NULL && said.count == 0) {
         *out = (struct move_end){n, disk != NULL ? disk->number : DIR_NONE};
         return true;
@@ -53,27 +53,27 @@ static bool find_end(struct master_req *q, const char *server_key, const char *d
 static void reply_disk_drain(struct master_req *q, const struct move_end *disk, const char *more)
 {
     struct repair *r = q->api->repair;
-    const struct repair_node *d = disk->node->repair_node;
+    const struct repair_node *node = disk->node->repair_node;
     const struct fsm_location *location = disk_drain_location(r, disk->node, disk->dir);
     bool on = location != NULL && fsm_location_disk_drains(location);
-    struct stats_server left = on ? disk_drain_left(r, d, disk->dir) : (struct stats_server){0};
+    struct stats_server left = on ? disk_drain_left(r, node, disk->dir) : (struct stats_server){0};
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
     const struct disk_report *report = data_node_disk_by_uuid(disk->node, disk->node->uuids[disk->dir].text);
 
     if (report != NULL && (on || more != NULL) && !asks(q, "cancel"))
-        stop_check_drain(q->api->policies, disk->node, report, &s);
-    bool done = on && disk_drain_say(r, d, disk->dir, &s);
+        stop_check_drain(q->api->policies, disk->node, report, &reporter);
+    bool done = on && disk_drain_say(r, node, disk->dir, &reporter);
 
     if (!on && location != NULL && fsm_location_server_drains(location))
-        reportf(&s, "Disk %u of %s is still drained with its whole server: `dfs volume drain -cancel` ends that.", disk->dir,
-                d->url);
+        reportf(&reporter, "Disk %u of %s is still drained with its whole server: `dfs volume drain -cancel` ends that.", disk->dir,
+                node->url);
     else if (!on && more == NULL)
-        reportf(&s, "Disk %u of %s is not being drained.", disk->dir, d->url);
+        reportf(&reporter, "Disk %u of %s is not being drained.", disk->dir, node->url);
     if (more != NULL)
-        shard_drain_say_dry_run(q->api->coding, disk->node, disk->dir, &s);
+        shard_drain_say_dry_run(q->api->coding, disk->node, disk->dir, &reporter);
     if (more != NULL)
-        reportf(&s, "%s This was a dry run.", more);
+        reportf(&reporter, "%s This was a dry run.", more);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
     jsonw_put_u64(&w, "VolumesLeft", left.volumes);
@@ -110,10 +110,10 @@ static void propose_disk_drain(struct master_req *q, const struct fsm_location *
 static void begin_disk_drain(struct master_req *q, const struct move_end *disk, const struct fsm_location *location)
 {
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->api->repair, &said);
+    struct reporter reporter = planner_speaker(q->api->repair, &said);
 
-    if (!shard_drain_is_possible(q->api->coding, disk->node, disk->dir, &s) ||
-        !disk_drain_is_possible(q->api->repair, disk->node->repair_node, disk->dir, &s))
+    if (!shard_drain_is_possible(q->api->coding, disk->node, disk->dir, &reporter) ||
+        !disk_drain_is_possible(q->api->repair, disk->node->repair_node, disk->dir, &reporter))
         http_reply_error(q->http, 409, "Disk %u of %s cannot be drained. %s", disk->dir, disk->node->url, said.first[0]);
     else if (asks(q, "apply"))
         propose_disk_drain(q, location, true);
@@ -167,8 +167,8 @@ void master_move(struct master_req *q)
 
     if (r == NULL || !read_move(q, &move))
         return;
-    struct reporter s = planner_speaker(r, &said);
-    int rc = move_replica(r, &move, planner_ready(r) ? mode : MOVE_MODE_DRY_RUN, &s);
+    struct reporter reporter = planner_speaker(r, &said);
+    int rc = move_replica(r, &move, planner_ready(r) ? mode : MOVE_MODE_DRY_RUN, &reporter);
 
     if (rc == DFS_EBUSY) {
         master_reply_rejected(q, 503, "changing", "%s", said.first[0]);

@@ -192,20 +192,20 @@ static bool finish_drains(const struct removal *r)
 
     for (const struct fsm_location *l = NULL; (l = next_directory(r, l)) != NULL;) {
         struct stats_examples said = {0};
-        struct reporter s = planner_speaker(repair, &said);
-        const struct repair_node *d = repair_nodes_find(&repair->repair_nodes, l->server);
-        bool is_on = false, lacks_data = d != NULL && d->last.lost > 0;
+        struct reporter reporter = planner_speaker(repair, &said);
+        const struct repair_node *node = repair_nodes_find(&repair->repair_nodes, l->server);
+        bool is_on = false, lacks_data = node != NULL && node->last.lost > 0;
 
         if (master_req_planner(q) == NULL)
             return false;
-        if (!lacks_data && drain_is_on(repair, l->server, &is_on) == 0 && is_on && drain_say(repair, l->server, &s))
+        if (!lacks_data && drain_is_on(repair, l->server, &is_on) == 0 && is_on && drain_say(repair, l->server, &reporter))
             continue;
         if (lacks_data || !runs(r, l->server)) {
             http_reply_error(q->http, 409, "%s %s may still hold data: bring that back, or add -force if it is lost", l->server,
                              lacks_data ? "lacks a directory that" : "is offline, and");
         } else if (!http_params_bool(&q->params, "drain", false)) {
             http_reply_error(q->http, 409, "%s may still hold data: run `dfs volume drain %s` first", l->server, l->server);
-        } else if (!is_on && !server_drain_is_possible(q->api->coding, l->server, &s)) {
+        } else if (!is_on && !server_drain_is_possible(q->api->coding, l->server, &reporter)) {
             http_reply_error(q->http, 409, "%s cannot be drained. %s", l->server, said.first[0]);
         } else {
             must_start |= !is_on;
@@ -227,7 +227,7 @@ static void remove_records(const struct removal *r)
     const struct fsm_machines *list = &r->state->machines;
     struct master_req *q = r->q;
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->api->repair, &said);
+    struct reporter reporter = planner_speaker(q->api->repair, &said);
     bool has_list = machines_vault(r->m) != NULL, has_machine = false, rotates = false, has_news = false;
 
     for (const struct fsm_location *l = NULL; (l = next_directory(r, l)) != NULL;) {
@@ -238,19 +238,20 @@ static void remove_records(const struct removal *r)
             machines_put(r->m, &record);
         has_news |= is_due || !fsm_location_server_drains(l);
     }
-    reportf(&s, "%.300s is removed. Stop it if it still runs.", r->node);
+    reportf(&reporter, "%.300s is removed. Stop it if it still runs.", r->node);
     for (const struct fsm_machine *record = list->all; has_list && record < list->all + list->count; record++) {
         if (machine_leaves(r, record) && record->removed_s == 0) {
             machines_remove(r->m, record);
             rotates = true;
         } else if (is_target(r, record) && find_survivor(r, record) != NULL) {
-            reportf(&s, "Its dfs.key stays valid, because %s has it too. To remove both: dfs node rm %08" PRIx32,
+            reportf(&reporter, "Its dfs.key stays valid, because %s has it too. To remove both: dfs node rm %08" PRIx32,
                     find_survivor(r, record), machine_id(record->public_key));
         }
         has_machine |= machine_leaves(r, record);
     }
     if (has_list && !has_machine && said.count == 1)
-        reportf(&s, "No machine is listed there, so no key has changed. If it has a dfs.key, remove its id in `dfs key status`.");
+        reportf(&reporter,
+                "No machine is listed there, so no key has changed. If it has a dfs.key, remove its id in `dfs key status`.");
     if (rotates)
         machines_start_rotation(r->m);
     if (has_list && (rotates || has_news))

@@ -183,14 +183,14 @@ static void put_effect(const struct policy_request *r, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-static void describe_progress(const struct conversion_progress *p, const char *collection, const struct reporter *s)
+static void describe_progress(const struct conversion_progress *p, const char *collection, const struct reporter *reporter)
 {
     if (!p->known)
-        reportf(s, "The leader is counting the volumes to convert.");
+        reportf(reporter, "The leader is counting the volumes to convert.");
     else if (p->volumes == 0)
-        reportf(s, "All volumes of '%s' have the policy's replication and disk type.", collection);
+        reportf(reporter, "All volumes of '%s' have the policy's replication and disk type.", collection);
     else
-        reportf(s, "%s with %s still to convert.%s%s", phrase_count(p->volumes, "volume", "volumes").text,
+        reportf(reporter, "%s with %s still to convert.%s%s", phrase_count(p->volumes, "volume", "volumes").text,
                 phrase_bytes(p->bytes).text, p->why[0] != '\0' ? " " : "", p->why);
 }
 
@@ -203,26 +203,26 @@ static void reply(const struct policy_request *r, bool is_applied)
     struct conversion_progress progress = conversion_progress(api->repair, r->effect.after.hash);
     struct coding_counts coded = coding_counts_of(api->coding, r->effect.after.hash);
     struct jsonw w;
-    struct reporter s = {loop_wall_s(api->loop), report_to_json, &w};
+    struct reporter reporter = {loop_wall_s(api->loop), report_to_json, &w};
 
     jsonw_init(&w, master_req_pretty(r->req));
     jsonw_object(&w);
     jsonw_put_array(&w, "Story");
     if (is_change || !http_params_bool(&r->req->params, "progress", false))
-        policy_effect_describe(api->topology, &r->effect, is_applied, &s);
+        policy_effect_describe(api->topology, &r->effect, is_applied, &reporter);
     if (r->names_code)
-        code_effect_describe(&r->code_effect, is_applied, &s);
+        code_effect_describe(&r->code_effect, is_applied, &reporter);
     if (r->inherits)
-        reportf(&s, "That replication is the one of its base. It does not follow later changes there.");
-    weakening_describe(api->policies, &r->effect, &s);
+        reportf(&reporter, "That replication is the one of its base. It does not follow later changes there.");
+    weakening_describe(api->policies, &r->effect, &reporter);
     if (!is_change)
-        coding_counts_say_summary(&coded, &s);
+        coding_counts_say_summary(&coded, &reporter);
     if (!is_change && converts)
-        describe_progress(&progress, collection, &s);
+        describe_progress(&progress, collection, &reporter);
     if (is_change && !is_applied && r->needs_force[0] != '\0')
-        reportf(&s, "The change needs -force: %s.", r->needs_force);
+        reportf(&reporter, "The change needs -force: %s.", r->needs_force);
     if (is_change && !is_applied)
-        reportf(&s, "This was a dry run: nothing has changed.");
+        reportf(&reporter, "This was a dry run: nothing has changed.");
     jsonw_array_end(&w);
     put_policy(api->policies, collection, &w);
     jsonw_put_bool(&w, "Exists", r->effect.exists);

@@ -10,13 +10,13 @@
 #define STEPS_LISTED_MAX    1000u
 #define STEPS_DESCRIBED_MAX 50u
 
-static void describe_step(const struct repair *r, const struct raise_step *step, const struct reporter *s)
+static void describe_step(const struct repair *r, const struct raise_step *step, const struct reporter *reporter)
 {
     struct conversion_progress progress = conversion_progress(r, fsm_collection_hash(step->collection));
     char replication[4];
 
     replica_placement_format(step->replication, replication);
-    reportf(s, "Collection '%s'%s %s replication %s: %s with %s to convert.%s%s", step->collection,
+    reportf(reporter, "Collection '%s'%s %s replication %s: %s with %s to convert.%s%s", step->collection,
             step->collection[0] == '\0' ? " (the default one)" : "",
             step->has_policy ? "is being raised to" : "needs a policy with", replication,
             phrase_count(step->volumes, "volume", "volumes").text, phrase_bytes(step->bytes).text,
@@ -24,7 +24,7 @@ static void describe_step(const struct repair *r, const struct raise_step *step,
 }
 
 static void describe(const struct master_api *api, struct replica_placement least, const struct raise_step *steps, uint32_t count,
-                     const struct reporter *s)
+                     const struct reporter *reporter)
 {
     struct raise_step sum = {0};
     char replication[4], usual[4];
@@ -33,20 +33,21 @@ static void describe(const struct master_api *api, struct replica_placement leas
     replica_placement_format(api->self->default_placement, usual);
     for (uint32_t i = 0; i < count; i++) {
         if (i < STEPS_DESCRIBED_MAX)
-            describe_step(api->repair, &steps[i], s);
+            describe_step(api->repair, &steps[i], reporter);
         sum.volumes += steps[i].volumes;
         sum.needed_bytes += steps[i].needed_bytes;
     }
     if (count == 0)
-        reportf(s, "Nothing is left to raise to replication %s.", replication);
+        reportf(reporter, "Nothing is left to raise to replication %s.", replication);
     else
-        reportf(s, "In all, %s in %s left, and their new replicas need %s.", phrase_count(sum.volumes, "volume", "volumes").text,
-                phrase_count(count, "collection is", "collections are").text, phrase_bytes(sum.needed_bytes).text);
+        reportf(reporter, "In all, %s in %s left, and their new replicas need %s.",
+                phrase_count(sum.volumes, "volume", "volumes").text, phrase_count(count, "collection is", "collections are").text,
+                phrase_bytes(sum.needed_bytes).text);
     if (!replication_covers(api->self->default_placement, least))
-        reportf(s, "Note: -defaultReplication is %s, which new collections will get. Raise it on all masters.", usual);
+        reportf(reporter, "Note: -defaultReplication is %s, which new collections will get. Raise it on all masters.", usual);
 }
 
-static void describe_kept(const struct master_api *api, struct replica_placement least, const struct reporter *s)
+static void describe_kept(const struct master_api *api, struct replica_placement least, const struct reporter *reporter)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(api->raft)->policies;
     uint32_t count = 0;
@@ -58,10 +59,10 @@ static void describe_kept(const struct master_api *api, struct replica_placement
             continue;
         replica_placement_format(p->replication, replication);
         if (count++ < STEPS_DESCRIBED_MAX)
-            reportf(s, "Collection '%s' keeps the replication %s of its policy.", p->collection, replication);
+            reportf(reporter, "Collection '%s' keeps the replication %s of its policy.", p->collection, replication);
     }
     if (count > STEPS_DESCRIBED_MAX)
-        reportf(s, "So do %u more, which `dfs collection ls` shows.", count - STEPS_DESCRIBED_MAX);
+        reportf(reporter, "So do %u more, which `dfs collection ls` shows.", count - STEPS_DESCRIBED_MAX);
 }
 
 /* A volume counts as converted only when the planner says so: its layout changes before all its replicas have. */
@@ -105,19 +106,19 @@ static void reply(struct master_req *q, struct replica_placement least, const st
     uint64_t offline = raise_offline_volumes(api->policies);
     bool is_done = count == 0 && conversions_have_ended(api, least);
     struct jsonw w;
-    struct reporter s = {loop_wall_s(api->loop), report_to_json, &w};
+    struct reporter reporter = {loop_wall_s(api->loop), report_to_json, &w};
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_array(&w, "Story");
     if (http_params_bool(&q->params, "keepPolicies", false))
-        describe_kept(api, least, &s);
+        describe_kept(api, least, &reporter);
     if (count == 0 && !is_done)
-        reportf(&s, "The leader is completing the conversions that `dfs collection ls` shows.");
+        reportf(&reporter, "The leader is completing the conversions that `dfs collection ls` shows.");
     else
-        describe(api, least, steps, count, &s);
+        describe(api, least, steps, count, &reporter);
     if (offline > 0)
-        reportf(&s, "This leaves out %s.", phrase_count(offline, "offline volume", "offline volumes").text);
+        reportf(&reporter, "This leaves out %s.", phrase_count(offline, "offline volume", "offline volumes").text);
     jsonw_array_end(&w);
     put_steps(steps, count, &w);
     jsonw_put_u64(&w, "OfflineVolumes", offline);

@@ -55,10 +55,10 @@ static char *text_of(struct bytes value)
     return (char *)(uintptr_t)(value.n != 0 ? value.p : "");
 }
 
-static int send_task(struct relay_task *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *task, uint32_t deadline_ms)
 {
     static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_closed};
-    struct assign_task *s = CONTAINER_OF(e, struct assign_task, relay_task);
+    struct assign_task *s = CONTAINER_OF(task, struct assign_task, relay_task);
     const struct assign *a = &s->req->assign;
     MasterPb__AssignRequest req = MASTER_PB__ASSIGN_REQUEST__INIT;
     uint8_t marked[RELAY_MARK_BYTES + REQUEST_BYTES_MAX] = RELAY_MARK;
@@ -81,20 +81,20 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     if (protobuf_c_message_get_packed_size(&req.base) > REQUEST_BYTES_MAX)
         return DFS_ETOOBIG;
     call.marked = bytes_of(marked, RELAY_MARK_BYTES + protobuf_c_message_pack(&req.base, marked + RELAY_MARK_BYTES));
-    return relay_grpc_call(e->relay, &call, &s->call);
+    return relay_grpc_call(task->relay, &call, &s->call);
 }
 
-static void recall(struct relay_task *e)
+static void recall(struct relay_task *task)
 {
-    struct grpc_call *call = CONTAINER_OF(e, struct assign_task, relay_task)->call;
+    struct grpc_call *call = CONTAINER_OF(task, struct assign_task, relay_task)->call;
 
     grpc_call_set_user(call, NULL);
     grpc_call_cancel(call);
 }
 
-static void pass_on_by_http(struct relay_task *e)
+static void pass_on_by_http(struct relay_task *task)
 {
-    struct master_req *q = CONTAINER_OF(e, struct assign_task, relay_task)->req;
+    struct master_req *q = CONTAINER_OF(task, struct assign_task, relay_task)->req;
 
     master_req_forward(q, q->route->by);
     http_req_drop(q->http);

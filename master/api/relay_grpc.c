@@ -23,9 +23,9 @@ struct grpc_task {
     char marked[];
 };
 
-static struct grpc_task *grpc_task_of(struct relay_task *e)
+static struct grpc_task *grpc_task_of(struct relay_task *task)
 {
-    return CONTAINER_OF(e, struct grpc_task, relay_task);
+    return CONTAINER_OF(task, struct grpc_task, relay_task);
 }
 
 static void forget_leader(struct grpc_task *g)
@@ -105,32 +105,32 @@ int relay_grpc_call(struct relay *r, const struct relay_call *c, struct grpc_cal
                              c->user, c->deadline_ms, out);
 }
 
-static void recall(struct relay_task *e)
+static void recall(struct relay_task *task)
 {
-    struct grpc_task *g = grpc_task_of(e);
+    struct grpc_task *g = grpc_task_of(task);
 
     if (g->to_leader != NULL)
         grpc_call_cancel(g->to_leader);
     forget_leader(g);
 }
 
-static int send_task(struct relay_task *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *task, uint32_t deadline_ms)
 {
     static const struct grpc_call_ops ops = {.on_message = on_response, .on_closed = on_leader_closed};
     static const struct grpc_channel_ops own_ops = {.on_up = on_connected};
-    struct grpc_task *g = grpc_task_of(e);
+    struct grpc_task *g = grpc_task_of(task);
     struct relay_call call = {.path = grpc_call_path(g->request.call), .deadline_ms = deadline_ms, .ops = &ops, .user = g};
     int rc = 0;
 
     g->connected = false;
-    if (e->by == BY_LEADER_LONG || e->by == BY_LEADER_ONCE)
-        rc = grpc_channel_new(e->relay->loop, &e->relay->leader_at, &own_ops, g, &g->own_channel);
+    if (task->by == BY_LEADER_LONG || task->by == BY_LEADER_ONCE)
+        rc = grpc_channel_new(task->relay->loop, &task->relay->leader_at, &own_ops, g, &g->own_channel);
     if (g->own_channel != NULL) /* all calls that have PERM_ADMIN are among these */
         grpc_channel_set_issued_key(g->own_channel, raft_cluster_fsm(api_of_call(g->request.call)->raft)->ids.cluster_key);
     call.channel = g->own_channel;
     call.marked = bytes_of(g->marked, RELAY_MARK_BYTES + g->request.message.n);
     if (rc == 0)
-        rc = relay_grpc_call(e->relay, &call, &g->to_leader);
+        rc = relay_grpc_call(task->relay, &call, &g->to_leader);
     if (rc != 0)
         forget_leader(g);
     return rc;
@@ -138,20 +138,20 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
 
 /* ---- the client's call ---- */
 
-static void handle_locally(struct relay_task *e)
+static void handle_locally(struct relay_task *task)
 {
-    struct grpc_task *g = grpc_task_of(e);
+    struct grpc_task *g = grpc_task_of(task);
 
     give_back(g->request.call);
     g->request.handle_locally(g->request.call, g->request.message);
     free(g);
 }
 
-static void fail(struct relay_task *e, enum relay_task_failure failure, const char *why)
+static void fail(struct relay_task *task, enum relay_task_failure failure, const char *why)
 {
     static const enum grpc_status statuses[] = {
         [RELAY_NO_LEADER] = GRPC_UNAVAILABLE, [RELAY_TOO_MANY] = GRPC_RESOURCE_EXHAUSTED, [RELAY_IN_DOUBT] = GRPC_UNKNOWN};
-    struct grpc_task *g = grpc_task_of(e);
+    struct grpc_task *g = grpc_task_of(task);
 
     grpc_call_finish(g->request.call, statuses[failure], "%s", why);
     give_back(g->request.call);

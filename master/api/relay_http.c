@@ -25,9 +25,9 @@ struct http_task {
     size_t response_bytes, response_length;
 };
 
-static struct http_task *http_task_of(struct relay_task *e)
+static struct http_task *http_task_of(struct relay_task *task)
 {
-    return CONTAINER_OF(e, struct http_task, relay_task);
+    return CONTAINER_OF(task, struct http_task, relay_task);
 }
 
 static void refuse(struct http_req *http, int status, const char *word, const char *why)
@@ -176,51 +176,51 @@ static int open_client(struct relay *r)
     return http_client_new(&o, &r->http);
 }
 
-static int send_task(struct relay_task *e, uint32_t deadline_ms)
+static int send_task(struct relay_task *task, uint32_t deadline_ms)
 {
     static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
-    struct http_task *h = http_task_of(e);
+    struct http_task *h = http_task_of(task);
     struct http_call_request call = {
-        .addr = &e->relay->leader_at,
+        .addr = &task->relay->leader_at,
         .method = h->request.body != NULL ? HTTP_POST : HTTP_GET, /* no route that is forwarded tells the others apart */
         .body = h->request.body,
         .body_count = h->request.body_count,
         .body_is_form = h->request.body_is_form,
         .deadline_ms = deadline_ms,
-        .fresh_connection = e->by == BY_LEADER_ONCE, /* if a reused one breaks, it is unknown whether the request arrived */
+        .fresh_connection = task->by == BY_LEADER_ONCE, /* if a reused one breaks, it is unknown whether the request arrived */
         .ops = &ops,
         .arg = h,
     };
-    int rc = e->relay->http == NULL ? open_client(e->relay) : 0;
+    int rc = task->relay->http == NULL ? open_client(task->relay) : 0;
 
     if (rc != 0)
         return rc;
     h->sent_back = false;
     h->response_bytes = 0;
     write_head(&h->request, &call);
-    return http_call_start(e->relay->http, &call, &h->call);
+    return http_call_start(task->relay->http, &call, &h->call);
 }
 
-static void recall(struct relay_task *e)
+static void recall(struct relay_task *task)
 {
-    struct http_task *h = http_task_of(e);
+    struct http_task *h = http_task_of(task);
     struct http_call *call = h->call;
 
     h->call = NULL;
     http_call_cancel(call);
 }
 
-static void handle_locally(struct relay_task *e)
+static void handle_locally(struct relay_task *task)
 {
-    const struct relay_request *q = &http_task_of(e)->request;
+    const struct relay_request *q = &http_task_of(task)->request;
 
     q->handle_locally(q->http);
     http_req_drop(q->http);
 }
 
-static void fail(struct relay_task *e, enum relay_task_failure failure, const char *why)
+static void fail(struct relay_task *task, enum relay_task_failure failure, const char *why)
 {
-    struct http_req *http = http_task_of(e)->request.http;
+    struct http_req *http = http_task_of(task)->request.http;
 
     refuse(http, failure == RELAY_IN_DOUBT ? 502 : 503, failure == RELAY_TOO_MANY ? "busy" : "leader", why);
     http_req_drop(http);

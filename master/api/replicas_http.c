@@ -57,14 +57,15 @@ void master_repair(struct master_req *q)
     if (r == NULL)
         return;
     uint32_t lost = unseen_volumes_give_up(q->api->lookups);
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
     if (lost > 0)
-        reportf(&s, "%s now declared lost.", phrase_count(lost, "missing directory is", "missing directories are").text);
+        reportf(&reporter, "%s now declared lost.", phrase_count(lost, "missing directory is", "missing directories are").text);
     r->hurry_ms = planner_now_ms(r);
     planner_wake(r);
     coding_wake(q->api->coding);
-    reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
+    reportf(&reporter,
+            "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
     end_array_and_reply(q, &w);
 }
 
@@ -103,9 +104,9 @@ static void end_balance_document(const struct master_req *q, struct jsonw *w, co
 static void follow_balance(struct master_req *q, struct repair *r)
 {
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    balancer_say_run(r, &s);
+    balancer_say_run(r, &reporter);
     end_balance_document(q, &w, NULL);
     master_reply_json(q, 200, &w);
 }
@@ -116,12 +117,12 @@ static void on_balance_configured(void *arg, int rc, const char *why)
     struct jsonw w;
 
     if (rc == 0) {
-        struct reporter s = master_req_begin_story(q, &w);
+        struct reporter reporter = master_req_begin_story(q, &w);
 
         balancer_note_mode(q->api->repair);
         if (asks(q, "unpin"))
-            reportf(&s, "A balance may now move every volume.");
-        balancer_say_mode(q->api->repair, &s);
+            reportf(&reporter, "A balance may now move every volume.");
+        balancer_say_mode(q->api->repair, &reporter);
         end_balance_document(q, &w, NULL);
         master_reply_json(q, 200, &w);
     } else {
@@ -146,34 +147,34 @@ static void configure_balance(struct master_req *q, struct bytes mode)
         http_req_hold(q->http);
 }
 
-static void begin_balance(struct master_req *q, const struct balance_plan *plan, const struct reporter *s)
+static void begin_balance(struct master_req *q, const struct balance_plan *plan, const struct reporter *reporter)
 {
     struct repair *r = q->api->repair;
-    uint32_t shard_moves = shard_balance_describe(q->api->coding, s);
+    uint32_t shard_moves = shard_balance_describe(q->api->coding, reporter);
 
     if (!asks(q, "apply"))
-        balancer_say_mode(r, s);
+        balancer_say_mode(r, reporter);
     if (plan->count > 0 || shard_moves == 0)
-        balance_describe(plan, s);
-    unused_servers_report(q->api->monitor, s);
+        balance_describe(plan, reporter);
+    unused_servers_report(q->api->monitor, reporter);
     if (!repair_stats_settled(&r->repair_stats))
-        reportf(s, "Volumes that are being repaired, moved or compared were skipped.");
+        reportf(reporter, "Volumes that are being repaired, moved or compared were skipped.");
     if (asks(q, "apply") && planner_ready(r))
         balancer_request(r, plan);
     if (plan->count + shard_moves > 0)
-        reportf(s, "%s",
+        reportf(reporter, "%s",
                 asks(q, "apply") ? "Started: `dfs cluster status` shows the progress."
                                  : "This was a dry run: -apply makes these moves.");
 }
 
-static void cancel_balance(struct repair *r, const struct reporter *s)
+static void cancel_balance(struct repair *r, const struct reporter *reporter)
 {
     bool was_running = balancer_is_running(r), was_automatic = balancer_is_automatic(r);
 
-    reportf(s, "%s", was_running ? "The balance is cancelled." : "No balance is in progress.");
+    reportf(reporter, "%s", was_running ? "The balance is cancelled." : "No balance is in progress.");
     balancer_cancel(r);
     if (was_running && was_automatic)
-        balancer_say_mode(r, s);
+        balancer_say_mode(r, reporter);
 }
 
 /* A response that waits until the state of the run is in the log. */
@@ -210,19 +211,20 @@ static void reply_balance(struct master_req *q, struct repair *r, const struct b
         http_reply_error(q->http, 500, "%s", dfs_err_text(DFS_ENOMEM));
         return;
     }
-    struct reporter s = master_req_begin_story(q, &reply->document);
+    struct reporter reporter = master_req_begin_story(q, &reply->document);
 
     reply->request = q;
     if (asks(q, "cancel")) {
-        cancel_balance(r, &s);
+        cancel_balance(r, &reporter);
     } else if (plan != NULL) {
-        begin_balance(q, plan, &s);
+        begin_balance(q, plan, &reporter);
     } else {
-        reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
+        reportf(&reporter,
+                "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
         if (asks(q, "apply"))
             balancer_request(r, NULL);
         if (r->balancer.pause != NULL)
-            balancer_say_run(r, &s);
+            balancer_say_run(r, &reporter);
     }
     end_balance_document(q, &reply->document, plan);
 
@@ -267,25 +269,25 @@ static void reply_drain(struct master_req *q, bool on)
     uint32_t disks = drain_count_disks(q->api->repair, server_of(q));
     bool checked = asks(q, "check") && !asks(q, "apply") && !asks(q, "cancel");
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
     struct data_node *n = topology_find_node(q->api->topology, bytes_str(server_of(q)));
     struct stop_verdict verdict = {0};
 
     if (n != NULL && (on || checked))
-        stop_check_drain(q->api->policies, n, NULL, &s);
-    bool done = on && drain_say(q->api->repair, server_of(q), &s);
+        stop_check_drain(q->api->policies, n, NULL, &reporter);
+    bool done = on && drain_say(q->api->repair, server_of(q), &reporter);
 
     if (done && n != NULL && n->up)
         stop_check_retirement(q->api->stop_checker, n, &verdict);
-    stop_verdict_report(&verdict, &s);
+    stop_verdict_report(&verdict, &reporter);
     if (!on && checked)
-        shard_drain_say_dry_run(q->api->coding, n, DIR_NONE, &s);
+        shard_drain_say_dry_run(q->api->coding, n, DIR_NONE, &reporter);
     if (!on && checked)
-        drain_say_dry_run(q->api->repair, server_of(q), &s);
+        drain_say_dry_run(q->api->repair, server_of(q), &reporter);
     else if (!on)
-        reportf(&s, "%s is not being drained.", server_of(q));
+        reportf(&reporter, "%s is not being drained.", server_of(q));
     if (!on && disks > 0)
-        reportf(&s, "%s still drained: `dfs disk drain -cancel` ends that.",
+        reportf(&reporter, "%s still drained: `dfs disk drain -cancel` ends that.",
                 phrase_count(disks, "of its disks is", "of its disks are").text);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
@@ -320,11 +322,11 @@ void master_drain(struct master_req *q)
 
     if (r == NULL)
         return;
-    struct reporter s = planner_speaker(r, &missing);
+    struct reporter reporter = planner_speaker(r, &missing);
 
     if (drain_is_on(r, url, &on) != 0)
         http_reply_error(q->http, 404, "unknown volume server '%.100s': `dfs node ls` lists the servers", url);
-    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !server_drain_is_possible(q->api->coding, url, &s))
+    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !server_drain_is_possible(q->api->coding, url, &reporter))
         http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);
@@ -347,8 +349,8 @@ void master_accept(struct master_req *q)
         http_reply_error(q->http, 406, "volumeId and server are required");
         return;
     }
-    struct reporter s = planner_speaker(r, &said);
-    int rc = accept_replica(r, (uint32_t)id, server_of(q), asks(q, "apply"), &s);
+    struct reporter reporter = planner_speaker(r, &said);
+    int rc = accept_replica(r, (uint32_t)id, server_of(q), asks(q, "apply"), &reporter);
 
     if (rc == DFS_EAGAIN) {
         master_reply_rejected(q, 503, "changing", "%s", said.first[0]);

@@ -60,24 +60,25 @@ static bool rejects_for_offline_server(struct master_req *q)
 }
 
 /* A member that is offline counts as a replica, because it is the planner's business and not the restore's. */
-static void reply_present(struct master_req *q, const struct restore_query *p, const struct condition *v)
+static void reply_present(struct master_req *q, const struct restore_query *p, const struct condition *condition)
 {
-    uint32_t wanted = replica_placement_copies(policy_sets(v->policy, POLICY_REPLICATION) ? v->policy->replication : v->rp);
-    uint32_t members = v->set_view.set.count - set_record_count(&v->set_view.set, ROLE_BACKFILLING);
+    uint32_t wanted = replica_placement_copies(policy_sets(condition->policy, POLICY_REPLICATION) ? condition->policy->replication
+                                                                                                  : condition->rp);
+    uint32_t members = condition->set_view.set.count - set_record_count(&condition->set_view.set, ROLE_BACKFILLING);
     const char *server = "";
 
-    FOREACH_REPLICA (c, &v->set_view)
-        server = replica_serves(c) ? c->url : server;
-    if (members >= min_u64(wanted, v->set_view.wanted)) {
+    FOREACH_REPLICA (replica, &condition->set_view)
+        server = replica_serves(replica) ? replica->url : server;
+    if (members >= min_u64(wanted, condition->set_view.wanted)) {
         reply_state(q, "complete", server);
         return;
     }
     if (p->applies) {
-        repair_skip_delay(q->api->repair, v->set_view.set.volume_id);
+        repair_skip_delay(q->api->repair, condition->set_view.set.volume_id);
         planner_wake(q->api->repair);
     }
     reply_state(q,
-                v->backfilling > 0                    ? "backfilling"
+                condition->backfilling > 0            ? "backfilling"
                 : wanted > q->api->topology->nodes_up ? "lacks-servers"
                                                       : "incomplete",
                 server);
@@ -87,27 +88,27 @@ static void reply_present(struct master_req *q, const struct restore_query *p, c
 static void reply_lost(struct master_req *q, const struct restore_query *p)
 {
     struct stats_examples said = {0};
-    struct reporter s = planner_speaker(q->api->repair, &said);
+    struct reporter reporter = planner_speaker(q->api->repair, &said);
 
     if (!http_params_bool(&q->params, "acceptLoss", false))
         reply_state(q, "lost", "");
     else if (!p->applies)
         reply_state(q, "absent", "");
-    else if (accept_replica(q->api->repair, (uint32_t)p->volume_id, ACCEPT_NONE, true, &s) == DFS_EDENIED)
+    else if (accept_replica(q->api->repair, (uint32_t)p->volume_id, ACCEPT_NONE, true, &reporter) == DFS_EDENIED)
         master_reply_rejected(q, 409, "stale", "%s `dfs status` shows how to go on with it", said.first[0]);
     else
         reply_state(q, "changing", "");
 }
 
-static void reply_existing(struct master_req *q, const struct restore_query *p, const struct condition *v)
+static void reply_existing(struct master_req *q, const struct restore_query *p, const struct condition *condition)
 {
-    if (v->set_view.collection != fsm_collection_hash(p->collection))
+    if (condition->set_view.collection != fsm_collection_hash(p->collection))
         reply_state(q, "taken", "");
-    else if (v->full > 0 && v->set_view.undecodable)
+    else if (condition->full > 0 && condition->set_view.undecodable)
         master_reply_rejected(q, 409, "offline", "too many of its shards are offline or lost: `dfs status` shows how to go on");
-    else if (v->full > 0)
-        reply_present(q, p, v);
-    else if (v->set_view.changing || accept_starting_server(q->api->repair, v) != NULL)
+    else if (condition->full > 0)
+        reply_present(q, p, condition);
+    else if (condition->set_view.changing || accept_starting_server(q->api->repair, condition) != NULL)
         reply_state(q, "changing", "");
     else if (!rejects_for_offline_server(q))
         reply_lost(q, p);
@@ -139,8 +140,8 @@ static void reply_missing(struct master_req *q, const struct restore_query *p)
 
     set_view_get(q->api->controller, id, &s);
     bool is_changing = rc == DFS_EAGAIN || s.changing || s.being_made || s.volume != NULL;
-    FOREACH_REPLICA (c, &s)
-        is_changing |= c->heard; /* it is removing its files */
+    FOREACH_REPLICA (replica, &s)
+        is_changing |= replica->heard; /* it is removing its files */
 
     if (is_changing)
         reply_state(q, "changing", "");
@@ -172,7 +173,7 @@ static bool parse_query(const struct master_req *q, struct restore_query *p)
 void master_restore(struct master_req *q)
 {
     struct restore_query p;
-    struct condition v;
+    struct condition condition;
 
     if (!parse_query(q, &p)) {
         http_reply_error(q->http, 400, "the request lacks maxVolumeId, or has an invalid id, collection or replication");
@@ -186,8 +187,8 @@ void master_restore(struct master_req *q)
         master_reply_rejected(q, 503, "changing", "the masters have not stored the ids of the backup yet: try again");
     else if (p.volume_id == 0)
         reply_state(q, "complete", "");
-    else if (planner_look(q->api->repair, (uint32_t)p.volume_id, &v) && !v.set_view.awaits_restore)
-        reply_existing(q, &p, &v);
+    else if (planner_look(q->api->repair, (uint32_t)p.volume_id, &condition) && !condition.set_view.awaits_restore)
+        reply_existing(q, &p, &condition);
     else
         reply_missing(q, &p);
 }

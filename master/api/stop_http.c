@@ -74,23 +74,24 @@ static bool find_targets(struct master_req *q, struct stop_targets *t)
 
 /* ---- the response ---- */
 
-static void report_plans(const struct stop_targets *t, const struct reporter *s)
+static void report_plans(const struct stop_targets *t, const struct reporter *reporter)
 {
     struct planned_stop stop;
 
     for (uint32_t cursor = 0; planned_stops_next(t->checker->stops, &cursor, &stop);)
         if (stop_targets_have_address(t, stop.server))
-            reportf(s, "The repair of %s is suspended until %s.", stop.server, phrase_time(s->now_s + stop.left_s).text);
+            reportf(reporter, "The repair of %s is suspended until %s.", stop.server,
+                    phrase_time(reporter->now_s + stop.left_s).text);
 }
 
 static void reply_verdict(struct master_req *q, const struct stop_targets *t, const struct stop_verdict *verdict)
 {
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    reportf(&s, "%s", verdict->obstacles == 0 ? "OK to stop." : "NOT OK to stop.");
-    stop_verdict_report(verdict, &s);
-    report_plans(t, &s);
+    reportf(&reporter, "%s", verdict->obstacles == 0 ? "OK to stop." : "NOT OK to stop.");
+    stop_verdict_report(verdict, &reporter);
+    report_plans(t, &reporter);
     jsonw_array_end(&w);
     stop_verdict_json(verdict, &w);
     jsonw_put_array(&w, "Servers");
@@ -104,9 +105,9 @@ static void reply_verdict(struct master_req *q, const struct stop_targets *t, co
 static void reply_cancelled(struct master_req *q)
 {
     struct jsonw w;
-    struct reporter s = master_req_begin_story(q, &w);
+    struct reporter reporter = master_req_begin_story(q, &w);
 
-    reportf(&s, "No stop is planned there any longer, so -repairDelay applies.");
+    reportf(&reporter, "No stop is planned there any longer, so -repairDelay applies.");
     jsonw_array_end(&w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);

@@ -131,15 +131,16 @@ static bool is_candidate(const struct empty_volumes *e, const struct topo_volume
 }
 
 /* Whether the replicas in the topology are all that may have a write, and are in sync.  Sets the generation of their set. */
-static bool knows_all_replicas(struct controller *k, const struct topo_volume *v, uint32_t *generation)
+static bool knows_all_replicas(struct controller *controller, const struct topo_volume *v, uint32_t *generation)
 {
     struct set_view s;
 
     *generation = 0;
-    if (!controller_is_active(k) || !set_view_get(k, v->id, &s))
+    if (!controller_is_active(controller) || !set_view_get(controller, v->id, &s))
         return false;
-    FOREACH_REPLICA (c, &s)
-        if (c->legacy || !c->heard || c->replica == NULL || c->role != ROLE_FULL || c->restored || c->move != MOVE_NONE)
+    FOREACH_REPLICA (replica, &s)
+        if (replica->legacy || !replica->heard || replica->replica == NULL || replica->role != ROLE_FULL || replica->restored ||
+            replica->move != MOVE_NONE)
             return false;
     *generation = s.set.generation;
     return s.count == v->replica_count && !s.changing && !s.partial && !s.being_made && (s.set.flags & SET_IS_UNCONFIRMED) == 0;
@@ -195,7 +196,7 @@ static void end_hold(struct hold *h)
 }
 
 /* Repair and drains skip a volume that is held. */
-static bool may_need_repair(struct controller *k, const struct topo_volume *v)
+static bool may_need_repair(struct controller *controller, const struct topo_volume *v)
 {
     uint32_t generation;
 
@@ -205,7 +206,7 @@ static bool may_need_repair(struct controller *k, const struct topo_volume *v)
         if (disk == NULL || disk->draining || !data_node_takes_data(r->node))
             return true;
     }
-    return v->replica_count < replica_placement_copies(v->layout->placement) || !knows_all_replicas(k, v, &generation);
+    return v->replica_count < replica_placement_copies(v->layout->placement) || !knows_all_replicas(controller, v, &generation);
 }
 
 /* The collection keeps enough volumes to spread its writes. */

@@ -35,13 +35,13 @@ void admin_locks_sweep(struct admin_locks *locks)
 
 void admin_locks_take_over(struct admin_locks *locks)
 {
-    const struct fsm *a = raft_cluster_fsm(locks->raft);
+    const struct fsm *fsm = raft_cluster_fsm(locks->raft);
 
     memset(locks->all, 0, sizeof locks->all);
-    for (uint32_t i = 0; i < a->lock_count; i++) {
-        if (planned_stop_is_lock(&a->locks[i]))
+    for (uint32_t i = 0; i < fsm->lock_count; i++) {
+        if (planned_stop_is_lock(&fsm->locks[i]))
             continue;
-        locks->all[i].state = a->locks[i];
+        locks->all[i].state = fsm->locks[i];
         admin_lock_renew(locks, &locks->all[i]);
     }
 }

@@ -57,15 +57,15 @@ void locations_clear(struct locations *p)
 
 static bool load(struct locations *p)
 {
-    const struct fsm *a = raft_cluster_fsm(p->raft);
+    const struct fsm *fsm = raft_cluster_fsm(p->raft);
 
     if (p->buckets != NULL)
         return true;
     p->buckets = calloc(BUCKETS, sizeof *p->buckets);
     if (p->buckets == NULL)
         return false;
-    for (uint32_t i = 0; i < a->location_count; i++) {
-        struct known_location *k = get(p, key_of(&a->locations[i]));
+    for (uint32_t i = 0; i < fsm->location_count; i++) {
+        struct known_location *k = get(p, key_of(&fsm->locations[i]));
 
         if (k == NULL) {
             locations_clear(p);
@@ -75,7 +75,7 @@ static bool load(struct locations *p)
     }
     for (struct data_node *n = p->topology->nodes; n != NULL; n = n->next)
         n->location = 0;
-    p->count = a->location_count;
+    p->count = fsm->location_count;
     return true;
 }
 
@@ -93,7 +93,7 @@ static void on_entered(void *arg, int rc, const char *why)
 static uint32_t enter_dir(struct locations *p, const struct data_node *n, const char *uuid, const char *server,
                           enum location_use use)
 {
-    const struct fsm *a = raft_cluster_fsm(p->raft);
+    const struct fsm *fsm = raft_cluster_fsm(p->raft);
     struct entry e = {.op = ENTRY_LOCATION, .location = {.use = use}};
     struct known_location *k;
     const struct fsm_location *committed;
@@ -105,7 +105,7 @@ static uint32_t enter_dir(struct locations *p, const struct data_node *n, const 
         return 0;
     if (n == NULL && k->number != 0)
         return k->number;
-    committed = k->number != 0 && k->number <= a->location_count ? &a->locations[k->number - 1] : NULL;
+    committed = k->number != 0 && k->number <= fsm->location_count ? &fsm->locations[k->number - 1] : NULL;
     if (committed != NULL && committed->use == LOCATION_REPLACED) /* it is back after all, and is registered again */
         committed = NULL;
     if (k->proposed_at != NULL ? k->proposed_at == n : committed != NULL && strcmp(committed->server, server) == 0)
@@ -147,12 +147,12 @@ void locations_enter_absent(struct locations *p, const char *uuid, const char *s
 
 uint32_t locations_find(struct locations *p, const char *uuid, const char *server)
 {
-    const struct fsm *a = raft_cluster_fsm(p->raft);
+    const struct fsm *fsm = raft_cluster_fsm(p->raft);
     const struct known_location *k = load(p) ? *slot_of(p, uuid[0] != '\0' ? uuid : server) : NULL;
 
-    if (k == NULL || k->number == 0 || k->number > a->location_count)
+    if (k == NULL || k->number == 0 || k->number > fsm->location_count)
         return 0;
-    return strcmp(key_of(&a->locations[k->number - 1]), k->key) == 0 ? k->number : 0;
+    return strcmp(key_of(&fsm->locations[k->number - 1]), k->key) == 0 ? k->number : 0;
 }
 
 void locations_sweep(struct locations *p)
@@ -166,14 +166,14 @@ void locations_sweep(struct locations *p)
 
 struct data_node *locations_server(const struct locations *p, uint32_t number)
 {
-    const struct fsm *a = raft_cluster_fsm(p->raft);
+    const struct fsm *fsm = raft_cluster_fsm(p->raft);
     struct data_node *n;
 
-    if (number == 0 || number > a->location_count)
+    if (number == 0 || number > fsm->location_count)
         return NULL;
-    n = topology_uuid_owner(p->topology, NULL, bytes_str(a->locations[number - 1].uuid));
+    n = topology_uuid_owner(p->topology, NULL, bytes_str(fsm->locations[number - 1].uuid));
     if (n == NULL)
-        n = topology_find_node(p->topology, bytes_str(a->locations[number - 1].server));
+        n = topology_find_node(p->topology, bytes_str(fsm->locations[number - 1].server));
     return n != NULL && n->up ? n : NULL;
 }
 

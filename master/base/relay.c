@@ -32,41 +32,41 @@ static const struct {
 
 /* ---- one relay task ---- */
 
-static void move(struct relay_task *e, struct relay_tasks *to)
+static void move(struct relay_task *task, struct relay_tasks *to)
 {
-    if (e->in != NULL)
-        TAILQ_REMOVE(e->in, e, entry);
-    e->in = to;
+    if (task->in != NULL)
+        TAILQ_REMOVE(task->in, task, entry);
+    task->in = to;
     if (to != NULL)
-        TAILQ_INSERT_TAIL(to, e, entry);
+        TAILQ_INSERT_TAIL(to, task, entry);
 }
 
-bool relay_task_hold(struct relay_task *e, size_t bytes)
+bool relay_task_hold(struct relay_task *task, size_t bytes)
 {
-    size_t others = e->relay->held_bytes - e->held_bytes;
+    size_t others = task->relay->held_bytes - task->held_bytes;
 
     if (bytes > RELAY_BYTES_MAX - others)
         return false;
-    e->relay->held_bytes = others + bytes;
-    e->held_bytes = bytes;
+    task->relay->held_bytes = others + bytes;
+    task->held_bytes = bytes;
     return true;
 }
 
-void relay_task_end(struct relay_task *e)
+void relay_task_end(struct relay_task *task)
 {
-    CHECK(e->relay->count > 0);
-    move(e, NULL);
-    (void)relay_task_hold(e, 0);
-    e->relay->count--;
+    CHECK(task->relay->count > 0);
+    move(task, NULL);
+    (void)relay_task_hold(task, 0);
+    task->relay->count--;
 }
 
 bool relay_is_stalled(const struct relay *r)
 {
-    const struct relay_task *e = TAILQ_FIRST(&r->sent);
+    const struct relay_task *task = TAILQ_FIRST(&r->sent);
 
-    while (e != NULL && e->by >= BY_LEADER_LONG)
-        e = TAILQ_NEXT(e, entry);
-    return e != NULL && loop_now_ms(r->loop) >= e->sent_ms + STALLED_MS + cpu_shortage_grace_ms();
+    while (task != NULL && task->by >= BY_LEADER_LONG)
+        task = TAILQ_NEXT(task, entry);
+    return task != NULL && loop_now_ms(r->loop) >= task->sent_ms + STALLED_MS + cpu_shortage_grace_ms();
 }
 
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
@@ -83,112 +83,112 @@ const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
     return out;
 }
 
-static void give_up(struct relay_task *e, enum relay_task_failure failure)
+static void give_up(struct relay_task *task, enum relay_task_failure failure)
 {
     char why[RELAY_WHY_MAX];
 
-    relay_task_end(e);
-    e->relay->failed += e->by != BY_LEADER_IF_ANY;
-    if (e->by == BY_LEADER_IF_ANY || e->by == BY_LEADER_FIRST)
-        e->ops->handle_locally(e);
+    relay_task_end(task);
+    task->relay->failed += task->by != BY_LEADER_IF_ANY;
+    if (task->by == BY_LEADER_IF_ANY || task->by == BY_LEADER_FIRST)
+        task->ops->handle_locally(task);
     else if (failure == RELAY_IN_DOUBT)
-        e->ops->fail(e, failure,
+        task->ops->fail(task, failure,
                      "the leader was lost before it responded: check whether the request took effect before you repeat it");
     else if (failure == RELAY_TOO_MANY)
-        e->ops->fail(e, failure, "too many requests are waiting for the leader; " WIRE_TRY_AGAIN);
+        task->ops->fail(task, failure, "too many requests are waiting for the leader; " WIRE_TRY_AGAIN);
     else
-        e->ops->fail(e, failure, relay_why_not(e->relay, why));
+        task->ops->fail(task, failure, relay_why_not(task->relay, why));
 }
 
-void relay_task_retry(struct relay_task *e, bool untouched)
+void relay_task_retry(struct relay_task *task, bool untouched)
 {
-    struct relay *r = e->relay;
+    struct relay *r = task->relay;
     uint64_t now_ms = loop_now_ms(r->loop);
 
-    r->retries += e->in == &r->sent;
+    r->retries += task->in == &r->sent;
     /* A long request may outlast several leaders, and gets the full wait after each. */
-    if (e->by == BY_LEADER_LONG && e->sent_to != e->waited_after && ++e->leaders <= LEADERS_MAX)
-        e->until_ms = 0;
-    e->waited_after = e->sent_to;
-    if (e->until_ms == 0)
-        e->until_ms = now_ms + RELAY_WAIT_MS;
-    if (e->by == BY_LEADER_ONCE && !untouched) {
-        give_up(e, RELAY_IN_DOUBT);
-    } else if (e->by == BY_LEADER_IF_ANY || r->stopping || now_ms >= e->until_ms) {
-        give_up(e, RELAY_NO_LEADER);
+    if (task->by == BY_LEADER_LONG && task->sent_to != task->waited_after && ++task->leaders <= LEADERS_MAX)
+        task->until_ms = 0;
+    task->waited_after = task->sent_to;
+    if (task->until_ms == 0)
+        task->until_ms = now_ms + RELAY_WAIT_MS;
+    if (task->by == BY_LEADER_ONCE && !untouched) {
+        give_up(task, RELAY_IN_DOUBT);
+    } else if (task->by == BY_LEADER_IF_ANY || r->stopping || now_ms >= task->until_ms) {
+        give_up(task, RELAY_NO_LEADER);
     } else {
-        move(e, &r->waiting);
+        move(task, &r->waiting);
         if (!loop_timer_pending(&r->timer))
             loop_timer_set(&r->timer, RETRY_MS);
     }
 }
 
-static void send_or_wait(struct relay_task *e)
+static void send_or_wait(struct relay_task *task)
 {
-    if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0) {
-        e->sent_to = e->relay->changes;
-        e->sent_ms = loop_now_ms(e->relay->loop);
-        move(e, &e->relay->sent);
+    if (task->relay->leader[0] != '\0' && task->ops->send(task, patience[task->by].deadline_ms) == 0) {
+        task->sent_to = task->relay->changes;
+        task->sent_ms = loop_now_ms(task->relay->loop);
+        move(task, &task->relay->sent);
     } else {
-        relay_task_retry(e, true);
+        relay_task_retry(task, true);
     }
 }
 
-void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_task_ops *ops, enum handled_by by, size_t bytes)
+void relay_task_begin(struct relay *r, struct relay_task *task, const struct relay_task_ops *ops, enum handled_by by, size_t bytes)
 {
     CHECK(by != BY_ANY);
-    *e = (struct relay_task){.relay = r, .ops = ops, .by = by};
+    *task = (struct relay_task){.relay = r, .ops = ops, .by = by};
     r->begun++;
-    if (++r->count > RELAY_TASKS_MAX || !relay_task_hold(e, bytes))
-        give_up(e, RELAY_TOO_MANY);
+    if (++r->count > RELAY_TASKS_MAX || !relay_task_hold(task, bytes))
+        give_up(task, RELAY_TOO_MANY);
     else
-        send_or_wait(e);
+        send_or_wait(task);
 }
 
 /* ---- all tasks ---- */
 
 /* step() must remove the task from the list that it is in.  A response may begin and end other tasks. */
-static void each(struct relay_tasks *list, void (*step)(struct relay_task *e))
+static void each(struct relay_tasks *list, void (*step)(struct relay_task *task))
 {
     struct relay_tasks now = TAILQ_HEAD_INITIALIZER(now);
-    struct relay_task *e;
+    struct relay_task *task;
 
-    while ((e = TAILQ_FIRST(list)) != NULL)
-        move(e, &now);
-    while ((e = TAILQ_FIRST(&now)) != NULL)
-        step(e);
+    while ((task = TAILQ_FIRST(list)) != NULL)
+        move(task, &now);
+    while ((task = TAILQ_FIRST(&now)) != NULL)
+        step(task);
 }
 
-static void recall(struct relay_task *e)
+static void recall(struct relay_task *task)
 {
-    e->ops->recall(e);
-    relay_task_retry(e, false);
+    task->ops->recall(task);
+    relay_task_retry(task, false);
 }
 
-static void recall_when_due(struct relay_task *e)
+static void recall_when_due(struct relay_task *task)
 {
-    if (loop_now_ms(e->relay->loop) >= e->recall_ms)
-        recall(e);
+    if (loop_now_ms(task->relay->loop) >= task->recall_ms)
+        recall(task);
     else
-        move(e, &e->relay->with_former);
+        move(task, &task->relay->with_former);
 }
 
-static void leave_with_former(struct relay_task *e)
+static void leave_with_former(struct relay_task *task)
 {
-    struct relay *r = e->relay;
+    struct relay *r = task->relay;
 
-    e->recall_ms = loop_now_ms(r->loop) + (r->stopping ? RELAY_WAIT_MS : patience[e->by].former_ms);
-    recall_when_due(e);
+    task->recall_ms = loop_now_ms(r->loop) + (r->stopping ? RELAY_WAIT_MS : patience[task->by].former_ms);
+    recall_when_due(task);
 }
 
-static void try_again(struct relay_task *e)
+static void try_again(struct relay_task *task)
 {
-    if (e->relay->view->role != MASTER_LEADER) {
-        send_or_wait(e);
+    if (task->relay->view->role != MASTER_LEADER) {
+        send_or_wait(task);
         return;
     }
-    relay_task_end(e);
-    e->ops->handle_locally(e);
+    relay_task_end(task);
+    task->ops->handle_locally(task);
 }
 
 static void follow_view(struct relay *r)

@@ -41,12 +41,12 @@ struct relay_task;
 
 struct relay_task_ops {
     /* Starts the call to relay->leader_at, which later ends with relay_task_end() or relay_task_retry().  0 or DFS_E*. */
-    int (*send)(struct relay_task *e, uint32_t deadline_ms);
+    int (*send)(struct relay_task *task, uint32_t deadline_ms);
     /* Cancels that call; no callback follows. */
-    void (*recall)(struct relay_task *e);
+    void (*recall)(struct relay_task *task);
     /* The relay task has ended when one of these is called; they may free it.  BY_LEADER_IF_ANY and BY_LEADER_FIRST never fail. */
-    void (*handle_locally)(struct relay_task *e);
-    void (*fail)(struct relay_task *e, enum relay_task_failure failure, const char *why);
+    void (*handle_locally)(struct relay_task *task);
+    void (*fail)(struct relay_task *task, enum relay_task_failure failure, const char *why);
 };
 
 /* Embedded. */
@@ -94,13 +94,13 @@ void relay_stop(struct relay *r);
 void relay_free(struct relay *r);
 
 /* `by` must not be BY_ANY; bytes is the memory that the task holds.  May call any of ops before it returns. */
-void relay_task_begin(struct relay *r, struct relay_task *e, const struct relay_task_ops *ops, enum handled_by by, size_t bytes);
+void relay_task_begin(struct relay *r, struct relay_task *task, const struct relay_task_ops *ops, enum handled_by by, size_t bytes);
 /* Sets the bytes that the task holds.  Returns false if that would exceed RELAY_BYTES_MAX. */
-bool relay_task_hold(struct relay_task *e, size_t bytes);
+bool relay_task_hold(struct relay_task *task, size_t bytes);
 /* The call has ended without a leader's response.  untouched: it certainly had no effect.  May call ops. */
-void relay_task_retry(struct relay_task *e, bool untouched);
+void relay_task_retry(struct relay_task *task, bool untouched);
 /* The request has its response, or its client is gone. */
-void relay_task_end(struct relay_task *e);
+void relay_task_end(struct relay_task *task);
 
 /* Whether a short task has been with the leader for a second. */
 bool relay_is_stalled(const struct relay *r);

@@ -209,48 +209,49 @@ bool code_effect_needs_force(const struct code_effect *e, char why[POLICY_REJECT
 
 /* ---- describing ---- */
 
-static void describe_tolerance(const struct code_effect *e, const struct reporter *s)
+static void describe_tolerance(const struct code_effect *e, const struct reporter *reporter)
 {
     const struct code_policy *code = &e->policy.code;
 
-    reportf(s,
+    reportf(reporter,
             "A coded volume survives the loss of any %u %s: it has %u shards, at most %u in each %s, and %u replicas of its index.",
             code->survive, failure_domain_noun(code->domain, code->survive), code->k + code->m, code_policy_shards_per_domain(code),
             failure_domain_noun(code->domain, 1), e->replicas);
     if (e->widest.other_data_centers != 0 && code->domain != DOMAIN_DATA_CENTER)
-        reportf(s, "Warning: the replication survives the loss of a data center, but this code may not. See -domain dc.");
+        reportf(reporter, "Warning: the replication survives the loss of a data center, but this code may not. See -domain dc.");
     else if (e->widest.other_racks != 0 && code->domain == DOMAIN_HOST)
-        reportf(s, "Warning: the replication survives the loss of a rack, but this code may not. See -domain rack.");
+        reportf(reporter, "Warning: the replication survives the loss of a rack, but this code may not. See -domain rack.");
 }
 
-static void describe_space(const struct code_effect *e, const char *will, const struct reporter *s)
+static void describe_space(const struct code_effect *e, const char *will, const struct reporter *reporter)
 {
     uint64_t memory_bytes = e->memory_bytes < 0 ? -(uint64_t)e->memory_bytes : (uint64_t)e->memory_bytes;
 
     if (e->encode_volumes > 0)
-        reportf(s, "%s %s be encoded after %s without a write.", phrase_count(e->encode_volumes, "volume", "volumes").text, will,
-                phrase_span(max_u64(e->policy.code.quiet_s, e->policy.cold_after_s)).text);
+        reportf(reporter, "%s %s be encoded after %s without a write.", phrase_count(e->encode_volumes, "volume", "volumes").text,
+                will, phrase_span(max_u64(e->policy.code.quiet_s, e->policy.cold_after_s)).text);
     else
-        reportf(s, "%s %s be decoded in the background.", phrase_count(e->decode_volumes, "volume", "volumes").text, will);
-    reportf(s, "The space on disk %s change from %s to about %s, and the indexes %s need %s %s memory.", will,
+        reportf(reporter, "%s %s be decoded in the background.", phrase_count(e->decode_volumes, "volume", "volumes").text, will);
+    reportf(reporter, "The space on disk %s change from %s to about %s, and the indexes %s need %s %s memory.", will,
             phrase_bytes(e->before_bytes).text, phrase_bytes(e->after_bytes).text, will,
             memory_bytes == 0 ? "no" : phrase_bytes(memory_bytes).text, e->memory_bytes < 0 ? "less" : "more");
 }
 
-void code_effect_describe(const struct code_effect *e, bool is_applied, const struct reporter *s)
+void code_effect_describe(const struct code_effect *e, bool is_applied, const struct reporter *reporter)
 {
     const char *will = is_applied ? "will" : "would";
 
     if (e->policy.code.k != 0)
-        describe_tolerance(e, s);
+        describe_tolerance(e, reporter);
     if (e->encode_volumes + e->decode_volumes > 0)
-        describe_space(e, will, s);
+        describe_space(e, will, reporter);
     if (e->small_volumes > 0)
-        reportf(s, "%s not full yet; `dfs ec encode ID` encodes a volume at once.",
+        reportf(reporter, "%s not full yet; `dfs ec encode ID` encodes a volume at once.",
                 phrase_count(e->small_volumes, "volume is", "volumes are").text);
     if (e->skipped_volumes > 0)
-        reportf(s, "%s %s stay replicated,%s because %s.", phrase_count(e->skipped_volumes, "full volume", "full volumes").text,
-                will, e->skipped_volumes > 1 ? " one of them" : "", e->why_skipped);
+        reportf(reporter, "%s %s stay replicated,%s because %s.",
+                phrase_count(e->skipped_volumes, "full volume", "full volumes").text, will,
+                e->skipped_volumes > 1 ? " one of them" : "", e->why_skipped);
 }
 
 void code_effect_json(const struct code_effect *e, struct jsonw *w)

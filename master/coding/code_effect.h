@@ -38,7 +38,7 @@ int code_effect_check(struct coding *c, const struct code_effect *e, char why[PO
 /* Whether decoding needs more space than is free.  If so, it writes how much. */
 bool code_effect_needs_force(const struct code_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Reports the consequences, as a fact or as a dry run. */
-void code_effect_describe(const struct code_effect *e, bool is_applied, const struct reporter *s);
+void code_effect_describe(const struct code_effect *e, bool is_applied, const struct reporter *reporter);
 /* Writes the member "Coding" of the open object. */
 void code_effect_json(const struct code_effect *e, struct jsonw *w);
 

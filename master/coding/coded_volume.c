@@ -19,45 +19,45 @@ const char *coding_stage_name(enum coding_stage stage)
 
 /* ---- replicas ---- */
 
-bool replica_uses(const struct replica_view *c, uint64_t id)
+bool replica_uses(const struct replica_view *replica, uint64_t id)
 {
-    const uint64_t *uses = c->report->uses;
+    const uint64_t *uses = replica->report->uses;
 
-    return id != 0 ? uses[0] == id || uses[1] == id : c->reported && (uses[0] | uses[1]) == 0;
+    return id != 0 ? uses[0] == id || uses[1] == id : replica->reported && (uses[0] | uses[1]) == 0;
 }
 
 bool coded_volume_has_only_stubs(const struct coded_volume *v)
 {
-    FOREACH_REPLICA (c, &v->replicas.set_view)
-        if (replica_serves(c) && c->replica->coded_kib == 0)
+    FOREACH_REPLICA (replica, &v->replicas.set_view)
+        if (replica_serves(replica) && replica->replica->coded_kib == 0)
             return false;
     return v->replicas.full > 0;
 }
 
 bool coded_volume_needs(const struct coded_volume *v, const struct shard_set_view *s)
 {
-    FOREACH_REPLICA (c, &v->replicas.set_view)
-        if (s->state == SHARD_SET_OLD && c->role == ROLE_FULL && (!c->heard || replica_uses(c, s->record.id)))
+    FOREACH_REPLICA (replica, &v->replicas.set_view)
+        if (s->state == SHARD_SET_OLD && replica->role == ROLE_FULL && (!replica->heard || replica_uses(replica, s->record.id)))
             return true;
     return s->state == SHARD_SET_CURRENT;
 }
 
 /* A replica reports a shard set from the start of its conversion, and the heartbeat with the result may come later still. */
-static bool is_converted(struct controller *k, const struct coded_volume *v)
+static bool is_converted(struct controller *controller, const struct coded_volume *v)
 {
-    FOREACH_REPLICA (c, &v->replicas.set_view) {
-        if (!replica_serves(c))
+    FOREACH_REPLICA (replica, &v->replicas.set_view) {
+        if (!replica_serves(replica))
             continue;
-        const struct shard_task_report *task = shard_sets_conversion(k, v->id, c);
+        const struct shard_task_report *task = shard_sets_conversion(controller, v->id, replica);
 
-        if (!replica_uses(c, v->current->record.id) ||
+        if (!replica_uses(replica, v->current->record.id) ||
             (task != NULL && task->state == DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_RUNNING))
             return false;
     }
     return v->replicas.full == 0 || coded_volume_has_only_stubs(v);
 }
 
-static enum coding_stage stage_of(struct controller *k, const struct coded_volume *v)
+static enum coding_stage stage_of(struct controller *controller, const struct coded_volume *v)
 {
     const struct set_record *set = &v->replicas.set_view.set;
 
@@ -65,13 +65,13 @@ static enum coding_stage stage_of(struct controller *k, const struct coded_volum
         if (s->state == SHARD_SET_NEXT)
             return s->record.shard_bytes == 0 ? STAGE_ENCODING : STAGE_VERIFYING;
     if (v->current != NULL)
-        return v->set_count == 1 && is_converted(k, v) ? STAGE_CODED : STAGE_CONVERTING;
+        return v->set_count == 1 && is_converted(controller, v) ? STAGE_CODED : STAGE_CONVERTING;
     if (set_record_is_coded(set))
         return STAGE_DECODING;
     return set->coding.replicas != 0 ? STAGE_PREPARING : STAGE_REPLICATED;
 }
 
-static void get_shard_sets(struct controller *k, struct coded_volume *v)
+static void get_shard_sets(struct controller *controller, struct coded_volume *v)
 {
     const struct set_coding *coding = &v->replicas.set_view.set.coding;
 
@@ -82,7 +82,7 @@ static void get_shard_sets(struct controller *k, struct coded_volume *v)
 
         if (coding->ids[i] == 0)
             continue;
-        (void)shard_set_view_get(k, v->id, coding->ids[i], s); /* a set without a record counts as unreadable */
+        (void)shard_set_view_get(controller, v->id, coding->ids[i], s); /* a set without a record counts as unreadable */
         s->record.id = coding->ids[i];
         if (s->state == SHARD_SET_CURRENT)
             v->current = s;
@@ -103,9 +103,9 @@ bool coded_volume_get(const struct coding *coding, uint32_t volume_id, struct co
     if (policy_sets(out->policy, POLICY_REPLICATION))
         out->own_replicas = (uint32_t)max_u64(out->own_replicas, replica_placement_copies(out->policy->replication));
     out->largest = NULL;
-    FOREACH_REPLICA (c, view)
-        if (replica_serves(c) && (out->largest == NULL || c->replica->size_bytes > out->largest->size_bytes))
-            out->largest = c->replica;
+    FOREACH_REPLICA (replica, view)
+        if (replica_serves(replica) && (out->largest == NULL || replica->replica->size_bytes > out->largest->size_bytes))
+            out->largest = replica->replica;
     get_shard_sets(coding->deps.controller, out);
     out->stage = stage_of(coding->deps.controller, out);
     return true;
@@ -168,9 +168,9 @@ int32_t coded_volume_spare_domains(const struct coded_volume *v, const struct sh
     while (by_shards < domains && (spare_shards -= (int)sizes[by_shards]) >= 0)
         by_shards++;
     count = 0;
-    FOREACH_REPLICA (c, &v->replicas.set_view)
-        if (replica_serves(c))
-            nodes[count++] = c->node;
+    FOREACH_REPLICA (replica, &v->replicas.set_view)
+        if (replica_serves(replica))
+            nodes[count++] = replica->node;
     return (int32_t)min_u64(by_shards + 1, count_by_domain(domain, nodes, count, sizes)) - 1;
 }
 
@@ -194,8 +194,8 @@ static void count_holders(const struct shard_set_view *s, struct coding_counts *
 /* Until the replicas have converted, they do not depend on the current shard set. */
 static bool is_in_use(const struct coded_volume *v, const struct shard_set_view *s)
 {
-    FOREACH_REPLICA (c, &v->replicas.set_view)
-        if (replica_serves(c) && c->replica->coded_kib != 0 && replica_uses(c, s->record.id))
+    FOREACH_REPLICA (replica, &v->replicas.set_view)
+        if (replica_serves(replica) && replica->replica->coded_kib != 0 && replica_uses(replica, s->record.id))
             return true;
     return v->replicas.full == 0;
 }
@@ -204,9 +204,9 @@ static int64_t saved_bytes(const struct coded_volume *v, uint64_t shard_bytes)
 {
     uint64_t stored_bytes = shard_bytes, replicated_bytes = space_content(v->largest).bytes;
 
-    FOREACH_REPLICA (c, &v->replicas.set_view)
-        if (replica_serves(c))
-            stored_bytes += replica_disk_bytes(c->replica);
+    FOREACH_REPLICA (replica, &v->replicas.set_view)
+        if (replica_serves(replica))
+            stored_bytes += replica_disk_bytes(replica->replica);
     return (int64_t)(replicated_bytes * fsm_replica_count(v->replicas.set_view.replication) - stored_bytes);
 }
 

@@ -48,7 +48,7 @@ static inline uint32_t shard_set_size(const struct shard_set_view *s)
 }
 
 /* Whether the replica has reported that it uses this shard set.  With id 0: that it uses none. */
-bool replica_uses(const struct replica_view *c, uint64_t id);
+bool replica_uses(const struct replica_view *replica, uint64_t id);
 /* Whether every member that serves has a table of stubs, so that another replica would be small. */
 bool coded_volume_has_only_stubs(const struct coded_volume *v);
 /* Whether some member may still read from the shard set, or convert to it. */

@@ -276,12 +276,12 @@ struct coding_counts coding_counts_of(const struct coding *c, uint64_t collectio
 
 struct shard_usage coding_shard_usage(const struct coding *c, const struct data_node *n, uint32_t dir)
 {
-    struct controller *k = c->deps.controller;
+    struct controller *controller = c->deps.controller;
     struct shard_usage sum = {0};
 
-    for (uint32_t i = 0; n != NULL && n->up && controller_is_active(k) && i < n->uuid_count; i++) {
-        uint32_t location = dir == DIR_NONE || i == dir ? controller_location(k, n, i) : 0;
-        struct shard_usage usage = location != 0 ? shard_sets_usage(k, location) : (struct shard_usage){0};
+    for (uint32_t i = 0; n != NULL && n->up && controller_is_active(controller) && i < n->uuid_count; i++) {
+        uint32_t location = dir == DIR_NONE || i == dir ? controller_location(controller, n, i) : 0;
+        struct shard_usage usage = location != 0 ? shard_sets_usage(controller, location) : (struct shard_usage){0};
 
         sum.shards += usage.shards;
         sum.bytes += usage.bytes;

@@ -52,11 +52,11 @@ static void book_holder(struct coding *c, const struct coded_volume *v, const st
 {
     bool is_leaving = h->role == HOLDER_FORMER || shard_set_view_holder(s, h->shard, HOLDER_INCOMING) != NULL;
     struct server_load *load;
-    struct repair_node *d;
+    struct repair_node *node;
 
     if (h->node == NULL) {
-        if (!h->dir_gone && (d = repair_nodes_at(&c->deps.repair->repair_nodes, h->url)) != NULL)
-            d->offline_shards++;
+        if (!h->dir_gone && (node = repair_nodes_at(&c->deps.repair->repair_nodes, h->url)) != NULL)
+            node->offline_shards++;
     } else if (h->role == HOLDER_INCOMING) {
         coding_book_shard(c, h->node, h->dir, s->record.shard_bytes, true);
     } else if (s->record.shard_bytes == 0 && coded_volume_wants_code(v) && v->largest != NULL) {
@@ -189,13 +189,13 @@ void coding_count_drains(struct coding *c)
     struct repair *r = c->deps.repair;
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        struct repair_node *d = r->repair_nodes.all[i];
+        struct repair_node *node = r->repair_nodes.all[i];
 
-        d->shards = d->offline_shards;
-        d->offline_shards = 0;
-        for (uint32_t dir = 0; d->node != NULL && dir < d->node->uuid_count; dir++) {
-            d->dirs[dir].shards = coding_load_of(c, d->node)->shards[dir];
-            d->shards += d->dirs[dir].shards;
+        node->shards = node->offline_shards;
+        node->offline_shards = 0;
+        for (uint32_t dir = 0; node->node != NULL && dir < node->node->uuid_count; dir++) {
+            node->dirs[dir].shards = coding_load_of(c, node->node)->shards[dir];
+            node->shards += node->dirs[dir].shards;
         }
     }
     r->shards_counted = true;

@@ -28,9 +28,9 @@ const struct server_load *coding_load_of(const struct coding *c, const struct da
 bool coding_may_enter(const struct coding *c, const struct data_node *n, uint32_t dir)
 {
     const struct server_load *load = coding_load_of(c, n);
-    const struct repair_node *d = n->repair_node;
-    uint32_t to_server = load->incoming + (d != NULL ? d->now.in : 0);
-    uint32_t to_disk = d != NULL ? repair_node_load(d, dir).in : 0;
+    const struct repair_node *node = n->repair_node;
+    uint32_t to_server = load->incoming + (node != NULL ? node->now.in : 0);
+    uint32_t to_disk = node != NULL ? repair_node_load(node, dir).in : 0;
 
     for (uint32_t i = 0; i < n->uuid_count && load->incoming > 0; i++)
         if (load->incoming_to[i] > 0 && data_node_same_device(n, i, dir))

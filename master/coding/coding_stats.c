@@ -60,7 +60,7 @@ static struct phrase phrase_tolerance(const struct coding_counts *n)
     return out;
 }
 
-static void say_coded(const struct coding_counts *n, const char *subject, const struct reporter *s)
+static void say_coded(const struct coding_counts *n, const char *subject, const struct reporter *reporter)
 {
     char code[16] = "", space[128] = "";
 
@@ -70,27 +70,27 @@ static void say_coded(const struct coding_counts *n, const char *subject, const 
         snprintf(space, sizeof space, ", which saves %s", phrase_bytes((uint64_t)n->saved_bytes).text);
     else if (n->saved_bytes < 0 && n->encoding == 0)
         snprintf(space, sizeof space, ", which takes %s more than the replication", phrase_bytes(-(uint64_t)n->saved_bytes).text);
-    reportf(s, "%s coded%s%s%s.", subject, code, space, phrase_tolerance(n).text);
+    reportf(reporter, "%s coded%s%s%s.", subject, code, space, phrase_tolerance(n).text);
 }
 
-void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s)
+void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *reporter)
 {
     if (n->volumes > 0)
-        say_coded(n, phrase_count(n->volumes, "volume is", "volumes are").text, s);
+        say_coded(n, phrase_count(n->volumes, "volume is", "volumes are").text, reporter);
 }
 
-void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *s)
+void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *reporter)
 {
     char subject[32];
 
     snprintf(subject, sizeof subject, "Volume %u is", volume_id);
-    say_coded(n, subject, s);
+    say_coded(n, subject, reporter);
 }
 
-void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *s)
+void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *reporter)
 {
     if (n->not_quiet > 0)
-        reportf(s, "%s for the policy's -quiet; %s is due in %s. `dfs ec encode ID` encodes a volume at once.",
+        reportf(reporter, "%s for the policy's -quiet; %s is due in %s. `dfs ec encode ID` encodes a volume at once.",
                 phrase_count(n->not_quiet, "full volume waits", "full volumes wait").text, n->not_quiet > 1 ? "the first" : "it",
                 phrase_span(n->quiet_left_s).text);
 }
@@ -104,28 +104,28 @@ static struct phrase phrase_percent(uint64_t done, uint64_t total)
     return out;
 }
 
-void coding_counts_say_progress(const struct coding_counts *n, const struct reporter *s)
+void coding_counts_say_progress(const struct coding_counts *n, const struct reporter *reporter)
 {
     struct phrase percent = phrase_percent(n->done_bytes, n->total_bytes);
 
     if (n->encoding > 0 && n->decoding > 0)
-        reportf(s, "%s being encoded, and %u decoded%s.", phrase_count(n->encoding, "volume is", "volumes are").text, n->decoding,
-                percent.text);
+        reportf(reporter, "%s being encoded, and %u decoded%s.", phrase_count(n->encoding, "volume is", "volumes are").text,
+                n->decoding, percent.text);
     else if (n->encoding + n->decoding > 0)
-        reportf(s, "%s being %s%s.", phrase_count(n->encoding + n->decoding, "volume is", "volumes are").text,
+        reportf(reporter, "%s being %s%s.", phrase_count(n->encoding + n->decoding, "volume is", "volumes are").text,
                 n->encoding > 0 ? "encoded" : "decoded", percent.text);
     if (n->waiting > 0)
-        reportf(s, "%s with %s %s waiting to be encoded or decoded.", phrase_count(n->waiting, "volume", "volumes").text,
+        reportf(reporter, "%s with %s %s waiting to be encoded or decoded.", phrase_count(n->waiting, "volume", "volumes").text,
                 phrase_bytes(n->waiting_bytes).text, n->waiting == 1 ? "is" : "are");
 }
 
-void coding_counts_say_rebuilds(const struct coding_counts *n, const struct reporter *s)
+void coding_counts_say_rebuilds(const struct coding_counts *n, const struct reporter *reporter)
 {
     uint32_t shards = n->rebuilding_shards + n->moving_shards;
     const char *verb = n->moving_shards == 0 ? "rebuilt" : n->rebuilding_shards == 0 ? "moved" : "rebuilt or moved";
 
     if (shards > 0)
-        reportf(s, "%s being %s%s.", phrase_count(shards, "shard is", "shards are").text, verb,
+        reportf(reporter, "%s being %s%s.", phrase_count(shards, "shard is", "shards are").text, verb,
                 phrase_percent(n->rebuild_done_bytes, n->rebuild_total_bytes).text);
 }
 

@@ -46,14 +46,14 @@ struct coding_stats {
 /* The sum takes the fault tolerance of the worse one. */
 void coding_counts_add(struct coding_counts *sum, const struct coding_counts *more);
 /* Reports one sentence such as "41 volumes are coded 4+2, which saves 1.8 TiB; two more hosts may fail.", or none. */
-void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *s);
+void coding_counts_say_summary(const struct coding_counts *n, const struct reporter *reporter);
 /* The same for the counts of one volume that has a current shard set: "Volume 7 is coded 4+2, ..." */
-void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *s);
+void coding_counts_say_volume(const struct coding_counts *n, uint32_t volume_id, const struct reporter *reporter);
 /* Reports the volumes that wait only for the policy's quiet time, if there are any. */
-void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *s);
+void coding_counts_say_not_quiet(const struct coding_counts *n, const struct reporter *reporter);
 /* Reports the encodes and decodes that are running or due, and then the same for the rebuilds and moves of shards. */
-void coding_counts_say_progress(const struct coding_counts *n, const struct reporter *s);
-void coding_counts_say_rebuilds(const struct coding_counts *n, const struct reporter *s);
+void coding_counts_say_progress(const struct coding_counts *n, const struct reporter *reporter);
+void coding_counts_say_rebuilds(const struct coding_counts *n, const struct reporter *reporter);
 /* Writes the member "Coding" of the open object. */
 void coding_counts_json(const struct coding_counts *n, struct jsonw *w);
 

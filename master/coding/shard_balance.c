@@ -136,12 +136,12 @@ static struct shard_trial try_plan(const struct coding *c)
     return out;
 }
 
-uint32_t shard_balance_describe(const struct coding *c, const struct reporter *s)
+uint32_t shard_balance_describe(const struct coding *c, const struct reporter *reporter)
 {
     struct shard_trial t = try_plan(c);
 
     if (t.moves > 0)
-        reportf(s, "At least %s (%s) to emptier disks.", phrase_count(t.moves, "shard moves", "shards move").text,
+        reportf(reporter, "At least %s (%s) to emptier disks.", phrase_count(t.moves, "shard moves", "shards move").text,
                 phrase_bytes(t.bytes).text);
     return t.moves;
 }

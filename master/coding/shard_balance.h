@@ -10,7 +10,7 @@ extern const struct shard_balancer shard_balancer;
 /* Whether shard_balance_describe() can be called now.  It cannot while a round is counting. */
 bool shard_balance_can_plan(const struct coding *c);
 /* Reports the moves with which a balance would begin, and returns their number. */
-uint32_t shard_balance_describe(const struct coding *c, const struct reporter *s);
+uint32_t shard_balance_describe(const struct coding *c, const struct reporter *reporter);
 
 /* For a round: starts a move of one of the volume's shards if the balance needs it.  Returns whether it has. */
 bool shard_balance_step(struct coding *c, const struct coded_volume *v);

@@ -38,34 +38,34 @@ static bool shards_can_leave(const struct coding *c, const struct coded_volume *
     return true;
 }
 
-bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s)
+bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *reporter)
 {
-    struct controller *k = c->deps.controller;
+    struct controller *controller = c->deps.controller;
     uint32_t looks = LOOKS_MAX / (c->deps.topology->node_count + 16);
     struct coded_volume v;
 
-    for (uint32_t at = 0; n != NULL && n->up && controller_is_active(k) && at < n->uuid_count; at++) {
-        uint32_t location = dir == DIR_NONE || at == dir ? controller_location(k, n, at) : 0, count = 0;
-        const uint32_t *ids = location != 0 ? shard_sets_volumes_at(k, location, &count) : NULL;
+    for (uint32_t at = 0; n != NULL && n->up && controller_is_active(controller) && at < n->uuid_count; at++) {
+        uint32_t location = dir == DIR_NONE || at == dir ? controller_location(controller, n, at) : 0, count = 0;
+        const uint32_t *ids = location != 0 ? shard_sets_volumes_at(controller, location, &count) : NULL;
 
         for (uint32_t i = 0; i < count && looks > 0; i++, looks--)
-            if (coded_volume_get(c, ids[i], &v) && v.current != NULL && !shards_can_leave(c, &v, n, dir, s))
+            if (coded_volume_get(c, ids[i], &v) && v.current != NULL && !shards_can_leave(c, &v, n, dir, reporter))
                 return false;
     }
     return true;
 }
 
-void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s)
+void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *reporter)
 {
     struct shard_usage usage = coding_shard_usage(c, n, dir);
 
     if (usage.shards > 0)
-        reportf(s, "%s (%s) would move to other directories.", phrase_count(usage.shards, "shard", "shards").text,
+        reportf(reporter, "%s (%s) would move to other directories.", phrase_count(usage.shards, "shard", "shards").text,
                 phrase_bytes(usage.bytes).text);
 }
 
-bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *s)
+bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *reporter)
 {
-    return drain_is_possible(c->deps.repair, url, s) &&
-           shard_drain_is_possible(c, topology_find_node(c->deps.topology, bytes_str(url)), DIR_NONE, s);
+    return drain_is_possible(c->deps.repair, url, reporter) &&
+           shard_drain_is_possible(c, topology_find_node(c->deps.topology, bytes_str(url)), DIR_NONE, reporter);
 }

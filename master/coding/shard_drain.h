@@ -7,10 +7,10 @@
 
 /* Examines the first few hundred shards in one directory of the server, or with DIR_NONE in all.  If one of them has no other
  * directory, it reports why and returns false.  The shards of a server that is NULL or down are not examined. */
-bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s);
+bool shard_drain_is_possible(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *reporter);
 /* Reports how many shards would move, if any would. */
-void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *s);
+void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, uint32_t dir, const struct reporter *reporter);
 /* All checks of `dfs volume drain`: that one, and drain_is_possible() for the replicas.  The planner must be ready. */
-bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *s);
+bool server_drain_is_possible(struct coding *c, const char *url, const struct reporter *reporter);
 
 #endif

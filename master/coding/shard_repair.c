@@ -246,11 +246,11 @@ static bool watch_transfer(struct coding *c, const struct coded_volume *v, const
 
 /* A member reports the shard set from the start of its conversion, while its records are still whole.  The heartbeat alone does not
  * show that, because it may predate the backfill that gave the member its stubs. */
-static bool has_other_form(struct controller *k, const struct shard_set_view *s, const struct replica_view *r)
+static bool has_other_form(struct controller *controller, const struct shard_set_view *s, const struct replica_view *r)
 {
     if (r->reported && !replica_uses(r, s->record.id))
         return true;
-    const struct shard_task_report *task = shard_sets_conversion(k, s->record.volume_id, r);
+    const struct shard_task_report *task = shard_sets_conversion(controller, s->record.volume_id, r);
 
     return r->replica->coded_kib == 0 && task != NULL && task->state != DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_DONE;
 }
@@ -259,7 +259,7 @@ static bool has_other_form(struct controller *k, const struct shard_set_view *s,
  * in another form, which first rejoins the replica set if it has left.  A decode that has already begun needs that replica too. */
 static bool fall_back(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s)
 {
-    struct controller *k = c->deps.controller;
+    struct controller *controller = c->deps.controller;
     int spare = shard_set_view_spare(s);
 
     FOREACH_HOLDER (h, s)
@@ -267,11 +267,11 @@ static bool fall_back(struct coding *c, const struct coded_volume *v, const stru
     if (spare >= 0)
         return false;
     FOREACH_REPLICA (r, &v->replicas.set_view)
-        if (replica_serves(r) && has_other_form(k, s, r))
-            return s == v->current && shard_sets_decode(k, v->id) == 0;
+        if (replica_serves(r) && has_other_form(controller, s, r))
+            return s == v->current && shard_sets_decode(controller, v->id) == 0;
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (replica_is_stray(r) && r->heard && r->reported && !replica_is_lost(r) && !replica_uses(r, s->record.id))
-            return controller_backfill(k, v->id, r->location) == 0;
+            return controller_backfill(controller, v->id, r->location) == 0;
     return false;
 }
 

@@ -294,14 +294,14 @@ static bool is_healthy(const struct coded_volume *v, const char *verb, const str
 /* A second replica doubles the volume's space for a while, so it is made only for a volume whose shards have room. */
 static void begin_encode(struct coding *c, const struct coded_volume *v, const struct shard_placement *p, struct coding_note *note)
 {
-    struct controller *k = c->deps.controller;
+    struct controller *controller = c->deps.controller;
 
     if (v->replicas.set_view.wanted < 2) {
         if (want_replicas(c, v, 2) == 0)
             coding_book_transcode(c, v, false);
         return;
     }
-    if (shard_sets_encode(k, v->id, v->code->k, v->code->m, p->locations) != 0)
+    if (shard_sets_encode(controller, v->id, v->code->k, v->code->m, p->locations) != 0)
         return;
     note->has_begun = true;
     note->is_repeated = false;
@@ -413,12 +413,12 @@ static bool next_is_unwanted(const struct coded_volume *v)
 
 void transcode_step(struct coding *c, const struct coded_volume *v, const struct reporter *waits)
 {
-    struct controller *k = c->deps.controller;
+    struct controller *controller = c->deps.controller;
     uint32_t replicas = replicas_wanted(c, v);
     enum transcode due = transcode_due(c, v);
 
     if (next_is_unwanted(v))
-        (void)shard_sets_cancel_encode(k, v->id); /* the next round tries again, as for every change */
+        (void)shard_sets_cancel_encode(controller, v->id); /* the next round tries again, as for every change */
     else if (replicas != v->replicas.set_view.set.coding.replicas)
         (void)want_replicas(c, v, replicas);
     else if (due == TRANSCODE_ENCODE)

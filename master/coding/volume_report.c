@@ -66,53 +66,54 @@ static void describe_shard_set(const struct shard_set_view *s, const struct repo
 }
 
 /* The round keeps only its first few sentences, so there may be none about this volume.  Returns whether there is one. */
-static bool repeat_examples(const struct stats_examples *e, uint32_t volume_id, const struct reporter *s)
+static bool repeat_examples(const struct stats_examples *e, uint32_t volume_id, const struct reporter *reporter)
 {
     bool is_found = false;
 
     for (uint32_t i = 0; i < e->count; i++) {
         if (e->volume_ids[i] != volume_id)
             continue;
-        s->say(s->arg, e->first[i]);
+        reporter->say(reporter->arg, e->first[i]);
         is_found = true;
     }
     return is_found;
 }
 
 static void describe_stage(const struct coding *c, const struct coded_volume *v, const struct coding_counts *n,
-                           const struct reporter *s)
+                           const struct reporter *reporter)
 {
     if (n->not_quiet > 0)
-        reportf(s, "Volume %u is replicated: the policy's -quiet ends in %s.", v->id, phrase_span(n->quiet_left_s).text);
+        reportf(reporter, "Volume %u is replicated: the policy's -quiet ends in %s.", v->id, phrase_span(n->quiet_left_s).text);
     else if (v->stage == STAGE_REPLICATED)
-        reportf(s, "Volume %u is replicated: %s.", v->id, why_replicated(c, v));
+        reportf(reporter, "Volume %u is replicated: %s.", v->id, why_replicated(c, v));
     else if (v->stage == STAGE_CODED)
-        coding_counts_say_volume(n, v->id, s);
+        coding_counts_say_volume(n, v->id, reporter);
     else
-        reportf(s, "Volume %u is %s.", v->id, coding_stage_name(v->stage));
+        reportf(reporter, "Volume %u is %s.", v->id, coding_stage_name(v->stage));
     if (n->unreadable > 0)
-        reportf(s, "It has too few shards, so some of its blobs cannot be read: see `dfs status`.");
+        reportf(reporter, "It has too few shards, so some of its blobs cannot be read: see `dfs status`.");
     else if (n->missing_shards > 0)
-        reportf(s, "It lacks %s, and is read from the others: see `dfs status`.",
+        reportf(reporter, "It lacks %s, and is read from the others: see `dfs status`.",
                 phrase_count(n->missing_shards, "shard", "shards").text);
 }
 
-struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *s)
+struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *reporter)
 {
     struct stats_examples stuck = {.count = 0};
     struct reporter waits = coding_reporter(c, &stuck, v->id);
     bool is_stuck;
     struct coding_counts n = coding_count_of(c, v, &waits, &is_stuck);
 
-    describe_stage(c, v, &n, s);
+    describe_stage(c, v, &n, reporter);
     if (v->stage != STAGE_REPLICATED)
-        coding_counts_say_progress(&n, s);
-    coding_counts_say_rebuilds(&n, s);
-    if (!repeat_examples(is_stuck ? &stuck : &c->last.stats.waits, v->id, s) && n.waiting > 0 && c->last.stats.waits.count > 0)
-        reportf(s, "`dfs ec status` says what holds up the volumes before it.");
-    (void)repeat_examples(&c->last.stats.blocked, v->id, s);
+        coding_counts_say_progress(&n, reporter);
+    coding_counts_say_rebuilds(&n, reporter);
+    if (!repeat_examples(is_stuck ? &stuck : &c->last.stats.waits, v->id, reporter) && n.waiting > 0 &&
+        c->last.stats.waits.count > 0)
+        reportf(reporter, "`dfs ec status` says what holds up the volumes before it.");
+    (void)repeat_examples(&c->last.stats.blocked, v->id, reporter);
     FOREACH_SHARD_SET (set, v)
-        describe_shard_set(set, s);
+        describe_shard_set(set, reporter);
     return n;
 }
 

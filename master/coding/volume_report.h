@@ -5,7 +5,7 @@
 #include "master/coding/coding_state.h"
 
 /* Reports the volume's stage, why it waits, and a line for each shard.  Returns its counts. */
-struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *s);
+struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *reporter);
 /* Writes the member "Volume" of the open object. */
 void volume_report_json(const struct coded_volume *v, bool is_done, struct jsonw *w);
 

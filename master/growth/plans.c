@@ -201,11 +201,11 @@ int plans_admit_id(struct plans *ps, struct topo_volume *v)
 
 void plans_take_over(struct plans *ps)
 {
-    const struct fsm *a = raft_cluster_fsm(ps->locations.raft);
+    const struct fsm *fsm = raft_cluster_fsm(ps->locations.raft);
 
     locations_clear(&ps->locations);
-    for (uint32_t i = 0; i < a->plan_count; i++) {
-        struct plan *p = plan_new(ps, &a->plans[i]);
+    for (uint32_t i = 0; i < fsm->plan_count; i++) {
+        struct plan *p = plan_new(ps, &fsm->plans[i]);
 
         if (p != NULL) /* else it is the next leader's */
             p->state = PLAN_INHERITED;

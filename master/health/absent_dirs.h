@@ -6,8 +6,8 @@
 #include "master/health/cluster_findings.h"
 
 /* If the server at `url` reports directories that -dir no longer names, adds a finding about them.  Returns whether it does. */
-bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum severity severity);
+bool report_unlisted_dirs(const struct cluster_check *check, const char *url, enum severity severity);
 /* Returns whether the advice of f may go on to a command that gives up data.  Otherwise it appends the step that comes first. */
-bool may_advise_giving_up(const struct cluster_check *e, struct finding *f);
+bool may_advise_giving_up(const struct cluster_check *check, struct finding *f);
 
 #endif

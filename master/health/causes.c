@@ -40,11 +40,11 @@ static void fold_stopped_gateways(struct findings *all)
     findings_fold(all, s3, fs);
 }
 
-void causes_claim_findings(const struct cluster_check *e)
+void causes_claim_findings(const struct cluster_check *check)
 {
-    claim_stale_replicas(e->out);
-    fold_stopped_gateways(e->out);
-    space_shortage_fold(e);
+    claim_stale_replicas(check->out);
+    fold_stopped_gateways(check->out);
+    space_shortage_fold(check);
 }
 
 static bool has_competing_advice(const struct finding *cause, const struct finding *f)

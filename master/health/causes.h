@@ -6,7 +6,7 @@
 #include "master/health/cluster_findings.h"
 
 /* Call it between findings_date() and findings_group(). */
-void causes_claim_findings(const struct cluster_check *e);
+void causes_claim_findings(const struct cluster_check *check);
 /* Removes from the consequences the advice that would compete with that of their cause.  Call it after findings_group(). */
 void causes_reword_findings(struct findings *all);
 

@@ -61,15 +61,15 @@ static void put_group(const struct monitor *monitor, bool shows_allowlist, struc
                                         [MASTER_REMOVED] = "removed",
                                         [MASTER_HALTED] = "halted"};
     const struct raft_view *v = raft_view(monitor->raft);
-    const struct fsm *a = raft_cluster_fsm(monitor->raft);
-    struct reporter s = {loop_wall_s(monitor->loop), report_to_json, w};
+    const struct fsm *fsm = raft_cluster_fsm(monitor->raft);
+    struct reporter reporter = {loop_wall_s(monitor->loop), report_to_json, w};
     char time[CLOCK_READING_TEXT_MAX];
 
     clock_reading_format(cluster_clock_reading(), time);
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
-    raft_say_summary(v, &s);
-    health_report(monitor, check_masters, &s);
+    raft_say_summary(v, &reporter);
+    health_report(monitor, check_masters, &reporter);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
     jsonw_put_bool(w, "Starting", health_is_starting(monitor));
@@ -80,14 +80,14 @@ static void put_group(const struct monitor *monitor, bool shows_allowlist, struc
     jsonw_put_u64(w, "Term", v->term);
     jsonw_put_u64(w, "LastIndex", v->last_index);
     jsonw_put_u64(w, "AppliedIndex", v->applied_index);
-    jsonw_put_u64(w, "StateDigest", fsm_digest(a));
-    jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, a->ids.key_high_water);
-    jsonw_put_u64(w, "Level", a->feature_version);
-    jsonw_put_str(w, "MinReplicas", min_replicas_name(a->min_replicas));
+    jsonw_put_u64(w, "StateDigest", fsm_digest(fsm));
+    jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, fsm->ids.key_high_water);
+    jsonw_put_u64(w, "Level", fsm->feature_version);
+    jsonw_put_str(w, "MinReplicas", min_replicas_name(fsm->min_replicas));
     put_allowlist(shows_allowlist, w);
-    jsonw_put_u64(w, "BalanceMode", a->balance.mode);
-    jsonw_put_bool(w, "AutoReplication", a->replication.stage != REPLICATION_UNMANAGED);
-    jsonw_put_u64(w, "OpenPlans", a->plan_count);
+    jsonw_put_u64(w, "BalanceMode", fsm->balance.mode);
+    jsonw_put_bool(w, "AutoReplication", fsm->replication.stage != REPLICATION_UNMANAGED);
+    jsonw_put_u64(w, "OpenPlans", fsm->plan_count);
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");
     for (uint32_t i = 0; i < v->notice_count; i++)

@@ -21,12 +21,12 @@ static void add_unknown(void *arg, const struct unknown_shard *u)
     all->bytes += u->bytes;
 }
 
-static struct unknown_shards count_unknown(struct controller *k)
+static struct unknown_shards count_unknown(struct controller *controller)
 {
     struct unknown_shards all = {0};
 
-    if (controller_is_active(k))
-        shard_sets_each_unknown(k, add_unknown, &all);
+    if (controller_is_active(controller))
+        shard_sets_each_unknown(controller, add_unknown, &all);
     return all;
 }
 
@@ -38,10 +38,10 @@ static void say_examples(char *text, const struct stats_examples *examples)
         finding_say(text, "%s", examples->first[i]);
 }
 
-static void advise(const struct cluster_check *e, struct finding *f, const struct stats_examples *examples)
+static void advise(const struct cluster_check *check, struct finding *f, const struct stats_examples *examples)
 {
     for (uint32_t i = 0; i < examples->count; i++)
-        finding_advise(e->out, f, examples->first[i]);
+        finding_advise(check->out, f, examples->first[i]);
 }
 
 static void say_blocked(char *text, const struct coding_stats *stats)
@@ -50,7 +50,7 @@ static void say_blocked(char *text, const struct coding_stats *stats)
         finding_say(text, "%s an operator.", phrase_count(stats->blocked_shards, "shard needs", "shards need").text);
 }
 
-static void check_unreadable(const struct cluster_check *e, const struct coding_stats *stats)
+static void check_unreadable(const struct cluster_check *check, const struct coding_stats *stats)
 {
     struct finding f = finding_of(FINDING_UNREADABLE, SEVERITY_UNREADABLE, "");
 
@@ -61,13 +61,13 @@ static void check_unreadable(const struct cluster_check *e, const struct coding_
     say_examples(f.what, &stats->unreadable);
     finding_say(f.advice,
                 "Start the servers of the offline shards, or return their disks. `dfs ec status ID` lists the shards of a volume.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_degraded(const struct cluster_check *e, const struct coding_stats *stats)
+static void check_degraded(const struct cluster_check *check, const struct coding_stats *stats)
 {
     struct finding f = finding_of(FINDING_FEW_SHARDS, SEVERITY_AT_RISK, "");
-    struct reporter doing = finding_reporter(f.doing, e->now_s);
+    struct reporter doing = finding_reporter(f.doing, check->now_s);
 
     if (stats->all.degraded == 0)
         return;
@@ -80,19 +80,19 @@ static void check_degraded(const struct cluster_check *e, const struct coding_st
     if (stats->delayed_shards > 0)
         finding_say(f.doing, "The rebuild of %s starts in %s, if still needed and a suitable directory exists. To start it now: %s",
                     phrase_count(stats->delayed_shards, "shard", "shards").text,
-                    phrase_span(stats->due_s - min_u64(stats->due_s, e->now_s)).text,
-                    advice_command("dfs cluster repair -now -master %s", e->monitor->self->address).text);
-    advise(e, &f, &stats->blocked);
-    findings_add(e->out, &f);
+                    phrase_span(stats->due_s - min_u64(stats->due_s, check->now_s)).text,
+                    advice_command("dfs cluster repair -now -master %s", check->monitor->self->address).text);
+    advise(check, &f, &stats->blocked);
+    findings_add(check->out, &f);
 }
 
 /* While shards are missing, their finding reports the work of the planner. */
-static void check_placement(const struct cluster_check *e, const struct coding_stats *stats)
+static void check_placement(const struct cluster_check *check, const struct coding_stats *stats)
 {
     const struct coding_counts *n = &stats->all;
     struct finding f =
         finding_of(FINDING_PLACEMENT, n->misplaced + stats->blocked_shards > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    struct reporter what = finding_reporter(f.what, e->now_s);
+    struct reporter what = finding_reporter(f.what, check->now_s);
 
     if (n->degraded > 0 || n->misplaced + n->moving_shards + stats->blocked_shards == 0)
         return;
@@ -101,27 +101,27 @@ static void check_placement(const struct cluster_check *e, const struct coding_s
                     phrase_count(n->misplaced, "coded volume has", "coded volumes have").text);
     coding_counts_say_rebuilds(n, &what);
     say_blocked(f.what, stats);
-    advise(e, &f, &stats->blocked);
-    findings_add(e->out, &f);
+    advise(check, &f, &stats->blocked);
+    findings_add(check->out, &f);
 }
 
 /* Only a note: a volume is as safe as before until its new form is verified. */
-static void check_transcodes(const struct cluster_check *e, const struct coding_stats *stats)
+static void check_transcodes(const struct cluster_check *check, const struct coding_stats *stats)
 {
     struct finding f = finding_of(FINDING_CONVERSION, SEVERITY_FINE, "");
-    struct reporter what = finding_reporter(f.what, e->now_s);
+    struct reporter what = finding_reporter(f.what, check->now_s);
 
     coding_counts_say_progress(&stats->all, &what);
     if (f.what[0] == '\0')
         return;
-    advise(e, &f, &stats->waits);
-    findings_add(e->out, &f);
+    advise(check, &f, &stats->waits);
+    findings_add(check->out, &f);
 }
 
-static void check_unknown(const struct cluster_check *e)
+static void check_unknown(const struct cluster_check *check)
 {
-    const struct fsm *state = raft_cluster_fsm(e->monitor->raft);
-    struct unknown_shards unknown = count_unknown(e->monitor->controller);
+    const struct fsm *state = raft_cluster_fsm(check->monitor->raft);
+    struct unknown_shards unknown = count_unknown(check->monitor->controller);
     struct finding f = finding_of(FINDING_UNKNOWN_SHARDS, SEVERITY_FINE, "");
 
     if (unknown.count == 0 || unknown.first.location == 0 || unknown.first.location > state->location_count)
@@ -132,24 +132,24 @@ static void check_unknown(const struct cluster_check *e)
                 phrase_bytes(unknown.bytes).text, unknown.count == 1 ? "belongs" : "belong");
     finding_say(f.doing, "Such shards are kept, because a server that is offline may have a volume that needs them.");
     finding_say(f.advice, "Once all volume servers are up, list those of one server and remove them with -apply: %s",
-                advice_command("dfs ec discard %s -master %s", server, e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                advice_command("dfs ec discard %s -master %s", server, check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
-void check_coding(const struct cluster_check *e)
+void check_coding(const struct cluster_check *check)
 {
-    const struct coding_stats *stats = coding_stats(e->monitor->coding);
-    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->monitor->self->address);
+    const struct coding_stats *stats = coding_stats(check->monitor->coding);
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, check->monitor->self->address);
 
-    check_unknown(e);
+    check_unknown(check);
     if (stats != NULL) {
-        check_unreadable(e, stats);
-        check_degraded(e, stats);
-        check_placement(e, stats);
-        check_transcodes(e, stats);
-    } else if (e->stats != NULL && raft_cluster_fsm(e->monitor->raft)->shards.count > 0) {
-        finding_say(f.what, "%s has just become the leader, and is still counting the shards.", e->monitor->self->address);
-        findings_add(e->out, &f);
+        check_unreadable(check, stats);
+        check_degraded(check, stats);
+        check_placement(check, stats);
+        check_transcodes(check, stats);
+    } else if (check->stats != NULL && raft_cluster_fsm(check->monitor->raft)->shards.count > 0) {
+        finding_say(f.what, "%s has just become the leader, and is still counting the shards.", check->monitor->self->address);
+        findings_add(check->out, &f);
     }
 }
 
@@ -160,10 +160,10 @@ bool coding_needs_operator(const struct coding *c)
     return coding_stats(c) != NULL && coding_stats(c)->all.unreadable + coding_stats(c)->blocked_shards > 0;
 }
 
-void coding_say_summary(const struct coding *c, const struct reporter *s)
+void coding_say_summary(const struct coding *c, const struct reporter *reporter)
 {
     if (coding_stats(c) != NULL)
-        coding_counts_say_summary(&coding_stats(c)->all, s);
+        coding_counts_say_summary(&coding_stats(c)->all, reporter);
 }
 
 void coding_status_json(const struct coding *c, struct jsonw *w)
@@ -175,14 +175,14 @@ void coding_status_json(const struct coding *c, struct jsonw *w)
 void coding_status_page(const struct monitor *monitor, struct text_buffer *out)
 {
     const struct coding_stats *stats = coding_stats(monitor->coding);
-    struct reporter s = {loop_wall_s(monitor->loop), say_in_html, out};
+    struct reporter reporter = {loop_wall_s(monitor->loop), say_in_html, out};
 
     if (stats == NULL || stats->all.volumes + stats->all.unsettled == 0)
         return;
     text_printf(out, "<section id='coding'><h2>Erasure coding</h2>");
-    coding_counts_say_summary(&stats->all, &s);
-    coding_counts_say_progress(&stats->all, &s);
-    coding_counts_say_rebuilds(&stats->all, &s);
+    coding_counts_say_summary(&stats->all, &reporter);
+    coding_counts_say_progress(&stats->all, &reporter);
+    coding_counts_say_rebuilds(&stats->all, &reporter);
     text_printf(out, "</section>\n");
 }
 

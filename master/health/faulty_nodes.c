@@ -12,11 +12,11 @@
 /* The other nodes recover within seconds of a verdict, so a failure that begins this much later has another cause. */
 #define AFTERMATH_S 60u
 
-bool node_is_faulty_but_heard(const struct controller *k, const struct data_node *n)
+bool node_is_faulty_but_heard(const struct controller *controller, const struct data_node *n)
 {
     struct verdict v;
 
-    return node_is_faulty(k, n, &v) && v.cause != VERDICT_LOST;
+    return node_is_faulty(controller, n, &v) && v.cause != VERDICT_LOST;
 }
 
 /* Whether the address, or the host, belongs to the node.  Of several servers on one host, each has only its own process. */
@@ -49,13 +49,13 @@ static void say_roles(const struct verdict *v, struct finding *f)
         finding_say(f->doing, "It returns by itself once it has worked for its hold-down time, which doubles with each relapse.");
 }
 
-bool faulty_node_describe(const struct cluster_check *e, const struct data_node *n, struct finding *f)
+bool faulty_node_describe(const struct cluster_check *check, const struct data_node *n, struct finding *f)
 {
     struct verdict v;
 
-    if (!node_is_faulty(e->monitor->controller, n, &v))
+    if (!node_is_faulty(check->monitor->controller, n, &v))
         return false;
-    if (e->is_cut_off) {
+    if (check->is_cut_off) {
         finding_say(f->what, "The leader cannot work with the volume server %s, which is running.", n->url);
         return true;
     }
@@ -76,7 +76,7 @@ bool faulty_node_describe(const struct cluster_check *e, const struct data_node 
     return true;
 }
 
-static void report_gateway(const struct cluster_check *e, const struct verdict *v)
+static void report_gateway(const struct cluster_check *check, const struct verdict *v)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->node);
 
@@ -88,14 +88,15 @@ static void report_gateway(const struct cluster_check *e, const struct verdict *
     else
         finding_say(f.doing, "It keeps its partitions, because clients need it: no healthy gateway can take them over.");
     finding_say(f.advice, "%s", v->remedy);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* It is as severe as the worst finding, because this leader cannot tell which of them are true. */
-static void report_cut_off(const struct cluster_check *e)
+static void report_cut_off(const struct cluster_check *check)
 {
-    const char *self = e->monitor->self->address;
-    struct finding f = finding_of(FINDING_MASTERS, e->out->verdict != SEVERITY_FINE ? e->out->verdict : SEVERITY_AT_RISK, self);
+    const char *self = check->monitor->self->address;
+    struct finding f =
+        finding_of(FINDING_MASTERS, check->out->verdict != SEVERITY_FINE ? check->out->verdict : SEVERITY_AT_RISK, self);
 
     f.is_faulty_node = true;
     f.faults = FAULT_NODE;
@@ -105,7 +106,7 @@ static void report_cut_off(const struct cluster_check *e)
                 self);
     finding_say(f.doing, "It transfers leadership if another master can take over. Until then, this report shows only its view.");
     finding_say(f.advice, "Check the firewall, the MTU and the keys of %s, and that the others reach its gRPC port.", self);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static void say_count(struct findings *all)
@@ -116,25 +117,25 @@ static void say_count(struct findings *all)
                         all->faulty_nodes);
 }
 
-void check_faulty_nodes(const struct cluster_check *e)
+void check_faulty_nodes(const struct cluster_check *check)
 {
     struct verdict v;
 
-    if (e->is_cut_off) {
-        report_cut_off(e);
+    if (check->is_cut_off) {
+        report_cut_off(check);
         return;
     }
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
-        if (node_health_is_unresponsive(n) || !node_is_faulty(e->monitor->controller, n, NULL))
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology) {
+        if (node_health_is_unresponsive(n) || !node_is_faulty(check->monitor->controller, n, NULL))
             continue;
         struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
-        (void)faulty_node_describe(e, n, &f);
-        findings_add(e->out, &f);
+        (void)faulty_node_describe(check, n, &f);
+        findings_add(check->out, &f);
     }
-    for (uint32_t cursor = 0; verdict_next_lone_gateway(e->monitor->controller, &cursor, &v);)
-        report_gateway(e, &v);
-    say_count(e->out);
+    for (uint32_t cursor = 0; verdict_next_lone_gateway(check->monitor->controller, &cursor, &v);)
+        report_gateway(check, &v);
+    say_count(check->out);
 }
 
 /* ---- their consequences ---- */
@@ -161,18 +162,18 @@ static bool rests_on_silence(const struct finding *f)
     return kinds[f->kind] || (f->kind == FINDING_DIRECTORY_MISSING && f->server[0] == '\0');
 }
 
-static bool is_claimed_by(const struct cluster_check *e, const struct finding *verdict, const struct data_node *n,
+static bool is_claimed_by(const struct cluster_check *check, const struct finding *verdict, const struct data_node *n,
                           const struct finding *f)
 {
-    const struct topology *t = e->monitor->topology;
+    const struct topology *t = check->monitor->topology;
 
-    if (e->is_cut_off)
+    if (check->is_cut_off)
         return rests_on_silence(f);
-    if (e->out->faulty_nodes == 1 && is_aftermath(f, verdict))
+    if (check->out->faulty_nodes == 1 && is_aftermath(f, verdict))
         return true;
     if (n == NULL || !finding_can_follow(f, FAULT_NODE))
         return false;
-    if (f->kind == FINDING_UNREACHABLE && (strcmp(f->server, n->url) == 0 || is_on_node(t, n, e->monitor->self->address)))
+    if (f->kind == FINDING_UNREACHABLE && (strcmp(f->server, n->url) == 0 || is_on_node(t, n, check->monitor->self->address)))
         return true; /* its own complaint, as a volume server or as the leader */
     return is_on_node(t, n, finding_place(f));
 }
@@ -186,18 +187,18 @@ static void yield_to_failed_disk(const struct findings *all, struct finding *ver
         verdict->follows |= FAULT_DISK;
 }
 
-void faulty_nodes_claim_findings(const struct cluster_check *e)
+void faulty_nodes_claim_findings(const struct cluster_check *check)
 {
-    struct findings *all = e->out;
+    struct findings *all = check->out;
 
     for (struct finding *verdict = all->list; verdict < all->list + all->count; verdict++) {
         if ((verdict->faults & FAULT_NODE) == 0)
             continue;
-        const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(verdict->server));
+        const struct data_node *n = topology_node_at(check->monitor->topology, bytes_str(verdict->server));
 
         yield_to_failed_disk(all, verdict);
         for (struct finding *f = all->list; f < all->list + all->count; f++)
-            if (!f->is_faulty_node && is_claimed_by(e, verdict, n, f))
+            if (!f->is_faulty_node && is_claimed_by(check, verdict, n, f))
                 finding_follows_server(f, f->follows | FAULT_NODE, verdict->server);
     }
 }
@@ -218,13 +219,13 @@ static void reword_masters(const struct raft_view *v, struct finding *f)
 }
 
 /* Whether it is the result of the other masters' checks of the faulty node's master. */
-static bool is_about_ports_of(const struct cluster_check *e, const struct finding *verdict, const struct finding *f)
+static bool is_about_ports_of(const struct cluster_check *check, const struct finding *verdict, const struct finding *f)
 {
-    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(verdict->server));
+    const struct data_node *n = topology_node_at(check->monitor->topology, bytes_str(verdict->server));
 
-    if (f->kind != FINDING_UNREACHABLE || member_named(raft_view(e->monitor->raft), f->server) == NULL)
+    if (f->kind != FINDING_UNREACHABLE || member_named(raft_view(check->monitor->raft), f->server) == NULL)
         return false;
-    return n != NULL ? is_on_node(e->monitor->topology, n, f->server) : strcmp(f->server, verdict->server) == 0;
+    return n != NULL ? is_on_node(check->monitor->topology, n, f->server) : strcmp(f->server, verdict->server) == 0;
 }
 
 /* A volume server's own report begins with its name, and the leader's report about it does not. */
@@ -234,22 +235,22 @@ static bool is_complaint_of(const struct finding *verdict, const struct finding 
            strncmp(f->what, f->server, strlen(f->server)) == 0;
 }
 
-static void reword(const struct cluster_check *e, struct finding *verdict, struct finding *f)
+static void reword(const struct cluster_check *check, struct finding *verdict, struct finding *f)
 {
     bool has_own_remedy = f->kind == FINDING_DEGRADED || f->kind == FINDING_NO_WRITES || f->kind == FINDING_OTHER ||
                           f->kind == FINDING_S3_WAITING || f->kind == FINDING_FS_WAITING;
 
-    if (is_about_ports_of(e, verdict, f)) {
+    if (is_about_ports_of(check, verdict, f)) {
         if (verdict->kind != FINDING_OTHER) /* the verdict knows only of a silence */
             finding_say(verdict->what, "%s", f->what);
         return;
     }
-    if (e->is_cut_off)
+    if (check->is_cut_off)
         f->doing[0] = '\0';
-    if (e->is_cut_off || !has_own_remedy)
+    if (check->is_cut_off || !has_own_remedy)
         f->advice[0] = '\0';
-    if (f->kind == FINDING_MASTERS && f->server[0] == '\0' && f->severity != SEVERITY_FINE && !e->is_cut_off)
-        reword_masters(raft_view(e->monitor->raft), f);
+    if (f->kind == FINDING_MASTERS && f->server[0] == '\0' && f->severity != SEVERITY_FINE && !check->is_cut_off)
+        reword_masters(raft_view(check->monitor->raft), f);
     if (is_complaint_of(verdict, f)) {
         f->what[0] = '\0';
         finding_say(f->what, "Because of its fault, %s cannot reach the volume servers of other nodes.", f->server);
@@ -264,15 +265,15 @@ static void say_why_tolerated(const struct findings *all, struct finding *f)
         finding_say(f->doing, "So a second node looks faulty. It stays in use while clients would fare worse without it.");
 }
 
-void faulty_nodes_reword_findings(const struct cluster_check *e)
+void faulty_nodes_reword_findings(const struct cluster_check *check)
 {
-    struct findings *all = e->out;
+    struct findings *all = check->out;
 
     for (struct finding *f = all->list; f < all->list + all->count; f++) {
         const struct finding *cause = findings_cause_of(all, f);
 
         if (cause != NULL && (cause->faults & FAULT_NODE) != 0)
-            reword(e, &all->list[cause - all->list], f);
+            reword(check, &all->list[cause - all->list], f);
         else if (cause == NULL && f->kind == FINDING_UNREACHABLE && f->doing[0] == '\0')
             say_why_tolerated(all, f);
     }

@@ -107,7 +107,7 @@ static const struct service_wording wording = {
     .space_advice = "Add space, or remove files and then run `dfs purge fs://NAME`.",
 };
 
-static void advise_higher_quota(const struct cluster_check *e, const char *name, const struct fs_report *r, struct finding *f)
+static void advise_higher_quota(const struct cluster_check *check, const char *name, const struct fs_report *r, struct finding *f)
 {
     const struct fs_report only_bytes = {.bytes = r->bytes, .quota_bytes = r->quota_bytes};
     struct advice_command command;
@@ -115,16 +115,16 @@ static void advise_higher_quota(const struct cluster_check *e, const char *name,
 
     snprintf(files, sizeof files, "%" PRIu64, 2 * max_u64(r->quota_files, r->files));
     if (fs_is_nearly_full(&only_bytes))
-        command = advice_command("dfs fs set -master %s -quota %s %s", e->monitor->self->address,
+        command = advice_command("dfs fs set -master %s -quota %s %s", check->monitor->self->address,
                                  advice_size(2 * max_u64(r->quota_bytes, r->bytes)).text, name);
     else
-        command = advice_command("dfs fs set -master %s -files %s %s", e->monitor->self->address, files, name);
-    if (e->out->s3.partitions != 0)
+        command = advice_command("dfs fs set -master %s -files %s %s", check->monitor->self->address, files, name);
+    if (check->out->s3.partitions != 0)
         finding_say(f->what, "The open uploads of its buckets count too, and `dfs fs info` shows them.");
     finding_say(f->advice, "Remove files, or raise the quota: %s", command.text);
 }
 
-static void report_full(const struct cluster_check *e, const struct partition_status *p)
+static void report_full(const struct cluster_check *check, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
     char usage[FS_SUMMARY_TEXT_MAX];
@@ -132,12 +132,12 @@ static void report_full(const struct cluster_check *e, const struct partition_st
     f.affects_clients = true;
     finding_say(f.what, "%s has used at least %u %% of a quota (%s), and rejects what would exceed it.", subject_of(p).text,
                 FS_FULL_PERCENT, fs_usage_describe(&p->view.report.fs, usage));
-    partition_say_others(&wording, e->out->fs.full, &f);
-    advise_higher_quota(e, p->view.report.fs.name, &p->view.report.fs, &f);
-    findings_add(e->out, &f);
+    partition_say_others(&wording, check->out->fs.full, &f);
+    advise_higher_quota(check, p->view.report.fs.name, &p->view.report.fs, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_full_subvolumes(const struct cluster_check *e, const struct partition_status *p)
+static void report_full_subvolumes(const struct cluster_check *check, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
     struct subvolume_status fullest = subvolume_at(p, 0);
@@ -146,31 +146,31 @@ static void report_full_subvolumes(const struct cluster_check *e, const struct p
                 phrase_count(p->view.report.fs.full_subvolumes, "subvolume", "subvolumes").text, FS_FULL_PERCENT);
     if (fs_is_nearly_full(&fullest.usage)) { /* the list lags the count */
         finding_say(f.what, "The fullest is '%s'.", fullest.name);
-        advise_higher_quota(e, fullest.name, &fullest.usage, &f);
+        advise_higher_quota(check, fullest.name, &fullest.usage, &f);
     }
     finding_say(f.advice, "List their usage: %s",
-                advice_command("dfs fs ls -master %s %s", e->monitor->self->address, p->view.report.fs.name).text);
-    findings_add(e->out, &f);
+                advice_command("dfs fs ls -master %s %s", check->monitor->self->address, p->view.report.fs.name).text);
+    findings_add(check->out, &f);
 }
 
-void check_file_systems(const struct cluster_check *e, const struct fs_summary *before)
+void check_file_systems(const struct cluster_check *check, const struct fs_summary *before)
 {
-    struct fs_summary *s = &e->out->fs;
+    struct fs_summary *s = &check->out->fs;
     struct partition_status p;
     struct survey v = {0};
 
-    PARTITIONS_EACH (e->monitor->journals, &p)
+    PARTITIONS_EACH (check->monitor->journals, &p)
         add_partition(s, &v, &p);
     if (s->partitions == 0)
         return;
-    memcpy(s->collection, raft_cluster_fsm(e->monitor->raft)->journals.fs_collection, sizeof s->collection);
-    if (registry_needs_rebuild(e->monitor->journals))
+    memcpy(s->collection, raft_cluster_fsm(check->monitor->raft)->journals.fs_collection, sizeof s->collection);
+    if (registry_needs_rebuild(check->monitor->journals))
         return;
-    s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
+    s->unheld_since_ms = check_partitions(check, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
-        report_full(e, &v.full);
+        report_full(check, &v.full);
     if (v.with_full_subvolumes.view.report.fs.full_subvolumes > 0)
-        report_full_subvolumes(e, &v.with_full_subvolumes);
+        report_full_subvolumes(check, &v.with_full_subvolumes);
 }
 
 /* ---- metrics ---- */

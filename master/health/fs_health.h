@@ -8,9 +8,9 @@
 
 struct journals;
 
-/* Fills e->out->fs and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
+/* Fills check->out->fs and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
  * previous check.  Only on the leader. */
-void check_file_systems(const struct cluster_check *e, const struct fs_summary *before);
+void check_file_systems(const struct cluster_check *check, const struct fs_summary *before);
 /* Appends nothing on a follower, or if the service has no partitions. */
 void fs_cluster_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */

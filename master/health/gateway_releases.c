@@ -59,15 +59,15 @@ static void add_nbd_gateways(struct old_gateways *all, const struct gateway_list
             add(bytes_str(g->name.text), all);
 }
 
-void check_gateway_releases(const struct cluster_check *e)
+void check_gateway_releases(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_OLD_GATEWAY, SEVERITY_AT_RISK, "");
     struct old_gateways all = {0};
     char list[FINDING_TEXT_MAX] = "";
 
-    add_partitions(&all, e->monitor->journals, JOURNAL_KIND_MAP, "S3");
-    add_partitions(&all, e->monitor->journals, JOURNAL_KIND_FS, "file system");
-    add_nbd_gateways(&all, &e->monitor->journals->registry.gateways);
+    add_partitions(&all, check->monitor->journals, JOURNAL_KIND_MAP, "S3");
+    add_partitions(&all, check->monitor->journals, JOURNAL_KIND_FS, "file system");
+    add_nbd_gateways(&all, &check->monitor->journals->registry.gateways);
     if (all.count == 0)
         return;
     for (uint32_t i = 0; i < all.count; i++) {
@@ -78,5 +78,5 @@ void check_gateway_releases(const struct cluster_check *e)
     finding_say(f.what, "These gateways are older than dfs " PREVIOUS_RELEASE ": %s%s.", list, all.has_more ? ", and more" : "");
     finding_say(f.doing, "They may ignore restrictions and other settings, or be unable to serve their data.");
     finding_say(f.advice, "Stop them, install the new release, and start them again.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }

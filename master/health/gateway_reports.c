@@ -54,14 +54,14 @@ static bool has_reached_a_quota(const struct findings *all)
     return false;
 }
 
-void check_gateway_reports(const struct cluster_check *e, const struct gateway_reports *all)
+void check_gateway_reports(const struct cluster_check *check, const struct gateway_reports *all)
 {
     for (const struct gateway_report *r = all->v; r < all->v + GATEWAY_REPORTS_MAX; r++) {
         char role[sizeof r->kind + sizeof " gateway"];
 
-        if (loop_now_ms(e->monitor->loop) >= r->until_ms || (r->verdict.lacks_space && has_reached_a_quota(e->out)))
+        if (loop_now_ms(check->monitor->loop) >= r->until_ms || (r->verdict.lacks_space && has_reached_a_quota(check->out)))
             continue;
         snprintf(role, sizeof role, "%s gateway", r->kind);
-        request_verdict_report(&r->verdict, role, r->address, e->now_s, e->out);
+        request_verdict_report(&r->verdict, role, r->address, check->now_s, check->out);
     }
 }

@@ -24,6 +24,6 @@ struct gateway_reports {
  * whether the findings may have changed.  DFS_EINVAL. */
 int gateway_reports_take(struct gateway_reports *all, const struct http_params *params, uint64_t now_ms, bool *is_news);
 /* Adds a finding for each report.  Call it on the leader, after check_policies(). */
-void check_gateway_reports(const struct cluster_check *e, const struct gateway_reports *all);
+void check_gateway_reports(const struct cluster_check *check, const struct gateway_reports *all);
 
 #endif

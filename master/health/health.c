@@ -190,29 +190,29 @@ static const char *settle(struct health *h, const struct repair_stats *c)
     return NULL;
 }
 
-static void check_settling(struct health *h, const struct cluster_check *e)
+static void check_settling(struct health *h, const struct cluster_check *check)
 {
-    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->monitor->self->address);
-    const char *pending = settle(h, e->stats);
+    struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, check->monitor->self->address);
+    const char *pending = settle(h, check->stats);
 
-    if (pending == NULL || e->out->verdict != SEVERITY_FINE)
+    if (pending == NULL || check->out->verdict != SEVERITY_FINE)
         return;
     finding_say(f.what, "The volume servers or the leader have just changed, and %s.", pending);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* ---- building the list ---- */
 
-void check_masters(const struct cluster_check *e)
+void check_masters(const struct cluster_check *check)
 {
-    raft_check(raft_view(e->monitor->raft), e->now_s, e->out);
-    min_replicas_check(e->monitor, e->out);
+    raft_check(raft_view(check->monitor->raft), check->now_s, check->out);
+    min_replicas_check(check->monitor, check->out);
 }
 
 /* Returns false if this master may not know all volumes. */
-static bool check_completeness(const struct cluster_check *e)
+static bool check_completeness(const struct cluster_check *check)
 {
-    const struct monitor *monitor = e->monitor;
+    const struct monitor *monitor = check->monitor;
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, monitor->self->address);
 
     if (monitor->self->leader[0] == '\0')
@@ -220,11 +220,11 @@ static bool check_completeness(const struct cluster_check *e)
     if (!master_leads(monitor->self))
         finding_say(f.what, "The leader, %s, has not reported the state of the replicas to %s.",
                     master_name(monitor->self->leader).text, monitor->self->address);
-    else if (e->stats == NULL)
+    else if (check->stats == NULL)
         finding_say(f.what, "%s has just become the leader, and is still counting the replicas.", monitor->self->address);
     else
         return true;
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
     return false;
 }
 
@@ -301,72 +301,72 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     const struct repair_stats *c = planner_ready(monitor->repair) ? &monitor->repair->repair_stats : NULL;
     bool is_count_current = count_follows_planner(h, c);
     bool is_verified = is_count_current && c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0;
-    struct cluster_check e = {monitor, c, &h->files, now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
+    struct cluster_check check = {monitor, c, &h->files, now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
     struct phrase redundant = {""};
 
-    findings_clear(e.out, h->files.began_s);
-    check_masters(&e);
-    check_servers(&e);
+    findings_clear(check.out, h->files.began_s);
+    check_masters(&check);
+    check_servers(&check);
     if (master_leads(monitor->self)) { /* SeaweedFS's volume servers report only to the leader */
-        check_replicas(&e);
-        check_shrunken_replicas(&e);
+        check_replicas(&check);
+        check_shrunken_replicas(&check);
     }
-    certificate_check(monitor->self->address, now_s, e.out);
-    security_check(monitor->self->address, e.out);
-    own_name_check(e.out);
-    check_versions(monitor, e.out);
-    known = check_completeness(&e);
+    certificate_check(monitor->self->address, now_s, check.out);
+    security_check(monitor->self->address, check.out);
+    own_name_check(check.out);
+    check_versions(monitor, check.out);
+    known = check_completeness(&check);
     if (master_leads(monitor->self)) {
         writes_dry_run(monitor, writes);
         h->probes.pairs = writes->pairs;
-        check_writes(&e, writes);
-        check_policies(&e);
-        check_coding(&e);
-        check_vdisks(&e);
-        check_state_limits(raft_cluster_fsm(monitor->raft), e.out);
-        check_s3(&e, &h->shown.s3);
-        check_file_systems(&e, &h->shown.fs);
-        check_gateway_releases(&e);
-        key_reports_check(monitor->key_reports, loop_now_ms(monitor->loop), e.out);
-        check_open_ports(&e);
-        check_journal_dirs(&e);
-        check_plans(&e);
-        check_mirrors(&e, &h->mirrors);
-        check_machines(&e);
-        check_gateway_reports(&e, &h->gateways);
-        check_rate_limits(&e, &h->load);
-        check_weak_replication(&e);
-        check_reclaimable(&e);
-        check_rebuild_room(&e, &h->rebuild_turn);
-        check_faulty_nodes(&e);
-        check_settling(h, &e);
-        check_slots(&e);
-        check_unused_servers(&e);
-        redundant = check_site_loss(&e, h->sites);
+        check_writes(&check, writes);
+        check_policies(&check);
+        check_coding(&check);
+        check_vdisks(&check);
+        check_state_limits(raft_cluster_fsm(monitor->raft), check.out);
+        check_s3(&check, &h->shown.s3);
+        check_file_systems(&check, &h->shown.fs);
+        check_gateway_releases(&check);
+        key_reports_check(monitor->key_reports, loop_now_ms(monitor->loop), check.out);
+        check_open_ports(&check);
+        check_journal_dirs(&check);
+        check_plans(&check);
+        check_mirrors(&check, &h->mirrors);
+        check_machines(&check);
+        check_gateway_reports(&check, &h->gateways);
+        check_rate_limits(&check, &h->load);
+        check_weak_replication(&check);
+        check_reclaimable(&check);
+        check_rebuild_room(&check, &h->rebuild_turn);
+        check_faulty_nodes(&check);
+        check_settling(h, &check);
+        check_slots(&check);
+        check_unused_servers(&check);
+        redundant = check_site_loss(&check, h->sites);
     } else {
         mirror_reports_clear(&h->mirrors);
     }
-    if (known && !e.is_cut_off && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, monitor->topology, e.out, is_verified, overview);
+    if (known && !check.is_cut_off && check.out->verdict != SEVERITY_UNREADABLE)
+        file_count_say(check.files, monitor->topology, check.out, is_verified, overview);
     coding_say_summary(monitor->coding, &in_overview);
-    if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
+    if (redundant.text[0] != '\0' && check.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %s may fail.", redundant.text);
-    count_default_replicas(monitor, &e.out->capacity);
-    e.out->capacity.room_bytes = default_room_bytes(monitor->policies, &e.out->capacity);
-    measure_disk_types(monitor->topology, &e.out->capacity);
-    findings_date(e.out, &h->shown, now_s);
-    offline_servers_claim_findings(&e);
-    faulty_nodes_claim_findings(&e);
+    count_default_replicas(monitor, &check.out->capacity);
+    check.out->capacity.room_bytes = default_room_bytes(monitor->policies, &check.out->capacity);
+    measure_disk_types(monitor->topology, &check.out->capacity);
+    findings_date(check.out, &h->shown, now_s);
+    offline_servers_claim_findings(&check);
+    faulty_nodes_claim_findings(&check);
     if (master_leads(monitor->self))
-        causes_claim_findings(&e);
-    findings_group(e.out);
+        causes_claim_findings(&check);
+    findings_group(check.out);
     if (master_leads(monitor->self))
-        faulty_nodes_reword_findings(&e);
-    causes_reword_findings(e.out);
-    findings_summarize(e.out, overview);
+        faulty_nodes_reword_findings(&check);
+    causes_reword_findings(check.out);
+    findings_summarize(check.out, overview);
 }
 
 /* The leader does not know this master's certificate. */
@@ -621,15 +621,16 @@ bool health_is_starting(const struct monitor *monitor)
     return loop_now_ms(monitor->loop) < monitor->health->starting_until_ms;
 }
 
-void health_report(const struct monitor *monitor, void (*check)(const struct cluster_check *e), const struct reporter *s)
+void health_report(const struct monitor *monitor, void (*find)(const struct cluster_check *check), const struct reporter *reporter)
 {
     struct health *h = monitor->health;
     const struct repair_stats *stats = planner_ready(monitor->repair) ? &monitor->repair->repair_stats : NULL;
-    struct cluster_check e = {h->monitor, stats, &h->files, s->now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
+    struct cluster_check check = {h->monitor,      stats,    &h->files,
+                                  reporter->now_s, &h->next, verdict_leader_is_cut_off(monitor->controller)};
 
-    findings_clear(e.out, s->now_s);
-    check(&e);
-    findings_report(e.out, s);
+    findings_clear(check.out, reporter->now_s);
+    find(&check);
+    findings_report(check.out, reporter);
 }
 
 void health_metrics(struct monitor *monitor, struct text_buffer *out)

@@ -30,7 +30,7 @@ const struct findings *health_findings(const struct monitor *monitor);
 /* Whether this master has run for less than a minute, and has not yet seen the cluster complete its start. */
 bool health_is_starting(const struct monitor *monitor);
 /* Reports the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
-void health_report(const struct monitor *monitor, void (*check)(const struct cluster_check *e), const struct reporter *s);
+void health_report(const struct monitor *monitor, void (*find)(const struct cluster_check *check), const struct reporter *reporter);
 /* The load reports of the servers and gateways.  They live as long as the master. */
 struct load_sources *health_load(const struct monitor *monitor);
 /* The reports of the mirrors, for a caller that changes them. */

@@ -75,42 +75,42 @@ bool journals_may_lack_records(struct monitor *monitor)
 }
 
 /* Only a note, because no data is at risk, and a rolling restart that adds the option passes through this state. */
-static void report_left(const struct cluster_check *e, uint32_t journals)
+static void report_left(const struct cluster_check *check, uint32_t journals)
 {
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
     uint32_t usable = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology)
         usable += data_node_free_slots_on(n, DISK_TYPE_JOURNAL) > 0;
-    if (usable >= e->monitor->topology->nodes_up) /* otherwise the option is missing somewhere, or an SSD is at fault */
+    if (usable >= check->monitor->topology->nodes_up) /* otherwise the option is missing somewhere, or an SSD is at fault */
         f.follows = FAULT_DOWN | FAULT_EXCLUDED;
     finding_say(f.what, "Small writes are slower, because %s the data directories instead of the SSDs.",
                 phrase_count(journals, "journal uses", "journals use").text);
     finding_say(f.what, "The -journalDir is usable on %u of %s.", usable,
-                phrase_count(e->monitor->topology->nodes_up, "volume server", "volume servers").text);
+                phrase_count(check->monitor->topology->nodes_up, "volume server", "volume servers").text);
     finding_say(f.doing, "They return by themselves when each replica can be on an SSD, unless the cluster is nearly full.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static struct advice_command accept_command(const struct cluster_check *e)
+static struct advice_command accept_command(const struct cluster_check *check)
 {
-    return advice_command("dfs journal accept -all -force -master %s", e->monitor->self->address);
+    return advice_command("dfs journal accept -all -force -master %s", check->monitor->self->address);
 }
 
 /* The masters' state is usually on the same SSDs, and a plain rebuild fails without the volumes that were there. */
-static void report_rebuild(const struct cluster_check *e)
+static void report_rebuild(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, "");
 
     finding_say(f.what,
                 "If every -journalDir was lost or rolled back with the masters' state, about the last minute of writes is lost.");
     finding_say(f.advice, "Mount any SSD that still has them, and restart its server.");
-    if (may_advise_giving_up(e, &f)) {
+    if (may_advise_giving_up(check, &f)) {
         finding_say(f.advice, "If none has, rebuild without them: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
-        finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+                    advice_command("dfs journal rebuild -force -master %s", check->monitor->self->address).text);
+        finding_say(f.advice, "Then give them up: %s", accept_command(check).text);
     }
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static bool has_only_empty_journal_dirs(const struct topology *t)
@@ -121,7 +121,7 @@ static bool has_only_empty_journal_dirs(const struct topology *t)
     return sums.max_volumes > 0 && sums.volumes == 0;
 }
 
-static void report_lost_records(const struct cluster_check *e, const struct journal_tally *t)
+static void report_lost_records(const struct cluster_check *check, const struct journal_tally *t)
 {
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_UNREADABLE, "");
 
@@ -131,12 +131,12 @@ static void report_lost_records(const struct cluster_check *e, const struct jour
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(t->without_records - 1, "other journal", "other journals").text);
     finding_say(f.advice, "Bring back a disk with that volume.");
-    if (may_advise_giving_up(e, &f))
+    if (may_advise_giving_up(check, &f))
         finding_say(f.advice,
                     "If it was in -journalDir and all those SSDs are lost or rolled back, stop the guests and mounts, and give up "
                     "about the last minute of writes: %s",
-                    accept_command(e).text);
-    findings_add(e->out, &f);
+                    accept_command(check).text);
+    findings_add(check->out, &f);
 }
 
 static bool has_journal_dirs(const struct topology *t)
@@ -155,23 +155,23 @@ static int has_data_on_hdd(struct volume_layout *l, void *arg)
     return l->disk_type == DISK_TYPE_HDD && l->volume_count > 0 && role != COLLECTION_USER && role != COLLECTION_JOURNAL_LOG;
 }
 
-static void check_log_policy(const struct cluster_check *e)
+static void check_log_policy(const struct cluster_check *check)
 {
-    const char *log = registers_of(e->monitor->raft)->log_collection;
-    const struct collection_policy *policy = policy_find(e->monitor->policies, log);
+    const char *log = registers_of(check->monitor->raft)->log_collection;
+    const struct collection_policy *policy = policy_find(check->monitor->policies, log);
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
 
     if (log[0] == '\0' || !policy_sets(policy, POLICY_DISK) || policy->disk[0] == '\0')
         return;
-    if (volume_layout_each(e->monitor->topology, has_data_on_hdd, NULL) == 0)
+    if (volume_layout_each(check->monitor->topology, has_data_on_hdd, NULL) == 0)
         return;
     finding_say(f.what,
                 "A policy keeps collection '%s' on disks of type '%s'. If those are full, writes stop. If all of them are lost, so "
                 "is every virtual disk, bucket and file system, because that collection has their roots.",
                 log, policy->disk);
     finding_say(f.advice, "Use -journalDir instead (docs/deployment.md). First move the collection back: %s",
-                advice_command("dfs collection set -master %s -disk hdd %s", e->monitor->self->address, log).text);
-    findings_add(e->out, &f);
+                advice_command("dfs collection set -master %s -disk hdd %s", check->monitor->self->address, log).text);
+    findings_add(check->out, &f);
 }
 
 /* The operator may have named a former data directory. */
@@ -188,37 +188,38 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
 }
 
 /* While a server is down or starting, or reports a fault of its journal directory, no advice may give up records that it has. */
-static bool knows_all_volumes(const struct cluster_check *e)
+static bool knows_all_volumes(const struct cluster_check *check)
 {
-    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && !journal_dirs_have_fault(e->monitor->topology) &&
-           e->monitor->topology->nodes_loading == 0 && !lookup_starting(e->monitor->lookups);
+    return check->out->of_kind[FINDING_SERVER_DOWN] == 0 && !journal_dirs_have_fault(check->monitor->topology) &&
+           check->monitor->topology->nodes_loading == 0 && !lookup_starting(check->monitor->lookups);
 }
 
-bool journal_dirs_may_be_lost(const struct cluster_check *e)
+bool journal_dirs_may_be_lost(const struct cluster_check *check)
 {
-    return has_journal_dirs(e->monitor->topology) && knows_all_volumes(e) && !registry_needs_rebuild(e->monitor->journals);
+    return has_journal_dirs(check->monitor->topology) && knows_all_volumes(check) &&
+           !registry_needs_rebuild(check->monitor->journals);
 }
 
-void check_journal_dirs(const struct cluster_check *e)
+void check_journal_dirs(const struct cluster_check *check)
 {
     struct journal_tally tally;
-    bool may_give_up = knows_all_volumes(e);
+    bool may_give_up = knows_all_volumes(check);
 
-    if (fsm_journals_need_rebuild(registers_of(e->monitor->raft)) && may_give_up &&
-        has_only_empty_journal_dirs(e->monitor->topology))
-        report_rebuild(e);
-    if (!fsm_journals_enabled(registers_of(e->monitor->raft)))
+    if (fsm_journals_need_rebuild(registers_of(check->monitor->raft)) && may_give_up &&
+        has_only_empty_journal_dirs(check->monitor->topology))
+        report_rebuild(check);
+    if (!fsm_journals_enabled(registers_of(check->monitor->raft)))
         return;
-    count_journals(e->monitor, &tally);
+    count_journals(check->monitor, &tally);
     if (tally.left_ssd > 0)
-        report_left(e, tally.left_ssd);
+        report_left(check, tally.left_ssd);
     /* Outdated registers name old roots, so nothing may be given up before they are rebuilt. */
-    may_give_up &= !registry_needs_rebuild(e->monitor->journals);
-    may_give_up &= tally.without_root == 0 || !has_journal_dirs(e->monitor->topology);
+    may_give_up &= !registry_needs_rebuild(check->monitor->journals);
+    may_give_up &= tally.without_root == 0 || !has_journal_dirs(check->monitor->topology);
     if (may_give_up && tally.without_records > 0)
-        report_lost_records(e, &tally);
-    check_log_policy(e);
-    volume_layout_each(e->monitor->topology, check_foreign_volumes, e->out);
+        report_lost_records(check, &tally);
+    check_log_policy(check);
+    volume_layout_each(check->monitor->topology, check_foreign_volumes, check->out);
 }
 
 void journal_dir_metrics(struct monitor *monitor, struct text_buffer *out)

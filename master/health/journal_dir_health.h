@@ -11,11 +11,11 @@ uint32_t journal_lost_tail_volume(struct monitor *monitor, const struct journal_
 /* Whether a journal lacks such a volume, or the registers are too outdated to tell.  Only on the leader. */
 bool journals_may_lack_records(struct monitor *monitor);
 /* Adds the findings.  Only on the leader. */
-void check_journal_dirs(const struct cluster_check *e);
+void check_journal_dirs(const struct cluster_check *check);
 /* Appends the metrics.  Only on the leader. */
 void journal_dir_metrics(struct monitor *monitor, struct text_buffer *out);
 /* Whether advice may assume that the volumes which are missing were lost with the journal directories, because every server has
  * reported its volumes and no fault.  Call it after check_servers(). */
-bool journal_dirs_may_be_lost(const struct cluster_check *e);
+bool journal_dirs_may_be_lost(const struct cluster_check *check);
 
 #endif

@@ -99,7 +99,7 @@ void load_sources_take_gateway(struct load_sources *all, const struct http_param
     store(all, &source, http_params_get(params, "load"));
 }
 
-void check_rate_limits(const struct cluster_check *e, const struct load_sources *all)
+void check_rate_limits(const struct cluster_check *check, const struct load_sources *all)
 {
     const struct load_source *worst = NULL;
 
@@ -107,7 +107,7 @@ void check_rate_limits(const struct cluster_check *e, const struct load_sources 
         const struct load_source *s = &all->v[i];
         uint64_t least_us = worst != NULL ? worst->most_limited.counts.limited_us : LIMITED_US;
 
-        if (s->most_limited.counts.limited_us > least_us && load_source_is_current(s, loop_now_ms(e->monitor->loop)))
+        if (s->most_limited.counts.limited_us > least_us && load_source_is_current(s, loop_now_ms(check->monitor->loop)))
             worst = s;
     }
     if (worst == NULL)
@@ -119,8 +119,9 @@ void check_rate_limits(const struct cluster_check *e, const struct load_sources 
                 phrase_bytes((row->counts.read_bytes + row->counts.written_bytes) / LOAD_REPORT_SPAN_S).text, worst->name);
     finding_say(f.advice,
                 "If that is not intended, raise or remove the -rate or -iops of that tenant, or of the key that it uses.");
-    finding_say(f.advice, "To see all tenants that wait: %s", advice_command("dfs top -master %s", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+    finding_say(f.advice, "To see all tenants that wait: %s",
+                advice_command("dfs top -master %s", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
 void load_sources_release(struct load_sources *all)

@@ -34,7 +34,7 @@ const struct load_source *load_sources_find(const struct load_sources *all, cons
 /* Whether the source's report tells its present load. */
 bool load_source_is_current(const struct load_source *s, uint64_t now_ms);
 /* Adds a note if a tenant waits for a rate limit at some gateway. */
-void check_rate_limits(const struct cluster_check *e, const struct load_sources *all);
+void check_rate_limits(const struct cluster_check *check, const struct load_sources *all);
 /* Frees all reports. */
 void load_sources_release(struct load_sources *all);
 

@@ -5,6 +5,6 @@
 #include "master/health/cluster_findings.h"
 
 /* Names the joins of the last day, and the processes that hold up a change of the key. */
-void check_machines(const struct cluster_check *e);
+void check_machines(const struct cluster_check *check);
 
 #endif

@@ -10,7 +10,7 @@
 #include "master/topology/rack_census.h"
 #include "net/metrics.h"
 
-void min_replicas_say(const struct monitor *monitor, const struct reporter *s)
+void min_replicas_say(const struct monitor *monitor, const struct reporter *reporter)
 {
     static const char *const needs[] = {
         [MIN_REPLICAS_ALL] = "all its replicas",
@@ -21,10 +21,10 @@ void min_replicas_say(const struct monitor *monitor, const struct reporter *s)
     enum min_replicas now = state->min_replicas, wanted = min_replicas_decide(raft_view(monitor->raft), state).wanted;
 
     if (wanted != now && min_replicas_awaits_servers(monitor->min_replicas, wanted))
-        reportf(s, "A volume needs %s to accept writes (-minReplicas %s; it becomes %s when another volume server joins).",
+        reportf(reporter, "A volume needs %s to accept writes (-minReplicas %s; it becomes %s when another volume server joins).",
                 needs[now], min_replicas_name(now), min_replicas_name(wanted));
     else
-        reportf(s, "A volume needs %s to accept writes (-minReplicas %s).", needs[now], min_replicas_name(now));
+        reportf(reporter, "A volume needs %s to accept writes (-minReplicas %s).", needs[now], min_replicas_name(now));
 }
 
 static void check_dissent(const struct min_replicas_decision *d, enum min_replicas now, struct findings *out)

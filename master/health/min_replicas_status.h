@@ -9,7 +9,7 @@ struct raft_cluster;
 struct text_buffer;
 
 /* Reports the value and its meaning in one sentence. */
-void min_replicas_say(const struct monitor *monitor, const struct reporter *s);
+void min_replicas_say(const struct monitor *monitor, const struct reporter *reporter);
 /* Stores the value in the list, and adds findings about masters that are configured differently and about servers that do not
  * support it.  They are only notes, because a rolling restart passes through these states and must not wait for their end. */
 void min_replicas_check(struct monitor *monitor, struct findings *out);

@@ -71,9 +71,10 @@ static uint64_t seconds_since(const struct mirror_report *r, const struct loop *
 
 /* ---- findings ---- */
 
-static void report_mirror(const struct cluster_check *e, const struct mirror_report *r)
+static void report_mirror(const struct cluster_check *check, const struct mirror_report *r)
 {
-    uint64_t since_s = seconds_since(r, e->monitor->loop), lag_s = r->lag_s + since_s, complete_lag_s = r->complete_lag_s + since_s;
+    uint64_t since_s = seconds_since(r, check->monitor->loop), lag_s = r->lag_s + since_s,
+             complete_lag_s = r->complete_lag_s + since_s;
     bool is_silent = r->every_s != 0 && since_s * 1000 >= SILENT_MS;
     bool lags = r->every_s != 0 && complete_lag_s >= LAG_INTERVALS * r->every_s;
     bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0 || r->is_space_low;
@@ -108,11 +109,11 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     if (is_silent) {
         finding_say(f.what, "It has not reported for %s.", phrase_span(since_s).text);
         finding_say(f.advice, "Start it again. If it is no longer used: %s",
-                    advice_command("dfs journal unpin -master %s %s", e->monitor->self->address, r->id).text);
+                    advice_command("dfs journal unpin -master %s %s", check->monitor->self->address, r->id).text);
     } else if (lags && r->held_s == 0) {
         finding_say(f.advice, "Read its log. It may lack space, or the link may be too slow for the writes.");
     }
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static bool has_mirror_pins(const struct monitor *monitor)
@@ -130,32 +131,32 @@ static bool has_mirror_pins(const struct monitor *monitor)
     return false;
 }
 
-static void report_unreported(const struct cluster_check *e)
+static void report_unreported(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_MIRROR, SEVERITY_AT_RISK, "");
 
     finding_say(f.what, "A mirror has pinned disks or partitions, but has not reported to this leader, so its lag is unknown.");
     finding_say(f.advice, "Start it again. If it is no longer used, find its id and drop its pins: %s",
-                advice_command("dfs journal unpin -master %s", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                advice_command("dfs journal unpin -master %s", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
-void check_mirrors(const struct cluster_check *e, struct mirror_reports *all)
+void check_mirrors(const struct cluster_check *check, struct mirror_reports *all)
 {
-    uint64_t now_ms = loop_now_ms(e->monitor->loop);
+    uint64_t now_ms = loop_now_ms(check->monitor->loop);
     bool has_report = false;
 
     for (const struct mirror_report *r = all->v; r < all->v + MIRROR_REPORTS_MAX; r++) {
         if (r->id[0] != '\0')
-            report_mirror(e, r);
+            report_mirror(check, r);
         has_report |= r->every_s != 0;
     }
-    if (has_report || !has_mirror_pins(e->monitor))
+    if (has_report || !has_mirror_pins(check->monitor))
         all->unreported_since_ms = 0;
     else if (all->unreported_since_ms == 0)
         all->unreported_since_ms = now_ms;
     else if (now_ms - all->unreported_since_ms >= UNREPORTED_MS)
-        report_unreported(e);
+        report_unreported(check);
 }
 
 /* ---- metrics ---- */

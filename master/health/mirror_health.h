@@ -35,7 +35,7 @@ int mirror_reports_take(struct mirror_reports *all, const struct http_params *pa
 /* Forgets all reports.  A master that leads again must not show those of its earlier term. */
 void mirror_reports_clear(struct mirror_reports *all);
 /* Adds a note or a warning for each mirror.  Only on the leader, as is the next. */
-void check_mirrors(const struct cluster_check *e, struct mirror_reports *all);
+void check_mirrors(const struct cluster_check *check, struct mirror_reports *all);
 /* Appends nothing if no mirror has reported. */
 void mirror_metrics(const struct loop *loop, const struct mirror_reports *all, struct text_buffer *out);
 

@@ -27,21 +27,22 @@ static bool is_offline(const struct master_node *self, const struct data_node *n
 }
 
 /* A server that is down can always be drained.  Checking a silent one takes milliseconds, so only the first is checked. */
-static bool may_drain(const struct cluster_check *e, const struct data_node *n)
+static bool may_drain(const struct cluster_check *check, const struct data_node *n)
 {
     struct stats_examples missing = {0};
-    struct reporter s = planner_speaker(e->monitor->repair, &missing);
+    struct reporter reporter = planner_speaker(check->monitor->repair, &missing);
 
     return n == NULL || !n->up ||
-           (e->out->of_kind[FINDING_SERVER_DOWN] == 0 && server_drain_is_possible(e->monitor->coding, n->url, &s));
+           (check->out->of_kind[FINDING_SERVER_DOWN] == 0 && server_drain_is_possible(check->monitor->coding, n->url, &reporter));
 }
 
 /* `n` is NULL for a server that this master has never seen. */
-static void say_remedy(const struct cluster_check *e, const struct data_node *n, struct finding *f)
+static void say_remedy(const struct cluster_check *check, const struct data_node *n, struct finding *f)
 {
-    const struct repair_node *d = e->stats != NULL ? repair_nodes_find(&e->monitor->repair->repair_nodes, f->server) : NULL;
-    bool is_removed = server_is_removed(e->monitor->machines, f->server);
-    bool is_given_up = d != NULL && d->last.draining && f->severity == SEVERITY_AT_RISK;
+    const struct repair_node *node =
+        check->stats != NULL ? repair_nodes_find(&check->monitor->repair->repair_nodes, f->server) : NULL;
+    bool is_removed = server_is_removed(check->monitor->machines, f->server);
+    bool is_given_up = node != NULL && node->last.draining && f->severity == SEVERITY_AT_RISK;
 
     if (is_removed)
         finding_say(f->what, "It was removed from the cluster.");
@@ -57,7 +58,7 @@ static void say_remedy(const struct cluster_check *e, const struct data_node *n,
         finding_say(f->advice, "Start it again, or fix its network.");
     if (f->severity == SEVERITY_UNREADABLE)
         finding_say(f->advice, "If its disks are lost, restore a backup (docs/backup.md).");
-    if (e->stats == NULL || f->severity != SEVERITY_AT_RISK || !may_drain(e, n))
+    if (check->stats == NULL || f->severity != SEVERITY_AT_RISK || !may_drain(check, n))
         return;
     if (keyring_is_generated())
         finding_say(f->advice, "To replace it, %sjoin a machine with a token from `dfs token new`.",
@@ -66,16 +67,16 @@ static void say_remedy(const struct cluster_check *e, const struct data_node *n,
         finding_say(f->advice, "To replace it, start a new machine with the same settings and empty disks.");
     if (!is_given_up)
         finding_say(f->advice, "If it is permanently lost: %s",
-                    advice_command("dfs node rm -force -master %s %s", e->monitor->self->address, f->server).text);
+                    advice_command("dfs node rm -force -master %s %s", check->monitor->self->address, f->server).text);
 }
 
 /* False if those files have appeared on another server, or were written off. */
-static bool holds_only_replicas(const struct cluster_check *e, const struct data_node *n, bool missed)
+static bool holds_only_replicas(const struct cluster_check *check, const struct data_node *n, bool missed)
 {
-    const struct topo_volume *v = topology_find(e->monitor->topology, n->health->sole.volume_id);
+    const struct topo_volume *v = topology_find(check->monitor->topology, n->health->sole.volume_id);
 
     return n->health->sole.data.needles > 0 &&
-           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
+           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || check->stats == NULL)));
 }
 
 /* What the absence of one or more servers means. */
@@ -86,16 +87,17 @@ struct absence {
     struct data_share unreadable; /* of which they had the only current replica */
 };
 
-static struct absence absence_of(const struct cluster_check *e, const struct data_node *n)
+static struct absence absence_of(const struct cluster_check *check, const struct data_node *n)
 {
-    const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
-    uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
-    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated.needles > 0;
-    bool expected_back = down_for_s < e->monitor->self->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
+    const struct repair_node *node = check->stats != NULL ? n->repair_node : NULL;
+    uint64_t down_for_s = check->now_s - min_u64(check->now_s, n->health->down_s);
+    bool missed = node != NULL ? node->last.absent > 0 : check->files->under_replicated.needles > 0;
+    bool expected_back =
+        down_for_s < check->monitor->self->options.repair_delay_ms / 1000 && (node == NULL || !node->last.draining);
     struct absence a = {.severity = SEVERITY_AT_RISK, .since_s = n->health->down_s};
 
     a.lacks_replicas = missed || n->health->sole.data.needles > 0;
-    if (holds_only_replicas(e, n, missed)) {
+    if (holds_only_replicas(check, n, missed)) {
         a.severity = SEVERITY_UNREADABLE;
         a.unreadable = n->health->sole.data;
     } else if (!n->up && !missed && !expected_back) {
@@ -105,7 +107,7 @@ static struct absence absence_of(const struct cluster_check *e, const struct dat
 }
 
 /* Completes a finding whose first sentence is written.  Returns false if it is no longer worth mentioning. */
-static bool describe_absence(const struct cluster_check *e, const struct absence *a, struct finding *f)
+static bool describe_absence(const struct cluster_check *check, const struct absence *a, struct finding *f)
 {
     f->severity = a->severity;
     f->since_s = a->since_s;
@@ -113,10 +115,10 @@ static bool describe_absence(const struct cluster_check *e, const struct absence
     f->faults |= a->lacks_replicas ? FAULT_REPLICAS : 0;
     if (a->severity == SEVERITY_UNREADABLE)
         finding_say(f->what, "It has the only current replica of %s, which cannot be read.",
-                    data_share_phrase(&a->unreadable, e->files).text);
+                    data_share_phrase(&a->unreadable, check->files).text);
     else if (a->severity == SEVERITY_FINE)
         finding_say(f->what, "No blob depends on it.");
-    return a->severity != SEVERITY_FINE || e->now_s < a->since_s + MENTIONED_S;
+    return a->severity != SEVERITY_FINE || check->now_s < a->since_s + MENTIONED_S;
 }
 
 static void set_origin(struct finding *f, const struct domain_name *name)
@@ -125,59 +127,59 @@ static void set_origin(struct finding *f, const struct domain_name *name)
 }
 
 /* A server is missed a moment before the leader has a verdict, which tells whether it runs. */
-static bool awaits_verdict(const struct cluster_check *e, const struct data_node *n)
+static bool awaits_verdict(const struct cluster_check *check, const struct data_node *n)
 {
-    const struct raft_member *own = member_named(raft_view(e->monitor->raft), n->health->daemons.addresses[OWN_MASTER]);
+    const struct raft_member *own = member_named(raft_view(check->monitor->raft), n->health->daemons.addresses[OWN_MASTER]);
     bool may_run = n->up || (own != NULL && own->up);
-    bool is_recent = e->now_s < n->health->down_s + VERDICT_WAIT_S;
+    bool is_recent = check->now_s < n->health->down_s + VERDICT_WAIT_S;
 
-    return may_run && is_recent && n->keeps_sets && e->stats != NULL && !verdict_on_server(e->monitor->controller, n, NULL);
+    return may_run && is_recent && n->keeps_sets && check->stats != NULL && !verdict_on_server(check->monitor->controller, n, NULL);
 }
 
-static void report_down(const struct cluster_check *e, const struct data_node *n)
+static void report_down(const struct cluster_check *check, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
-    struct absence a = absence_of(e, n);
+    struct absence a = absence_of(check, n);
 
-    if (!n->up && !a.lacks_replicas && server_is_removed(e->monitor->machines, n->url))
+    if (!n->up && !a.lacks_replicas && server_is_removed(check->monitor->machines, n->url))
         return;
-    if (faulty_node_describe(e, n, &f)) {
+    if (faulty_node_describe(check, n, &f)) {
         a.severity = a.severity != SEVERITY_FINE ? a.severity : SEVERITY_AT_RISK;
         a.since_s = 0; /* the verdict may be older than this silence */
-        (void)describe_absence(e, &a, &f);
-        findings_add(e->out, &f);
+        (void)describe_absence(check, &a, &f);
+        findings_add(check->out, &f);
         return;
     }
     finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
-    if (!describe_absence(e, &a, &f))
+    if (!describe_absence(check, &a, &f))
         return;
-    if (awaits_verdict(e, n))
+    if (awaits_verdict(check, n))
         finding_say(f.doing, "The leader is finding out whether it has stopped.");
     else if (f.severity != SEVERITY_FINE)
-        say_remedy(e, n, &f);
+        say_remedy(check, n, &f);
     if (n->health->lost_domain.text[0] != '\0') {
         set_origin(&f, &n->health->lost_domain);
         f.follows = FAULT_DOMAIN;
     }
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* Servers that went down before this master started: only the Raft log names them. */
-static void report_never_seen(const struct cluster_check *e)
+static void report_never_seen(const struct cluster_check *check)
 {
-    const struct repair_nodes *all = &e->monitor->repair->repair_nodes;
+    const struct repair_nodes *all = &check->monitor->repair->repair_nodes;
 
-    for (uint32_t i = 0; e->stats != NULL && i < all->count; i++) {
-        const struct repair_node *d = all->all[i];
+    for (uint32_t i = 0; check->stats != NULL && i < all->count; i++) {
+        const struct repair_node *node = all->all[i];
         struct finding f;
 
-        if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
+        if ((node->node != NULL && (node->node->up || node->node->away)) || node->last.absent == 0)
             continue;
-        f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
+        f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, node->url);
         f.faults = FAULT_REPLICAS;
-        finding_say(f.what, "The volume server %s is down.", d->url);
-        say_remedy(e, NULL, &f);
-        findings_add(e->out, &f);
+        finding_say(f.what, "The volume server %s is down.", node->url);
+        say_remedy(check, NULL, &f);
+        findings_add(check->out, &f);
     }
 }
 
@@ -238,7 +240,7 @@ static void add_absence(struct absence *sum, struct absence a)
 }
 
 /* With the rack "", it reports the data center. */
-static void report_domain(const struct cluster_check *e, const struct rack_census *c, const char *data_center, const char *rack)
+static void report_domain(const struct cluster_check *check, const struct rack_census *c, const char *data_center, const char *rack)
 {
     struct finding f = finding_of(FINDING_DOMAIN_DOWN, SEVERITY_AT_RISK, "");
     struct domain_name name = rack_census_name(c, data_center, rack);
@@ -246,12 +248,12 @@ static void report_domain(const struct cluster_check *e, const struct rack_censu
     struct absence sum = {0};
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
-        if (!is_offline(e->monitor->self, n) || n->draining || strcmp(n->data_center, data_center) != 0)
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology) {
+        if (!is_offline(check->monitor->self, n) || n->draining || strcmp(n->data_center, data_center) != 0)
             continue;
         if (rack[0] != '\0' && strcmp(n->rack, rack) != 0)
             continue;
-        add_absence(&sum, absence_of(e, n));
+        add_absence(&sum, absence_of(check, n));
         if (count++ < NAMES_SHOWN)
             text_printf(&servers, "%s%s", count > 1 ? ", " : "", n->url);
     }
@@ -261,25 +263,25 @@ static void report_domain(const struct cluster_check *e, const struct rack_censu
     finding_say(f.what, "The %s is down, with all its volume servers: %.*s.", name.text, (int)servers.len,
                 servers.len > 0 ? servers.data : "");
     text_release(&servers);
-    if (count == 0 || !describe_absence(e, &sum, &f))
+    if (count == 0 || !describe_absence(check, &sum, &f))
         return;
     if (f.severity != SEVERITY_FINE)
         finding_say(f.advice, "Check its power and its network, and start its servers again.");
-    if (e->stats != NULL && f.severity == SEVERITY_AT_RISK)
+    if (check->stats != NULL && f.severity == SEVERITY_AT_RISK)
         finding_say(f.advice, "If they are permanently lost, run `dfs node rm -force` for each.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_domains(const struct cluster_check *e, const struct rack_census *c)
+static void report_domains(const struct cluster_check *check, const struct rack_census *c)
 {
     for (uint32_t i = 0; i < c->count; i++) {
         const struct rack_tally *r = &c->racks[i];
 
         if (is_lost(c, r->site)) {
             if (i == r->site.first)
-                report_domain(e, c, r->example->data_center, "");
+                report_domain(check, c, r->example->data_center, "");
         } else if (is_lost(c, (struct rack_range){i, i + 1})) {
-            report_domain(e, c, r->example->data_center, r->example->rack);
+            report_domain(check, c, r->example->data_center, r->example->rack);
         }
     }
 }
@@ -294,47 +296,47 @@ static void claim_findings_about(const struct data_node *n, struct findings *all
     }
 }
 
-void offline_servers_claim_findings(const struct cluster_check *e)
+void offline_servers_claim_findings(const struct cluster_check *check)
 {
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
-        if (is_offline(e->monitor->self, n) && n->health->lost_domain.text[0] != '\0')
-            claim_findings_about(n, e->out);
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology)
+        if (is_offline(check->monitor->self, n) && n->health->lost_domain.text[0] != '\0')
+            claim_findings_about(n, check->out);
 }
 
 /* ---- planned stops ---- */
 
-static void report_planned_stops(const struct cluster_check *e)
+static void report_planned_stops(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
     struct planned_stop stop, last = {0};
     uint32_t count = 0;
 
-    for (uint32_t cursor = 0; planned_stops_next(e->monitor->stops, &cursor, &stop); count++)
+    for (uint32_t cursor = 0; planned_stops_next(check->monitor->stops, &cursor, &stop); count++)
         if (stop.left_s > last.left_s)
             last = stop;
     if (count == 0)
         return;
     finding_say(f.what, "A stop of %s is planned, so its repair is suspended until %s.", last.server,
-                phrase_time(e->now_s + last.left_s).text);
+                phrase_time(check->now_s + last.left_s).text);
     if (count > 1)
         finding_say(f.what, "%s a planned stop too.", phrase_count(count - 1, "more server has", "more servers have").text);
     finding_say(f.advice, "To end it earlier: %s",
-                advice_command("dfs ok-to-stop -cancel -master %s %s", e->monitor->self->address, last.server).text);
-    findings_add(e->out, &f);
+                advice_command("dfs ok-to-stop -cancel -master %s %s", check->monitor->self->address, last.server).text);
+    findings_add(check->out, &f);
 }
 
-void check_offline_servers(const struct cluster_check *e)
+void check_offline_servers(const struct cluster_check *check)
 {
-    struct rack_census census = take_census(e->monitor);
+    struct rack_census census = take_census(check->monitor);
 
-    report_domains(e, &census);
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology) {
-        if (!is_offline(e->monitor->self, n))
+    report_domains(check, &census);
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology) {
+        if (!is_offline(check->monitor->self, n))
             continue;
         n->health->lost_domain = lost_domain_of(&census, n);
-        report_down(e, n);
+        report_down(check, n);
     }
     rack_census_release(&census);
-    report_never_seen(e);
-    report_planned_stops(e);
+    report_never_seen(check);
+    report_planned_stops(check);
 }

@@ -6,9 +6,9 @@
 #include "master/health/cluster_findings.h"
 
 /* Adds those findings. */
-void check_offline_servers(const struct cluster_check *e);
+void check_offline_servers(const struct cluster_check *check);
 /* Makes each rack or data center that check_offline_servers() has found lost the origin of the findings about its hosts.  Call it
  * in the same step of the loop, just before findings_group(). */
-void offline_servers_claim_findings(const struct cluster_check *e);
+void offline_servers_claim_findings(const struct cluster_check *check);
 
 #endif

@@ -23,31 +23,31 @@ static const char *noun_of(enum journal_kind kind)
 
 /* A holder deletes a root only after it has committed the next one, so the masters' state is outdated.  That is usually on the same
  * SSDs as the journal directories, and a plain rebuild fails without the volumes that were there. */
-static void advise_rebuild(const struct cluster_check *e, struct finding *f)
+static void advise_rebuild(const struct cluster_check *check, struct finding *f)
 {
-    if (journal_dirs_may_be_lost(e))
+    if (journal_dirs_may_be_lost(check))
         finding_say(f->advice,
                     "If every -journalDir was rolled back with the masters' state, stop the guests and mounts, and find the newest "
                     "roots without those volumes: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
+                    advice_command("dfs journal rebuild -force -master %s", check->monitor->self->address).text);
     else
         finding_say(f->advice, "If the masters' state is older than the volumes, as after a rollback, find the current roots: %s",
-                    advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
+                    advice_command("dfs journal rebuild -master %s", check->monitor->self->address).text);
 }
 
-static void say_remedy(const struct cluster_check *e, const struct failed_journal *j, struct finding *f)
+static void say_remedy(const struct cluster_check *check, const struct failed_journal *j, struct finding *f)
 {
-    const char *master = e->monitor->self->address;
+    const char *master = check->monitor->self->address;
 
     if (j->failure->cause == OPEN_FAILURE_OTHER) {
         finding_say(f->advice, "Fix that cause. The gateway is running, and keeps trying.");
         return;
     }
     finding_say(f->advice, "Start all volume servers with all their disks, because another replica may be intact.");
-    if (!may_advise_giving_up(e, f))
+    if (!may_advise_giving_up(check, f))
         return;
     if (j->failure->cause == OPEN_FAILURE_NO_ROOT)
-        advise_rebuild(e, f);
+        advise_rebuild(check, f);
     else if (j->failure->cause == OPEN_FAILURE_RECORD)
         finding_say(f->advice, "If there is none, give up that record and all later writes: %s",
                     advice_command("dfs journal accept -force -master %s %s", master, j->reg->name).text);
@@ -65,7 +65,7 @@ static struct finding finding_for(enum open_failure_cause cause, enum finding_ki
     return finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
 }
 
-static void report_group(const struct cluster_check *e, const struct failure_group *g, enum finding_kind waiting_kind)
+static void report_group(const struct cluster_check *check, const struct failure_group *g, enum finding_kind waiting_kind)
 {
     const struct journal_register *reg = g->example.reg;
     const struct open_failure *failure = g->example.failure;
@@ -80,22 +80,22 @@ static void report_group(const struct cluster_check *e, const struct failure_gro
         finding_say(f.what, "The same is true of %s.", phrase_count(g->count - 1, "other", "others").text);
     if (reg->kind == JOURNAL_KIND_DISK && failure->cause != OPEN_FAILURE_NO_ROOT)
         finding_say(f.doing, "This finding ends when a guest has opened the disk.");
-    say_remedy(e, &g->example, &f);
-    findings_add(e->out, &f);
+    say_remedy(check, &g->example, &f);
+    findings_add(check->out, &f);
 }
 
 /* Nothing else shows a rollback of all SSDs, if the masters have had no election and no new volume since. */
-static struct failure_group find_missing_roots(const struct cluster_check *e, enum journal_kind kind)
+static struct failure_group find_missing_roots(const struct cluster_check *check, enum journal_kind kind)
 {
     static const struct open_failure no_root = {.cause = OPEN_FAILURE_NO_ROOT,
                                                 .error = "the root that the masters know no longer exists"};
-    const struct fsm_journals *all = &raft_cluster_fsm(e->monitor->raft)->journals;
+    const struct fsm_journals *all = &raft_cluster_fsm(check->monitor->raft)->journals;
     struct failure_group g = {.example.failure = &no_root};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct journal_register *reg = &all->all[i].reg;
 
-        if (reg->kind != kind || reg->name[0] == '\0' || root_watch_facts(e->monitor->journals, reg).state != ROOT_MISSING)
+        if (reg->kind != kind || reg->name[0] == '\0' || root_watch_facts(check->monitor->journals, reg).state != ROOT_MISSING)
             continue;
         g.example.reg = reg;
         g.count++;
@@ -103,27 +103,27 @@ static struct failure_group find_missing_roots(const struct cluster_check *e, en
     return g;
 }
 
-bool check_open_failures(const struct cluster_check *e, enum journal_kind kind, enum finding_kind waiting_kind)
+bool check_open_failures(const struct cluster_check *check, enum journal_kind kind, enum finding_kind waiting_kind)
 {
     struct failure_group groups[OPEN_FAILURE_CAUSES] = {0};
     struct failed_journal j;
-    bool with_own_reads = journal_dirs_may_be_lost(e);
+    bool with_own_reads = journal_dirs_may_be_lost(check);
 
     if (with_own_reads)
-        groups[OPEN_FAILURE_NO_ROOT] = find_missing_roots(e, kind);
+        groups[OPEN_FAILURE_NO_ROOT] = find_missing_roots(check, kind);
     bool has_any = groups[OPEN_FAILURE_NO_ROOT].count > 0;
 
-    for (uint32_t cursor = 0; open_failures_next(e->monitor->journals, kind, &cursor, &j);) {
+    for (uint32_t cursor = 0; open_failures_next(check->monitor->journals, kind, &cursor, &j);) {
         has_any = true;
-        if (lookup_is_gone(e->monitor->lookups, j.reg->root.volume_id)) /* check_vdisks() reports that, with another remedy */
+        if (lookup_is_gone(check->monitor->lookups, j.reg->root.volume_id)) /* check_vdisks() reports that, with another remedy */
             continue;
-        if (with_own_reads && root_watch_facts(e->monitor->journals, j.reg).state == ROOT_MISSING) /* it is counted above */
+        if (with_own_reads && root_watch_facts(check->monitor->journals, j.reg).state == ROOT_MISSING) /* it is counted above */
             continue;
         groups[j.failure->cause].example = j;
         groups[j.failure->cause].count++;
     }
     for (const struct failure_group *g = groups; g < groups + OPEN_FAILURE_CAUSES; g++)
         if (g->count > 0)
-            report_group(e, g, waiting_kind);
+            report_group(check, g, waiting_kind);
     return has_any;
 }

@@ -8,6 +8,6 @@
 
 /* Adds a finding for each cause that keeps journals of that kind from being opened; `waiting_kind` is for a cause that may pass.
  * Returns whether there is such a journal. */
-bool check_open_failures(const struct cluster_check *e, enum journal_kind kind, enum finding_kind waiting_kind);
+bool check_open_failures(const struct cluster_check *check, enum journal_kind kind, enum finding_kind waiting_kind);
 
 #endif

@@ -196,9 +196,9 @@ static void offer_missed(struct monitor *monitor, uint32_t id, struct table *tab
 
     if (!set_view_get(monitor->controller, id, &s) || s.being_made || set_view_has_expired(&s))
         return;
-    FOREACH_REPLICA (c, &s)
-        if (c->role == ROLE_FULL)
-            list_server(&servers, c->url);
+    FOREACH_REPLICA (replica, &s)
+        if (replica->role == ROLE_FULL)
+            list_server(&servers, replica->url);
     collection = collection_name_of(monitor->lookups, s.collection);
     if (collection != NULL)
         row.cells[2].text = collection;

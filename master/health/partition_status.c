@@ -57,7 +57,7 @@ void partition_say_others(const struct service_wording *words, uint32_t all, str
 }
 
 /* Partition 0 is created first.  A holder's report may be older than a rebuild, so the register must be missing too. */
-static void check_lost(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+static void check_lost(const struct cluster_check *check, const struct service_wording *words, const struct worst_partitions *w)
 {
     struct finding f = finding_of(words->lost_kind, SEVERITY_UNREADABLE, "");
     const char *prefix = partition_prefix(words->journal_kind);
@@ -70,14 +70,15 @@ static void check_lost(const struct cluster_check *e, const struct service_wordi
     finding_say(f.what, "The masters have lost the register of the partition '%s%u', so %s %s are unavailable.", prefix, index,
                 index == 0 ? "all" : "its", words->contents);
     finding_say(f.advice, "Start all volume servers, stop the gateways, and recover it: %s",
-                advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
+                advice_command("dfs journal rebuild -master %s", check->monitor->self->address).text);
     finding_say(f.advice, "If that does not find it, restore a backup, or give it up with `dfs journal accept %s%u`.", prefix,
                 index);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* A service whose gateways were all stopped is only a note. */
-static void report_unserved(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+static void report_unserved(const struct cluster_check *check, const struct service_wording *words,
+                            const struct worst_partitions *w)
 {
     const struct journal_register *reg = &w->unheld.view.reg;
     bool was_stopped = w->held_count == 0 && reg->holder == 0;
@@ -86,7 +87,7 @@ static void report_unserved(const struct cluster_check *e, const struct service_
     f.affects_clients = was_stopped;
     if (w->held_count == 0) {
         finding_say(f.what, "%s", words->no_gateway);
-        if (!node_health_advise_on_gateway(e->monitor->topology, words->gateway, NULL, &f))
+        if (!node_health_advise_on_gateway(check->monitor->topology, words->gateway, NULL, &f))
             finding_say(f.advice, "%s", words->start_advice);
     } else {
         finding_say(f.what, "%s has no holder.", words->subject_of(&w->unheld).text);
@@ -98,10 +99,11 @@ static void report_unserved(const struct cluster_check *e, const struct service_
     if (reg->holder != 0)
         finding_follows_host(&f, FAULT_DOWN, reg->address);
     finding_say(f.doing, "%s", words->while_unheld);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_unreadable(const struct cluster_check *e, const struct service_wording *words, const struct partition_status *p)
+static void report_unreadable(const struct cluster_check *check, const struct service_wording *words,
+                              const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
 
@@ -112,10 +114,10 @@ static void report_unreadable(const struct cluster_check *e, const struct servic
                 "The log of its holder, %.100s, has the file ids. If a server with another replica is down, start it. If there is "
                 "none, restore a backup (docs/backup.md).",
                 p->view.reg.address);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_waiting(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+static void report_waiting(const struct cluster_check *check, const struct service_wording *words, const struct worst_partitions *w)
 {
     const struct partition_status *p = &w->waiting;
     const struct journal_report *report = &p->view.report;
@@ -130,10 +132,10 @@ static void report_waiting(const struct cluster_check *e, const struct service_w
     } else {
         finding_say(f.doing, "%s", words->while_waiting);
     }
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_overdue(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+static void report_overdue(const struct cluster_check *check, const struct service_wording *words, const struct worst_partitions *w)
 {
     const struct partition_status *p = &w->overdue;
     struct finding f = finding_of(words->sweep_kind, SEVERITY_FINE, "");
@@ -144,10 +146,11 @@ static void report_overdue(const struct cluster_check *e, const struct service_w
         finding_say(f.what, "%s behind too.", phrase_count(w->overdue_count - 1, "other is", "others are").text);
     finding_say(f.doing, "Its holder, %.100s, is catching up.", p->view.reg.address);
     finding_say(f.advice, "If the delay grows, read that gateway's log, or add a gateway.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_nearly_full(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+static void report_nearly_full(const struct cluster_check *check, const struct service_wording *words,
+                               const struct worst_partitions *w)
 {
     const struct partition_status *p = &w->fullest;
     struct finding f = finding_of(FINDING_INDEX_FULL, SEVERITY_AT_RISK, "");
@@ -162,27 +165,27 @@ static void report_nearly_full(const struct cluster_check *e, const struct servi
     finding_say(f.advice,
                 "Delete %s and remove them from the trash with `dfs purge`, or store new ones elsewhere (docs/limits.md).",
                 words->contents);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
+uint64_t check_partitions(const struct cluster_check *check, const struct service_wording *words, const struct worst_partitions *w,
                           uint64_t unheld_since_ms)
 {
     uint64_t now_ms = clock_mono_ms();
     uint64_t since_ms = unheld_since_ms != 0 ? unheld_since_ms : now_ms;
-    bool is_cause_known = check_open_failures(e, words->journal_kind, words->unserved_kind) || !w->exists[0];
+    bool is_cause_known = check_open_failures(check, words->journal_kind, words->unserved_kind) || !w->exists[0];
 
-    check_lost(e, words, w);
+    check_lost(check, words, w);
     if (w->unheld_count > 0 && now_ms >= since_ms + UNHELD_SHOWN_MS && !is_cause_known)
-        report_unserved(e, words, w);
+        report_unserved(check, words, w);
     if (w->unreadable.view.report.common.unreadable_tables > 0)
-        report_unreadable(e, words, &w->unreadable);
+        report_unreadable(check, words, &w->unreadable);
     if (w->waiting_count > 0)
-        report_waiting(e, words, w);
+        report_waiting(check, words, w);
     if (w->nearly_full_count > 0)
-        report_nearly_full(e, words, w);
+        report_nearly_full(check, words, w);
     if (w->overdue_count > 0)
-        report_overdue(e, words, w);
+        report_overdue(check, words, w);
     return w->unheld_count > 0 ? since_ms : 0;
 }
 
@@ -209,18 +212,18 @@ static const char *harm_of_open_ports(const struct findings *all)
     return all->vdisks.count > 0 ? "read and overwrite every disk" : NULL;
 }
 
-static void check_keyless(const struct cluster_check *e)
+static void check_keyless(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
     const struct data_node *first = NULL;
     uint32_t count = 0;
 
-    if (is_exposed(e->monitor) && !gate_is_restricted(e->monitor->gate)) {
+    if (is_exposed(check->monitor) && !gate_is_restricted(check->monitor->gate)) {
         finding_say(f.what, "Blobs and SeaweedFS's calls are open to %s.",
                     allowlist_reach(ALLOWLIST_OF_MASTER) == ALLOWLIST_EVERYBODY ? "every address" : "the private networks");
         finding_say(f.advice, "To restrict them, set -whiteList on the masters.");
     }
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology)
         if (n->up && n->claim.is_keyless && n->version.release[0] != '\0' && count++ == 0)
             first = n;
     if (first != NULL) {
@@ -230,15 +233,15 @@ static void check_keyless(const struct cluster_check *e)
         finding_say(f.advice, "To join a server, run `dfs token new storage` on a node, and restart the server with -join TOKEN.");
     }
     if (f.what[0] != '\0')
-        findings_add(e->out, &f);
+        findings_add(check->out, &f);
 }
 
 /* A day passes before it counts, because an upgrade waits for a healthy status after each node. */
-static void check_optional_key(const struct cluster_check *e)
+static void check_optional_key(const struct cluster_check *check)
 {
-    const struct fsm_machines *list = &raft_cluster_fsm(e->monitor->raft)->machines;
-    const char *harm = is_exposed(e->monitor) ? harm_of_open_ports(e->out) : NULL;
-    uint64_t now_s = loop_wall_s(e->monitor->loop), since_s = now_s;
+    const struct fsm_machines *list = &raft_cluster_fsm(check->monitor->raft)->machines;
+    const char *harm = is_exposed(check->monitor) ? harm_of_open_ports(check->out) : NULL;
+    uint64_t now_s = loop_wall_s(check->monitor->loop), since_s = now_s;
 
     for (uint32_t i = 0; i < list->count; i++)
         if (list->all[i].removed_s == 0)
@@ -252,12 +255,12 @@ static void check_optional_key(const struct cluster_check *e)
     if (harm != NULL && f.severity == SEVERITY_FINE)
         finding_say(f.doing, "From %s on, this counts as a problem.", phrase_time(since_s + OPEN_GRACE_S).text);
     finding_say(f.advice, "Run `dfs key enforce` on the machine of a master (docs/upgrading.md).");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_allowlists(const struct cluster_check *e)
+static void check_allowlists(const struct cluster_check *check)
 {
-    const struct raft_view *view = raft_view(e->monitor->raft);
+    const struct raft_view *view = raft_view(check->monitor->raft);
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
 
     for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
@@ -268,34 +271,34 @@ static void check_allowlists(const struct cluster_check *e)
         return;
     finding_say(f.doing, "The cluster takes the list that most masters have, or, while all are up, the only one that any has.");
     finding_say(f.advice, "Give all masters the same whiteList in dfs.ini, and send them SIGHUP.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-void check_open_ports(const struct cluster_check *e)
+void check_open_ports(const struct cluster_check *check)
 {
-    check_allowlists(e);
+    check_allowlists(check);
     if (gate_admits_keyless()) {
-        check_keyless(e);
+        check_keyless(check);
         return;
     }
     if (keyring_is_generated()) {
-        check_optional_key(e);
+        check_optional_key(check);
         return;
     }
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
-    bool gives_anyone_tokens = e->monitor->gate->o.http_exposed && !gate_is_restricted(e->monitor->gate);
-    const char *harm = harm_of_open_ports(e->out);
+    bool gives_anyone_tokens = check->monitor->gate->o.http_exposed && !gate_is_restricted(check->monitor->gate);
+    const char *harm = harm_of_open_ports(check->out);
 
-    if (harm == NULL || !is_exposed(e->monitor) || (gate_enforces_all_keys() && !gives_anyone_tokens))
+    if (harm == NULL || !is_exposed(check->monitor) || (gate_enforces_all_keys() && !gives_anyone_tokens))
         return;
     finding_say(f.what,
                 "The ports of the masters and volume servers are open to other hosts without %s. Whoever reaches them can %s.",
                 gate_enforces_all_keys() ? "an allowlist for tokens" : "keys",
                 keyring_enforced() ? "store files, and read or delete any blob whose id they know" : harm);
     finding_say(f.advice, "Enforce the keys of `dfs key new` and set -whiteList (docs/security.md), or block these ports.");
-    if (e->out->s3.partitions > 0)
+    if (check->out->s3.partitions > 0)
         finding_say(f.advice, "A single node can open only S3, with -s3.ip.bind=0.0.0.0 in place of -ip.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* ---- the page ---- */

@@ -37,12 +37,12 @@ void worst_partitions_add(struct worst_partitions *w, const struct partition_sta
 
 /* Adds the findings about partitions that are lost, unheld, unreadable, waiting, nearly full or behind with their sweep.  Returns
  * the monotonic time since which some partition has had no holder, or 0.  `unheld_since_ms` is the result of the previous check. */
-uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
+uint64_t check_partitions(const struct cluster_check *check, const struct service_wording *words, const struct worst_partitions *w,
                           uint64_t unheld_since_ms);
 /* Appends to f->what how many of `all` affected partitions it has not named. */
 void partition_say_others(const struct service_wording *words, uint32_t all, struct finding *f);
-/* Adds a finding if open ports bypass the access control of S3, file systems or disks.  e->out must have their summaries. */
-void check_open_ports(const struct cluster_check *e);
+/* Adds a finding if open ports bypass the access control of S3, file systems or disks.  check->out must have their summaries. */
+void check_open_ports(const struct cluster_check *check);
 
 /* Sets the severity of a table row, and returns the text of its state, which is static or `out`. */
 const char *partition_row_state(const struct raft_cluster *raft, const struct partition_status *p, struct table_row *row,

@@ -64,15 +64,15 @@ static struct plan_label label_of(const struct planned *p)
     return out;
 }
 
-static void advise_listing(const struct cluster_check *e, const struct planned *p, struct finding *f)
+static void advise_listing(const struct cluster_check *check, const struct planned *p, struct finding *f)
 {
     if (p->is_named)
         finding_say(
             f->advice, "To list its plans and snapshots: %s",
-            advice_command("dfs %s info -master %s %s", p->is_disk ? "nbd" : "fs", e->monitor->self->address, p->name).text);
+            advice_command("dfs %s info -master %s %s", p->is_disk ? "nbd" : "fs", check->monitor->self->address, p->name).text);
 }
 
-static void report_missed(const struct cluster_check *e, const struct planned *p, uint32_t others)
+static void report_missed(const struct cluster_check *check, const struct planned *p, uint32_t others)
 {
     const struct plan_summary *plans = &p->reg->plans;
     struct finding f = finding_of(FINDING_SNAPSHOT_MISSED, SEVERITY_AT_RISK, "");
@@ -93,24 +93,24 @@ static void report_missed(const struct cluster_check *e, const struct planned *p
         finding_say(f.advice, "Snapshots are taken by the gateways: start a `dfs %s` if none is running, or fix what stalls it.",
                     p->is_disk ? "nbd" : "fs");
     }
-    advise_listing(e, p, &f);
-    findings_add(e->out, &f);
+    advise_listing(check, p, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_missed(const struct cluster_check *e)
+static void check_missed(const struct cluster_check *check)
 {
     struct planned p, oldest = {0};
     uint32_t count = 0;
 
-    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);)
-        if (plan_summary_overdue_s(&p.reg->plans, e->now_s) >= MISSED_AFTER_S &&
+    for (uint32_t cursor = 0; next_planned(check->monitor, &cursor, &p);)
+        if (plan_summary_overdue_s(&p.reg->plans, check->now_s) >= MISSED_AFTER_S &&
             (count++ == 0 || p.reg->plans.due_s < oldest.reg->plans.due_s))
             oldest = p;
     if (oldest.reg != NULL)
-        report_missed(e, &oldest, count - 1);
+        report_missed(check, &oldest, count - 1);
 }
 
-static void report_space(const struct cluster_check *e, const struct planned *p, uint64_t all_bytes, uint64_t room_bytes)
+static void report_space(const struct cluster_check *check, const struct planned *p, uint64_t all_bytes, uint64_t room_bytes)
 {
     bool drops = p->reg->plans.drops_when_full && p->reg->plans.count == 1;
     struct finding f = finding_of(FINDING_SNAPSHOT_SPACE, drops ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
@@ -124,8 +124,8 @@ static void report_space(const struct cluster_check *e, const struct planned *p,
     else
         finding_say(f.doing, "A plan without whenFull=drop keeps its snapshots, so writes stall when the cluster is full.");
     finding_say(f.advice, "Add a disk or a server, shorten the plan, or remove its oldest snapshots.");
-    advise_listing(e, p, &f);
-    findings_add(e->out, &f);
+    advise_listing(check, p, &f);
+    findings_add(check->out, &f);
 }
 
 static struct collection_room room_of(struct monitor *monitor, const struct planned *p)
@@ -147,19 +147,19 @@ static bool has_same_collection(const struct planned *a, const struct planned *b
 
 /* Snapshots have taken half of the room that there would be without them when they keep as much as is left.  The largest that is
  * short of room is named.  Collections may share disks, so the bytes of all plans count. */
-static void check_space(const struct cluster_check *e)
+static void check_space(const struct cluster_check *check)
 {
     struct planned p, largest = {0}, measured = {0};
     struct collection_room room = {0};
     uint64_t all_bytes = 0, room_bytes = 0;
 
-    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);)
+    for (uint32_t cursor = 0; next_planned(check->monitor, &cursor, &p);)
         all_bytes += p.kept_bytes;
-    for (uint32_t cursor = 0; next_planned(e->monitor, &cursor, &p);) {
+    for (uint32_t cursor = 0; next_planned(check->monitor, &cursor, &p);) {
         if (p.kept_bytes < PLAN_KEPT_BYTES_MIN || p.kept_bytes <= largest.kept_bytes)
             continue;
         if (measured.reg == NULL || !has_same_collection(&p, &measured))
-            room = room_of(e->monitor, &p);
+            room = room_of(check->monitor, &p);
         measured = p;
         if (room.smallest_disk_bytes != 0 && room.room_bytes <= all_bytes) {
             largest = p;
@@ -167,16 +167,16 @@ static void check_space(const struct cluster_check *e)
         }
     }
     if (largest.reg != NULL)
-        report_space(e, &largest, all_bytes, room_bytes);
+        report_space(check, &largest, all_bytes, room_bytes);
 }
 
-void check_plans(const struct cluster_check *e)
+void check_plans(const struct cluster_check *check)
 {
-    if (registry_needs_rebuild(e->monitor->journals))
+    if (registry_needs_rebuild(check->monitor->journals))
         return;
-    check_missed(e);
-    if (!missing_servers_are_expected(e->monitor->policies, NULL))
-        check_space(e);
+    check_missed(check);
+    if (!missing_servers_are_expected(check->monitor->policies, NULL))
+        check_space(check);
 }
 
 /* ---- metrics ---- */

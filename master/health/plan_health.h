@@ -6,7 +6,7 @@
 #include "net/text/text_buffer.h"
 
 /* Reports a missed snapshot, and snapshots that keep more space than is free. */
-void check_plans(const struct cluster_check *e);
+void check_plans(const struct cluster_check *check);
 /* Writes nothing on a follower, or in a cluster without plans. */
 void plan_metrics(const struct monitor *monitor, struct text_buffer *out);
 

@@ -31,24 +31,24 @@ static void say_others(struct finding *f, struct affected a)
                     phrase_count(a.count - 1, "other collection", "other collections").text);
 }
 
-static void report_quota(const struct cluster_check *e, struct affected a, bool is_reached)
+static void report_quota(const struct cluster_check *check, struct affected a, bool is_reached)
 {
     struct finding f = finding_of(FINDING_QUOTA, SEVERITY_FINE, "");
 
     if (a.first == NULL)
         return;
-    struct advice_command twice = advice_size(2 * max_u64(a.first->quota_bytes, quota_usage(e->monitor->policies, a.first)));
+    struct advice_command twice = advice_size(2 * max_u64(a.first->quota_bytes, quota_usage(check->monitor->policies, a.first)));
 
     f.affects_clients = is_reached;
     finding_say(f.what, "Collection '%s' has %s its quota: it uses %s of %s%s.", a.first->collection,
-                is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->monitor->policies, a.first)).text,
+                is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(check->monitor->policies, a.first)).text,
                 phrase_bytes(a.first->quota_bytes).text, is_reached ? ", and new blobs are rejected" : "");
     say_others(&f, a);
     finding_say(
         f.advice, "Delete blobs, or raise the quota: %s",
-        advice_command("dfs collection set -master %s -quota %s %s", e->monitor->self->address, twice.text, a.first->collection)
+        advice_command("dfs collection set -master %s -quota %s %s", check->monitor->self->address, twice.text, a.first->collection)
             .text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static struct expiry_overdue overdue_of(struct policies *policies, const struct collection_policy *p)
@@ -58,24 +58,24 @@ static struct expiry_overdue overdue_of(struct policies *policies, const struct 
     return state != NULL ? state->expiry.overdue : (struct expiry_overdue){0};
 }
 
-static void report_overdue(const struct cluster_check *e, struct affected a)
+static void report_overdue(const struct cluster_check *check, struct affected a)
 {
     struct finding f = finding_of(FINDING_EXPIRY, SEVERITY_FINE, "");
 
     if (a.first == NULL)
         return;
-    struct expiry_overdue overdue = overdue_of(e->monitor->policies, a.first);
+    struct expiry_overdue overdue = overdue_of(check->monitor->policies, a.first);
 
     finding_say(f.what, "Collection '%s' still has %s that its ttl should have deleted.", a.first->collection,
                 phrase_count(overdue.volumes, "volume", "volumes").text);
     say_others(&f, a);
     finding_say(f.doing, "%s The leader keeps trying.", overdue.why);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_derived(const struct cluster_check *e)
+static void check_derived(const struct cluster_check *check)
 {
-    const struct topology *t = e->monitor->topology;
+    const struct topology *t = check->monitor->topology;
     struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
     struct affected lacking = {0};
     const char *first = NULL;
@@ -84,7 +84,7 @@ static void check_derived(const struct cluster_check *e)
         const char *name = t->collections[i]->name;
 
         if (t->collections[i]->usage.files == 0 || !collection_is_derived(name) ||
-            topology_collection_role(t, name) == COLLECTION_USER || policy_find(e->monitor->policies, name) != NULL)
+            topology_collection_role(t, name) == COLLECTION_USER || policy_find(check->monitor->policies, name) != NULL)
             continue;
         if (lacking.count++ == 0)
             first = name;
@@ -96,8 +96,8 @@ static void check_derived(const struct cluster_check *e)
     finding_say(f.advice, "If it was imported with a user's blobs, its name makes it a collection of the gateways, which can have "
                           "no ttl or quota and cannot be removed.");
     finding_say(f.advice, "Otherwise give it its settings again: %s",
-                advice_command("dfs collection set -master %s -disk TYPE %s", e->monitor->self->address, first).text);
-    findings_add(e->out, &f);
+                advice_command("dfs collection set -master %s -disk TYPE %s", check->monitor->self->address, first).text);
+    findings_add(check->out, &f);
 }
 
 /* The base's replication alone may have fewer racks or replicas than the collection has now. */
@@ -122,7 +122,7 @@ static void advise_raising(struct monitor *monitor, const struct collection_poli
 }
 
 /* The policies either all name a replication, or none does. */
-static void report_below_base(const struct cluster_check *e, struct affected a)
+static void report_below_base(const struct cluster_check *check, struct affected a)
 {
     struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
     char own[4], base[4];
@@ -131,13 +131,13 @@ static void report_below_base(const struct cluster_check *e, struct affected a)
         return;
     const char *name = a.first->collection;
 
-    replica_placement_format(redundancy_of_new_data(e->monitor->self, a.first), own);
-    replica_placement_format(redundancy_of_base(e->monitor->policies, name), base);
+    replica_placement_format(redundancy_of_new_data(check->monitor->self, a.first), own);
+    replica_placement_format(redundancy_of_base(check->monitor->policies, name), base);
     finding_say(f.what, "Collection '%s' has replication %s by %s, which is weaker than the %s of its base.", name, own,
                 policy_sets(a.first, POLICY_REPLICATION) ? "its policy" : "default", base);
     say_others(&f, a);
-    advise_raising(e->monitor, a.first, &f);
-    findings_add(e->out, &f);
+    advise_raising(check->monitor, a.first, &f);
+    findings_add(check->out, &f);
 }
 
 static bool lacks_cold_disks(const struct monitor *monitor, const struct collection_policy *p)
@@ -148,7 +148,7 @@ static bool lacks_cold_disks(const struct monitor *monitor, const struct collect
            !lookup_starting(monitor->lookups);
 }
 
-static void report_no_cold_disks(const struct cluster_check *e, struct affected a)
+static void report_no_cold_disks(const struct cluster_check *check, struct affected a)
 {
     struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
 
@@ -159,38 +159,38 @@ static void report_no_cold_disks(const struct cluster_check *e, struct affected 
     say_others(&f, a);
     finding_say(
         f.advice, "Start a server with such disks, or remove the setting: %s",
-        advice_command("dfs collection set -master %s -coldDisk none %s", e->monitor->self->address, a.first->collection).text);
-    findings_add(e->out, &f);
+        advice_command("dfs collection set -master %s -coldDisk none %s", check->monitor->self->address, a.first->collection).text);
+    findings_add(check->out, &f);
 }
 
-void check_policies(const struct cluster_check *e)
+void check_policies(const struct cluster_check *check)
 {
-    const struct fsm_policies *all = &raft_cluster_fsm(e->monitor->raft)->policies;
+    const struct fsm_policies *all = &raft_cluster_fsm(check->monitor->raft)->policies;
     struct affected reached = {0}, nearly_reached = {0}, overdue = {0}, no_cold_disks = {0};
     struct affected weaker_by_default = {0}, weaker_by_choice = {0};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct collection_policy *p = &all->all[i];
 
-        if (quota_is_reached(e->monitor->policies, p))
+        if (quota_is_reached(check->monitor->policies, p))
             add_affected(&reached, p);
-        else if (policy_enforces(e->monitor->topology, p, POLICY_QUOTA) &&
-                 quota_usage(e->monitor->policies, p) >= p->quota_bytes - p->quota_bytes / NEARLY_REACHED_PARTS)
+        else if (policy_enforces(check->monitor->topology, p, POLICY_QUOTA) &&
+                 quota_usage(check->monitor->policies, p) >= p->quota_bytes - p->quota_bytes / NEARLY_REACHED_PARTS)
             add_affected(&nearly_reached, p);
-        if (overdue_of(e->monitor->policies, p).volumes > 0)
+        if (overdue_of(check->monitor->policies, p).volumes > 0)
             add_affected(&overdue, p);
-        if (lacks_cold_disks(e->monitor, p))
+        if (lacks_cold_disks(check->monitor, p))
             add_affected(&no_cold_disks, p);
-        if (redundancy_is_below_base(e->monitor->policies, p))
+        if (redundancy_is_below_base(check->monitor->policies, p))
             add_affected(policy_sets(p, POLICY_REPLICATION) ? &weaker_by_choice : &weaker_by_default, p);
     }
-    report_quota(e, reached, true);
-    report_quota(e, nearly_reached, false);
-    report_overdue(e, overdue);
-    report_no_cold_disks(e, no_cold_disks);
-    report_below_base(e, weaker_by_default);
-    report_below_base(e, weaker_by_choice);
-    check_derived(e);
+    report_quota(check, reached, true);
+    report_quota(check, nearly_reached, false);
+    report_overdue(check, overdue);
+    report_no_cold_disks(check, no_cold_disks);
+    report_below_base(check, weaker_by_default);
+    report_below_base(check, weaker_by_choice);
+    check_derived(check);
 }
 
 static void put_quotas(struct monitor *monitor, struct metric_family f, bool is_usage)

@@ -6,7 +6,7 @@
 
 /* On the leader: reports quotas that are reached or nearly reached, expired volumes that cannot be deleted, derived collections
  * without a policy, and cold disk types that no server has. */
-void check_policies(const struct cluster_check *e);
+void check_policies(const struct cluster_check *check);
 /* Only the leader writes series. */
 void policy_metrics(struct monitor *monitor, struct text_buffer *out);
 

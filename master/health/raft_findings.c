@@ -132,29 +132,29 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
         finding_advise(out, f, advice);
 }
 
-static void say_tolerance(const struct raft_view *v, const struct reporter *s)
+static void say_tolerance(const struct raft_view *v, const struct reporter *reporter)
 {
     struct tally t = count(v);
     int left = t.able - t.quorum;
 
     if (t.up < t.quorum)
-        reportf(s, "There is no quorum: it needs %d of the %d voters, and has %d.", t.quorum, t.voters, t.up);
+        reportf(reporter, "There is no quorum: it needs %d of the %d voters, and has %d.", t.quorum, t.voters, t.up);
     else if (left < 0)
-        reportf(s, "Too few masters can write: new blobs are rejected once the reserved ids are used up.");
+        reportf(reporter, "Too few masters can write: new blobs are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
-        reportf(s, "It is the only master: while it is down, %s. With three, any one may fail.",
+        reportf(reporter, "It is the only master: while it is down, %s. With three, any one may fail.",
                 majority_loss_effects());
     else if (t.voters == 1)
-        reportf(s, "Only one master votes: while it is down, %s.", majority_loss_effects());
+        reportf(reporter, "Only one master votes: while it is down, %s.", majority_loss_effects());
     else if (left == 0)
-        reportf(s, "If one more master fails, %s.", majority_loss_effects());
+        reportf(reporter, "If one more master fails, %s.", majority_loss_effects());
     else
-        reportf(s, "%d of %d voters are working: any %d of them may fail, and file ids are still assigned.", t.able, t.voters,
-                left);
+        reportf(reporter, "%d of %d voters are working: any %d of them may fail, and file ids are still assigned.", t.able,
+                t.voters, left);
     if (group_is_forming(v))
-        reportf(s, "Standby masters become voters when they have caught up.");
+        reportf(reporter, "Standby masters become voters when they have caught up.");
     else if (v->member_count == 4)
-        reportf(s, "Four masters tolerate one failure, as three do. With a fifth, any two may fail.");
+        reportf(reporter, "Four masters tolerate one failure, as three do. With a fifth, any two may fail.");
 }
 
 static void advise_recovery(const struct raft_view *v, struct finding *f, struct findings *out)
@@ -332,10 +332,10 @@ void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out)
     findings_add(out, &pair);
 }
 
-void raft_say_summary(const struct raft_view *v, const struct reporter *s)
+void raft_say_summary(const struct raft_view *v, const struct reporter *reporter)
 {
     if (v->leader[0] != '\0')
-        reportf(s, "%s has been the leader %s.", master_name(v->leader).text, phrase_since(s, v->since_s).text);
+        reportf(reporter, "%s has been the leader %s.", master_name(v->leader).text, phrase_since(reporter, v->since_s).text);
     if (strcmp(group_health(v), "good") == 0)
-        say_tolerance(v, s);
+        say_tolerance(v, reporter);
 }

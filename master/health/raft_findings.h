@@ -23,6 +23,6 @@ const char *group_health(const struct raft_view *v);
 /* Adds the findings about the masters.  now_s: wall clock. */
 void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out);
 /* Reports what is not a finding: which master is the leader and, if all is well, how many may fail. */
-void raft_say_summary(const struct raft_view *v, const struct reporter *s);
+void raft_say_summary(const struct raft_view *v, const struct reporter *reporter);
 
 #endif

@@ -137,11 +137,11 @@ static double spread_replicas(struct trial *t)
 /* The samples stand for equal parts of the directory's shards. */
 static double spread_shards(struct trial *t, uint32_t location, uint32_t samples_max)
 {
-    struct controller *k = t->monitor->controller;
+    struct controller *controller = t->monitor->controller;
     uint32_t count;
-    const uint32_t *ids = shard_sets_volumes_at(k, location, &count);
+    const uint32_t *ids = shard_sets_volumes_at(controller, location, &count);
     uint32_t samples = (uint32_t)min_u64(count, samples_max);
-    double all_bytes = (double)shard_sets_usage(k, location).bytes;
+    double all_bytes = (double)shard_sets_usage(controller, location).bytes;
     double lacking = 0;
     struct coded_volume v;
 
@@ -175,7 +175,7 @@ static uint64_t lacking_bytes(struct monitor *monitor, const struct data_node *l
     return (uint64_t)fmin(lacking, (double)INT64_MAX);
 }
 
-static void report(const struct cluster_check *e, const struct data_node *worst, uint32_t others)
+static void report(const struct cluster_check *check, const struct data_node *worst, uint32_t others)
 {
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
 
@@ -187,22 +187,22 @@ static void report(const struct cluster_check *e, const struct data_node *worst,
         finding_say(f.what, "There is also too little space to rebuild %s.",
                     phrase_count(others, "other server", "other servers").text);
     finding_say(f.advice, "Add a disk or a server, or be ready to replace a lost one.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-void check_rebuild_room(const struct cluster_check *e, uint32_t *turn)
+void check_rebuild_room(const struct cluster_check *check, uint32_t *turn)
 {
-    const struct topology *topology = e->monitor->topology;
+    const struct topology *topology = check->monitor->topology;
     const struct data_node *worst = NULL;
     uint32_t count = 0;
 
-    if (e->stats == NULL || topology->node_count == 0)
+    if (check->stats == NULL || topology->node_count == 0)
         return;
     *turn = (*turn + 1) % topology->node_count;
     struct data_node *tried = topology->node_array[*turn];
 
     if (tried->health != NULL)
-        tried->health->unrebuildable_bytes = lacking_bytes(e->monitor, tried);
+        tried->health->unrebuildable_bytes = lacking_bytes(check->monitor, tried);
     TOPOLOGY_FOREACH_NODE (n, topology) {
         if (!n->up || n->health == NULL || n->health->unrebuildable_bytes == 0)
             continue;
@@ -210,6 +210,6 @@ void check_rebuild_room(const struct cluster_check *e, uint32_t *turn)
         if (worst == NULL || n->health->unrebuildable_bytes > worst->health->unrebuildable_bytes)
             worst = n;
     }
-    if (worst != NULL && e->stats->with[TRAIT_UNDER_REPLICATED] == 0) /* else the repair says what it lacks */
-        report(e, worst, count - 1);
+    if (worst != NULL && check->stats->with[TRAIT_UNDER_REPLICATED] == 0) /* else the repair says what it lacks */
+        report(check, worst, count - 1);
 }

@@ -36,18 +36,18 @@ static bool has_loss(const struct findings *all)
                                                    all->list->kind == FINDING_BROKEN || all->list->kind == FINDING_UNREADABLE);
 }
 
-static void say_summary(const struct monitor *monitor, const struct reporter *s)
+static void say_summary(const struct monitor *monitor, const struct reporter *reporter)
 {
     if (planner_ready(monitor->repair))
-        repair_stats_describe(&monitor->repair->repair_stats, has_loss(health_findings(monitor)), s);
+        repair_stats_describe(&monitor->repair->repair_stats, has_loss(health_findings(monitor)), reporter);
     else
-        s->say(s->arg, REPLICA_STATUS_NOT_READY);
-    min_replicas_say(monitor, s);
+        reporter->say(reporter->arg, REPLICA_STATUS_NOT_READY);
+    min_replicas_say(monitor, reporter);
     if (planner_ready(monitor->repair) && raft_cluster_fsm(monitor->raft)->balance.mode == BALANCE_MODE_UNSET)
-        balancer_say_mode(monitor->repair, s);
+        balancer_say_mode(monitor->repair, reporter);
 }
 
-static void put_counts(const struct monitor *monitor, struct jsonw *w, const struct reporter *s)
+static void put_counts(const struct monitor *monitor, struct jsonw *w, const struct reporter *reporter)
 {
     const struct repair_stats *c = &monitor->repair->repair_stats;
 
@@ -62,35 +62,35 @@ static void put_counts(const struct monitor *monitor, struct jsonw *w, const str
     jsonw_put_u64(w, "BytesPerSecond", c->bytes_per_s);
     jsonw_put_array(w, "Story");
     if (planner_ready(monitor->repair))
-        health_report(monitor, check_replicas, s);
-    health_report(monitor, check_coding, s);
-    say_summary(monitor, s);
-    coding_say_summary(monitor->coding, s);
+        health_report(monitor, check_replicas, reporter);
+    health_report(monitor, check_coding, reporter);
+    say_summary(monitor, reporter);
+    coding_say_summary(monitor->coding, reporter);
     jsonw_array_end(w);
 }
 
 void replica_status_json(const struct monitor *monitor, struct jsonw *w)
 {
-    struct reporter s = {loop_wall_s(monitor->loop), report_to_json, w};
+    struct reporter reporter = {loop_wall_s(monitor->loop), report_to_json, w};
 
     jsonw_put_object(w, "Copies");
     if (master_leads(monitor->self))
-        put_counts(monitor, w, &s);
+        put_counts(monitor, w, &reporter);
     jsonw_put_array(w, "History");
-    history_describe(&monitor->repair->history, &s);
+    history_describe(&monitor->repair->history, &reporter);
     jsonw_array_end(w);
     jsonw_object_end(w);
 }
 
 void replica_status_page(const struct monitor *monitor, struct text_buffer *out)
 {
-    struct reporter s = {loop_wall_s(monitor->loop), say_in_html, out};
+    struct reporter reporter = {loop_wall_s(monitor->loop), say_in_html, out};
 
     if (!master_leads(monitor->self))
         return;
     text_printf(out, "<section id='copies'><h2>Replicas</h2>");
-    say_summary(monitor, &s);
-    history_describe(&monitor->repair->history, &s);
+    say_summary(monitor, &reporter);
+    history_describe(&monitor->repair->history, &reporter);
     text_printf(out, "</section>\n");
 }
 

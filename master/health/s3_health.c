@@ -96,9 +96,9 @@ static const struct service_wording wording = {
     .space_advice = "Add space, or delete objects and then run `dfs purge s3://BUCKET`.",
 };
 
-void s3_say_uploads(const struct cluster_check *e, struct finding *f)
+void s3_say_uploads(const struct cluster_check *check, struct finding *f)
 {
-    const struct s3_totals *totals = &e->out->s3.totals;
+    const struct s3_totals *totals = &check->out->s3.totals;
     const char *bucket = "BUCKET";
 
     if (totals->upload_bytes == 0)
@@ -109,7 +109,7 @@ void s3_say_uploads(const struct cluster_check *e, struct finding *f)
         finding_say(f->what, "The bucket '%s' has the most, with %s.", bucket, phrase_bytes(totals->upload_bucket_bytes).text);
     }
     finding_say(f->advice, "To abort the uploads that have received no part for a day: %s",
-                advice_command("dfs s3 bucket -master %s abort %s", e->monitor->self->address, bucket).text);
+                advice_command("dfs s3 bucket -master %s abort %s", check->monitor->self->address, bucket).text);
 }
 
 /* Twice the present quota, which is known only of the largest buckets. */
@@ -127,9 +127,9 @@ static struct advice_command higher_quota(const struct journals *journals, const
     return (struct advice_command){"SIZE"};
 }
 
-static void report_full_buckets(const struct cluster_check *e)
+static void report_full_buckets(const struct cluster_check *check)
 {
-    const struct s3_totals *totals = &e->out->s3.totals;
+    const struct s3_totals *totals = &check->out->s3.totals;
     struct finding f = finding_of(FINDING_S3_QUOTA, SEVERITY_FINE, "");
 
     f.affects_clients = true;
@@ -139,15 +139,15 @@ static void report_full_buckets(const struct cluster_check *e)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(totals->full_buckets - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Delete objects, old versions or open uploads, or raise the quota: %s",
-                advice_command("dfs s3 bucket -master %s -quota %s %s", e->monitor->self->address,
-                               higher_quota(e->monitor->journals, totals->full_bucket).text, totals->full_bucket)
+                advice_command("dfs s3 bucket -master %s -quota %s %s", check->monitor->self->address,
+                               higher_quota(check->monitor->journals, totals->full_bucket).text, totals->full_bucket)
                     .text);
     if (strcmp(totals->full_bucket, totals->upload_bucket) == 0)
-        s3_say_uploads(e, &f);
-    findings_add(e->out, &f);
+        s3_say_uploads(check, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_invalid_policies(const struct cluster_check *e, const struct s3_invalid_policies *invalid)
+static void report_invalid_policies(const struct cluster_check *check, const struct s3_invalid_policies *invalid)
 {
     struct finding f = finding_of(FINDING_S3_POLICY, SEVERITY_FINE, "");
 
@@ -155,11 +155,11 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     if (invalid->count > 1)
         finding_say(f.what, "The same is true of %s.", phrase_count(invalid->count - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Correct the policy, and put it again. This shows what is wrong: %s",
-                advice_command("dfs s3 bucket -master %s %s", e->monitor->self->address, invalid->bucket).text);
-    findings_add(e->out, &f);
+                advice_command("dfs s3 bucket -master %s %s", check->monitor->self->address, invalid->bucket).text);
+    findings_add(check->out, &f);
 }
 
-static struct advice_command undo_command(const struct cluster_check *e, const struct s3_broken_bindings *b)
+static struct advice_command undo_command(const struct cluster_check *check, const struct s3_broken_bindings *b)
 {
     size_t length = b->fault == S3_BINDING_FILE_SYSTEM_REMOVED ? strcspn(b->files, "/") : strlen(b->files);
     char address[sizeof "fs://" + sizeof b->files], since[24];
@@ -167,15 +167,15 @@ static struct advice_command undo_command(const struct cluster_check *e, const s
     snprintf(address, sizeof address, "fs://%.*s", (int)length, b->files);
     snprintf(since, sizeof since, "%" PRIu64, b->undo_since_s);
     if (b->undo_since_s != 0)
-        return advice_command("dfs undo -master %s -since %s %s", e->monitor->self->address, since, address);
-    return advice_command("dfs undo -master %s %s", e->monitor->self->address, address);
+        return advice_command("dfs undo -master %s -since %s %s", check->monitor->self->address, since, address);
+    return advice_command("dfs undo -master %s %s", check->monitor->self->address, address);
 }
 
 /* Each fault has one command, so that a script which follows the advice does not undo its own work. */
-static void explain_binding(const struct cluster_check *e, const struct s3_broken_bindings *b, struct finding *f)
+static void explain_binding(const struct cluster_check *check, const struct s3_broken_bindings *b, struct finding *f)
 {
     struct advice_command bind =
-        advice_command("dfs s3 bucket -master %s -fs %s %s", e->monitor->self->address, b->files, b->bucket);
+        advice_command("dfs s3 bucket -master %s -fs %s %s", check->monitor->self->address, b->files, b->bucket);
 
     switch (b->fault) {
     case S3_BINDING_INCOMPLETE:
@@ -186,7 +186,7 @@ static void explain_binding(const struct cluster_check *e, const struct s3_broke
     case S3_BINDING_FILE_SYSTEM_REMOVED:
         finding_say(f->what, "It is bound to '%s', which has been removed.", b->files);
         finding_say(f->advice, "If that was intended, delete the bucket or end its binding. Otherwise restore the files: %s",
-                    undo_command(e, b).text);
+                    undo_command(check, b).text);
         break;
     case S3_BINDING_REPLACED:
         finding_say(f->what, "Its files were removed, and it does not follow their name '%s' to the files that have it now.",
@@ -200,42 +200,42 @@ static void explain_binding(const struct cluster_check *e, const struct s3_broke
     case S3_BINDING_NO_GATEWAY:
         finding_say(f->what, "It is bound to '%s', but the cluster has no file systems.", b->files);
         finding_say(f->advice, "Start a gateway with `dfs fs` or `dfs server -fs`, or end the binding: %s",
-                    advice_command("dfs s3 bucket -master %s -fs none %s", e->monitor->self->address, b->bucket).text);
+                    advice_command("dfs s3 bucket -master %s -fs none %s", check->monitor->self->address, b->bucket).text);
         break;
     default:
         finding_say(f->what, "It is bound to '%s', which no longer exists.", b->files);
         finding_say(f->advice, "Restore the files from a backup, or end the binding: %s",
-                    advice_command("dfs s3 bucket -master %s -fs none %s", e->monitor->self->address, b->bucket).text);
+                    advice_command("dfs s3 bucket -master %s -fs none %s", check->monitor->self->address, b->bucket).text);
     }
 }
 
-static void report_broken_bindings(const struct cluster_check *e, const struct s3_broken_bindings *broken)
+static void report_broken_bindings(const struct cluster_check *check, const struct s3_broken_bindings *broken)
 {
     struct finding f = finding_of(FINDING_S3_BINDING, SEVERITY_AT_RISK, "");
 
     finding_say(f.what, "The bucket '%s' serves nothing, and rejects all requests for objects.", broken->bucket);
-    explain_binding(e, broken, &f);
+    explain_binding(check, broken, &f);
     if (broken->count > 1)
         finding_say(f.what, "`dfs s3 bucket` shows %s without files.",
                     phrase_count(broken->count - 1, "other bucket", "other buckets").text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_held_events(const struct cluster_check *e, const struct s3_queue *q)
+static void report_held_events(const struct cluster_check *check, const struct s3_queue *q)
 {
     struct finding f = finding_of(FINDING_S3_EVENTS, SEVERITY_FINE, "");
 
     finding_say(f.what, "This cluster was restored from a backup, so it holds the events for the target '%s'.", q->target);
     finding_say(f.doing, "They stay in their queues until those are full.");
     finding_say(f.advice, "Leave it so in a test. If this cluster replaces the original: %s",
-                advice_command("dfs s3 target -master %s resume", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                advice_command("dfs s3 target -master %s resume", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
 /* It is a note, because no object is at risk. */
-static void report_queues(const struct cluster_check *e)
+static void report_queues(const struct cluster_check *check)
 {
-    const struct s3_summary *s = &e->out->s3;
+    const struct s3_summary *s = &check->out->s3;
     const struct s3_queue *q = &s->queue_list[0];
     struct finding f = finding_of(FINDING_S3_EVENTS, SEVERITY_FINE, "");
     char words[S3_SUMMARY_TEXT_MAX];
@@ -247,11 +247,11 @@ static void report_queues(const struct cluster_check *e)
     finding_say(f.doing, "Queued events are sent again. Events that a full queue, a full store or a missing target has lost are "
                          "reported to the target as dfs:EventsLost.");
     finding_say(f.advice, "Check the webhook and its settings: %s",
-                advice_command("dfs s3 target -master %s list", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                advice_command("dfs s3 target -master %s list", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
-static void report_unprovisioned(const struct cluster_check *e, const struct partition_status *p)
+static void report_unprovisioned(const struct cluster_check *check, const struct partition_status *p)
 {
     const char *what = p->view.report.s3.unprovisioned;
     struct finding f = finding_of(FINDING_S3_PROVISION, SEVERITY_AT_RISK, "");
@@ -260,18 +260,18 @@ static void report_unprovisioned(const struct cluster_check *e, const struct par
                 what[strlen(what) - 1] == '.' ? "" : ".");
     finding_say(f.doing, "The earlier secrets, rights and settings stay in effect, and the gateway keeps trying.");
     finding_say(f.advice, "Remove the cause, or correct the declaration and restart the gateway. Its log names the line.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-void check_s3(const struct cluster_check *e, const struct s3_summary *before)
+void check_s3(const struct cluster_check *check, const struct s3_summary *before)
 {
-    struct s3_summary *s = &e->out->s3;
+    struct s3_summary *s = &check->out->s3;
     struct partition_status p, unprovisioned = {0};
     struct worst_partitions worst = {0};
     struct s3_invalid_policies invalid = {0};
     struct s3_broken_bindings broken = {0};
 
-    for (uint32_t cursor = 0; partition_status_next(e->monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
+    for (uint32_t cursor = 0; partition_status_next(check->monitor->journals, JOURNAL_KIND_MAP, &cursor, &p);) {
         add_partition(s, &p);
         worst_partitions_add(&worst, &p);
         if (p.is_held && p.view.report.s3.unprovisioned[0] != '\0')
@@ -287,22 +287,22 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
     }
     if (s->partitions == 0)
         return;
-    memcpy(s->collection, raft_cluster_fsm(e->monitor->raft)->journals.s3_collection, sizeof s->collection);
-    if (registry_needs_rebuild(e->monitor->journals))
+    memcpy(s->collection, raft_cluster_fsm(check->monitor->raft)->journals.s3_collection, sizeof s->collection);
+    if (registry_needs_rebuild(check->monitor->journals))
         return;
-    s->unheld_since_ms = check_partitions(e, &wording, &worst, before->unheld_since_ms);
+    s->unheld_since_ms = check_partitions(check, &wording, &worst, before->unheld_since_ms);
     if (s->totals.full_buckets > 0)
-        report_full_buckets(e);
+        report_full_buckets(check);
     if (invalid.count > 0)
-        report_invalid_policies(e, &invalid);
+        report_invalid_policies(check, &invalid);
     if (broken.count > 0)
-        report_broken_bindings(e, &broken);
+        report_broken_bindings(check, &broken);
     if (s->queues_listed > 0 && strcmp(s->queue_list[0].error, S3_QUEUE_HELD) == 0)
-        report_held_events(e, &s->queue_list[0]);
+        report_held_events(check, &s->queue_list[0]);
     else if (s->queues_listed > 0 && s3_queue_is_in_trouble(&s->queue_list[0]))
-        report_queues(e);
+        report_queues(check);
     if (unprovisioned.is_held)
-        report_unprovisioned(e, &unprovisioned);
+        report_unprovisioned(check, &unprovisioned);
 }
 
 /* ---- metrics ---- */

@@ -5,12 +5,12 @@
 
 #include "master/health/cluster_findings.h"
 
-/* Fills e->out->s3 and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
+/* Fills check->out->s3 and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
  * previous check.  Only on the leader. */
-void check_s3(const struct cluster_check *e, const struct s3_summary *before);
+void check_s3(const struct cluster_check *check, const struct s3_summary *before);
 /* Appends nothing on a follower, or if the cluster has no partitions. */
 void s3_cluster_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Adds to a finding what open multipart uploads take, if anything, in which bucket, and the command that aborts them. */
-void s3_say_uploads(const struct cluster_check *e, struct finding *f);
+void s3_say_uploads(const struct cluster_check *check, struct finding *f);
 
 #endif

@@ -23,19 +23,19 @@
 
 /* ---- offline servers ---- */
 
-static void report_rejected(const struct cluster_check *e, const struct data_node *n)
+static void report_rejected(const struct cluster_check *check, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
     f.follows = FAULT_NODE;
     finding_say(f.what, "The master rejects the volume server %s.", n->url);
     finding_say(f.advice, "The reason that it is given: %s", n->rejection);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_none_up(const struct cluster_check *e)
+static void report_none_up(const struct cluster_check *check)
 {
-    const struct monitor *monitor = e->monitor;
+    const struct monitor *monitor = check->monitor;
     bool had_volumes = sequencer_max_volume_id(monitor->sequencer) > 0;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
@@ -43,24 +43,24 @@ static void report_none_up(const struct cluster_check *e)
     finding_say(f.what, "No volume server is online: nothing can be read or written.");
     finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
                 advice_command("dfs volume -master %s", monitor->self->grpc_address).text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* ---- online servers ---- */
 
-static void merge_finding(const struct cluster_check *e, struct finding f)
+static void merge_finding(const struct cluster_check *check, struct finding f)
 {
-    const struct repair_stats *c = e->stats;
+    const struct repair_stats *c = check->stats;
 
     if (f.kind == FINDING_NO_LEADER || f.kind == FINDING_NO_MASTER) /* the masters report that themselves */
         return;
     if (f.kind == FINDING_STALE && c != NULL &&
         c->with[TRAIT_UNDER_REPLICATED] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
         f.severity = SEVERITY_FINE;
-    if (f.kind == FINDING_JOURNAL_DIR && f.severity == SEVERITY_FINE && master_leads(e->monitor->self) &&
-        journals_may_lack_records(e->monitor)) /* the server was started without a directory that is needed */
+    if (f.kind == FINDING_JOURNAL_DIR && f.severity == SEVERITY_FINE && master_leads(check->monitor->self) &&
+        journals_may_lack_records(check->monitor)) /* the server was started without a directory that is needed */
         f.severity = SEVERITY_UNREADABLE;
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* A row of the table of the servers whose space is counted. */
@@ -81,7 +81,7 @@ static bool is_space_counted(struct id_table *counted, const struct data_node *n
     return first != NULL && first->node != n && strcmp(first->node->addr.host, n->addr.host) == 0;
 }
 
-static void merge_report(const struct cluster_check *e, const struct data_node *n, struct id_table *counted)
+static void merge_report(const struct cluster_check *check, const struct data_node *n, struct id_table *counted)
 {
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
@@ -104,78 +104,78 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
                               .reserved_bytes = c.trash_bytes + c.unwritten_bytes - usable_bytes,
                               .trash_bytes = c.trash_bytes,
                               .garbage_bytes = c.garbage_bytes};
-        e->out->capacity.has_shared_devices = true;
+        check->out->capacity.has_shared_devices = true;
     }
-    capacity_add(&e->out->capacity, &c);
+    capacity_add(&check->out->capacity, &c);
     for (uint32_t i = 0; current && i < h->count; i++)
-        merge_finding(e, h->list[i]);
+        merge_finding(check, h->list[i]);
 }
 
 /* A firewall may hide thousands of servers.  Those that the list has no room for are only counted, so they get no text. */
-static void report_unreachable(const struct cluster_check *e, const struct data_node *n)
+static void report_unreachable(const struct cluster_check *check, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
-    const struct finding *last = &e->out->list[FINDINGS_MAX - 1];
+    const struct finding *last = &check->out->list[FINDINGS_MAX - 1];
 
-    if (e->out->count == FINDINGS_MAX && last->kind == f.kind && last->severity == f.severity) {
-        findings_add(e->out, &f);
+    if (check->out->count == FINDINGS_MAX && last->kind == f.kind && last->severity == f.severity) {
+        findings_add(check->out, &f);
         return;
     }
     finding_say(f.what,
                 "Calls to the volume server %s at its gRPC port %u fail from the master %s: no volume can be created there.",
-                n->url, n->addr.grpc_port, e->monitor->self->address);
+                n->url, n->addr.grpc_port, check->monitor->self->address);
     finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);
     finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_http_unreachable(const struct cluster_check *e, const struct data_node *n)
+static void report_http_unreachable(const struct cluster_check *check, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
     finding_say(f.what, "Calls to the volume server %s at its HTTP port fail from the master %s (%s): uploads to it may fail.",
-                n->url, e->monitor->self->address, dfs_err_text(n->health->probe.http.rc));
+                n->url, check->monitor->self->address, dfs_err_text(n->health->probe.http.rc));
     finding_say(f.advice, "Open or publish that port, and check the server's -ip, -ip.bind and HTTPS settings.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_token_rejected(const struct cluster_check *e, const struct data_node *n)
+static void report_token_rejected(const struct cluster_check *check, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, n->url);
 
-    finding_say(f.what, "The volume server %s rejects the write tokens of the master %s: %s.", n->url, e->monitor->self->address,
-                n->health->probe.token_error);
+    finding_say(f.what, "The volume server %s rejects the write tokens of the master %s: %s.", n->url,
+                check->monitor->self->address, n->health->probe.token_error);
     finding_say(f.advice, "Give both the same jwt.signing.key and send SIGHUP, and check their clocks.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* This is a note, because no data is at risk. */
-static void check_speed(const struct cluster_check *e, const struct data_node *n)
+static void check_speed(const struct cluster_check *check, const struct data_node *n)
 {
-    if (!session_is_slow(n) || node_is_faulty(e->monitor->controller, n, NULL) ||
-        findings_find(e->out, FINDING_SLOW, n->url) != NULL)
+    if (!session_is_slow(n) || node_is_faulty(check->monitor->controller, n, NULL) ||
+        findings_find(check->out, FINDING_SLOW, n->url) != NULL)
         return;
     struct finding f = finding_of(FINDING_SLOW, SEVERITY_FINE, n->url);
 
     finding_say(f.what, "The volume server %s is much slower than its peers.", n->url);
     finding_say(f.doing, "New data goes to other servers where the replication allows it.");
     finding_say(f.advice, "Check the speed of its network link, its disks, and what else runs on it.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_probes(const struct cluster_check *e, const struct data_node *n)
+static void check_probes(const struct cluster_check *check, const struct data_node *n)
 {
     if (n->ping_fails)
-        report_unreachable(e, n);
+        report_unreachable(check, n);
     else if (n->health->probe.http.rc != 0)
-        report_http_unreachable(e, n);
+        report_http_unreachable(check, n);
     else if (n->health->probe.token_error[0] != '\0')
-        report_token_rejected(e, n);
+        report_token_rejected(check, n);
 }
 
-static void say_emptied_dirs(const struct cluster_check *e, const char *url, struct finding *f)
+static void say_emptied_dirs(const struct cluster_check *check, const char *url, struct finding *f)
 {
-    const struct data_node *n = topology_node_at(e->monitor->topology, bytes_str(url));
+    const struct data_node *n = topology_node_at(check->monitor->topology, bytes_str(url));
 
     if (n == NULL || !node_health_is_current(n) || n->health->dirs.emptied_count == 0)
         return;
@@ -186,22 +186,22 @@ static void say_emptied_dirs(const struct cluster_check *e, const char *url, str
         finding_say(f->what, "The same is true of %s.", phrase_count(dirs->emptied_count - 1, "other", "others").text);
 }
 
-static void report_directory_lost(const struct cluster_check *e, const char *url)
+static void report_directory_lost(const struct cluster_check *check, const char *url)
 {
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, url);
 
-    if (findings_find(e->out, f.kind, url) != NULL || report_unlisted_dirs(e, url, f.severity))
+    if (findings_find(check->out, f.kind, url) != NULL || report_unlisted_dirs(check, url, f.severity))
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
-    say_emptied_dirs(e, url, &f);
+    say_emptied_dirs(check, url, &f);
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
     finding_say(f.advice, "If the disk is new, this finding ends when the replicas have been rebuilt.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void check_unseen_volumes(const struct cluster_check *e)
+static void check_unseen_volumes(const struct cluster_check *check)
 {
-    const struct monitor *monitor = e->monitor;
+    const struct monitor *monitor = check->monitor;
     const struct fsm_location *l = unseen_volumes_next_location(monitor->lookups, NULL);
     uint32_t unknown = unseen_volumes_count_unknown(monitor->lookups);
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, "");
@@ -215,36 +215,36 @@ static void check_unseen_volumes(const struct cluster_check *e)
         return;
     finding_say(f.doing, "Requests for unknown volumes fail with 503, and no collection can be removed completely.");
     finding_say(f.advice, "Start all volume servers with all their disks.");
-    if (may_advise_giving_up(e, &f))
+    if (may_advise_giving_up(check, &f))
         finding_say(f.advice, "If the rest is permanently lost: %s",
                     advice_command("dfs cluster repair -now -master %s", monitor->self->address).text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* This reports those that no replica set misses.  They are notes while nothing else is missing, because the operator may have
  * removed them on purpose. */
-static void check_unlisted_dirs(const struct cluster_check *e)
+static void check_unlisted_dirs(const struct cluster_check *check)
 {
     enum severity severity = SEVERITY_FINE;
 
-    if (findings_find(e->out, FINDING_DIRECTORY_MISSING, "") != NULL)
+    if (findings_find(check->out, FINDING_DIRECTORY_MISSING, "") != NULL)
         severity = SEVERITY_AT_RISK;
-    TOPOLOGY_FOREACH_NODE (n, e->monitor->topology)
-        if (findings_find(e->out, FINDING_DIRECTORY_MISSING, n->url) == NULL)
-            (void)report_unlisted_dirs(e, n->url, severity);
+    TOPOLOGY_FOREACH_NODE (n, check->monitor->topology)
+        if (findings_find(check->out, FINDING_DIRECTORY_MISSING, n->url) == NULL)
+            (void)report_unlisted_dirs(check, n->url, severity);
 }
 
-void check_slots(const struct cluster_check *e)
+void check_slots(const struct cluster_check *check)
 {
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
     struct topology_sums sums;
 
-    topology_sums(e->monitor->topology, &sums);
-    if (sums.free_slots > 0 || e->out->verdict != SEVERITY_FINE)
+    topology_sums(check->monitor->topology, &sums);
+    if (sums.free_slots > 0 || check->out->verdict != SEVERITY_FINE)
         return;
     finding_say(f.what, "No server has a free volume slot: writes will fail when the existing volumes are full.");
     finding_say(f.advice, "Raise -max, end maintenance mode, or add a disk or a server.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* ---- all servers ---- */
@@ -299,7 +299,7 @@ static struct finding finding_of_clock(const char *origin)
     return f;
 }
 
-static void report_clock(const struct cluster_check *e, const char *name, const char *origin, int64_t offset_s,
+static void report_clock(const struct cluster_check *check, const char *name, const char *origin, int64_t offset_s,
                          const char *consequence)
 {
     struct finding f = finding_of_clock(origin);
@@ -307,50 +307,50 @@ static void report_clock(const struct cluster_check *e, const char *name, const 
     finding_say(f.what, "The clock of %s is %s. %s", name, phrase_clock_offset(offset_s).text, consequence);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP. If this clock is right, see "
                           "\"A server's clock is wrong\" in man dfs-master.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_step(const struct cluster_check *e, uint64_t step_s)
+static void report_step(const struct cluster_check *check, uint64_t step_s)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
 
     finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.",
-                e->monitor->self->address, phrase_span(clock_round_offset_s(step_s)).text);
+                check->monitor->self->address, phrase_span(clock_round_offset_s(step_s)).text);
     finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or stop the master, remove raft/clock "
                           "from its directory and start it.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* No majority tells which of the two clocks is wrong, and the master's would keep all servers out. */
-static void report_unconfirmed_clock(const struct cluster_check *e, const char *name, int64_t offset_s)
+static void report_unconfirmed_clock(const struct cluster_check *check, const char *name, int64_t offset_s)
 {
     struct finding f = finding_of_clock(name);
 
     finding_say(f.what, "The clock of %s is %s. The master rejects its proofs of the cluster key.", name,
                 phrase_clock_offset(offset_s).text);
-    finding_say(f.what, "That time is %s, by the clock of the master %s, which no server confirms.", phrase_time(e->now_s).text,
-                e->monitor->self->address);
+    finding_say(f.what, "That time is %s, by the clock of the master %s, which no server confirms.", phrase_time(check->now_s).text,
+                check->monitor->self->address);
     finding_say(f.advice, "If that time is wrong, correct the master's clock, and otherwise that of %s. Use NTP on both.", name);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-static void report_listed_clock(const struct cluster_check *e, const struct wrong_clock *clock)
+static void report_listed_clock(const struct cluster_check *check, const struct wrong_clock *clock)
 {
-    const char *server = name_offline_server(e->monitor->topology, clock->host);
+    const char *server = name_offline_server(check->monitor->topology, clock->host);
     char gateway[ADDR_TEXT_MAX + sizeof "a gateway on "];
 
     if (clock->source == WRONG_CLOCK_OF_GATEWAY) {
         (void)snprintf(gateway, sizeof gateway, "a gateway on %.*s", ADDR_HOST_MAX, clock->host);
-        report_clock(e, gateway, clock->host, clock->offset_s, "Nothing expires early by it.");
-    } else if (raft_view(e->monitor->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
-        report_unconfirmed_clock(e, server, clock->offset_s);
+        report_clock(check, gateway, clock->host, clock->offset_s, "Nothing expires early by it.");
+    } else if (raft_view(check->monitor->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
+        report_unconfirmed_clock(check, server, clock->offset_s);
     } else {
-        report_clock(e, server, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
+        report_clock(check, server, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
     }
 }
 
 /* The clocks that neither a volume server's report nor a notice of the Raft cluster covers. */
-static void check_other_clocks(const struct cluster_check *e)
+static void check_other_clocks(const struct cluster_check *check)
 {
     struct wrong_clock clocks[WRONG_CLOCKS_MAX];
     uint32_t count = wrong_clocks_list(clocks);
@@ -358,52 +358,52 @@ static void check_other_clocks(const struct cluster_check *e)
     uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
     struct addr own = {.host = ""};
 
-    (void)addr_parse(bytes_str(e->monitor->self->address), &own);
+    (void)addr_parse(bytes_str(check->monitor->self->address), &own);
     for (uint32_t i = 0; i < count; i++)
-        report_listed_clock(e, &clocks[i]);
-    if (raft_view(e->monitor->raft)->member_count != 1)
+        report_listed_clock(check, &clocks[i]);
+    if (raft_view(check->monitor->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->monitor->self->address, own.host, own_offset_s,
+        report_clock(check, check->monitor->self->address, own.host, own_offset_s,
                      "It has jumped, and the master does not trust that yet.");
     else if (step_s != 0)
-        report_step(e, step_s);
+        report_step(check, step_s);
 }
 
-static void check_server(const struct cluster_check *e, const struct data_node *n, struct id_table *counted)
+static void check_server(const struct cluster_check *check, const struct data_node *n, struct id_table *counted)
 {
-    uint64_t now_ms = loop_now_ms(e->monitor->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
+    uint64_t now_ms = loop_now_ms(check->monitor->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
 
     if (n->up)
-        e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
+        check->out->made_s = min_u64(check->out->made_s, check->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
-        merge_report(e, n, counted);
-        check_speed(e, n);
-        if (master_leads(e->monitor->self))
-            check_probes(e, n);
-        if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
-            report_directory_lost(e, n->url);
+        merge_report(check, n, counted);
+        check_speed(check, n);
+        if (master_leads(check->monitor->self))
+            check_probes(check, n);
+        if (check->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)
+            report_directory_lost(check, n->url);
         return;
     }
     if (data_node_is_rejected(n, now_ms))
-        report_rejected(e, n);
+        report_rejected(check, n);
 }
 
-void check_servers(const struct cluster_check *e)
+void check_servers(const struct cluster_check *check)
 {
-    const struct topology *t = e->monitor->topology;
+    const struct topology *t = check->monitor->topology;
     struct id_table counted = {0};
 
     TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
-            check_server(e, n, &counted);
+            check_server(check, n, &counted);
     id_table_release(&counted);
-    check_offline_servers(e);
-    if (!master_leads(e->monitor->self))
+    check_offline_servers(check);
+    if (!master_leads(check->monitor->self))
         return;
-    check_unseen_volumes(e);
-    check_unlisted_dirs(e);
-    check_other_clocks(e);
-    if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
-        report_none_up(e);
+    check_unseen_volumes(check);
+    check_unlisted_dirs(check);
+    check_other_clocks(check);
+    if (t->nodes_up == 0 && check->out->verdict != SEVERITY_UNREADABLE)
+        report_none_up(check);
 }

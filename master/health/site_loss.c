@@ -379,17 +379,18 @@ static void describe_shards(const struct review *r, const struct domain *d, stru
 
 static void describe_replicas(const struct review *r, const struct domain *d, struct finding *f)
 {
-    const struct cluster_check *e = r->check;
-    const struct monitor *monitor = e->monitor;
+    const struct cluster_check *check = r->check;
+    const struct monitor *monitor = check->monitor;
     const struct wording *words = &wordings[r->remedy];
     uint32_t storage_domains = r->remedy == LEVEL_SITE ? r->census.site_count : r->census.count;
     char replication[4];
 
     if (d->replicated.needles == 0)
         return;
-    finding_say(f->what, "It has all replicas of %s, which could not be read.", data_share_phrase(&d->replicated, e->files).text);
+    finding_say(f->what, "It has all replicas of %s, which could not be read.",
+                data_share_phrase(&d->replicated, check->files).text);
     if (d->replicated.has_journals)
-        finding_say(f->what, "That includes journals, on which whole %s depend.", gateway_data_phrase(e->files, "and").text);
+        finding_say(f->what, "That includes journals, on which whole %s depend.", gateway_data_phrase(check->files, "and").text);
     if (!d->has_local_replication || storage_domains < 2)
         return;
     if (spans(monitor->self->default_placement, r->remedy)) {
@@ -426,13 +427,13 @@ static bool describe_loss(const struct review *r, const struct domain *d, struct
     return strlen(f->what) > opening;
 }
 
-static void report_unplaced_master(const struct cluster_check *e, const char *name)
+static void report_unplaced_master(const struct cluster_check *check, const char *name)
 {
     struct finding f = finding_of(FINDING_SITE_LOSS, SEVERITY_FINE, name);
 
     finding_say(f.what, "The data center of the master %s is unknown, so the loss of one data center may leave no majority.", name);
     finding_say(f.advice, "Start every master with -dataCenter.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static void report_further_domains(const struct review *r, uint32_t count)
@@ -488,15 +489,16 @@ static struct phrase review_levels(struct review *r)
     return redundant;
 }
 
-struct phrase check_site_loss(const struct cluster_check *e, const struct site_survey *s)
+struct phrase check_site_loss(const struct cluster_check *check, const struct site_survey *s)
 {
     struct loss_model model;
-    struct review r = {.check = e, .count = &s->shown, .model = &model};
+    struct review r = {.check = check, .count = &s->shown, .model = &model};
     struct phrase redundant = {""};
 
     if (!has_several_domains(&s->shown))
         return redundant;
-    if (loss_model_init(&model, e->monitor->policies) == 0 && rack_census_take(e->monitor->topology, NULL, NULL, &r.census) == 0)
+    if (loss_model_init(&model, check->monitor->policies) == 0 &&
+        rack_census_take(check->monitor->topology, NULL, NULL, &r.census) == 0)
         redundant = review_levels(&r);
     rack_census_release(&r.census);
     loss_model_release(&model);

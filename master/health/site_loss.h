@@ -23,6 +23,6 @@ void site_survey_end(struct site_survey *s);
 
 /* Adds the notes.  Call it on the leader, after the checks that may find a fault.  Returns "3 data centers", or in a single
  * one "3 racks", if the cluster is known to survive the loss of any one of those, and otherwise "". */
-struct phrase check_site_loss(const struct cluster_check *e, const struct site_survey *s);
+struct phrase check_site_loss(const struct cluster_check *check, const struct site_survey *s);
 
 #endif

@@ -67,13 +67,13 @@ static void rank_tenants(const struct monitor *monitor, struct ranking *r)
     }
 }
 
-static void say_tenants(const struct cluster_check *e, char *text)
+static void say_tenants(const struct cluster_check *check, char *text)
 {
     struct text_buffer names = {0};
     struct ranking r = {0};
     uint32_t count = 0;
 
-    rank_tenants(e->monitor, &r);
+    rank_tenants(check->monitor, &r);
     for (; count < TENANTS_NAMED && r.list[count].bytes > 0; count++)
         text_printf(&names, "%s%s (%s)", count > 0 ? ", " : "", r.list[count].name, phrase_bytes(r.list[count].bytes).text);
     if (count > 0 && !names.failed)
@@ -97,11 +97,12 @@ static void say_freeable(const struct findings *all, char *text)
 }
 
 /* Otherwise other programs have filled the disks, and the tenants matter only once the cluster is full. */
-static bool is_filled_by_tenants(const struct cluster_check *e)
+static bool is_filled_by_tenants(const struct cluster_check *check)
 {
-    const struct capacity *c = &e->out->capacity;
+    const struct capacity *c = &check->out->capacity;
 
-    return topology_usage(e->monitor->topology, NULL).disk_bytes >= (c->total_bytes - min_u64(c->total_bytes, c->free_bytes)) / 4;
+    return topology_usage(check->monitor->topology, NULL).disk_bytes >=
+           (c->total_bytes - min_u64(c->total_bytes, c->free_bytes)) / 4;
 }
 
 static bool is_about_a_disk(const struct finding *f)
@@ -120,10 +121,10 @@ static void advise_deleting(struct finding *cause)
         memcpy(cause->advice, advice, sizeof advice);
 }
 
-static void reword_cause(const struct cluster_check *e, uint32_t disks, struct finding *cause)
+static void reword_cause(const struct cluster_check *check, uint32_t disks, struct finding *cause)
 {
-    const struct capacity *c = &e->out->capacity;
-    bool rejects_writes = cause->kind == FINDING_DISK_FULL && findings_find(e->out, FINDING_NO_WRITES, "") != NULL;
+    const struct capacity *c = &check->out->capacity;
+    bool rejects_writes = cause->kind == FINDING_DISK_FULL && findings_find(check->out, FINDING_NO_WRITES, "") != NULL;
     bool is_full = rejects_writes && c->available_bytes < c->total_bytes / LEFTOVER_PARTS;
     char what[FINDING_TEXT_MAX] = "";
 
@@ -133,20 +134,20 @@ static void reword_cause(const struct cluster_check *e, uint32_t disks, struct f
         finding_say(what, "%u disks are %s.", disks, cause->kind == FINDING_DISK_FULL ? "full or filling up" : "filling up");
     if (what[0] == '\0')
         finding_say(what, "%s", cause->what);
-    if (is_full || is_filled_by_tenants(e)) {
-        say_tenants(e, what);
-        say_freeable(e->out, what);
+    if (is_full || is_filled_by_tenants(check)) {
+        say_tenants(check, what);
+        say_freeable(check->out, what);
     }
-    if (is_full && is_filled_by_tenants(e))
+    if (is_full && is_filled_by_tenants(check))
         advise_deleting(cause);
     if (strstr(what, cause->what) == NULL)
         finding_say(what, "%s", cause->what);
     memcpy(cause->what, what, sizeof what);
 }
 
-void space_shortage_fold(const struct cluster_check *e)
+void space_shortage_fold(const struct cluster_check *check)
 {
-    struct findings *all = e->out;
+    struct findings *all = check->out;
     struct finding *cause = all->list, *end = all->list + all->count;
 
     while (cause < end && !is_about_a_disk(cause))
@@ -162,5 +163,5 @@ void space_shortage_fold(const struct cluster_check *e)
         if (is_about_a_disk(f) || (f->kind == FINDING_SPACE && f->severity == SEVERITY_FINE))
             findings_fold(all, cause, f);
     }
-    reword_cause(e, disks, cause);
+    reword_cause(check, disks, cause);
 }

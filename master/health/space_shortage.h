@@ -6,6 +6,6 @@
 #include "master/health/cluster_findings.h"
 
 /* Call it after all checks, and before findings_group(). */
-void space_shortage_fold(const struct cluster_check *e);
+void space_shortage_fold(const struct cluster_check *check);
 
 #endif

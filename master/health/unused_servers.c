@@ -43,7 +43,7 @@ static struct server_names name_servers(const struct topology *t, server_filter 
 /* ---- placement ---- */
 
 static void report_rack(const struct topology *t, const struct rack_census *c, const struct rack_tally *r,
-                        struct replica_placement rp, const struct reporter *s)
+                        struct replica_placement rp, const struct reporter *reporter)
 {
     struct server_names names = name_servers(t, placement_same_rack, r->example);
     uint32_t site_racks = r->site.end - r->site.first;
@@ -51,12 +51,12 @@ static void report_rack(const struct topology *t, const struct rack_census *c, c
 
     replica_placement_format(rp, replication);
     if (site_racks <= rp.other_racks)
-        reportf(s,
+        reportf(reporter,
                 "%s can get no data, because replication %s needs %u racks in one data center, and the %s has %u. Add "
                 "racks there, or use a replication across data centers.",
                 names.text, replication, 1u + rp.other_racks, rack_census_name(c, r->example->data_center, "").text, site_racks);
     else
-        reportf(s,
+        reportf(reporter,
                 "%s can get no data, because replication %s needs %u servers in one rack, and the %s has %u. Add "
                 "servers there, or use a replication across %s.",
                 names.text, replication, 1u + rp.same_rack, rack_census_name(c, r->example->data_center, r->example->rack).text,
@@ -64,7 +64,7 @@ static void report_rack(const struct topology *t, const struct rack_census *c, c
 }
 
 /* A replication that fits nowhere has a finding of its own. */
-static void report_racks(struct monitor *monitor, struct rack_census *c, const struct reporter *s)
+static void report_racks(struct monitor *monitor, struct rack_census *c, const struct reporter *reporter)
 {
     const struct replica_placement *example = NULL;
     struct replications used;
@@ -76,9 +76,10 @@ static void report_racks(struct monitor *monitor, struct rack_census *c, const s
             example = rp;
     for (const struct rack_tally *r = c->racks; example != NULL && r < c->racks + c->count; r++)
         if (!r->is_usable && r->online > 0 && count++ < RACKS_SHOWN)
-            report_rack(monitor->topology, c, r, *example, s);
+            report_rack(monitor->topology, c, r, *example, reporter);
     if (count > RACKS_SHOWN)
-        reportf(s, "The servers of %s can get no data either.", phrase_count(count - RACKS_SHOWN, "more rack", "more racks").text);
+        reportf(reporter, "The servers of %s can get no data either.",
+                phrase_count(count - RACKS_SHOWN, "more rack", "more racks").text);
 }
 
 /* ---- single servers ---- */
@@ -95,18 +96,18 @@ static bool has_no_slot(const struct data_node *n, const struct data_node *examp
     return data_node_takes_data(n) && n->named_all && n->max_volumes == 0 && n->volume_count == 0;
 }
 
-void unused_servers_report(struct monitor *monitor, const struct reporter *s)
+void unused_servers_report(struct monitor *monitor, const struct reporter *reporter)
 {
     struct rack_census census = {0};
     struct server_names names = name_servers(monitor->topology, is_in_maintenance, NULL);
 
     if (names.text[0] != '\0')
-        reportf(s, "%s can get no data until the maintenance mode is ended.", names.text);
+        reportf(reporter, "%s can get no data until the maintenance mode is ended.", names.text);
     names = name_servers(monitor->topology, has_no_slot, NULL);
     if (names.text[0] != '\0')
-        reportf(s, "%s can get no data for lack of a volume slot. Check -max, and the free space.", names.text);
+        reportf(reporter, "%s can get no data for lack of a volume slot. Check -max, and the free space.", names.text);
     if (rack_census_take(monitor->topology, NULL, NULL, &census) == 0 && census.count > 1)
-        report_racks(monitor, &census, s);
+        report_racks(monitor, &census, reporter);
     rack_census_release(&census);
 }
 
@@ -118,8 +119,8 @@ static void add_note(void *findings, const char *text)
     findings_add(findings, &f);
 }
 
-void check_unused_servers(const struct cluster_check *e)
+void check_unused_servers(const struct cluster_check *check)
 {
-    if (e->out->verdict == SEVERITY_FINE)
-        unused_servers_report(e->monitor, &(struct reporter){e->now_s, add_note, e->out});
+    if (check->out->verdict == SEVERITY_FINE)
+        unused_servers_report(check->monitor, &(struct reporter){check->now_s, add_note, check->out});
 }

@@ -5,8 +5,8 @@
 #include "master/health/cluster_findings.h"
 
 /* Reports a line for each of the first few causes.  Servers that are being drained are left out. */
-void unused_servers_report(struct monitor *monitor, const struct reporter *s);
+void unused_servers_report(struct monitor *monitor, const struct reporter *reporter);
 /* Adds each of those lines as a note, unless there is a problem, which may be their cause. */
-void check_unused_servers(const struct cluster_check *e);
+void check_unused_servers(const struct cluster_check *check);
 
 #endif

@@ -46,9 +46,9 @@ static bool next_disk(const struct monitor *monitor, uint32_t *cursor, struct vd
 
 /* ---- findings ---- */
 
-static void report_rebuild(const struct cluster_check *e)
+static void report_rebuild(const struct cluster_check *check)
 {
-    const struct fsm_journals *j = registers_of(e->monitor->raft);
+    const struct fsm_journals *j = registers_of(check->monitor->raft);
     struct finding f = finding_of(FINDING_VDISK_REBUILD, fsm_journals_enabled(j) ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
     if (j->rebuilding)
@@ -60,17 +60,17 @@ static void report_rebuild(const struct cluster_check *e)
     else
         finding_say(f.what, "The masters' state was lost or restored, so it lacks the virtual disks, buckets and file "
                             "systems that the volumes may hold.");
-    if (!j->rebuilding && e->monitor->journals->registry.evidence[0] != '\0')
-        finding_say(f.what, "The evidence is that %s.", e->monitor->journals->registry.evidence);
+    if (!j->rebuilding && check->monitor->journals->registry.evidence[0] != '\0')
+        finding_say(f.what, "The evidence is that %s.", check->monitor->journals->registry.evidence);
     finding_say(f.advice, "%s: %s", j->rebuilding ? "If the rebuild was interrupted" : "When all volume servers are up",
-                advice_command("dfs journal rebuild -master %s", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                advice_command("dfs journal rebuild -master %s", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
 /* Nothing else reports a journal that no gateway is trying to open. */
-static void check_roots(const struct cluster_check *e)
+static void check_roots(const struct cluster_check *check)
 {
-    const struct fsm_journals *j = registers_of(e->monitor->raft);
+    const struct fsm_journals *j = registers_of(check->monitor->raft);
     const struct journal_register *example = NULL;
     struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
     uint32_t count = 0;
@@ -78,7 +78,7 @@ static void check_roots(const struct cluster_check *e)
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
 
-        if (reg->name[0] != '\0' && lookup_is_gone(e->monitor->lookups, reg->root.volume_id)) {
+        if (reg->name[0] != '\0' && lookup_is_gone(check->monitor->lookups, reg->root.volume_id)) {
             example = reg;
             count++;
         }
@@ -91,16 +91,16 @@ static void check_roots(const struct cluster_check *e)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(count - 1, "other disk or partition", "other disks or partitions").text);
     finding_say(f.advice, "Bring the volume back, or restore a backup.");
-    if (may_advise_giving_up(e, &f))
+    if (may_advise_giving_up(check, &f))
         finding_say(f.advice, "To give up all that has lost its root, stop the gateways and run: %s",
-                    advice_command("dfs journal rebuild -force -master %s", e->monitor->self->address).text);
-    findings_add(e->out, &f);
+                    advice_command("dfs journal rebuild -force -master %s", check->monitor->self->address).text);
+    findings_add(check->out, &f);
 }
 
 /* The list begins with the disk that has waited longest. */
-static void report_waiting(const struct cluster_check *e)
+static void report_waiting(const struct cluster_check *check)
 {
-    const struct vdisk_summary *s = &e->out->vdisks;
+    const struct vdisk_summary *s = &check->out->vdisks;
     const struct vdisk_status *disk = &s->list[0];
     struct finding f = finding_of(FINDING_VDISK_WAITING, SEVERITY_AT_RISK, "");
     char subject[sizeof disk->name + sizeof "The virtual disk ''"];
@@ -110,7 +110,7 @@ static void report_waiting(const struct cluster_check *e)
     if (s->waiting > 1)
         finding_say(f.what, "%s waiting too.", phrase_count(s->waiting - 1, "other disk is", "other disks are").text);
     finding_say(f.doing, "Requests do not fail, and continue when the cause is gone.");
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 static bool lacks_records(struct monitor *monitor, const char *name)
@@ -122,11 +122,11 @@ static bool lacks_records(struct monitor *monitor, const char *name)
 }
 
 /* The masters cannot tell a gateway that has stopped from one that cannot reach them.  Either way its clients are stalled. */
-static void report_ended_lease(const struct cluster_check *e, const struct vdisk_status *disk)
+static void report_ended_lease(const struct cluster_check *check, const struct vdisk_status *disk)
 {
     struct finding f = finding_of(FINDING_VDISK_LEASE, disk->may_have_clients ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
-    uint32_t others = e->out->vdisks.lease_ended - 1;
-    bool needs_force = attachment_has_client(&fsm_journals_find_name(registers_of(e->monitor->raft), disk->name)->attachment);
+    uint32_t others = check->out->vdisks.lease_ended - 1;
+    bool needs_force = attachment_has_client(&fsm_journals_find_name(registers_of(check->monitor->raft), disk->name)->attachment);
 
     finding_follows_host(&f, FAULT_NODE, disk->holder);
     finding_say(f.what, "The holder of the virtual disk '%s', %.100s, has stopped or cannot reach the masters.", disk->name,
@@ -136,19 +136,20 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     if (others > 0)
         finding_say(f.what, "The same is true of %s.", phrase_count(others, "other disk", "other disks").text);
     finding_say(f.doing, "Its lease has ended, so any gateway may take the disk over.");
-    if (!node_health_advise_on_gateway(e->monitor->topology, OWN_NBD, disk->holder, &f))
+    if (!node_health_advise_on_gateway(check->monitor->topology, OWN_NBD, disk->holder, &f))
         finding_say(f.advice, "Start that gateway, or fix its network.");
-    if (!lacks_records(e->monitor, disk->name)) /* that command would wait for them */
+    if (!lacks_records(check->monitor, disk->name)) /* that command would wait for them */
         finding_say(f.advice, "If no client needs the disk: %s",
-                    needs_force ? advice_command("dfs nbd release -master %s %s -force", e->monitor->self->address, disk->name).text
-                                : advice_command("dfs nbd release -master %s %s", e->monitor->self->address, disk->name).text);
-    findings_add(e->out, &f);
+                    needs_force
+                        ? advice_command("dfs nbd release -master %s %s -force", check->monitor->self->address, disk->name).text
+                        : advice_command("dfs nbd release -master %s %s", check->monitor->self->address, disk->name).text);
+    findings_add(check->out, &f);
 }
 
 /* A command that has discarded writes fences the gateway, because its guest may still have them in its caches. */
-static void check_fences(const struct cluster_check *e)
+static void check_fences(const struct cluster_check *check)
 {
-    const struct fsm_journals *j = registers_of(e->monitor->raft);
+    const struct fsm_journals *j = registers_of(check->monitor->raft);
 
     for (uint32_t i = 0; i < j->count; i++) {
         const struct journal_register *reg = &j->all[i].reg;
@@ -156,7 +157,7 @@ static void check_fences(const struct cluster_check *e)
         if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0' || attachment_is_active(&reg->attachment))
             continue;
         const struct gateway_name *g =
-            gateway_list_all_fenced(&e->monitor->journals->registry.gateways, &reg->attachment, clock_mono_ms());
+            gateway_list_all_fenced(&check->monitor->journals->registry.gateways, &reg->attachment, clock_mono_ms());
 
         if (g == NULL)
             continue;
@@ -165,33 +166,33 @@ static void check_fences(const struct cluster_check *e)
         finding_say(f.what, "No running gateway can open the virtual disk '%s', because it was taken from each of them.",
                     reg->name);
         finding_say(f.advice, "Stop the guest that used it, if that still runs, and then lift the fence: %s",
-                    advice_command("dfs nbd migrate -master %s -to %s %s", e->monitor->self->address, g->text, reg->name).text);
-        findings_add(e->out, &f);
+                    advice_command("dfs nbd migrate -master %s -to %s %s", check->monitor->self->address, g->text, reg->name).text);
+        findings_add(check->out, &f);
     }
 }
 
-void check_vdisks(const struct cluster_check *e)
+void check_vdisks(const struct cluster_check *check)
 {
-    struct vdisk_summary *s = &e->out->vdisks;
+    struct vdisk_summary *s = &check->out->vdisks;
     struct vdisk_status disk, first_ended = {0};
 
-    for (uint32_t cursor = 0; next_disk(e->monitor, &cursor, &disk);) {
+    for (uint32_t cursor = 0; next_disk(check->monitor, &cursor, &disk);) {
         vdisk_summary_add(s, &disk);
         if (disk.name[0] != '\0' && disk.lease_ended &&
             (first_ended.name[0] == '\0' || (disk.may_have_clients && !first_ended.may_have_clients)))
             first_ended = disk;
     }
-    if (registry_needs_rebuild(e->monitor->journals)) {
-        report_rebuild(e);
+    if (registry_needs_rebuild(check->monitor->journals)) {
+        report_rebuild(check);
         return;
     }
-    check_roots(e);
-    (void)check_open_failures(e, JOURNAL_KIND_DISK, FINDING_VDISK_WAITING);
-    check_fences(e);
+    check_roots(check);
+    (void)check_open_failures(check, JOURNAL_KIND_DISK, FINDING_VDISK_WAITING);
+    check_fences(check);
     if (s->waiting > 0)
-        report_waiting(e);
+        report_waiting(check);
     if (s->lease_ended > 0)
-        report_ended_lease(e, &first_ended);
+        report_ended_lease(check, &first_ended);
 }
 
 /* ---- metrics ---- */

@@ -6,8 +6,8 @@
 #include "master/health/cluster_findings.h"
 #include "net/page/table.h"
 
-/* Fills e->out->vdisks, and reports a needed rebuild, waiting disks, ended leases and single replicas.  Only on the leader. */
-void check_vdisks(const struct cluster_check *e);
+/* Fills check->out->vdisks, and reports a needed rebuild, waiting disks, ended leases and single replicas.  Only on the leader. */
+void check_vdisks(const struct cluster_check *check);
 /* Appends nothing on a follower. */
 void vdisk_metrics(const struct monitor *monitor, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster does not use disks. */

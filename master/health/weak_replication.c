@@ -94,15 +94,15 @@ static struct advice_command raise_command(const struct survey *s)
     return advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, monitor->self->address);
 }
 
-static void report_weak(const struct cluster_check *e, const struct survey *s)
+static void report_weak(const struct cluster_check *check, const struct survey *s)
 {
     struct finding f = finding_of(FINDING_WEAK_REPLICATION, s->severity, "");
-    struct data_phrase data = data_share_phrase(&s->weak, e->files);
+    struct data_phrase data = data_share_phrase(&s->weak, check->files);
     char has[4], need[4];
 
     if (s->example != NULL) {
         replica_placement_format(s->example->placement, has);
-        replica_placement_format(e->monitor->self->default_placement, need);
+        replica_placement_format(check->monitor->self->default_placement, need);
         finding_say(f.what, "The default replication is %s, but %s %s a lower one, such as %s in %s%s%s.", need, data.text,
                     data.is_singular ? "has" : "have", has,
                     s->example->collection[0] != '\0' ? "collection '" : "the default collection", s->example->collection,
@@ -112,14 +112,14 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         replica_placement_format(s->journal->placement, has);
         replica_placement_format(s->need[volume_layout_role(s->journal)], need);
         finding_say(f.what, "Collection '%s' has volumes with replication %s, and needs %s: whole %s are lost with them.",
-                    s->journal->collection, has, need, gateway_data_phrase(e->files, "and").text);
+                    s->journal->collection, has, need, gateway_data_phrase(check->files, "and").text);
         const char *dependent =
-            redundancy_journal_need(e->monitor->policies, volume_layout_role(s->journal), s->journal->placement).derived;
+            redundancy_journal_need(check->monitor->policies, volume_layout_role(s->journal), s->journal->placement).derived;
 
         if (dependent != NULL)
             finding_say(f.what, "That includes the data in collection '%s', despite its own replication.", dependent);
     }
-    const char *obstacle = auto_raise_obstacle(e->monitor->policies);
+    const char *obstacle = auto_raise_obstacle(check->monitor->policies);
 
     if (!s->has_unconverted)
         finding_say(f.doing, "The volumes are being converted.");
@@ -129,7 +129,7 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         finding_say(f.advice, "If a collection is meant to have fewer replicas, give it a policy that says so.");
     finding_say(f.advice, "%s: %s", s->has_unconverted ? "To raise the replication of the existing data" : "To follow the progress",
                 raise_command(s).text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* The default if that has several replicas.  Otherwise three replicas, or else two, in a placement that the servers allow. */
@@ -142,18 +142,18 @@ static struct replica_placement suggested_replication(struct monitor *monitor)
     return replica_placement_copies(rp) > 1 ? rp : (struct replica_placement){0, 0, 1};
 }
 
-static void report_single_replicas(const struct cluster_check *e, const struct survey *s)
+static void report_single_replicas(const struct cluster_check *check, const struct survey *s)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
-    const char *self = e->monitor->self->address;
+    const char *self = check->monitor->self->address;
     char replication[4];
 
-    replica_placement_format(suggested_replication(e->monitor), replication);
+    replica_placement_format(suggested_replication(check->monitor), replication);
     finding_say(f.what, "Volumes that hold %s have replication 000, so that data is lost with any server that stores it.",
-                gateway_data_phrase(e->files, "or").text);
-    if (default_replication_stage(e->monitor->policies) == REPLICATION_PENDING)
+                gateway_data_phrase(check->files, "or").text);
+    if (default_replication_stage(check->monitor->policies) == REPLICATION_PENDING)
         finding_say(f.doing, "All data gets three replicas once three hosts run dfs, reach each other, and have room for it.");
-    if (replica_placement_copies(e->monitor->self->default_placement) == 1)
+    if (replica_placement_copies(check->monitor->self->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
     if (s->single_by_policy != NULL)
         finding_say(
@@ -161,7 +161,7 @@ static void report_single_replicas(const struct cluster_check *e, const struct s
             advice_command("dfs collection set -replication %s -master %s %s", replication, self, s->single_by_policy).text);
     finding_say(f.advice, "To raise the replication of the existing data: %s",
                 advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, self).text);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
 /* Spreads the replicas over more racks or data centers if the servers do not allow the replication as it is. */
@@ -198,9 +198,9 @@ static void advise_raising(struct monitor *monitor, const char *journal, struct 
 }
 
 /* This is only a note, because the operator may have chosen the code to save space, and new data has the replication anyway. */
-static void check_journals_against_codes(const struct cluster_check *e)
+static void check_journals_against_codes(const struct cluster_check *check)
 {
-    struct monitor *monitor = e->monitor;
+    struct monitor *monitor = check->monitor;
     struct journal_need need = redundancy_journal_need(monitor->policies, COLLECTION_JOURNAL_LOG, (struct replica_placement){0});
     const char *journal = need.with_code != NULL ? redundancy_weaker_journal(monitor->policies, COLLECTION_S3, need.coded) : NULL;
     struct finding f = finding_of(FINDING_WEAK_REPLICATION, SEVERITY_FINE, "");
@@ -215,12 +215,12 @@ static void check_journals_against_codes(const struct cluster_check *e)
                 redundancy_journal_need(monitor->policies, COLLECTION_JOURNAL_LOG, has).with_code, journal, has_text);
     advise_raising(monitor, monitor->topology->gateway_collections.log, need.coded, &f);
     advise_raising(monitor, monitor->topology->gateway_collections.data, need.coded, &f);
-    findings_add(e->out, &f);
+    findings_add(check->out, &f);
 }
 
-void check_weak_replication(const struct cluster_check *e)
+void check_weak_replication(const struct cluster_check *check)
 {
-    struct monitor *monitor = e->monitor;
+    struct monitor *monitor = check->monitor;
     struct survey s = {.monitor = monitor, .first_default_id = UINT32_MAX};
 
     for (enum collection_role role = COLLECTION_USER; role <= COLLECTION_FS; role++)
@@ -230,10 +230,10 @@ void check_weak_replication(const struct cluster_check *e)
     volume_layout_each(monitor->topology, find_first_default, &s);
     volume_layout_each(monitor->topology, survey_layout, &s);
     if (s.example != NULL || s.journal != NULL)
-        report_weak(e, &s);
+        report_weak(check, &s);
     else if (s.has_single_replicas && monitor->topology->nodes_up >= 2 &&
-             (e->files->has_s3 || e->files->has_fs || e->files->has_vdisks))
-        report_single_replicas(e, &s);
+             (check->files->has_s3 || check->files->has_fs || check->files->has_vdisks))
+        report_single_replicas(check, &s);
     else
-        check_journals_against_codes(e);
+        check_journals_against_codes(check);
 }

@@ -154,11 +154,11 @@ void writes_retry_growth(struct monitor *monitor, const struct write_dry_run *ch
                             sizeof reason);
 }
 
-void check_writes(const struct cluster_check *e, const struct write_dry_run *check)
+void check_writes(const struct cluster_check *cluster_check, const struct write_dry_run *check)
 {
     struct finding f = finding_of(FINDING_NO_WRITES, SEVERITY_AT_RISK, "");
     const struct volume_layout *l = check->example;
-    const struct disk_types *types = &e->monitor->topology->disk_types;
+    const struct disk_types *types = &cluster_check->monitor->topology->disk_types;
     char replication[4], collection[COLLECTION_NAME_MAX + 32] = "", disk[DISK_TYPE_NAME_MAX + 32] = "", reason[REASON_MAX];
 
     if (check->blocked == 0)
@@ -179,14 +179,14 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         finding_say(f.advice, "Fix what prevents new volumes: %s.",
                     volume_growth_trouble(l)[0] != '\0' ? volume_growth_trouble(l) : "the creation of a volume has not finished");
     } else {
-        volume_growth_explain_check(e->monitor->grower, l, reason, sizeof reason);
+        volume_growth_explain_check(cluster_check->monitor->grower, l, reason, sizeof reason);
         sentence_trim(reason, sizeof reason);
         finding_say(f.advice, "Fix what prevents new volumes: %s.", reason);
     }
-    if (!policy_sets(policy_find(e->monitor->policies, l->collection), POLICY_DISK) &&
-        spill_limit_of(e->monitor->policies, volume_layout_role(l), l->placement).barred_types != 0)
+    if (!policy_sets(policy_find(cluster_check->monitor->policies, l->collection), POLICY_DISK) &&
+        spill_limit_of(cluster_check->monitor->policies, volume_layout_role(l), l->placement).barred_types != 0)
         finding_say(f.advice, "It keeps off the disk types that the policies of other collections name, unless its own names one.");
     if (check->retry != NULL)
         finding_say(f.doing, "The master retries creating a volume at least once a minute.");
-    findings_add(e->out, &f);
+    findings_add(cluster_check->out, &f);
 }

@@ -129,11 +129,11 @@ static bool owner_has_responded(const struct loop *loop, struct data_node *n, co
 /* So that all masters choose the same one of two equal directories. */
 static bool log_names(const struct raft_cluster *raft, const char *uuid, const struct data_node *n)
 {
-    const struct fsm *a = raft_cluster_fsm(raft);
+    const struct fsm *fsm = raft_cluster_fsm(raft);
 
-    for (uint32_t i = 0; i < a->location_count; i++)
-        if (strcmp(a->locations[i].uuid, uuid) == 0)
-            return strcmp(a->locations[i].server, n->url) == 0;
+    for (uint32_t i = 0; i < fsm->location_count; i++)
+        if (strcmp(fsm->locations[i].uuid, uuid) == 0)
+            return strcmp(fsm->locations[i].server, n->url) == 0;
     return false;
 }
 

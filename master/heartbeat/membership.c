@@ -300,10 +300,10 @@ void membership_expect(struct heartbeats *heartbeats)
 /* Whether the log names a server that may be on its way from the last leader. */
 static bool is_location_missing(struct heartbeats *heartbeats)
 {
-    const struct fsm *a = raft_cluster_fsm(heartbeats->raft);
+    const struct fsm *fsm = raft_cluster_fsm(heartbeats->raft);
 
-    for (uint32_t i = 0; i < a->location_count; i++) {
-        const struct data_node *n = topology_find_node(heartbeats->topology, bytes_str(a->locations[i].server));
+    for (uint32_t i = 0; i < fsm->location_count; i++) {
+        const struct data_node *n = topology_find_node(heartbeats->topology, bytes_str(fsm->locations[i].server));
 
         if (n == NULL || (!n->up && !n->claim.to_all))
             return true;

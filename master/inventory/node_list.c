@@ -51,14 +51,14 @@ static void offer(struct list_page *p, const char *url, const struct data_node *
 /* Whether a server that has never registered with this master is missed.  The log also has servers that were given up long ago. */
 static bool is_missed(struct inventory *inventory, const struct fsm_location *location)
 {
-    const struct repair_node *d;
+    const struct repair_node *node;
 
     if (location->use == LOCATION_REPLACED || topology_node_at(inventory->topology, bytes_str(location->server)) != NULL)
         return false;
     if (!controller_is_active(inventory->controller))
         return location->use == LOCATION_IN_USE && inventory->topology->nodes_up < sequencer_servers(inventory->sequencer);
-    d = repair_nodes_find(&inventory->repair->repair_nodes, location->server);
-    return d != NULL && d->last.absent > 0;
+    node = repair_nodes_find(&inventory->repair->repair_nodes, location->server);
+    return node != NULL && node->last.absent > 0;
 }
 
 /* put() gets NULL for a server that is known only from the log. */

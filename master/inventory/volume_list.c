@@ -87,17 +87,17 @@ static void describe_from_heartbeats(struct volume_entry *e)
     }
 }
 
-static const char *member_state(const struct replica_view *c)
+static const char *member_state(const struct replica_view *replica)
 {
-    if (replica_serves(c))
+    if (replica_serves(replica))
         return replica_ok;
-    if (replica_is_lost(c) || (c->role == ROLE_FULL && c->missing))
+    if (replica_is_lost(replica) || (replica->role == ROLE_FULL && replica->missing))
         return "lost";
-    if (c->role == ROLE_OUTSIDE)
+    if (replica->role == ROLE_OUTSIDE)
         return "unused";
-    if (c->node == NULL || !(c->heard || c->legacy))
+    if (replica->node == NULL || !(replica->heard || replica->legacy))
         return "offline";
-    return c->role == ROLE_BACKFILLING ? "backfilling" : "stale";
+    return replica->role == ROLE_BACKFILLING ? "backfilling" : "stale";
 }
 
 static uint32_t states_of_traits(unsigned traits)
@@ -117,22 +117,24 @@ static uint32_t states_of_traits(unsigned traits)
 /* Returns false, with e unchanged, if the volume has no set or is not expected to exist. */
 static bool describe_from_set(struct inventory *inventory, struct volume_entry *e, const struct work_item *item)
 {
-    struct condition v;
+    struct condition condition;
 
-    if (!planner_look(inventory->repair, e->id, &v) || v.set_view.being_made || set_view_has_expired(&v.set_view))
+    if (!planner_look(inventory->repair, e->id, &condition) || condition.set_view.being_made ||
+        set_view_has_expired(&condition.set_view))
         return false;
-    e->collection_hash = v.set_view.collection;
+    e->collection_hash = condition.set_view.collection;
     if (e->volume == NULL)
-        e->placement = v.rp;
+        e->placement = condition.rp;
     e->count = e->serving = 0;
-    FOREACH_REPLICA (c, &v.set_view) {
-        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(inventory->topology, bytes_str(c->url));
+    FOREACH_REPLICA (replica, &condition.set_view) {
+        const struct data_node *n =
+            replica->node != NULL ? replica->node : topology_node_at(inventory->topology, bytes_str(replica->url));
 
-        add_replica(e, (struct replica_entry){c->url, n, c->replica, member_state(c)});
+        add_replica(e, (struct replica_entry){replica->url, n, replica->replica, member_state(replica)});
     }
-    e->states = states_of_traits(v.traits | (item != NULL ? item->traits & TRAIT(MOVING) : 0));
-    if (set_record_is_coded(&v.set_view.set))
-        e->states |= STATE_BIT(CODED) | ((v.traits & TRAIT(UNDER_REPLICATED)) != 0 ? STATE_BIT(UNDER_REPLICATED) : 0);
+    e->states = states_of_traits(condition.traits | (item != NULL ? item->traits & TRAIT(MOVING) : 0));
+    if (set_record_is_coded(&condition.set_view.set))
+        e->states |= STATE_BIT(CODED) | ((condition.traits & TRAIT(UNDER_REPLICATED)) != 0 ? STATE_BIT(UNDER_REPLICATED) : 0);
     return true;
 }
 

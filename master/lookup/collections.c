@@ -26,7 +26,7 @@ uint64_t collection_hash_of(const struct volume_layout *l)
 
 bool collection_layout_exists(const struct lookups *lookups, struct volume_layout *l)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
     struct set_record set;
 
     if (l->volume_count > 0)
@@ -34,8 +34,8 @@ bool collection_layout_exists(const struct lookups *lookups, struct volume_layou
     if (l->offline_volume_id == 0 || lookups->topology->nodes_away == 0)
         return false;
     /* All sets are searched only when that volume has been deleted or written off. */
-    if (!fsm_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0)
-        l->offline_volume_id = fsm_sets_in_collection(&a->sets, collection_hash_of(l));
+    if (!fsm_sets_find(&fsm->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0)
+        l->offline_volume_id = fsm_sets_in_collection(&fsm->sets, collection_hash_of(l));
     return l->offline_volume_id != 0;
 }
 
@@ -69,13 +69,13 @@ static int match_name(struct volume_layout *l, void *arg)
  * that is done only while some may be offline. */
 static bool is_offline(const struct lookups *lookups, const struct search *s)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
 
     if (lookup_lacks_directory(lookups))
         return true;
     if (lookups->topology->nodes_away == 0 && lookups->are_all_available(lookups->arg))
         return false;
-    return fsm_sets_in_collection(&a->sets, fsm_collection_hash(s->name)) != 0;
+    return fsm_sets_in_collection(&fsm->sets, fsm_collection_hash(s->name)) != 0;
 }
 
 int collection_find(struct lookups *lookups, struct bytes name, char text[COLLECTION_NAME_MAX + 1])

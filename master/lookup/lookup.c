@@ -53,29 +53,29 @@ bool lookup_may_miss(const struct lookups *lookups)
 
 bool lookup_lacks_directory(const struct lookups *lookups)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
 
     if (unseen_volumes_next_location(lookups, NULL) != NULL || unseen_volumes_count_unknown(lookups) > 0)
         return true;
     /* The ids come from the state file, which names no directories. */
-    return a->may_lack_sets && sequencer_max_volume_id(lookups->sequencer) > 0 && a->location_count == 0 &&
+    return fsm->may_lack_sets && sequencer_max_volume_id(lookups->sequencer) > 0 && fsm->location_count == 0 &&
            lookups->topology->nodes_up == 0;
 }
 
 bool lookup_may_exist_without_set(const struct lookups *lookups, uint32_t volume_id)
 {
-    for (const struct replica_note *c = soft_state_first(lookups->controller, volume_id); c != NULL; c = c->next)
-        if (c->report.state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN)
+    for (const struct replica_note *note = soft_state_first(lookups->controller, volume_id); note != NULL; note = note->next)
+        if (note->report.state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN)
             return true;
     return volume_id <= sequencer_max_volume_id(lookups->sequencer) && lookup_lacks_directory(lookups);
 }
 
 /* Only the leader can tell that from a loss. */
-static bool has_expired(struct controller *k, uint32_t volume_id)
+static bool has_expired(struct controller *controller, uint32_t volume_id)
 {
     struct set_view s;
 
-    return controller_is_active(k) && set_view_get(k, volume_id, &s) && set_view_has_expired(&s);
+    return controller_is_active(controller) && set_view_get(controller, volume_id, &s) && set_view_has_expired(&s);
 }
 
 /* Of a volume that nobody serves. */

@@ -43,26 +43,26 @@ static bool is_offline(const struct locations *locations, const struct fsm_locat
     return locations_server(locations, l->number) == NULL || locations_is_lost(locations, l);
 }
 
-static bool has_sets(struct controller *k, const struct fsm_location *l)
+static bool has_sets(struct controller *controller, const struct fsm_location *l)
 {
-    return controller_is_active(k) && soft_state_location(k, l->number)->volumes.count > 0;
+    return controller_is_active(controller) && soft_state_location(controller, l->number)->volumes.count > 0;
 }
 
 const struct fsm_location *unseen_volumes_next_location(const struct lookups *lookups, const struct fsm_location *after)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
 
     if (!may_lack_sets(lookups) || sequencer_max_volume_id(lookups->sequencer) == 0)
         return NULL;
     /* A recovered log still has the directories that failed and were replaced long ago.  The stored number does not count them. */
     struct directory_claims claims = sum_claims(lookups->topology);
     bool all_have_reported =
-        a->ids.unconfirmed && controller_is_active(lookups->controller) && claims.known > 0 && claims.counted >= claims.known;
+        fsm->ids.unconfirmed && controller_is_active(lookups->controller) && claims.known > 0 && claims.counted >= claims.known;
 
-    for (uint32_t i = after != NULL ? after->number : 0; i < a->location_count; i++)
-        if (is_offline(lookups->locations, &a->locations[i]) &&
-            (!all_have_reported || has_sets(lookups->controller, &a->locations[i])))
-            return &a->locations[i];
+    for (uint32_t i = after != NULL ? after->number : 0; i < fsm->location_count; i++)
+        if (is_offline(lookups->locations, &fsm->locations[i]) &&
+            (!all_have_reported || has_sets(lookups->controller, &fsm->locations[i])))
+            return &fsm->locations[i];
     return NULL;
 }
 
@@ -74,13 +74,13 @@ static bool is_given_up(struct topology *t, const struct fsm_location *l)
 
 uint32_t unseen_volumes_count_unknown(const struct lookups *lookups)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
 
     if (!may_lack_sets(lookups))
         return 0;
     struct directory_claims claims = sum_claims(lookups->topology);
 
-    for (const struct fsm_location *l = a->locations; l < a->locations + a->location_count; l++)
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
         claims.counted += is_given_up(lookups->topology, l);
     return claims.known - (uint32_t)min_u64(claims.known, claims.counted);
 }
@@ -119,11 +119,11 @@ static void propose_clear(struct lookups *lookups)
 /* Nothing else ends the wait for a lost directory that no set names.  Returns how many there are. */
 static uint32_t give_up_unused(struct lookups *lookups)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < a->location_count; i++) {
-        const struct fsm_location *l = &a->locations[i];
+    for (uint32_t i = 0; i < fsm->location_count; i++) {
+        const struct fsm_location *l = &fsm->locations[i];
 
         if (l->use == LOCATION_IN_USE && !has_sets(lookups->controller, l) &&
             soft_state_location(lookups->controller, l->number)->shard_volumes.count == 0)
@@ -177,10 +177,10 @@ static bool has_needed_sets(const struct lookups *lookups)
 /* An offline directory counts only if it may have volumes, so that one whose replicas were rebuilt is not waited for. */
 static uint32_t count_directories(const struct lookups *lookups)
 {
-    const struct fsm *a = raft_cluster_fsm(lookups->raft);
+    const struct fsm *fsm = raft_cluster_fsm(lookups->raft);
     uint32_t count = sum_claims(lookups->topology).writable;
 
-    for (const struct fsm_location *l = a->locations; l < a->locations + a->location_count; l++)
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
         count += has_sets(lookups->controller, l) && soft_state_location(lookups->controller, l->number)->owner == NULL &&
                  is_offline(lookups->locations, l);
     return count;

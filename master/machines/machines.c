@@ -364,7 +364,7 @@ static bool are_servers_silent(const struct machines *m)
     return silent > 0;
 }
 
-uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
+uint32_t machines_count_lagging(struct machines *m, const struct reporter *reporter)
 {
     const struct shared_secrets *shared = &machines_vault(m)->shared;
     bool adopts = shared->phase == KEY_ADOPTED;
@@ -375,12 +375,13 @@ uint32_t machines_count_lagging(struct machines *m, const struct reporter *s)
 
         if (p->generation >= shared->generation || (record != NULL ? record->removed_s != 0 : !adopts))
             continue;
-        if (count++ < NAMED_MAX && s != NULL)
-            reportf(s, "%s has not taken this step%s%s.", p->name, p->trouble[0] != '\0' ? ": " : " yet", p->trouble);
+        if (count++ < NAMED_MAX && reporter != NULL)
+            reportf(reporter, "%s has not taken this step%s%s.", p->name, p->trouble[0] != '\0' ? ": " : " yet", p->trouble);
     }
     for (const struct data_node *n = are_servers_silent(m) ? m->topology->nodes : NULL; n != NULL; n = n->next)
-        if (must_report(n) && process_at(m, n->url) == NULL && !server_is_removed(m, n->url) && count++ < NAMED_MAX && s != NULL)
-            reportf(s, "%s runs, but has not reported its key: it has just started, or its disk hangs.", n->url);
+        if (must_report(n) && process_at(m, n->url) == NULL && !server_is_removed(m, n->url) && count++ < NAMED_MAX &&
+            reporter != NULL)
+            reportf(reporter, "%s runs, but has not reported its key: it has just started, or its disk hangs.", n->url);
     return count;
 }
 

@@ -111,8 +111,8 @@ bool machines_knows_processes(const struct machines *m);
 const struct machine_process *machines_process_of(const struct machines *m, const uint8_t public_key[MACHINE_KEY_BYTES]);
 /* The machine of that process, or NULL if it is not listed. */
 const struct fsm_machine *machines_record_of(const struct machines *m, const struct machine_process *p);
-/* Returns how many processes lack the vault's generation, and names a few if `s` is not NULL.  There must be a vault. */
-uint32_t machines_count_lagging(struct machines *m, const struct reporter *s);
+/* Returns how many processes lack the vault's generation, and names a few if `reporter` is not NULL.  There must be a vault. */
+uint32_t machines_count_lagging(struct machines *m, const struct reporter *reporter);
 /* For how long the vault has had its generation, as far as this leader knows. */
 uint64_t machines_generation_age_ms(const struct machines *m);
 

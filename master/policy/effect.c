@@ -248,7 +248,7 @@ static struct phrase phrase_code(const struct code_policy *code)
     return out;
 }
 
-static void describe_settings(const struct policy_effect *e, bool is_applied, const struct reporter *s)
+static void describe_settings(const struct policy_effect *e, bool is_applied, const struct reporter *reporter)
 {
     const struct collection_policy *p = &e->after;
     const char *has = e->changed == 0 || is_applied ? "has" : "would have";
@@ -262,83 +262,87 @@ static void describe_settings(const struct policy_effect *e, bool is_applied, co
     if (policy_sets(p, POLICY_CODE))
         n += (size_t)snprintf(text + n, sizeof text - n, "%scode %s", n == 0 ? "" : ", ", phrase_code(&p->code).text);
     if (n == 0)
-        reportf(s, "Collection '%s' %s no policy.", p->collection, has);
+        reportf(reporter, "Collection '%s' %s no policy.", p->collection, has);
     else
-        reportf(s, "Collection '%s' %s the policy: %s.", p->collection, has, text);
+        reportf(reporter, "Collection '%s' %s the policy: %s.", p->collection, has, text);
 }
 
-static void describe_conversion(const struct topology *t, const struct policy_effect *e, const char *will, const struct reporter *s)
+static void describe_conversion(const struct topology *t, const struct policy_effect *e, const char *will,
+                                const struct reporter *reporter)
 {
     if (e->changed & e->before.fields & ~e->after.fields & PLACEMENT_FIELDS)
-        reportf(s, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
+        reportf(reporter, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
     if (!starts_conversion(e))
         return;
     if (collection_holds_journals(topology_collection_role(t, e->after.collection)) && !collection_is_derived(e->after.collection))
-        reportf(s, "The policy applies to all virtual disks and partitions, whatever replication they were created with.");
+        reportf(reporter, "The policy applies to all virtual disks and partitions, whatever replication they were created with.");
     if (e->convert_volumes > 0)
-        reportf(s, "%s with %s %s be converted in the background.", phrase_count(e->convert_volumes, "volume", "volumes").text,
-                phrase_bytes(e->convert_bytes).text, will);
+        reportf(reporter, "%s with %s %s be converted in the background.",
+                phrase_count(e->convert_volumes, "volume", "volumes").text, phrase_bytes(e->convert_bytes).text, will);
     if (e->needed_slots > 0)
-        reportf(s, "The new replicas need %s and %s; %s and %s are free.", phrase_bytes(e->needed_bytes).text,
+        reportf(reporter, "The new replicas need %s and %s; %s and %s are free.", phrase_bytes(e->needed_bytes).text,
                 phrase_count(e->needed_slots, "slot", "slots").text, phrase_bytes(e->free_bytes).text,
                 phrase_count(e->free_slots, "slot", "slots").text);
     if (e->surplus_replicas > 0)
-        reportf(s, "%s %s be removed, which lowers the redundancy.", phrase_count(e->surplus_replicas, "replica", "replicas").text,
-                will);
+        reportf(reporter, "%s %s be removed, which lowers the redundancy.",
+                phrase_count(e->surplus_replicas, "replica", "replicas").text, will);
 }
 
-static void describe_cold(const struct policy_effect *e, const char *will, const struct reporter *s)
+static void describe_cold(const struct policy_effect *e, const char *will, const struct reporter *reporter)
 {
     const struct collection_policy *p = &e->after;
 
     if ((e->changed & POLICY_COLD) == 0 || !policy_sets(p, POLICY_COLD_DISK))
         return;
     if (policy_sets(p, POLICY_COLD_AFTER))
-        reportf(s, "Full volumes %s move to '%s' after %s without a put, or earlier if '%s' is short of room.", will,
+        reportf(reporter, "Full volumes %s move to '%s' after %s without a put, or earlier if '%s' is short of room.", will,
                 disk_type_shown(p->cold_disk), phrase_span(p->cold_after_s).text, disk_type_shown(p->disk));
     else
-        reportf(s, "The oldest full volumes %s move to '%s' when '%s' is short of room. -coldAfter would move them by age.",
+        reportf(reporter, "The oldest full volumes %s move to '%s' when '%s' is short of room. -coldAfter would move them by age.",
                 will, disk_type_shown(p->cold_disk), disk_type_shown(p->disk));
 }
 
-static void describe_expiry(const struct policy_effect *e, const char *will, const struct reporter *s)
+static void describe_expiry(const struct policy_effect *e, const char *will, const struct reporter *reporter)
 {
     if (!(e->changed & POLICY_TTL))
         return;
     if (!lowers_ttl(e))
-        reportf(s, "Files that were written under the earlier ttl keep it, and still expire.");
+        reportf(reporter, "Files that were written under the earlier ttl keep it, and still expire.");
     if (e->expired_files > 0)
-        reportf(s, "%s with %s in %s %s be deleted now; `dfs undo` can restore them for -undoDays.",
+        reportf(reporter, "%s with %s in %s %s be deleted now; `dfs undo` can restore them for -undoDays.",
                 phrase_files(e->expired_files).text, phrase_bytes(e->expired_bytes).text,
                 phrase_count(e->expired_volumes, "volume", "volumes").text, will);
     if (e->expiring_files > 0)
-        reportf(s, "%s %s expire later, a whole volume at a time, from %s on.",
+        reportf(reporter, "%s %s expire later, a whole volume at a time, from %s on.",
                 phrase_count(e->expiring_files, "existing file", "existing files").text, will, phrase_time(e->next_expiry_s).text);
 }
 
-void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied, const struct reporter *s)
+void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied,
+                            const struct reporter *reporter)
 {
     const char *will = is_applied ? "will" : "would";
     bool is_new = !e->exists && e->before.fields == 0;
     bool is_derived = collection_is_derived(e->after.collection);
 
     if (is_new && !is_derived)
-        reportf(s, "Note: no collection is named '%s' yet. If the name is mistyped, `dfs collection ls` shows the existing ones.",
+        reportf(reporter,
+                "Note: no collection is named '%s' yet. If the name is mistyped, `dfs collection ls` shows the existing ones.",
                 e->after.collection);
-    describe_settings(e, is_applied, s);
+    describe_settings(e, is_applied, reporter);
     if (is_new && is_derived && e->after.fields != 0)
-        reportf(s, "To store data in it, give a bucket, file system, subvolume or disk the option -collection %s.",
+        reportf(reporter, "To store data in it, give a bucket, file system, subvolume or disk the option -collection %s.",
                 e->after.collection);
     if (is_derived && e->before.fields != 0 && e->after.fields == 0)
-        reportf(s, "Whatever names this collection goes on writing to it, and its new volumes get the defaults.");
-    describe_conversion(t, e, will, s);
-    describe_cold(e, will, s);
-    describe_expiry(e, will, s);
+        reportf(reporter, "Whatever names this collection goes on writing to it, and its new volumes get the defaults.");
+    describe_conversion(t, e, will, reporter);
+    describe_cold(e, will, reporter);
+    describe_expiry(e, will, reporter);
     if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)
-        reportf(s, "It uses %s%s.", phrase_bytes(e->used_bytes).text,
+        reportf(reporter, "It uses %s%s.", phrase_bytes(e->used_bytes).text,
                 e->used_bytes < e->after.quota_bytes ? ""
                 : is_applied || e->changed == 0      ? ", so new blobs are rejected"
                                                      : ", so new blobs would be rejected");
     if (e->offline_volumes > 0 && e->changed != 0)
-        reportf(s, "These numbers leave out %s.", phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
+        reportf(reporter, "These numbers leave out %s.",
+                phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
 }

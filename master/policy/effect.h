@@ -36,6 +36,7 @@ int policy_effect_check(struct policies *policies, const struct policy_effect *e
 /* Whether the change deletes files now, or needs more space than is free.  If so, it writes which. */
 bool policy_effect_needs_force(const struct policy_effect *e, char why[POLICY_REJECTION_MAX]);
 /* Reports the new policy and its consequences, as a fact or as a dry run. */
-void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied, const struct reporter *s);
+void policy_effect_describe(const struct topology *t, const struct policy_effect *e, bool is_applied,
+                            const struct reporter *reporter);
 
 #endif

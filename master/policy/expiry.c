@@ -72,25 +72,25 @@ static bool has_expired(struct policies *policies, const struct collection_polic
 }
 
 /* Such a replica may be able to catch up only with the space that the expiry frees. */
-static bool is_stale_on_full_disk(const struct replica_view *c)
+static bool is_stale_on_full_disk(const struct replica_view *replica)
 {
-    return c->role == ROLE_BACKFILLING && c->heard && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK &&
-           c->report->low_space;
+    return replica->role == ROLE_BACKFILLING && replica->heard && replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK &&
+           replica->report->low_space;
 }
 
 /* Whether every replica that may have a write is online, and is in sync or waits for space.  If not, it writes the reason. */
 static bool knows_all_replicas(const struct set_view *s, char why[EXPIRY_WHY_MAX])
 {
-    FOREACH_REPLICA (c, s) {
-        if (is_stale_on_full_disk(c))
+    FOREACH_REPLICA (replica, s) {
+        if (is_stale_on_full_disk(replica))
             continue;
-        const char *what = c->legacy                         ? "is on a server that runs SeaweedFS or lacks the cluster key"
-                           : !c->heard || c->replica == NULL ? "is offline"
-                           : c->role != ROLE_FULL            ? "is not in sync"
+        const char *what = replica->legacy                         ? "is on a server that runs SeaweedFS or lacks the cluster key"
+                           : !replica->heard || replica->replica == NULL ? "is offline"
+                           : replica->role != ROLE_FULL            ? "is not in sync"
                                                              : NULL;
 
         if (what != NULL) {
-            snprintf(why, EXPIRY_WHY_MAX, "its replica at %.100s %s", c->url, what);
+            snprintf(why, EXPIRY_WHY_MAX, "its replica at %.100s %s", replica->url, what);
             return false;
         }
     }
@@ -187,13 +187,13 @@ static bool call_replicas(struct policies *policies, bool deletes)
     request.ttl_s = ttl_s(p);
     request.cutoff_s = cutoff_s(policies, p);
     request.apply = x->is_deleting = deletes;
-    FOREACH_REPLICA (c, &s) {
-        request.is_stale = c->role != ROLE_FULL;
-        int rc = call_replica(policies, c->node, &request);
+    FOREACH_REPLICA (replica, &s) {
+        request.is_stale = replica->role != ROLE_FULL;
+        int rc = call_replica(policies, replica->node, &request);
 
         x->calls += rc == 0;
         if (rc != 0)
-            snprintf(x->why, sizeof x->why, "%.100s cannot be called: %s", c->url, dfs_err_text(rc));
+            snprintf(x->why, sizeof x->why, "%.100s cannot be called: %s", replica->url, dfs_err_text(rc));
     }
     return x->calls > 0;
 }

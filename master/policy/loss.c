@@ -253,7 +253,7 @@ int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_e
 
 /* ---- the description ---- */
 
-static void report_write(const struct policies *policies, const struct stopped_write *w, const struct reporter *s)
+static void report_write(const struct policies *policies, const struct stopped_write *w, const struct reporter *reporter)
 {
     const char *collection = w->need.collection;
     char replication[4], disk[DISK_TYPE_NAME_MAX + 32] = "", example[COLLECTION_NAME_MAX + 32] = "";
@@ -263,18 +263,19 @@ static void report_write(const struct policies *policies, const struct stopped_w
         snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(&policies->topology->disk_types, w->need.disk_type));
     if (collection != NULL && collection[0] != '\0')
         snprintf(example, sizeof example, ", as to collection '%s',", collection);
-    reportf(s, "Writes with replication %s%s%s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
+    reportf(reporter,
+            "Writes with replication %s%s%s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
             replication, disk, example, min_replicas_name(raft_cluster_fsm(policies->raft)->min_replicas),
             phrase_count(w->required, "replica", "replicas").text, w->left);
 }
 
-void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *s)
+void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *reporter)
 {
     for (uint32_t i = 0; i < e->count && i < LOSS_WRITES_MAX; i++)
-        report_write(policies, &e->writes[i], s);
+        report_write(policies, &e->writes[i], reporter);
     if (e->count > LOSS_WRITES_MAX)
-        reportf(s, "The same applies to %s of replication and disk type.",
+        reportf(reporter, "The same applies to %s of replication and disk type.",
                 phrase_count(e->count - LOSS_WRITES_MAX, "more combination", "more combinations").text);
     if (e->stops_journals)
-        reportf(s, "The journals are among them, so writes to all buckets, file systems and virtual disks would stop.");
+        reportf(reporter, "The journals are among them, so writes to all buckets, file systems and virtual disks would stop.");
 }

@@ -60,6 +60,6 @@ void loss_model_release(struct loss_model *model);
  * need, and any other loss also a sort of the servers.  DFS_ENOMEM. */
 int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_effect *out);
 /* Reports which writes would stop, in a sentence for each need. */
-void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *s);
+void loss_effect_report(const struct policies *policies, const struct loss_effect *e, const struct reporter *reporter);
 
 #endif

@@ -40,7 +40,7 @@ static int find_stronger_volumes(struct volume_layout *l, void *arg)
 }
 
 /* The effect's own description mentions replicas that are removed. */
-static void compare_replications(struct policies *policies, const struct policy_effect *e, const struct reporter *s)
+static void compare_replications(struct policies *policies, const struct policy_effect *e, const struct reporter *reporter)
 {
     struct replica_placement after = redundancy_of_new_data(policies->self, &e->after);
     struct stronger_volumes stronger = {.policy = &e->after, .found = e->before.replication};
@@ -50,7 +50,7 @@ static void compare_replications(struct policies *policies, const struct policy_
     if (policy_sets(&e->after, POLICY_REPLICATION))
         (void)volume_layout_each(policies->topology, find_stronger_volumes, &stronger);
     if (!replication_covers(after, stronger.found))
-        reportf(s, "Warning: this lowers the redundancy, because replication %s survives less than the earlier %s.",
+        reportf(reporter, "Warning: this lowers the redundancy, because replication %s survives less than the earlier %s.",
                 text_of(after).text, text_of(stronger.found).text);
 }
 
@@ -65,7 +65,7 @@ static struct replica_placement redundancy_of_full_volumes(const struct master_n
 }
 
 /* The description of a code says if it spans fewer racks or data centers than the replication. */
-static void compare_codes(const struct master_node *self, const struct policy_effect *e, const struct reporter *s)
+static void compare_codes(const struct master_node *self, const struct policy_effect *e, const struct reporter *reporter)
 {
     struct replica_placement before = redundancy_of_full_volumes(self, &e->before);
     struct replica_placement after = redundancy_of_full_volumes(self, &e->after);
@@ -74,23 +74,24 @@ static void compare_codes(const struct master_node *self, const struct policy_ef
         return;
     if (has_code(&e->before) ? !replication_covers(after, before)
                              : replica_placement_copies(after) < replica_placement_copies(before))
-        reportf(s, "Warning: this lowers the redundancy of full volumes from that of replication %s to that of %s.",
+        reportf(reporter, "Warning: this lowers the redundancy of full volumes from that of replication %s to that of %s.",
                 text_of(before).text, text_of(after).text);
 }
 
 /* ---- related collections ---- */
 
-static void compare_with_base(const struct policies *policies, const struct collection_policy *p, const struct reporter *s)
+static void compare_with_base(const struct policies *policies, const struct collection_policy *p, const struct reporter *reporter)
 {
     if (p->fields == 0 || !redundancy_is_below_base(policies, p))
         return;
-    reportf(s, "Warning: new data in '%s' gets replication %s, which is weaker than the %s of its base.", p->collection,
+    reportf(reporter, "Warning: new data in '%s' gets replication %s, which is weaker than the %s of its base.", p->collection,
             text_of(redundancy_of_new_data(policies->self, p)).text, text_of(redundancy_of_base(policies, p->collection)).text);
     if (!policy_sets(p, POLICY_REPLICATION))
-        reportf(s, "That is the default. Give -replication to choose another one that its disks can hold.");
+        reportf(reporter, "That is the default. Give -replication to choose another one that its disks can hold.");
 }
 
-static void compare_with_derived(const struct policies *policies, const struct collection_policy *base, const struct reporter *s)
+static void compare_with_derived(const struct policies *policies, const struct collection_policy *base,
+                                 const struct reporter *reporter)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(policies->raft)->policies;
     const struct collection_policy *example = NULL;
@@ -106,32 +107,32 @@ static void compare_with_derived(const struct policies *policies, const struct c
         count++;
     }
     if (example != NULL)
-        reportf(s, "Warning: this does not apply to %s with a weaker replication, such as '%s' with %s.",
+        reportf(reporter, "Warning: this does not apply to %s with a weaker replication, such as '%s' with %s.",
                 phrase_count(count, "derived collection", "derived collections").text, example->collection,
                 text_of(redundancy_of_new_data(policies->self, example)).text);
 }
 
-static void compare_with_journals(struct policies *policies, const struct collection_policy *p, const struct reporter *s)
+static void compare_with_journals(struct policies *policies, const struct collection_policy *p, const struct reporter *reporter)
 {
     struct replica_placement has = replication_covering(p->replication, redundancy_of_code(p));
     const char *journal = redundancy_weaker_journal(policies, derived_expected_role(policies, p->collection), has);
 
     if (journal != NULL)
-        reportf(s, "Warning: its data also depends on the journals in '%s', whose replication %s survives less.", journal,
+        reportf(reporter, "Warning: its data also depends on the journals in '%s', whose replication %s survives less.", journal,
                 text_of(redundancy_of_collection(policies, journal)).text);
 }
 
-void weakening_describe(struct policies *policies, const struct policy_effect *e, const struct reporter *s)
+void weakening_describe(struct policies *policies, const struct policy_effect *e, const struct reporter *reporter)
 {
     if (e->changed == 0)
         return;
-    compare_replications(policies, e, s);
-    compare_codes(policies->self, e, s);
-    compare_with_base(policies, &e->after, s);
+    compare_replications(policies, e, reporter);
+    compare_codes(policies->self, e, reporter);
+    compare_with_base(policies, &e->after, reporter);
     if ((e->changed & POLICY_REPLICATION) != 0 && !collection_is_derived(e->after.collection))
-        compare_with_derived(policies, &e->after, s);
+        compare_with_derived(policies, &e->after, reporter);
     if ((e->changed & (POLICY_REPLICATION | POLICY_CODE)) != 0)
-        compare_with_journals(policies, &e->after, s);
+        compare_with_journals(policies, &e->after, reporter);
 }
 
 /* ---- another collection ---- */

@@ -6,7 +6,7 @@
 #include "master/policy/effect.h"
 
 /* Reports a sentence for each such consequence of the change to a policy, whether or not it has been committed. */
-void weakening_describe(struct policies *policies, const struct policy_effect *e, const struct reporter *s);
+void weakening_describe(struct policies *policies, const struct policy_effect *e, const struct reporter *reporter);
 /* Writes a warning if new data in the collection `to` gets a weaker replication than in `from`, and otherwise "".  Its
  * writer asks for the replication `asked`, which a policy overrides. */
 void weakening_by_move(const struct policies *policies, const char *from, const char *to, struct replica_placement asked,

@@ -71,14 +71,15 @@ static void apply_safety_margin(const struct node *n, struct fsm_ids *ids)
  * the entry takes effect even if the disk is full. */
 static int append_at_start(struct node *n, struct fsm *state, const struct entry *e)
 {
-    struct raftlog *j = &n->raftlog;
+    struct raftlog *raftlog = &n->raftlog;
     struct codec bytes = {0};
 
     entry_encode(e, &bytes);
     int rc = bytes.rc != 0 ? bytes.rc : fsm_apply(state, e);
 
     if (rc == 0)
-        rc = raftlog_put(j, raftlog_last(j) + 1, &(struct raftlog_entry){j->term, RAFTLOG_COMMAND, codec_written(&bytes)});
+        rc = raftlog_put(raftlog, raftlog_last(raftlog) + 1,
+                         &(struct raftlog_entry){raftlog->term, RAFTLOG_COMMAND, codec_written(&bytes)});
     codec_release(&bytes);
     return rc;
 }
@@ -133,33 +134,33 @@ static bool has_moved(const struct node *n)
 }
 
 /* Its log is then as good as ever, and a recovery would stop the gateways until their registers are rebuilt. */
-static bool has_lost_only_key(const struct node *n, const struct member_list *r)
+static bool has_lost_only_key(const struct node *n, const struct member_list *members)
 {
-    return n->options.has_new_key && !has_moved(n) && member_list_votes_alone(r, n->raftlog.self_id);
+    return n->options.has_new_key && !has_moved(n) && member_list_votes_alone(members, n->raftlog.self_id);
 }
 
 static int open_log(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
-    struct raftlog *j = &n->raftlog;
-    bool moved = has_moved(n), is_seed = state_dir_is_seed(j);
+    struct raftlog *raftlog = &n->raftlog;
+    bool moved = has_moved(n), is_seed = state_dir_is_seed(raftlog);
     struct member_list member_list;
     int rc = 0;
 
-    raftlog_members(j, raftlog_last(j), &member_list);
+    raftlog_members(raftlog, raftlog_last(raftlog), &member_list);
     if (moved && !n->options.recover &&
-        (member_list.count > 1 || !member_list_votes(&member_list, j->self_id) || peer_list_has(&n->list, &j->self))) {
+        (member_list.count > 1 || !member_list_votes(&member_list, raftlog->self_id) || peer_list_has(&n->list, &raftlog->self))) {
         log_error(
             "directory '%s' belongs to master %s:%u, but this master is %s:%u.  If the address was not meant to change, "
             "correct -ip and -port.  If the directory was copied, or a majority of the "
             "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If no "
             "majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
             "-master.recover); when it is the leader, remove 'raft' and 'state' on the others that have moved, and start them",
-            n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
+            n->options.dir, raftlog->self.host, raftlog->self.port, n->options.self.host, n->options.self.port);
         return DFS_EINVAL;
     }
-    if (member_list_votes_alone(&member_list, j->self_id))
+    if (member_list_votes_alone(&member_list, raftlog->self_id))
         rc = prepare_only_voter(n, state, in_file, ids);
-    j->recovered = (j->recovered && n->options.recover && !moved) || has_lost_only_key(n, &member_list);
+    raftlog->recovered = (raftlog->recovered && n->options.recover && !moved) || has_lost_only_key(n, &member_list);
     if (rc == 0 && moved && (is_seed || !n->options.recover))
         bootstrap_with(n, state);
     else if (rc == 0)
@@ -443,9 +444,9 @@ static bool yields_recovery(const struct node *n)
 /* NULL when it is needed. */
 static const char *why_not_recover(const struct node *n)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     /* At another address its vote does not count. */
-    uint32_t up = node_voters_up(n, r, false) - (has_moved(n) && member_list_votes(r, n->raftlog.self_id));
+    uint32_t up = node_voters_up(n, members, false) - (has_moved(n) && member_list_votes(members, n->raftlog.self_id));
 
     if (n->raftlog.recovered && !n->options.has_new_key)
         return "it was carried out at an earlier start (to recover again, start once without it)";
@@ -457,7 +458,7 @@ static const char *why_not_recover(const struct node *n)
         if (node_is_with(n, p) && p->status.has_leader)
             return "the Raft cluster has a leader";
     }
-    return member_list_voters(r) > 1 && up > member_list_voters(r) / 2 ? "a majority of the masters responds" : NULL;
+    return member_list_voters(members) > 1 && up > member_list_voters(members) / 2 ? "a majority of the masters responds" : NULL;
 }
 
 static void recover(struct node *n)
@@ -576,12 +577,12 @@ static void seek(struct node *n)
 
 static void keep_links(struct node *n)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
 
     for (uint32_t i = 0; i < n->list.count; i++)
         peers_want(&n->peers, &n->list.all[i]);
-    for (uint32_t i = 0; i < r->count; i++)
-        peers_want(&n->peers, &r->members[i].addr);
+    for (uint32_t i = 0; i < members->count; i++)
+        peers_want(&n->peers, &members->members[i].addr);
     PEERS_EACH(p, &n->peers) {
         if (peer_up(p) && p->status.has_leader)
             peers_want(&n->peers, &p->status.leader);

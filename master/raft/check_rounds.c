@@ -38,11 +38,11 @@ static bool is_excused(const struct node *n, uint64_t id, struct port_states por
 
 struct check_votes check_rounds_votes(const struct node *n, const struct member *m, uint64_t since_ms)
 {
-    const struct member_list *r = &n->consensus.member_list;
-    struct check_votes v = {.voters = member_list_voters(r)};
+    const struct member_list *members = &n->consensus.member_list;
+    struct check_votes v = {.voters = member_list_voters(members)};
     bool is_open = loop_now_ms(n->loop) < n->round.began_ms + round_limit_ms(n) || n->round.began_ms < since_ms;
 
-    for (const struct member *voter = r->members; voter < r->members + r->count; voter++) {
+    for (const struct member *voter = members->members; voter < members->members + members->count; voter++) {
         const struct check_results *results = results_of(n, voter);
         const struct check_result *result = find(results, m->id);
 
@@ -77,13 +77,13 @@ static uint8_t most_common(const uint32_t counts[PORT_STATES])
 
 struct port_states check_rounds_evidence(const struct node *n, const struct member *m)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     uint32_t http[PORT_STATES] = {0}, grpc[PORT_STATES] = {0};
     struct check_votes v = check_rounds_votes(n, m, 0);
 
     if (!check_votes_fail(&v))
         return (struct port_states){PORT_WORKS, PORT_WORKS};
-    for (const struct member *voter = r->members; voter < r->members + r->count; voter++) {
+    for (const struct member *voter = members->members; voter < members->members + members->count; voter++) {
         const struct check_result *result = find(results_of(n, voter), m->id);
 
         if (result != NULL && !ports_work(result->ports)) {
@@ -97,10 +97,10 @@ struct port_states check_rounds_evidence(const struct node *n, const struct memb
 /* A doubt counts, so that the others need not wait for the end of that check before they begin theirs. */
 static uint32_t count_failures(const struct node *n)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     uint32_t failures = 0;
 
-    for (const struct member *voter = r->members; voter < r->members + r->count; voter++) {
+    for (const struct member *voter = members->members; voter < members->members + members->count; voter++) {
         const struct check_results *results = results_of(n, voter);
 
         failures += results != NULL && results->has_doubt;

@@ -35,17 +35,17 @@ static int from_library(int rv)
 /* ---- conversion to the library's types ---- */
 
 /* The library needs distinct addresses but only returns them to us, so it gets the ids. */
-static int to_configuration(const struct member_list *r, struct raft_configuration *out)
+static int to_configuration(const struct member_list *members, struct raft_configuration *out)
 {
     static const int roles[] = {[MEMBER_NEW] = RAFT_SPARE, [MEMBER_STANDBY] = RAFT_STANDBY, [MEMBER_VOTER] = RAFT_VOTER};
     int rv = 0;
 
     raft_configuration_init(out);
-    for (uint32_t i = 0; rv == 0 && i < r->count; i++) {
+    for (uint32_t i = 0; rv == 0 && i < members->count; i++) {
         char name[17];
 
-        snprintf(name, sizeof name, "%" PRIx64, r->members[i].id);
-        rv = raft_configuration_add(out, r->members[i].id, name, roles[r->members[i].role]);
+        snprintf(name, sizeof name, "%" PRIx64, members->members[i].id);
+        rv = raft_configuration_add(out, members->members[i].id, name, roles[members->members[i].role]);
     }
     if (rv != 0)
         raft_configuration_close(out);
@@ -243,12 +243,12 @@ static void confirm_members(struct consensus *c)
 
 static void begin_to_lead(struct consensus *c)
 {
-    const struct raftlog *j = c->raftlog;
-    uint64_t last = raftlog_last(j);
-    bool has_barrier = last > j->before && raftlog_get(j, last)->term == j->term;
+    const struct raftlog *raftlog = c->raftlog;
+    uint64_t last = raftlog_last(raftlog);
+    bool has_barrier = last > raftlog->before && raftlog_get(raftlog, last)->term == raftlog->term;
 
     if (has_barrier || member_list_voters(&c->member_list) == 1 || ok(c, submit(c, RAFTLOG_BARRIER, BYTES_NONE)))
-        c->serves_from = raftlog_last(j);
+        c->serves_from = raftlog_last(raftlog);
 }
 
 static void take_snapshot(struct consensus *c)
@@ -331,45 +331,45 @@ static void commit_previous_members(struct consensus *c, struct raft_message m)
     deliver(c, &m, NULL, NULL);
 }
 
-static bool has_entry(const struct raftlog *j, uint64_t index, uint64_t term)
+static bool has_entry(const struct raftlog *raftlog, uint64_t index, uint64_t term)
 {
-    return index <= j->snapshot.index || (index <= raftlog_last(j) && raftlog_get(j, index)->term == term);
+    return index <= raftlog->snapshot.index || (index <= raftlog_last(raftlog) && raftlog_get(raftlog, index)->term == term);
 }
 
-static bool has_committed_another(const struct raftlog *j, uint64_t index, uint64_t term)
+static bool has_committed_another(const struct raftlog *raftlog, uint64_t index, uint64_t term)
 {
-    return index > j->snapshot.index && index <= j->commit && !has_entry(j, index, term);
+    return index > raftlog->snapshot.index && index <= raftlog->commit && !has_entry(raftlog, index, term);
 }
 
 /* Raft rules this out, unless a voter has lost entries that it had acknowledged, and has then helped to elect that leader. */
-static bool contradicts_commits(const struct raftlog *j, const struct raft_wire *w)
+static bool contradicts_commits(const struct raftlog *raftlog, const struct raft_wire *w)
 {
     const struct raft_append_entries *a = &w->message.append_entries;
-    bool contradicts = has_committed_another(j, a->prev_log_index, a->prev_log_term);
+    bool contradicts = has_committed_another(raftlog, a->prev_log_index, a->prev_log_term);
 
     for (unsigned i = 0; i < a->n_entries; i++)
-        contradicts |= has_committed_another(j, a->prev_log_index + 1 + i, w->entries[i].term);
+        contradicts |= has_committed_another(raftlog, a->prev_log_index + 1 + i, w->entries[i].term);
     return contradicts;
 }
 
 /* One entry per step: the library mistakes the first index of a message for the index of a member list in it. */
 static void receive_entries(struct consensus *c, struct raft_wire *w)
 {
-    const struct raftlog *j = c->raftlog;
+    const struct raftlog *raftlog = c->raftlog;
     struct raft_message m = w->message;
     struct raft_append_entries *a = &m.append_entries;
     uint64_t before = a->prev_log_index, last = before + a->n_entries;
 
-    if (contradicts_commits(j, w)) {
+    if (contradicts_commits(raftlog, w)) {
         c->rc = DFS_ESTALE;
         return;
     }
     /* What the snapshot covers is committed, so it is the leader's, too; the library would reject it as missing. */
-    if (before < j->snapshot.index) {
-        a->prev_log_index = j->snapshot.index;
-        a->prev_log_term = j->snapshot.term;
+    if (before < raftlog->snapshot.index) {
+        a->prev_log_index = raftlog->snapshot.index;
+        a->prev_log_term = raftlog->snapshot.term;
     }
-    if (a->prev_log_index >= last || c->raft.snapshot.installing || !has_entry(j, a->prev_log_index, a->prev_log_term)) {
+    if (a->prev_log_index >= last || c->raft.snapshot.installing || !has_entry(raftlog, a->prev_log_index, a->prev_log_term)) {
         a->n_entries = 0;
         deliver(c, &m, NULL, NULL);
         return;
@@ -475,16 +475,16 @@ void consensus_tick(struct consensus *c)
 
 void consensus_written(struct consensus *c)
 {
-    const struct raftlog *j = c->raftlog;
+    const struct raftlog *raftlog = c->raftlog;
     struct raft_event installed = {.type = RAFT_PERSISTED_SNAPSHOT, .persisted_snapshot.last = true};
 
-    if (c->rc != 0 || !raftlog_promises_stored(j))
+    if (c->rc != 0 || !raftlog_promises_stored(raftlog))
         return;
     send_held(c);
-    if (c->raft.snapshot.installing && ok(c, to_metadata(&j->snapshot, &installed.persisted_snapshot.metadata)))
+    if (c->raft.snapshot.installing && ok(c, to_metadata(&raftlog->snapshot, &installed.persisted_snapshot.metadata)))
         step(c, &installed, NULL, NULL);
-    if (c->rc == 0 && j->stored > c->raft.last_stored)
-        step(c, &(struct raft_event){.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = j->stored}, NULL, NULL);
+    if (c->rc == 0 && raftlog->stored > c->raft.last_stored)
+        step(c, &(struct raft_event){.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = raftlog->stored}, NULL, NULL);
     settle(c);
 }
 
@@ -539,12 +539,12 @@ int consensus_propose(struct consensus *c, const struct entry *e)
     return append(c, RAFTLOG_COMMAND, &data);
 }
 
-int consensus_change(struct consensus *c, struct member_list *r)
+int consensus_change(struct consensus *c, struct member_list *members)
 {
     struct codec data = {0};
 
-    CHECK(member_list_votes(r, c->raftlog->self_id));
-    member_list_code(&data, r);
+    CHECK(member_list_votes(members, c->raftlog->self_id));
+    member_list_code(&data, members);
     return append(c, RAFTLOG_MEMBERS, &data);
 }
 
@@ -564,19 +564,20 @@ int consensus_transfer(struct consensus *c, uint64_t id)
 
 static void load(struct consensus *c)
 {
-    const struct raftlog *j = c->raftlog;
-    struct raft_entry *entries = raft_calloc(j->count + 1, sizeof *entries);
+    const struct raftlog *raftlog = c->raftlog;
+    struct raft_entry *entries = raft_calloc(raftlog->count + 1, sizeof *entries);
     struct raft_snapshot_metadata metadata;
-    struct raft_event event = {.type = RAFT_START, .start = {j->term, j->vote, NULL, j->before + 1, entries, j->count}};
+    struct raft_event event = {.type = RAFT_START,
+                               .start = {raftlog->term, raftlog->vote, NULL, raftlog->before + 1, entries, raftlog->count}};
     uint32_t made = 0;
 
     if (entries == NULL) {
         c->rc = DFS_ENOMEM;
         return;
     }
-    while (made < j->count && ok(c, to_entry(&j->entries[made], &entries[made])))
+    while (made < raftlog->count && ok(c, to_entry(&raftlog->entries[made], &entries[made])))
         made++;
-    if (c->rc == 0 && j->snapshot.index != 0 && ok(c, to_metadata(&j->snapshot, &metadata)))
+    if (c->rc == 0 && raftlog->snapshot.index != 0 && ok(c, to_metadata(&raftlog->snapshot, &metadata)))
         event.start.metadata = &metadata;
     if (c->rc == 0) {
         step(c, &event, NULL, NULL);
@@ -588,12 +589,12 @@ static void load(struct consensus *c)
     raft_free(entries);
 }
 
-int consensus_start(struct consensus *c, struct raftlog *j, const struct consensus_options *o, uint64_t now_ms)
+int consensus_start(struct consensus *c, struct raftlog *raftlog, const struct consensus_options *o, uint64_t now_ms)
 {
-    CHECK(c->raftlog == NULL && j->self_id != 0 && j->before == j->snapshot.index);
-    if (!ok(c, from_library(raft_init(&c->raft, NULL, NULL, j->self_id, ""))))
+    CHECK(c->raftlog == NULL && raftlog->self_id != 0 && raftlog->before == raftlog->snapshot.index);
+    if (!ok(c, from_library(raft_init(&c->raft, NULL, NULL, raftlog->self_id, ""))))
         return c->rc;
-    c->raftlog = j;
+    c->raftlog = raftlog;
     c->options = *o;
     c->now_ms = now_ms;
     raft_seed(&c->raft, rand_u32());
@@ -603,9 +604,9 @@ int consensus_start(struct consensus *c, struct raftlog *j, const struct consens
     raft_set_install_snapshot_timeout(&c->raft, SNAPSHOT_TIMEOUT_MS);
     raft_set_max_inflight_entries(&c->raft, RAFT_WIRE_ENTRIES_MAX);
     apply_snapshot(c);
-    if (member_list_votes_alone(&c->member_list, j->self_id))
-        raftlog_set_vote(j, j->term + 1, j->self_id);
-    c->led_term = j->term;
+    if (member_list_votes_alone(&c->member_list, raftlog->self_id))
+        raftlog_set_vote(raftlog, raftlog->term + 1, raftlog->self_id);
+    c->led_term = raftlog->term;
     if (c->rc == 0)
         load(c);
     settle(c);

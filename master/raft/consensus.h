@@ -49,7 +49,7 @@ struct consensus {
 };
 
 /* Starts a zeroed consensus.  It borrows and modifies j, in which at least self_id is set.  Returns c->rc. */
-int consensus_start(struct consensus *c, struct raftlog *j, const struct consensus_options *o, uint64_t now_ms);
+int consensus_start(struct consensus *c, struct raftlog *raftlog, const struct consensus_options *o, uint64_t now_ms);
 /* Zeroes it again.  It need not have been started. */
 void consensus_release(struct consensus *c);
 
@@ -73,7 +73,7 @@ uint64_t consensus_matched(const struct consensus *c, uint64_t id);
 /* These append an entry at raftlog_last().  DFS_ESTALE: not a serving leader; DFS_EBUSY: too many entries, or a member list, are
  * uncommitted; DFS_ENOMEM.  A new member list differs from the previous one in one member, and has the leader as a voter. */
 int consensus_propose(struct consensus *c, const struct entry *e);
-int consensus_change(struct consensus *c, struct member_list *r);
+int consensus_change(struct consensus *c, struct member_list *members);
 /* Transfers leadership to that voter.  This member stops serving, and resumes after an election timeout if the transfer fails.
  * DFS_ESTALE; DFS_EBUSY: that voter lacks entries. */
 int consensus_transfer(struct consensus *c, uint64_t id);

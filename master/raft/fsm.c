@@ -213,106 +213,106 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
         ids->term_base = old.term_base;
 }
 
-static int put_location(struct fsm *a, const struct fsm_location *location)
+static int put_location(struct fsm *fsm, const struct fsm_location *location)
 {
-    if (location->number == 0 || location->number > a->location_count + 1 || location->number > FSM_LOCATIONS_MAX)
+    if (location->number == 0 || location->number > fsm->location_count + 1 || location->number > FSM_LOCATIONS_MAX)
         return 0;
-    if (!ARRAY_RESERVE(a->locations, a->location_cap, a->location_count + 1))
+    if (!ARRAY_RESERVE(fsm->locations, fsm->location_cap, fsm->location_count + 1))
         return DFS_ENOMEM;
-    a->location_count += location->number > a->location_count;
-    a->locations[location->number - 1] = *location;
+    fsm->location_count += location->number > fsm->location_count;
+    fsm->locations[location->number - 1] = *location;
     return 0;
 }
 
 /* The index at which that volume's plan is, or would be inserted. */
-static uint32_t plan_position(const struct fsm *a, uint32_t volume_id)
+static uint32_t plan_position(const struct fsm *fsm, uint32_t volume_id)
 {
-    return lower_bound_u32(a->plans, sizeof *a->plans, a->plan_count, volume_id);
+    return lower_bound_u32(fsm->plans, sizeof *fsm->plans, fsm->plan_count, volume_id);
 }
 
-const struct fsm_plan *fsm_plan(const struct fsm *a, uint32_t volume_id)
+const struct fsm_plan *fsm_plan(const struct fsm *fsm, uint32_t volume_id)
 {
-    uint32_t at = plan_position(a, volume_id);
+    uint32_t at = plan_position(fsm, volume_id);
 
-    return at < a->plan_count && a->plans[at].volume_id == volume_id ? &a->plans[at] : NULL;
+    return at < fsm->plan_count && fsm->plans[at].volume_id == volume_id ? &fsm->plans[at] : NULL;
 }
 
-static void drop_plan(struct fsm *a, uint32_t volume_id)
+static void drop_plan(struct fsm *fsm, uint32_t volume_id)
 {
-    uint32_t at = plan_position(a, volume_id);
+    uint32_t at = plan_position(fsm, volume_id);
 
-    if (at == a->plan_count || a->plans[at].volume_id != volume_id)
+    if (at == fsm->plan_count || fsm->plans[at].volume_id != volume_id)
         return;
-    ARRAY_REMOVE(a->plans, a->plan_count, at);
+    ARRAY_REMOVE(fsm->plans, fsm->plan_count, at);
 }
 
-static int put_plan(struct fsm *a, const struct fsm_plan *plan)
+static int put_plan(struct fsm *fsm, const struct fsm_plan *plan)
 {
     uint32_t at;
 
-    if (!ARRAY_RESERVE(a->plans, a->plan_cap, a->plan_count + 1))
+    if (!ARRAY_RESERVE(fsm->plans, fsm->plan_cap, fsm->plan_count + 1))
         return DFS_ENOMEM;
     for (uint32_t i = 0; i < plan->count; i++)
-        if (plan->locations[i] == 0 || plan->locations[i] > a->location_count)
+        if (plan->locations[i] == 0 || plan->locations[i] > fsm->location_count)
             return 0;
-    drop_plan(a, plan->volume_id);
-    if (a->plan_count == FSM_PLANS_MAX)
+    drop_plan(fsm, plan->volume_id);
+    if (fsm->plan_count == FSM_PLANS_MAX)
         return 0;
-    at = plan_position(a, plan->volume_id);
-    ARRAY_INSERT(a->plans, a->plan_count, at, *plan);
-    if (a->ids.max_volume_id < plan->volume_id)
-        a->ids.max_volume_id = plan->volume_id;
+    at = plan_position(fsm, plan->volume_id);
+    ARRAY_INSERT(fsm->plans, fsm->plan_count, at, *plan);
+    if (fsm->ids.max_volume_id < plan->volume_id)
+        fsm->ids.max_volume_id = plan->volume_id;
     return 0;
 }
 
 /* lock_count when there is none. */
-static uint32_t lock_position(const struct fsm *a, const char *name)
+static uint32_t lock_position(const struct fsm *fsm, const char *name)
 {
     uint32_t at = 0;
 
-    while (at < a->lock_count && strcmp(a->locks[at].name, name) != 0)
+    while (at < fsm->lock_count && strcmp(fsm->locks[at].name, name) != 0)
         at++;
     return at;
 }
 
-const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name)
+const struct fsm_lock *fsm_lock(const struct fsm *fsm, const char *name)
 {
-    uint32_t at = lock_position(a, name);
+    uint32_t at = lock_position(fsm, name);
 
-    return at < a->lock_count ? &a->locks[at] : NULL;
+    return at < fsm->lock_count ? &fsm->locks[at] : NULL;
 }
 
-static int put_lock(struct fsm *a, const struct fsm_lock *lock)
+static int put_lock(struct fsm *fsm, const struct fsm_lock *lock)
 {
-    uint32_t at = lock_position(a, lock->name);
+    uint32_t at = lock_position(fsm, lock->name);
 
     if (at == FSM_LOCKS_MAX)
         return 0;
-    if (!ARRAY_RESERVE(a->locks, a->lock_cap, a->lock_count + 1))
+    if (!ARRAY_RESERVE(fsm->locks, fsm->lock_cap, fsm->lock_count + 1))
         return DFS_ENOMEM;
-    a->lock_count += at == a->lock_count;
-    a->locks[at] = *lock;
+    fsm->lock_count += at == fsm->lock_count;
+    fsm->locks[at] = *lock;
     return 0;
 }
 
-static void drop_lock(struct fsm *a, const struct fsm_lock *lock)
+static void drop_lock(struct fsm *fsm, const struct fsm_lock *lock)
 {
-    uint32_t at = lock_position(a, lock->name);
+    uint32_t at = lock_position(fsm, lock->name);
 
-    if (at < a->lock_count && a->locks[at].token == lock->token)
-        a->locks[at] = a->locks[--a->lock_count];
+    if (at < fsm->lock_count && fsm->locks[at].token == lock->token)
+        fsm->locks[at] = fsm->locks[--fsm->lock_count];
 }
 
-bool fsm_supersedes(const struct fsm *a, uint32_t volume_id, uint64_t encoded_ns)
+bool fsm_supersedes(const struct fsm *fsm, uint32_t volume_id, uint64_t encoded_ns)
 {
-    const struct fsm_superseded *row = id_table_find(&a->superseded, volume_id);
+    const struct fsm_superseded *row = id_table_find(&fsm->superseded, volume_id);
 
     return row != NULL && encoded_ns <= row->encoded_ns;
 }
 
-static int put_superseded(struct fsm *a, const struct fsm_superseded *s)
+static int put_superseded(struct fsm *fsm, const struct fsm_superseded *s)
 {
-    struct fsm_superseded *row = id_table_get(&a->superseded, s->volume_id, sizeof *row);
+    struct fsm_superseded *row = id_table_get(&fsm->superseded, s->volume_id, sizeof *row);
 
     if (row == NULL)
         return DFS_ENOMEM;
@@ -331,120 +331,123 @@ static void drop_oldest_emptied(struct id_table *t)
         id_table_remove(t, oldest->volume_id);
 }
 
-static int put_emptied(struct fsm *a, uint32_t volume_id, uint32_t serial)
+static int put_emptied(struct fsm *fsm, uint32_t volume_id, uint32_t serial)
 {
-    if (a->brief || volume_id == 0)
+    if (fsm->brief || volume_id == 0)
         return 0;
-    if (id_table_find(&a->emptied, volume_id) != NULL)
-        id_table_remove(&a->emptied, volume_id);
+    if (id_table_find(&fsm->emptied, volume_id) != NULL)
+        id_table_remove(&fsm->emptied, volume_id);
     if (serial == 0)
         return 0;
-    if (a->emptied.count == FSM_EMPTIED_MAX)
-        drop_oldest_emptied(&a->emptied);
-    struct fsm_emptied *row = id_table_get(&a->emptied, volume_id, sizeof *row);
+    if (fsm->emptied.count == FSM_EMPTIED_MAX)
+        drop_oldest_emptied(&fsm->emptied);
+    struct fsm_emptied *row = id_table_get(&fsm->emptied, volume_id, sizeof *row);
 
     if (row == NULL)
         return DFS_ENOMEM;
     row->serial = serial;
-    a->emptied_serial = (uint32_t)max_u64(a->emptied_serial, serial);
+    fsm->emptied_serial = (uint32_t)max_u64(fsm->emptied_serial, serial);
     return 0;
 }
 
-static int apply_to_journals(struct fsm *a, const struct entry *e)
+static int apply_to_journals(struct fsm *fsm, const struct entry *e)
 {
-    if (a->feature_version < FEATURE_JOURNALS || a->brief)
+    if (fsm->feature_version < FEATURE_JOURNALS || fsm->brief)
         return 0;
     if (e->op == ENTRY_JOURNAL_CHANGE)
-        return fsm_journals_apply(&a->journals, &e->journal_change);
+        return fsm_journals_apply(&fsm->journals, &e->journal_change);
     if (e->op == ENTRY_JOURNAL_REGISTER)
-        return fsm_journals_restore(&a->journals, &e->journal);
-    fsm_journals_restore_header(&a->journals, &e->journals);
+        return fsm_journals_restore(&fsm->journals, &e->journal);
+    fsm_journals_restore_header(&fsm->journals, &e->journals);
     return 0;
 }
 
-static int put_allowlist(struct fsm *a, struct bytes text)
+static int put_allowlist(struct fsm *fsm, struct bytes text)
 {
-    free(a->allowlist);
-    a->allowlist = strndup(text.p, text.n);
-    a->feature_version = (uint32_t)max_u64(a->feature_version, FEATURE_ALLOWLIST);
-    return a->allowlist != NULL ? 0 : DFS_ENOMEM;
+    free(fsm->allowlist);
+    fsm->allowlist = strndup(text.p, text.n);
+    fsm->feature_version = (uint32_t)max_u64(fsm->feature_version, FEATURE_ALLOWLIST);
+    return fsm->allowlist != NULL ? 0 : DFS_ENOMEM;
 }
 
-int fsm_apply(struct fsm *a, const struct entry *e)
+int fsm_apply(struct fsm *fsm, const struct entry *e)
 {
     switch (e->op) {
     case ENTRY_IMPORT:
     case ENTRY_KEYS:
         /* Servers have reported volumes or terms that this log lacks, so it is from a backup. */
-        if (e->ids.unconfirmed > a->ids.unconfirmed || e->ids.term_base > a->ids.term_base)
-            fsm_sets_mark_unconfirmed(&a->sets);
-        if (e->ids.term_base > a->ids.term_base)
-            fsm_journals_mark_stale(&a->journals);
-        fsm_ids_merge(&a->ids, &e->ids);
-        if (a->is_new && a->ids.unconfirmed)
-            a->balance.mode = BALANCE_MODE_UNSET;
-        a->is_new &= !a->ids.unconfirmed; /* the volume servers had data before this state existed */
+        if (e->ids.unconfirmed > fsm->ids.unconfirmed || e->ids.term_base > fsm->ids.term_base)
+            fsm_sets_mark_unconfirmed(&fsm->sets);
+        if (e->ids.term_base > fsm->ids.term_base)
+            fsm_journals_mark_stale(&fsm->journals);
+        fsm_ids_merge(&fsm->ids, &e->ids);
+        if (fsm->is_new && fsm->ids.unconfirmed)
+            fsm->balance.mode = BALANCE_MODE_UNSET;
+        fsm->is_new &= !fsm->ids.unconfirmed; /* the volume servers had data before this state existed */
         break;
     case ENTRY_LOCATION:
         if (e->location.number == 0)
-            a->may_lack_sets = e->location.use == LOCATION_IN_USE;
-        return a->brief ? 0 : put_location(a, &e->location);
+            fsm->may_lack_sets = e->location.use == LOCATION_IN_USE;
+        return fsm->brief ? 0 : put_location(fsm, &e->location);
     case ENTRY_PLAN:
-        return put_plan(a, &e->plan);
+        return put_plan(fsm, &e->plan);
     case ENTRY_MADE:
     case ENTRY_VOID:
-        drop_plan(a, e->volume_id);
+        drop_plan(fsm, e->volume_id);
         if (e->volume_id == 0)
-            a->is_new = e->op == ENTRY_MADE && !a->ids.unconfirmed;
+            fsm->is_new = e->op == ENTRY_MADE && !fsm->ids.unconfirmed;
         break;
     case ENTRY_LOCK:
-        return put_lock(a, &e->lock);
+        return put_lock(fsm, &e->lock);
     case ENTRY_UNLOCK:
         if (e->lock.time_ns == ENTRY_EMPTIED_TIME)
-            return put_emptied(a, (uint32_t)e->lock.token, (uint32_t)(e->lock.token >> 32));
+            return put_emptied(fsm, (uint32_t)e->lock.token, (uint32_t)(e->lock.token >> 32));
         if (e->lock.time_ns >= BALANCE_FIELD_MODE && e->lock.time_ns <= BALANCE_FIELD_PIN)
-            return a->brief ? 0 : fsm_balance_apply(&a->balance, e->lock.time_ns, e->lock.token);
+            return fsm->brief ? 0 : fsm_balance_apply(&fsm->balance, e->lock.time_ns, e->lock.token);
         if (e->lock.time_ns >= REPLICATION_FIELD_STAGE && e->lock.time_ns <= REPLICATION_FIELD_TEMPORARY)
-            fsm_replication_apply(&a->replication, &a->policies, e->lock.time_ns, e->lock.token);
+            fsm_replication_apply(&fsm->replication, &fsm->policies, e->lock.time_ns, e->lock.token);
         else
-            drop_lock(a, &e->lock);
+            drop_lock(fsm, &e->lock);
         break;
     case ENTRY_FEATURE:
         if (e->feature_version > FEATURE_LATEST)
             return DFS_EVERSION;
-        if (e->feature_version > a->feature_version)
-            a->feature_version = e->feature_version;
+        if (e->feature_version > fsm->feature_version)
+            fsm->feature_version = e->feature_version;
         break;
     case ENTRY_SETS:
-        return a->feature_version >= FEATURE_SETS && !a->brief ? fsm_sets_change(&a->sets, e->changes, a->location_count) : 0;
+        return fsm->feature_version >= FEATURE_SETS && !fsm->brief ? fsm_sets_change(&fsm->sets, e->changes, fsm->location_count)
+                                                                   : 0;
     case ENTRY_DROP:
-        fsm_sets_drop(&a->sets, e->collection);
+        fsm_sets_drop(&fsm->sets, e->collection);
         break;
     case ENTRY_MIN_REPLICAS:
-        if (a->feature_version >= FEATURE_MIN_REPLICAS)
-            a->min_replicas = e->min_replicas;
-        a->is_new = false;
+        if (fsm->feature_version >= FEATURE_MIN_REPLICAS)
+            fsm->min_replicas = e->min_replicas;
+        fsm->is_new = false;
         break;
     case ENTRY_JOURNAL_CHANGE:
     case ENTRY_JOURNALS_HEADER:
     case ENTRY_JOURNAL_REGISTER:
-        return apply_to_journals(a, e);
+        return apply_to_journals(fsm, e);
     case ENTRY_POLICY:
-        return a->feature_version >= FEATURE_POLICIES && !a->brief ? fsm_policies_apply(&a->policies, &e->policy_change) : 0;
+        return fsm->feature_version >= FEATURE_POLICIES && !fsm->brief ? fsm_policies_apply(&fsm->policies, &e->policy_change) : 0;
     case ENTRY_SHARD_SETS:
-        return a->feature_version >= FEATURE_SHARDS && !a->brief ? fsm_shards_change(&a->shards, e->changes, a->location_count) : 0;
+        return fsm->feature_version >= FEATURE_SHARDS && !fsm->brief
+                   ? fsm_shards_change(&fsm->shards, e->changes, fsm->location_count)
+                   : 0;
     case ENTRY_SUPERSEDE:
-        return a->feature_version >= FEATURE_SHARDS && !a->brief ? put_superseded(a, &e->superseded) : 0;
+        return fsm->feature_version >= FEATURE_SHARDS && !fsm->brief ? put_superseded(fsm, &e->superseded) : 0;
     case ENTRY_ADD_DISK_KEY:
-        return a->feature_version >= FEATURE_DISK_CLIENTS && !a->brief ? disk_keys_add(&a->disk_keys, &e->disk_key) : 0;
+        return fsm->feature_version >= FEATURE_DISK_CLIENTS && !fsm->brief ? disk_keys_add(&fsm->disk_keys, &e->disk_key) : 0;
     case ENTRY_REMOVE_DISK_KEY:
-        disk_keys_remove(&a->disk_keys, e->disk_key.id);
+        disk_keys_remove(&fsm->disk_keys, e->disk_key.id);
         break;
     case ENTRY_MACHINES:
-        a->feature_version = (uint32_t)max_u64(a->feature_version, FEATURE_MACHINES);
-        return a->brief ? 0 : fsm_machines_apply(&a->machines, &e->machines_change);
+        fsm->feature_version = (uint32_t)max_u64(fsm->feature_version, FEATURE_MACHINES);
+        return fsm->brief ? 0 : fsm_machines_apply(&fsm->machines, &e->machines_change);
     case ENTRY_ALLOWLIST:
-        return put_allowlist(a, e->allowlist);
+        return put_allowlist(fsm, e->allowlist);
     }
     return 0;
 }
@@ -463,32 +466,32 @@ static void encode_machines(const struct fsm_machines *machines, struct codec *o
     codec_release(&records);
 }
 
-static void encode_without_sets(const struct fsm *a, struct codec *out)
+static void encode_without_sets(const struct fsm *fsm, struct codec *out)
 {
-    entry_encode(&(struct entry){.op = ENTRY_FEATURE, .feature_version = a->feature_version}, out);
-    entry_encode(&(struct entry){.op = ENTRY_IMPORT, .ids = a->ids}, out);
-    if (a->min_replicas != MIN_REPLICAS_ALL)
-        entry_encode(&(struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = a->min_replicas}, out);
-    for (uint32_t i = 0; i < a->location_count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_LOCATION, .location = a->locations[i]}, out);
-    for (uint32_t i = 0; i < a->plan_count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_PLAN, .plan = a->plans[i]}, out);
-    for (uint32_t i = 0; i < a->lock_count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_LOCK, .lock = a->locks[i]}, out);
-    if (a->feature_version >= FEATURE_JOURNALS)
-        entry_encode(&(struct entry){.op = ENTRY_JOURNALS_HEADER, .journals = a->journals}, out);
-    for (uint32_t i = 0; i < a->journals.count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = a->journals.all[i]}, out);
-    for (uint32_t i = 0; i < a->policies.count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = policy_as_change(&a->policies.all[i])}, out);
-    for (const struct fsm_superseded *s = id_table_next(&a->superseded, 0); s != NULL;
-         s = id_table_next(&a->superseded, s->volume_id))
+    entry_encode(&(struct entry){.op = ENTRY_FEATURE, .feature_version = fsm->feature_version}, out);
+    entry_encode(&(struct entry){.op = ENTRY_IMPORT, .ids = fsm->ids}, out);
+    if (fsm->min_replicas != MIN_REPLICAS_ALL)
+        entry_encode(&(struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = fsm->min_replicas}, out);
+    for (uint32_t i = 0; i < fsm->location_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_LOCATION, .location = fsm->locations[i]}, out);
+    for (uint32_t i = 0; i < fsm->plan_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_PLAN, .plan = fsm->plans[i]}, out);
+    for (uint32_t i = 0; i < fsm->lock_count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_LOCK, .lock = fsm->locks[i]}, out);
+    if (fsm->feature_version >= FEATURE_JOURNALS)
+        entry_encode(&(struct entry){.op = ENTRY_JOURNALS_HEADER, .journals = fsm->journals}, out);
+    for (uint32_t i = 0; i < fsm->journals.count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_JOURNAL_REGISTER, .journal = fsm->journals.all[i]}, out);
+    for (uint32_t i = 0; i < fsm->policies.count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_POLICY, .policy_change = policy_as_change(&fsm->policies.all[i])}, out);
+    for (const struct fsm_superseded *s = id_table_next(&fsm->superseded, 0); s != NULL;
+         s = id_table_next(&fsm->superseded, s->volume_id))
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
-    for (uint32_t i = 0; i < a->disk_keys.count; i++)
-        entry_encode(&(struct entry){.op = ENTRY_ADD_DISK_KEY, .disk_key = a->disk_keys.all[i]}, out);
-    encode_machines(&a->machines, out);
-    if (a->allowlist != NULL)
-        entry_encode(&(struct entry){.op = ENTRY_ALLOWLIST, .allowlist = bytes_str(a->allowlist)}, out);
+    for (uint32_t i = 0; i < fsm->disk_keys.count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_ADD_DISK_KEY, .disk_key = fsm->disk_keys.all[i]}, out);
+    encode_machines(&fsm->machines, out);
+    if (fsm->allowlist != NULL)
+        entry_encode(&(struct entry){.op = ENTRY_ALLOWLIST, .allowlist = bytes_str(fsm->allowlist)}, out);
 }
 
 static void encode_balance(const struct fsm_balance *b, struct codec *out)
@@ -501,39 +504,39 @@ static void encode_balance(const struct fsm_balance *b, struct codec *out)
         entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(p->volume_id, p->location)), out);
 }
 
-static void encode_replication(const struct fsm *a, struct codec *out)
+static void encode_replication(const struct fsm *fsm, struct codec *out)
 {
-    const struct fsm_replication *r = &a->replication;
+    const struct fsm_replication *r = &fsm->replication;
 
     if (r->stage != REPLICATION_UNMANAGED)
         entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(r->stage, r->value)), out);
-    for (uint32_t i = 0; i < a->policies.count; i++)
-        if (a->policies.all[i].has_temporary_replication)
-            entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, a->policies.all[i].hash), out);
+    for (uint32_t i = 0; i < fsm->policies.count; i++)
+        if (fsm->policies.all[i].has_temporary_replication)
+            entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_TEMPORARY, fsm->policies.all[i].hash), out);
 }
 
 /* These are not part of the digest, because a snapshot of an earlier release may have dropped them. */
-static void encode_optional(const struct fsm *a, struct codec *out)
+static void encode_optional(const struct fsm *fsm, struct codec *out)
 {
-    const struct id_table *emptied = &a->emptied;
+    const struct id_table *emptied = &fsm->emptied;
 
-    if (a->is_new)
+    if (fsm->is_new)
         entry_encode(&ENTRY_CLUSTER_IS_NEW, out);
-    if (a->may_lack_sets)
+    if (fsm->may_lack_sets)
         entry_encode(&ENTRY_MAY_LACK_SETS, out);
     for (const struct fsm_emptied *e = id_table_next(emptied, 0); e != NULL; e = id_table_next(emptied, e->volume_id))
         entry_encode(&ENTRY_EMPTIED(e->volume_id, e->serial), out);
-    encode_balance(&a->balance, out);
-    encode_replication(a, out);
+    encode_balance(&fsm->balance, out);
+    encode_replication(fsm, out);
 }
 
 /* Those of the volumes above `after`, up to `last`. */
-static void encode_shard_sets(const struct fsm *a, uint32_t after, uint32_t last, struct codec *out)
+static void encode_shard_sets(const struct fsm *fsm, uint32_t after, uint32_t last, struct codec *out)
 {
     struct codec changes = {0};
 
-    for (uint32_t id = after; (id = fsm_shards_next_volume(&a->shards, id)) != 0 && id <= last;)
-        for (struct shard_record r = {0}; fsm_shards_next(&a->shards, id, r.id, &r);)
+    for (uint32_t id = after; (id = fsm_shards_next_volume(&fsm->shards, id)) != 0 && id <= last;)
+        for (struct shard_record r = {0}; fsm_shards_next(&fsm->shards, id, r.id, &r);)
             shard_change_code(&changes, &(uint32_t){0}, &r);
     if (changes.rc != 0)
         out->rc = changes.rc;
@@ -542,7 +545,7 @@ static void encode_shard_sets(const struct fsm *a, uint32_t after, uint32_t last
     codec_release(&changes);
 }
 
-bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
+bool fsm_encode_part(const struct fsm *fsm, uint32_t *cursor, struct codec *out)
 {
     struct codec changes = {0};
     struct set_record set;
@@ -550,10 +553,10 @@ bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
     bool more;
 
     if (*cursor == 0) {
-        encode_without_sets(a, out);
-        encode_optional(a, out);
+        encode_without_sets(fsm, out);
+        encode_optional(fsm, out);
     }
-    while ((more = fsm_sets_next(&a->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
+    while ((more = fsm_sets_next(&fsm->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
         set_change_code(&changes, &(uint32_t){0}, &set);
         *cursor = set.volume_id;
     }
@@ -562,17 +565,17 @@ bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
     else if (changes.n != 0)
         entry_encode(&(struct entry){.op = ENTRY_SETS, .changes = codec_written(&changes)}, out);
     codec_release(&changes);
-    encode_shard_sets(a, after, more ? *cursor : UINT32_MAX, out);
+    encode_shard_sets(fsm, after, more ? *cursor : UINT32_MAX, out);
     return more && out->rc == 0;
 }
 
-void fsm_encode(const struct fsm *a, struct codec *out)
+void fsm_encode(const struct fsm *fsm, struct codec *out)
 {
-    for (uint32_t cursor = 0; fsm_encode_part(a, &cursor, out);)
+    for (uint32_t cursor = 0; fsm_encode_part(fsm, &cursor, out);)
         continue;
 }
 
-int fsm_apply_bytes(struct fsm *a, struct bytes in)
+int fsm_apply_bytes(struct fsm *fsm, struct bytes in)
 {
     while (in.n != 0) {
         size_t n = ENTRY_HEAD_BYTES + (in.n >= ENTRY_HEAD_BYTES ? (size_t)be32_get(in.p + 4) : 0);
@@ -580,7 +583,7 @@ int fsm_apply_bytes(struct fsm *a, struct bytes in)
         int rc = n <= in.n ? entry_decode(bytes_of(in.p, n), &e) : DFS_ECORRUPT;
 
         if (rc == 0)
-            rc = fsm_apply(a, &e);
+            rc = fsm_apply(fsm, &e);
         if (rc != 0)
             return rc;
         in = bytes_of(in.p + n, in.n - n);
@@ -588,31 +591,31 @@ int fsm_apply_bytes(struct fsm *a, struct bytes in)
     return 0;
 }
 
-uint32_t fsm_digest(const struct fsm *a)
+uint32_t fsm_digest(const struct fsm *fsm)
 {
     struct codec c = {0};
     uint32_t crc;
 
-    encode_without_sets(a, &c);
-    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + a->sets.digest + a->shards.digest : 0;
+    encode_without_sets(fsm, &c);
+    crc = c.rc == 0 ? crc32c(0, c.out, c.n) + fsm->sets.digest + fsm->shards.digest : 0;
     codec_release(&c);
     return crc;
 }
 
-void fsm_release(struct fsm *a)
+void fsm_release(struct fsm *fsm)
 {
-    free(a->locations);
-    free(a->plans);
-    free(a->locks);
-    free(a->allowlist);
-    fsm_sets_release(&a->sets);
-    fsm_shards_release(&a->shards);
-    id_table_release(&a->superseded);
-    id_table_release(&a->emptied);
-    id_table_release(&a->balance.pins);
-    fsm_journals_release(&a->journals);
-    fsm_policies_release(&a->policies);
-    disk_keys_release(&a->disk_keys);
-    fsm_machines_release(&a->machines);
-    *a = (struct fsm){0};
+    free(fsm->locations);
+    free(fsm->plans);
+    free(fsm->locks);
+    free(fsm->allowlist);
+    fsm_sets_release(&fsm->sets);
+    fsm_shards_release(&fsm->shards);
+    id_table_release(&fsm->superseded);
+    id_table_release(&fsm->emptied);
+    id_table_release(&fsm->balance.pins);
+    fsm_journals_release(&fsm->journals);
+    fsm_policies_release(&fsm->policies);
+    disk_keys_release(&fsm->disk_keys);
+    fsm_machines_release(&fsm->machines);
+    *fsm = (struct fsm){0};
 }

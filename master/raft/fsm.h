@@ -242,25 +242,25 @@ void entry_encode(const struct entry *e, struct codec *out);
 int entry_decode(struct bytes in, struct entry *out);
 
 /* DFS_EVERSION: an unsupported feature version; DFS_ENOMEM.  After an error the state is unusable. */
-int fsm_apply(struct fsm *a, const struct entry *e);
+int fsm_apply(struct fsm *fsm, const struct entry *e);
 /* Decodes and applies consecutive entries, up to the first failure.  Errors as for entry_decode() and fsm_apply(). */
-int fsm_apply_bytes(struct fsm *a, struct bytes in);
+int fsm_apply_bytes(struct fsm *fsm, struct bytes in);
 /* What IMPORT and KEYS do. */
 void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer);
 
 /* NULL when there is none; valid until the next entry is applied. */
-const struct fsm_plan *fsm_plan(const struct fsm *a, uint32_t volume_id);
-const struct fsm_lock *fsm_lock(const struct fsm *a, const char *name);
+const struct fsm_plan *fsm_plan(const struct fsm *fsm, uint32_t volume_id);
+const struct fsm_lock *fsm_lock(const struct fsm *fsm, const char *name);
 /* Whether SeaweedFS's shards of the volume from that time, which is 0 if unknown, must no longer be served. */
-bool fsm_supersedes(const struct fsm *a, uint32_t volume_id, uint64_t encoded_ns);
+bool fsm_supersedes(const struct fsm *fsm, uint32_t volume_id, uint64_t encoded_ns);
 
 /* Appends a snapshot, which is the entries that rebuild this state from an empty one.  out->rc reports failure. */
-void fsm_encode(const struct fsm *a, struct codec *out);
+void fsm_encode(const struct fsm *fsm, struct codec *out);
 /* The same in parts of about 8 KB of sets, each with the shard sets of those volumes.  *cursor starts at 0.  Returns false after
  * the last part or a failure. */
-bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out);
+bool fsm_encode_part(const struct fsm *fsm, uint32_t *cursor, struct codec *out);
 /* A checksum for comparing masters; 0 if out of memory.  Linear in the size of the state without its sets. */
-uint32_t fsm_digest(const struct fsm *a);
-void fsm_release(struct fsm *a);
+uint32_t fsm_digest(const struct fsm *fsm);
+void fsm_release(struct fsm *fsm);
 
 #endif

@@ -21,10 +21,10 @@ static enum leader_fault own_fault(const struct node *n)
 /* Those with the most entries come first. */
 static uint32_t list_successors(const struct node *n, struct successor out[RAFT_MEMBERS_MAX])
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     uint32_t count = 0;
 
-    for (const struct member *m = r->members; m < r->members + r->count; m++) {
+    for (const struct member *m = members->members; m < members->members + members->count; m++) {
         const struct peer *p = node_peer(n, m);
         uint32_t at = count;
 
@@ -35,7 +35,7 @@ static uint32_t list_successors(const struct node *n, struct successor out[RAFT_
         out[at] = (struct successor){
             .id = m->id,
             .is_preferred =
-                p->status.leader_preference == LEADER_PREFERRED_HERE && p->status.voters_up >= node_voters_up(n, r, false),
+                p->status.leader_preference == LEADER_PREFERRED_HERE && p->status.voters_up >= node_voters_up(n, members, false),
             .has_verdict = node_has_verdict_on(n, m->id),
             .fails_leader = check_rounds_fails_here(n, m),
             .votes = check_rounds_votes(n, m, n->succession.check_ms),
@@ -60,9 +60,10 @@ static void follow(struct node *n)
 /* An ordinary transfer first waits until all entries are applied, which they may never be on this disk. */
 static void leave_to_a_working_disk(struct node *n, const struct peer *successor)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
 
-    if (node_voters_up(n, r, true) > member_list_voters(r) / 2 && consensus_transfer(&n->consensus, successor->status.id) == 0)
+    if (node_voters_up(n, members, true) > member_list_voters(members) / 2 &&
+        consensus_transfer(&n->consensus, successor->status.id) == 0)
         log_warning("this master cannot write its state, and transfers leadership to %s", successor->name);
 }
 

@@ -28,18 +28,18 @@ void master_addr_code(struct codec *c, struct addr *a)
     codec_u16(c, &a->grpc_port);
 }
 
-void member_list_code(struct codec *c, struct member_list *r)
+void member_list_code(struct codec *c, struct member_list *members)
 {
-    codec_count(c, &r->count, RAFT_MEMBERS_MAX);
-    for (uint32_t i = 0; i < r->count; i++) {
-        struct member *m = &r->members[i];
+    codec_count(c, &members->count, RAFT_MEMBERS_MAX);
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct member *m = &members->members[i];
 
         codec_u64(c, &m->id);
         codec_u8(c, &m->role);
         master_addr_code(c, &m->addr);
-        codec_require(c, m->id != 0 && m->role <= MEMBER_VOTER && member_list_find(r, m->id) == m);
+        codec_require(c, m->id != 0 && m->role <= MEMBER_VOTER && member_list_find(members, m->id) == m);
     }
-    codec_require(c, member_list_voters(r) > 0);
+    codec_require(c, member_list_voters(members) > 0);
 }
 
 int member_list_decode(struct bytes in, struct member_list *out)
@@ -50,58 +50,58 @@ int member_list_decode(struct bytes in, struct member_list *out)
     return c.rc;
 }
 
-const struct member *member_list_find(const struct member_list *r, uint64_t id)
+const struct member *member_list_find(const struct member_list *members, uint64_t id)
 {
-    for (uint32_t i = 0; i < r->count; i++)
-        if (r->members[i].id == id)
-            return &r->members[i];
+    for (uint32_t i = 0; i < members->count; i++)
+        if (members->members[i].id == id)
+            return &members->members[i];
     return NULL;
 }
 
-const struct member *member_list_at(const struct member_list *r, const struct addr *addr)
+const struct member *member_list_at(const struct member_list *members, const struct addr *addr)
 {
-    for (uint32_t i = 0; i < r->count; i++)
-        if (master_addr_equal(&r->members[i].addr, addr))
-            return &r->members[i];
+    for (uint32_t i = 0; i < members->count; i++)
+        if (master_addr_equal(&members->members[i].addr, addr))
+            return &members->members[i];
     return NULL;
 }
 
-uint32_t member_list_voters(const struct member_list *r)
+uint32_t member_list_voters(const struct member_list *members)
 {
     uint32_t voters = 0;
 
-    for (uint32_t i = 0; i < r->count; i++)
-        voters += r->members[i].role == MEMBER_VOTER;
+    for (uint32_t i = 0; i < members->count; i++)
+        voters += members->members[i].role == MEMBER_VOTER;
     return voters;
 }
 
-bool member_list_votes(const struct member_list *r, uint64_t id)
+bool member_list_votes(const struct member_list *members, uint64_t id)
 {
-    const struct member *m = member_list_find(r, id);
+    const struct member *m = member_list_find(members, id);
 
     return m != NULL && m->role == MEMBER_VOTER;
 }
 
-bool member_list_votes_alone(const struct member_list *r, uint64_t id)
+bool member_list_votes_alone(const struct member_list *members, uint64_t id)
 {
-    return member_list_votes(r, id) && member_list_voters(r) == 1;
+    return member_list_votes(members, id) && member_list_voters(members) == 1;
 }
 
-void member_list_put(struct member_list *r, const struct member *m)
+void member_list_put(struct member_list *members, const struct member *m)
 {
-    const struct member *old = member_list_find(r, m->id);
-    size_t at = old != NULL ? (size_t)(old - r->members) : r->count++;
+    const struct member *old = member_list_find(members, m->id);
+    size_t at = old != NULL ? (size_t)(old - members->members) : members->count++;
 
     CHECK(at < RAFT_MEMBERS_MAX);
-    r->members[at] = *m;
+    members->members[at] = *m;
 }
 
-void member_list_drop(struct member_list *r, uint64_t id)
+void member_list_drop(struct member_list *members, uint64_t id)
 {
     uint32_t kept = 0;
 
-    for (uint32_t i = 0; i < r->count; i++)
-        if (r->members[i].id != id)
-            r->members[kept++] = r->members[i];
-    r->count = kept;
+    for (uint32_t i = 0; i < members->count; i++)
+        if (members->members[i].id != id)
+            members->members[kept++] = members->members[i];
+    members->count = kept;
 }

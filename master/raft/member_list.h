@@ -23,21 +23,21 @@ struct member_list {
 };
 
 /* A reader requires at least one voter, and distinct ids. */
-void member_list_code(struct codec *c, struct member_list *r);
+void member_list_code(struct codec *c, struct member_list *members);
 /* DFS_ECORRUPT. */
 int member_list_decode(struct bytes in, struct member_list *out);
 
 /* NULL if there is none.  Of two members at one address, the older is returned. */
-const struct member *member_list_find(const struct member_list *r, uint64_t id);
-const struct member *member_list_at(const struct member_list *r, const struct addr *addr);
+const struct member *member_list_find(const struct member_list *members, uint64_t id);
+const struct member *member_list_at(const struct member_list *members, const struct addr *addr);
 /* Who votes. */
-uint32_t member_list_voters(const struct member_list *r);
-bool member_list_votes(const struct member_list *r, uint64_t id);
-bool member_list_votes_alone(const struct member_list *r, uint64_t id);
+uint32_t member_list_voters(const struct member_list *members);
+bool member_list_votes(const struct member_list *members, uint64_t id);
+bool member_list_votes_alone(const struct member_list *members, uint64_t id);
 
 /* Replaces the member with that id, or adds one, for which there must be room. */
-void member_list_put(struct member_list *r, const struct member *m);
-void member_list_drop(struct member_list *r, uint64_t id);
+void member_list_put(struct member_list *members, const struct member *m);
+void member_list_drop(struct member_list *members, uint64_t id);
 
 /* A master is identified by its host, as it spells it, and its HTTP port. */
 bool master_addr_equal(const struct addr *a, const struct addr *b);

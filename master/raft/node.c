@@ -104,11 +104,11 @@ const struct peer *node_leader(const struct node *n)
     return best->status.id == consensus_leader(&n->consensus) && best->status.term == n->raftlog.term ? best : NULL;
 }
 
-uint32_t node_voters_up(const struct node *n, const struct member_list *r, bool writing)
+uint32_t node_voters_up(const struct node *n, const struct member_list *members, bool writing)
 {
     uint32_t up = 0;
 
-    for (const struct member *m = r->members; m < r->members + r->count; m++) {
+    for (const struct member *m = members->members; m < members->members + members->count; m++) {
         const struct peer *p = node_peer(n, m);
 
         if (m->role == MEMBER_VOTER && (p != NULL || m->id == n->raftlog.self_id))
@@ -139,17 +139,17 @@ static uint64_t followed_ms(const struct node *n, const struct member *m)
 
 uint64_t node_confirmed_ms(const struct node *n)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     uint64_t times[RAFT_MEMBERS_MAX], latest = 0;
 
-    for (uint32_t i = 0; i < r->count; i++)
-        times[i] = followed_ms(n, &r->members[i]);
-    for (uint32_t i = 0; i < r->count; i++) {
+    for (uint32_t i = 0; i < members->count; i++)
+        times[i] = followed_ms(n, &members->members[i]);
+    for (uint32_t i = 0; i < members->count; i++) {
         uint32_t since = 0;
 
-        for (uint32_t k = 0; k < r->count; k++)
+        for (uint32_t k = 0; k < members->count; k++)
             since += times[k] >= times[i];
-        if (since > member_list_voters(r) / 2 && times[i] > latest)
+        if (since > member_list_voters(members) / 2 && times[i] > latest)
             latest = times[i];
     }
     return latest;
@@ -157,8 +157,9 @@ uint64_t node_confirmed_ms(const struct node *n)
 
 int node_disk_trouble(const struct node *n, char why[RAFT_TEXT_MAX])
 {
-    const struct member_list *r = &n->consensus.member_list;
-    uint32_t voters = member_list_voters(r), writing = node_voters_up(n, r, true), up = node_voters_up(n, r, false);
+    const struct member_list *members = &n->consensus.member_list;
+    uint32_t voters = member_list_voters(members), writing = node_voters_up(n, members, true),
+             up = node_voters_up(n, members, false);
     int disk_rc = node_disk_rc(n);
 
     if (writing > voters / 2 || writing == up)

@@ -120,7 +120,7 @@ struct peer *node_peer(const struct node *n, const struct member *m);
 /* The other master that is this one's serving leader, or NULL. */
 const struct peer *node_leader(const struct node *n);
 /* Voters of that member list that are up; with `writing` only those whose disks work. */
-uint32_t node_voters_up(const struct node *n, const struct member_list *r, bool writing);
+uint32_t node_voters_up(const struct node *n, const struct member_list *members, bool writing);
 /* On a leader: whether it finds the node of that member faulty. */
 bool node_has_verdict_on(const struct node *n, uint64_t id);
 /* On a leader: the loop time before which no newer leader can have been elected. */

@@ -93,9 +93,9 @@ struct raft_cluster {
 
 /* ---- on the master's loop ---- */
 
-static bool is_abandoned(const struct raft_cluster *g, uint64_t leader_epoch)
+static bool is_abandoned(const struct raft_cluster *cluster, uint64_t leader_epoch)
 {
-    return leader_epoch != 0 && leader_epoch == g->abandoned_epoch;
+    return leader_epoch != 0 && leader_epoch == cluster->abandoned_epoch;
 }
 
 static void show_no_leader(struct raft_view *v)
@@ -111,51 +111,52 @@ static void show_no_leader(struct raft_view *v)
  * so a pause of the whole process adds nothing. */
 static void on_watch(void *arg)
 {
-    struct raft_cluster *g = arg;
-    uint64_t steps = g->steps;
+    struct raft_cluster *cluster = arg;
+    uint64_t steps = cluster->steps;
 
-    if (g->stopped || g->view.role != MASTER_LEADER || g->view.member_count == 1)
+    if (cluster->stopped || cluster->view.role != MASTER_LEADER || cluster->view.member_count == 1)
         return;
-    g->silent_ms = steps == g->watched_steps ? g->silent_ms + WATCH_MS : 0;
-    g->watched_steps = steps;
-    if (g->silent_ms < g->view.check_limit_ms) {
-        loop_timer_set(&g->watch, WATCH_MS);
+    cluster->silent_ms = steps == cluster->watched_steps ? cluster->silent_ms + WATCH_MS : 0;
+    cluster->watched_steps = steps;
+    if (cluster->silent_ms < cluster->view.check_limit_ms) {
+        loop_timer_set(&cluster->watch, WATCH_MS);
         return;
     }
     log_error("%s", SILENT_THREAD_TEXT);
-    g->abandoned_epoch = g->view.leader_epoch;
-    show_no_leader(&g->view);
-    g->on_change(g->arg);
+    cluster->abandoned_epoch = cluster->view.leader_epoch;
+    show_no_leader(&cluster->view);
+    cluster->on_change(cluster->arg);
 }
 
-static void run_out_of_memory(struct raft_cluster *g)
+static void run_out_of_memory(struct raft_cluster *cluster)
 {
-    g->is_incomplete = true;
-    g->out_of_memory = true;
+    cluster->is_incomplete = true;
+    cluster->out_of_memory = true;
 }
 
-static void take_update(struct raft_cluster *g, struct update *update)
+static void take_update(struct raft_cluster *cluster, struct update *update)
 {
-    struct fsm_sets watched = g->fsm.sets;
-    shard_watch_fn *shard_watch = g->fsm.shards.watch;
+    struct fsm_sets watched = cluster->fsm.sets;
+    shard_watch_fn *shard_watch = cluster->fsm.shards.watch;
 
     if (update->from_scratch) {
-        fsm_release(&g->fsm);
-        g->is_incomplete = false;
+        fsm_release(&cluster->fsm);
+        cluster->is_incomplete = false;
     }
-    if (!g->is_incomplete && (update->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&update->entries)) != 0))
-        run_out_of_memory(g);
-    raft_cluster_watch_sets(g, watched.watch, shard_watch, watched.watch_arg);
+    if (!cluster->is_incomplete &&
+        (update->entries.rc != 0 || fsm_apply_bytes(&cluster->fsm, codec_written(&update->entries)) != 0))
+        run_out_of_memory(cluster);
+    raft_cluster_watch_sets(cluster, watched.watch, shard_watch, watched.watch_arg);
     if (update->from_scratch && watched.watch != NULL)
         watched.watch(watched.watch_arg, NULL, NULL);
-    g->view = update->view;
-    g->view_inherited = update->inherited;
-    if (is_abandoned(g, g->view.leader_epoch))
-        show_no_leader(&g->view);
-    if (g->is_incomplete)
-        g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
-    if (g->is_incomplete && update->view.role == MASTER_HALTED) /* it may not be able to reload */
-        memcpy(g->view.trouble, update->view.trouble, sizeof g->view.trouble);
+    cluster->view = update->view;
+    cluster->view_inherited = update->inherited;
+    if (is_abandoned(cluster, cluster->view.leader_epoch))
+        show_no_leader(&cluster->view);
+    if (cluster->is_incomplete)
+        cluster->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
+    if (cluster->is_incomplete && update->view.role == MASTER_HALTED) /* it may not be able to reload */
+        memcpy(cluster->view.trouble, update->view.trouble, sizeof cluster->view.trouble);
     codec_release(&update->entries);
     if (update->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
         malloc_trim(0);
@@ -165,14 +166,14 @@ static void take_update(struct raft_cluster *g, struct update *update)
 static void on_update(struct loop_msg *msg)
 {
     struct update *update = CONTAINER_OF(msg, struct update, msg);
-    struct raft_cluster *g = update->raft;
+    struct raft_cluster *cluster = update->raft;
 
-    take_update(g, update);
-    if (g->stopped)
+    take_update(cluster, update);
+    if (cluster->stopped)
         return;
-    if (g->view.role == MASTER_LEADER && !loop_timer_pending(&g->watch))
-        loop_timer_set(&g->watch, WATCH_MS);
-    g->on_change(g->arg);
+    if (cluster->view.role == MASTER_LEADER && !loop_timer_pending(&cluster->watch))
+        loop_timer_set(&cluster->watch, WATCH_MS);
+    cluster->on_change(cluster->arg);
 }
 
 static void on_ended(struct loop_msg *msg)
@@ -245,202 +246,206 @@ static void on_observations(struct loop_msg *msg)
 
 static void on_applied(struct node *n, struct bytes entries, bool from_scratch)
 {
-    struct raft_cluster *g = CONTAINER_OF(n, struct raft_cluster, node);
+    struct raft_cluster *cluster = CONTAINER_OF(n, struct raft_cluster, node);
 
     if (from_scratch)
-        codec_release(&g->entries);
-    codec_append(&g->entries, entries);
-    g->from_scratch |= from_scratch;
-    g->has_update = true;
+        codec_release(&cluster->entries);
+    codec_append(&cluster->entries, entries);
+    cluster->from_scratch |= from_scratch;
+    cluster->has_update = true;
 }
 
 /* Whether it still serves in the same epoch as when the view was last built. */
-static bool still_serves(const struct raft_cluster *g)
+static bool still_serves(const struct raft_cluster *cluster)
 {
-    return g->leader_epoch % 2 == 1 && node_leads(&g->node) && g->node.raftlog.term == g->status_report.view.term;
+    return cluster->leader_epoch % 2 == 1 && node_leads(&cluster->node) &&
+           cluster->node.raftlog.term == cluster->status_report.view.term;
 }
 
-static void propose_incoming(struct raft_cluster *g)
+static void propose_incoming(struct raft_cluster *cluster)
 {
-    for (struct request *r = STAILQ_FIRST(&g->incoming); r != NULL; r = STAILQ_NEXT(r, next)) {
-        r->rc = r->leader_epoch == g->leader_epoch && still_serves(g) ? node_disk_trouble(&g->node, r->why) : DFS_ESTALE;
+    for (struct request *r = STAILQ_FIRST(&cluster->incoming); r != NULL; r = STAILQ_NEXT(r, next)) {
+        r->rc = r->leader_epoch == cluster->leader_epoch && still_serves(cluster) ? node_disk_trouble(&cluster->node, r->why)
+                                                                                  : DFS_ESTALE;
         if (r->rc == 0)
-            r->rc = consensus_propose(&g->node.consensus, &r->entry);
-        r->index = raftlog_last(&g->node.raftlog);
+            r->rc = consensus_propose(&cluster->node.consensus, &r->entry);
+        r->index = raftlog_last(&cluster->node.raftlog);
     }
-    STAILQ_CONCAT(&g->proposed, &g->incoming);
+    STAILQ_CONCAT(&cluster->proposed, &cluster->incoming);
 }
 
-static void end_requests(struct raft_cluster *g)
+static void end_requests(struct raft_cluster *cluster)
 {
     struct request *r;
 
-    while ((r = STAILQ_FIRST(&g->proposed)) != NULL) {
-        int rc = r->leader_epoch != g->leader_epoch ? DFS_ESTALE : r->rc;
+    while ((r = STAILQ_FIRST(&cluster->proposed)) != NULL) {
+        int rc = r->leader_epoch != cluster->leader_epoch ? DFS_ESTALE : r->rc;
 
-        if (rc == 0 && r->index > g->node.consensus.applied) {
-            rc = node_disk_trouble(&g->node, r->why);
+        if (rc == 0 && r->index > cluster->node.consensus.applied) {
+            rc = node_disk_trouble(&cluster->node, r->why);
             if (rc == 0)
                 break;
         }
-        STAILQ_REMOVE_HEAD(&g->proposed, next);
+        STAILQ_REMOVE_HEAD(&cluster->proposed, next);
         end(r, rc);
     }
-    if (g->reconfig != NULL && g->reconfig->rc != DFS_EAGAIN) {
-        end(g->reconfig, g->reconfig->rc);
-        g->reconfig = NULL;
+    if (cluster->reconfig != NULL && cluster->reconfig->rc != DFS_EAGAIN) {
+        end(cluster->reconfig, cluster->reconfig->rc);
+        cluster->reconfig = NULL;
     }
 }
 
 /* The transfer that the leader decides on itself needs no memory, the lack of which may be its fault. */
-static void change_members(struct raft_cluster *g)
+static void change_members(struct raft_cluster *cluster)
 {
-    struct node *n = &g->node;
+    struct node *n = &cluster->node;
     char why[RAFT_TEXT_MAX];
 
-    if (g->reconfig == NULL && !g->is_handing_over)
-        g->is_handing_over = hand_over_step(n, &g->hand_over);
-    if (g->is_handing_over)
-        g->is_handing_over = reconfig_execute(n, &g->hand_over, why) == DFS_EAGAIN;
-    else if (g->reconfig == NULL)
+    if (cluster->reconfig == NULL && !cluster->is_handing_over)
+        cluster->is_handing_over = hand_over_step(n, &cluster->hand_over);
+    if (cluster->is_handing_over)
+        cluster->is_handing_over = reconfig_execute(n, &cluster->hand_over, why) == DFS_EAGAIN;
+    else if (cluster->reconfig == NULL)
         reconfig_step(n);
-    else if (g->reconfig->rc == DFS_EAGAIN)
-        g->reconfig->rc = reconfig_execute(n, &g->reconfig->reconfig, g->reconfig->why);
+    else if (cluster->reconfig->rc == DFS_EAGAIN)
+        cluster->reconfig->rc = reconfig_execute(n, &cluster->reconfig->reconfig, cluster->reconfig->why);
 }
 
-static void act(struct raft_cluster *g)
+static void act(struct raft_cluster *cluster)
 {
-    struct node *n = &g->node;
+    struct node *n = &cluster->node;
 
-    n->leaving = g->leaving;
-    n->expects_masters = g->expects_masters;
-    n->options.min_replicas = g->min_replicas_option;
-    n->options.leader_preference = g->leader_preference;
-    n->volumes = g->volumes;
-    if (atomic_exchange(&g->out_of_memory, false))
+    n->leaving = cluster->leaving;
+    n->expects_masters = cluster->expects_masters;
+    n->options.min_replicas = cluster->min_replicas_option;
+    n->options.leader_preference = cluster->leader_preference;
+    n->volumes = cluster->volumes;
+    if (atomic_exchange(&cluster->out_of_memory, false))
         node_halt_for_memory(n);
     node_set_time(n);
     bootstrap_step(n);
     feature_step_take(n);
-    propose_incoming(g);
-    change_members(g);
-    check_rounds_step(n, max_u64(g->check_wanted_ms, n->succession.check_ms));
+    propose_incoming(cluster);
+    change_members(cluster);
+    check_rounds_step(n, max_u64(cluster->check_wanted_ms, n->succession.check_ms));
 }
 
 /* NULL if nothing has changed, or if out of memory, in which case a later step tries again. */
-static struct update *make_update(struct raft_cluster *g)
+static struct update *make_update(struct raft_cluster *cluster)
 {
     struct update *update;
 
-    if (is_abandoned(g, g->leader_epoch)) { /* if it still leads, then in a new epoch */
-        g->leader_epoch++;
-        g->has_update = true;
+    if (is_abandoned(cluster, cluster->leader_epoch)) { /* if it still leads, then in a new epoch */
+        cluster->leader_epoch++;
+        cluster->has_update = true;
     }
-    g->leader_epoch += g->leader_epoch % 2 == 1 && !still_serves(g);
-    if (g->leader_epoch % 2 == 0)
-        g->inherited = raftlog_last(&g->node.raftlog);
-    g->leader_epoch += g->leader_epoch % 2 == 0 && node_leads(&g->node);
-    g->has_update |= status_report_update_view(&g->node, &g->status_report);
-    update = g->has_update ? malloc(sizeof *update) : NULL;
+    cluster->leader_epoch += cluster->leader_epoch % 2 == 1 && !still_serves(cluster);
+    if (cluster->leader_epoch % 2 == 0)
+        cluster->inherited = raftlog_last(&cluster->node.raftlog);
+    cluster->leader_epoch += cluster->leader_epoch % 2 == 0 && node_leads(&cluster->node);
+    cluster->has_update |= status_report_update_view(&cluster->node, &cluster->status_report);
+    update = cluster->has_update ? malloc(sizeof *update) : NULL;
     if (update == NULL)
         return NULL;
-    *update = (struct update){{.run = on_update}, g, g->entries, g->from_scratch, g->status_report.view, g->inherited};
-    update->view.leader_epoch = still_serves(g) ? g->leader_epoch : 0;
-    g->entries = (struct codec){0};
-    g->from_scratch = g->has_update = false;
+    *update = (struct update){{.run = on_update},          cluster,           cluster->entries, cluster->from_scratch,
+                              cluster->status_report.view, cluster->inherited};
+    update->view.leader_epoch = still_serves(cluster) ? cluster->leader_epoch : 0;
+    cluster->entries = (struct codec){0};
+    cluster->from_scratch = cluster->has_update = false;
     return update;
 }
 
 static void after_step(void *arg)
 {
-    struct raft_cluster *g = arg;
+    struct raft_cluster *cluster = arg;
     struct update *update;
 
-    act(g);
-    node_step(&g->node);
-    allowlist_vote_step(&g->node);
-    update = make_update(g);
-    g->confirmed_leader_epoch = g->leader_epoch;
-    g->confirmed_ms = still_serves(g) ? node_confirmed_ms(&g->node) : 0;
-    g->steps++;
+    act(cluster);
+    node_step(&cluster->node);
+    allowlist_vote_step(&cluster->node);
+    update = make_update(cluster);
+    cluster->confirmed_leader_epoch = cluster->leader_epoch;
+    cluster->confirmed_ms = still_serves(cluster) ? node_confirmed_ms(&cluster->node) : 0;
+    cluster->steps++;
     if (update != NULL)
-        loop_post(g->loop, &update->msg);
-    if (!g->has_update)
-        end_requests(g);
-    status_report_send(&g->node, &g->status_report);
+        loop_post(cluster->loop, &update->msg);
+    if (!cluster->has_update)
+        end_requests(cluster);
+    status_report_send(&cluster->node, &cluster->status_report);
 }
 
 static void on_tick(void *arg)
 {
-    struct raft_cluster *g = arg;
-    struct node *n = &g->node;
+    struct raft_cluster *cluster = arg;
+    struct node *n = &cluster->node;
 
     node_set_time(n);
     if (node_runs(n))
         consensus_tick(&n->consensus);
     clock_vote_step(n);
-    loop_timer_set(&g->tick, n->peers.listener != NULL ? min_u64(n->options.election_timeout_ms / 10, TICK_MS_MAX) : NODE_RETRY_MS);
+    loop_timer_set(&cluster->tick,
+                   n->peers.listener != NULL ? min_u64(n->options.election_timeout_ms / 10, TICK_MS_MAX) : NODE_RETRY_MS);
 }
 
 /* ---- calls ---- */
 
-static int post(struct raft_cluster *g, struct request model, void (*run)(struct loop_msg *msg))
+static int post(struct raft_cluster *cluster, struct request model, void (*run)(struct loop_msg *msg))
 {
     struct request *r;
 
-    if (g->stopped)
+    if (cluster->stopped)
         return DFS_ECANCELLED;
     r = malloc(sizeof *r);
     if (r == NULL)
         return DFS_ENOMEM;
     *r = model;
-    r->raft = g;
-    r->leader_epoch = g->view.leader_epoch;
+    r->raft = cluster;
+    r->leader_epoch = cluster->view.leader_epoch;
     r->msg.run = run;
-    loop_post(g->log_loop, &r->msg);
+    loop_post(cluster->log_loop, &r->msg);
     return 0;
 }
 
-int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_done_fn *done, void *arg)
+int raft_cluster_propose(struct raft_cluster *cluster, const struct entry *e, raft_done_fn *done, void *arg)
 {
     CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && e->op != ENTRY_JOURNALS_HEADER && e->op != ENTRY_JOURNAL_REGISTER);
-    return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
+    return post(cluster, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
-static int post_reconfig(struct raft_cluster *g, enum reconfig_kind kind, const char *address, raft_done_fn *done, void *arg)
+static int post_reconfig(struct raft_cluster *cluster, enum reconfig_kind kind, const char *address, raft_done_fn *done, void *arg)
 {
     struct request r = {.reconfig = {.kind = kind}, .done = done, .arg = arg};
 
     snprintf(r.reconfig.address, sizeof r.reconfig.address, "%s", address);
-    return post(g, r, on_reconfig);
+    return post(cluster, r, on_reconfig);
 }
 
-int raft_cluster_transfer(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+int raft_cluster_transfer(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_reconfig(g, RECONFIG_TRANSFER, address, done, arg);
+    return post_reconfig(cluster, RECONFIG_TRANSFER, address, done, arg);
 }
 
-int raft_cluster_remove(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+int raft_cluster_remove(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_reconfig(g, RECONFIG_REMOVE, address, done, arg);
+    return post_reconfig(cluster, RECONFIG_REMOVE, address, done, arg);
 }
 
-int raft_cluster_add(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg)
+int raft_cluster_add(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg)
 {
-    return post_reconfig(g, RECONFIG_ADD, address, done, arg);
+    return post_reconfig(cluster, RECONFIG_ADD, address, done, arg);
 }
 
-void raft_cluster_superseded(struct raft_cluster *g)
+void raft_cluster_superseded(struct raft_cluster *cluster)
 {
-    if (post(g, (struct request){.entry.ids = g->fsm.ids}, on_superseded) == DFS_ENOMEM)
-        run_out_of_memory(g);
+    if (post(cluster, (struct request){.entry.ids = cluster->fsm.ids}, on_superseded) == DFS_ENOMEM)
+        run_out_of_memory(cluster);
 }
 
-void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg)
+void raft_cluster_watch_sets(struct raft_cluster *cluster, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg)
 {
-    g->fsm.sets.watch = fn;
-    g->fsm.shards.watch = shard_fn;
-    g->fsm.sets.watch_arg = g->fsm.shards.watch_arg = arg;
+    cluster->fsm.sets.watch = fn;
+    cluster->fsm.shards.watch = shard_fn;
+    cluster->fsm.sets.watch_arg = cluster->fsm.shards.watch_arg = arg;
 }
 
 /* The step that follows does the work. */
@@ -450,67 +455,67 @@ static void on_nudge(struct loop_msg *msg)
 }
 
 /* If this fails, the next tick causes the step. */
-static void nudge(struct raft_cluster *g)
+static void nudge(struct raft_cluster *cluster)
 {
-    (void)post(g, (struct request){0}, on_nudge);
+    (void)post(cluster, (struct request){0}, on_nudge);
 }
 
-void raft_cluster_listen(struct raft_cluster *g)
+void raft_cluster_listen(struct raft_cluster *cluster)
 {
-    if (!atomic_exchange(&g->expects_masters, true))
-        nudge(g);
+    if (!atomic_exchange(&cluster->expects_masters, true))
+        nudge(cluster);
 }
 
-void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option)
+void raft_cluster_set_min_replicas_option(struct raft_cluster *cluster, uint8_t option)
 {
-    if (atomic_exchange(&g->min_replicas_option, option) != option)
-        nudge(g);
+    if (atomic_exchange(&cluster->min_replicas_option, option) != option)
+        nudge(cluster);
 }
 
-void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference)
+void raft_cluster_set_leader_preference(struct raft_cluster *cluster, enum leader_preference preference)
 {
-    g->leader_preference = (uint8_t)preference;
+    cluster->leader_preference = (uint8_t)preference;
 }
 
-void raft_cluster_want_check(struct raft_cluster *g, uint64_t since_ms)
+void raft_cluster_want_check(struct raft_cluster *cluster, uint64_t since_ms)
 {
-    if (since_ms <= g->check_wanted_ms)
+    if (since_ms <= cluster->check_wanted_ms)
         return;
-    g->check_wanted_ms = since_ms;
-    nudge(g);
+    cluster->check_wanted_ms = since_ms;
+    nudge(cluster);
 }
 
-int raft_cluster_observe(struct raft_cluster *g, const struct raft_observations *o)
+int raft_cluster_observe(struct raft_cluster *cluster, const struct raft_observations *o)
 {
-    return post(g, (struct request){.observations = *o}, on_observations);
+    return post(cluster, (struct request){.observations = *o}, on_observations);
 }
 
-bool raft_cluster_is_confirmed(const struct raft_cluster *g)
+bool raft_cluster_is_confirmed(const struct raft_cluster *cluster)
 {
-    uint64_t confirmed_ms = g->confirmed_ms;
+    uint64_t confirmed_ms = cluster->confirmed_ms;
 
-    return confirmed_ms != 0 && g->confirmed_leader_epoch == g->view.leader_epoch && g->view.applied_index >= g->view_inherited &&
-           clock_mono_ms() < confirmed_ms + RAFT_CONFIRMED_MS;
+    return confirmed_ms != 0 && cluster->confirmed_leader_epoch == cluster->view.leader_epoch &&
+           cluster->view.applied_index >= cluster->view_inherited && clock_mono_ms() < confirmed_ms + RAFT_CONFIRMED_MS;
 }
 
-void raft_cluster_leaving(struct raft_cluster *g)
+void raft_cluster_leaving(struct raft_cluster *cluster)
 {
-    g->leaving = true;
+    cluster->leaving = true;
 }
 
-void raft_cluster_set_volume_count(struct raft_cluster *g, uint64_t volumes)
+void raft_cluster_set_volume_count(struct raft_cluster *cluster, uint64_t volumes)
 {
-    g->volumes = volumes;
+    cluster->volumes = volumes;
 }
 
-const struct raft_view *raft_view(const struct raft_cluster *g)
+const struct raft_view *raft_view(const struct raft_cluster *cluster)
 {
-    return &g->view;
+    return &cluster->view;
 }
 
-const struct fsm *raft_cluster_fsm(const struct raft_cluster *g)
+const struct fsm *raft_cluster_fsm(const struct raft_cluster *cluster)
 {
-    return &g->fsm;
+    return &cluster->fsm;
 }
 
 /* ---- start and end ---- */
@@ -518,76 +523,76 @@ const struct fsm *raft_cluster_fsm(const struct raft_cluster *g)
 int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on_change)(void *arg), void *arg,
                       struct raft_cluster **out)
 {
-    struct raft_cluster *g = calloc(1, sizeof *g);
+    struct raft_cluster *cluster = calloc(1, sizeof *cluster);
     struct update *update = NULL;
-    int rc = g != NULL ? loop_new("dfs-m-raft", &g->log_loop) : DFS_ENOMEM;
+    int rc = cluster != NULL ? loop_new("dfs-m-raft", &cluster->log_loop) : DFS_ENOMEM;
 
     if (rc != 0) {
-        free(g);
+        free(cluster);
         return rc;
     }
-    g->loop = loop;
-    g->on_change = on_change;
-    g->arg = arg;
-    g->min_replicas_option = o->min_replicas;
-    g->leader_preference = o->leader_preference;
-    loop_timer_init(&g->watch, loop, on_watch, g);
-    STAILQ_INIT(&g->incoming);
-    STAILQ_INIT(&g->proposed);
-    rc = node_init(&g->node, o, g->log_loop, on_applied);
+    cluster->loop = loop;
+    cluster->on_change = on_change;
+    cluster->arg = arg;
+    cluster->min_replicas_option = o->min_replicas;
+    cluster->leader_preference = o->leader_preference;
+    loop_timer_init(&cluster->watch, loop, on_watch, cluster);
+    STAILQ_INIT(&cluster->incoming);
+    STAILQ_INIT(&cluster->proposed);
+    rc = node_init(&cluster->node, o, cluster->log_loop, on_applied);
     if (rc == 0)
-        rc = bootstrap_open(&g->node);
+        rc = bootstrap_open(&cluster->node);
     if (rc == 0) {
-        if (g->node.peers.listener == NULL) /* nobody to ask: it leads before the first request comes */
-            act(g);
-        allowlist_vote_step(&g->node);
-        update = make_update(g);
+        if (cluster->node.peers.listener == NULL) /* nobody to ask: it leads before the first request comes */
+            act(cluster);
+        allowlist_vote_step(&cluster->node);
+        update = make_update(cluster);
     }
     if (update == NULL) {
-        raft_cluster_stop(g);
-        raft_cluster_free(g);
+        raft_cluster_stop(cluster);
+        raft_cluster_free(cluster);
         return rc != 0 ? rc : DFS_ENOMEM;
     }
-    take_update(g, update);
-    *out = g;
+    take_update(cluster, update);
+    *out = cluster;
     return 0;
 }
 
-int raft_cluster_start(struct raft_cluster *g)
+int raft_cluster_start(struct raft_cluster *cluster)
 {
-    int rc = loop_on_step(g->log_loop, after_step, g);
+    int rc = loop_on_step(cluster->log_loop, after_step, cluster);
 
-    g->node.phase_ms = loop_now_ms(g->log_loop);
-    loop_timer_init(&g->tick, g->log_loop, on_tick, g);
-    loop_timer_set(&g->tick, 0);
-    return rc != 0 ? rc : loop_start(g->log_loop);
+    cluster->node.phase_ms = loop_now_ms(cluster->log_loop);
+    loop_timer_init(&cluster->tick, cluster->log_loop, on_tick, cluster);
+    loop_timer_set(&cluster->tick, 0);
+    return rc != 0 ? rc : loop_start(cluster->log_loop);
 }
 
-void raft_cluster_stop(struct raft_cluster *g)
+void raft_cluster_stop(struct raft_cluster *cluster)
 {
-    if (g == NULL || g->stopped)
+    if (cluster == NULL || cluster->stopped)
         return;
-    g->stopped = true;
-    loop_stop(g->log_loop);
-    loop_join(g->log_loop);
-    node_release(&g->node);
-    g->leader_epoch = UINT64_MAX;
-    STAILQ_CONCAT(&g->proposed, &g->incoming);
-    if (g->reconfig != NULL)
-        g->reconfig->rc = DFS_ECANCELLED;
-    end_requests(g);
-    loop_run_posted(g->loop);
+    cluster->stopped = true;
+    loop_stop(cluster->log_loop);
+    loop_join(cluster->log_loop);
+    node_release(&cluster->node);
+    cluster->leader_epoch = UINT64_MAX;
+    STAILQ_CONCAT(&cluster->proposed, &cluster->incoming);
+    if (cluster->reconfig != NULL)
+        cluster->reconfig->rc = DFS_ECANCELLED;
+    end_requests(cluster);
+    loop_run_posted(cluster->loop);
 }
 
-void raft_cluster_free(struct raft_cluster *g)
+void raft_cluster_free(struct raft_cluster *cluster)
 {
-    if (g == NULL)
+    if (cluster == NULL)
         return;
-    CHECK(g->stopped);
-    loop_timer_release(&g->tick);
-    loop_timer_release(&g->watch);
-    loop_free(g->log_loop);
-    codec_release(&g->entries);
-    fsm_release(&g->fsm);
-    free(g);
+    CHECK(cluster->stopped);
+    loop_timer_release(&cluster->tick);
+    loop_timer_release(&cluster->watch);
+    loop_free(cluster->log_loop);
+    codec_release(&cluster->entries);
+    fsm_release(&cluster->fsm);
+    free(cluster);
 }

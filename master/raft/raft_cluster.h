@@ -168,53 +168,53 @@ int raft_options_check(const struct raft_options *o, char why[RAFT_TEXT_MAX]);
 int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on_change)(void *arg), void *arg,
                       struct raft_cluster **out);
 /* Starts the thread.  Nothing is written or sent before this.  DFS_ENOTHREAD. */
-int raft_cluster_start(struct raft_cluster *g);
+int raft_cluster_start(struct raft_cluster *cluster);
 /* Call after the loop has ended.  Stops the thread, and completes all pending requests. */
-void raft_cluster_stop(struct raft_cluster *g);
+void raft_cluster_stop(struct raft_cluster *cluster);
 /* After raft_cluster_stop(). */
-void raft_cluster_free(struct raft_cluster *g);
+void raft_cluster_free(struct raft_cluster *cluster);
 
 /* The pointers stay valid as long as g; the contents change between steps of the loop. */
-const struct raft_view *raft_view(const struct raft_cluster *g);
-const struct fsm *raft_cluster_fsm(const struct raft_cluster *g);
+const struct raft_view *raft_view(const struct raft_cluster *cluster);
+const struct fsm *raft_cluster_fsm(const struct raft_cluster *cluster);
 
 /* fn is called for each set that changes in the FSM, before the view is updated; with two NULLs if all may have changed.
  * shard_fn is called for each shard set that changes. */
-void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg);
+void raft_cluster_watch_sets(struct raft_cluster *cluster, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg);
 /* Makes a single master open its Raft port, because others are expected.  It logs a failure, and tries again. */
-void raft_cluster_listen(struct raft_cluster *g);
+void raft_cluster_listen(struct raft_cluster *cluster);
 /* Replaces raft_options.min_replicas. */
-void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
+void raft_cluster_set_min_replicas_option(struct raft_cluster *cluster, uint8_t option);
 /* Replaces raft_options.leader_preference. */
-void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference);
+void raft_cluster_set_leader_preference(struct raft_cluster *cluster, enum leader_preference preference);
 /* Makes the leader ask for a round of checks, unless one has begun at since_ms, a time of loop_now_ms(), or later. */
-void raft_cluster_want_check(struct raft_cluster *g, uint64_t since_ms);
+void raft_cluster_want_check(struct raft_cluster *cluster, uint64_t since_ms);
 /* Replaces the previous observations with a copy of these.  DFS_ENOMEM, DFS_ECANCELLED. */
-int raft_cluster_observe(struct raft_cluster *g, const struct raft_observations *o);
+int raft_cluster_observe(struct raft_cluster *cluster, const struct raft_observations *o);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */
-bool raft_cluster_is_confirmed(const struct raft_cluster *g);
+bool raft_cluster_is_confirmed(const struct raft_cluster *cluster);
 
 /* The calls below return 0 and call `done` (which may be NULL) later, or DFS_ENOMEM or DFS_ECANCELLED and call nothing. */
 
 /* Appends the entry, in call order, and only in the leader epoch that the view shows now.  With rc 0 it is on the disks of a
  * majority, and in raft_cluster_fsm().  Memory that the entry borrows must stay valid until `done`. */
-int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_done_fn *done, void *arg);
+int raft_cluster_propose(struct raft_cluster *cluster, const struct entry *e, raft_done_fn *done, void *arg);
 
 /* These three are for the leader.  address is "host:port", optionally with a gRPC port; it is never connected to.
  * DFS_ENOTFOUND: no such master; DFS_EDENIED: the cluster would be left without a majority or a leader; DFS_EBUSY; DFS_ETIMEOUT.
  * Transfers leadership to that voter, or with "" to the best one.  Completes when another master serves. */
-int raft_cluster_transfer(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg);
+int raft_cluster_transfer(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg);
 /* A leader that is told to remove itself transfers leadership and fails with DFS_ESTALE: ask the new leader. */
-int raft_cluster_remove(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg);
+int raft_cluster_remove(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg);
 /* Lets a running master that was removed join again.  New masters need no call. */
-int raft_cluster_add(struct raft_cluster *g, const char *address, raft_done_fn *done, void *arg);
+int raft_cluster_add(struct raft_cluster *cluster, const char *address, raft_done_fn *done, void *arg);
 
 /* This master is about to stop, so no other master should transfer leadership to it. */
-void raft_cluster_leaving(struct raft_cluster *g);
+void raft_cluster_leaving(struct raft_cluster *cluster);
 /* A volume server belongs to a cluster that was recovered from ours (uuid_succeeds()).  This master halts until it finds that
  * cluster's masters, and then joins them. */
-void raft_cluster_superseded(struct raft_cluster *g);
+void raft_cluster_superseded(struct raft_cluster *cluster);
 /* How many volumes this master knows of: for the notice when two clusters meet. */
-void raft_cluster_set_volume_count(struct raft_cluster *g, uint64_t volumes);
+void raft_cluster_set_volume_count(struct raft_cluster *cluster, uint64_t volumes);
 
 #endif

@@ -34,82 +34,82 @@ static void free_bytes(struct bytes b)
     free((void *)(uintptr_t)b.p);
 }
 
-uint64_t raftlog_last(const struct raftlog *j)
+uint64_t raftlog_last(const struct raftlog *raftlog)
 {
-    return j->before + j->count;
+    return raftlog->before + raftlog->count;
 }
 
-const struct raftlog_entry *raftlog_get(const struct raftlog *j, uint64_t index)
+const struct raftlog_entry *raftlog_get(const struct raftlog *raftlog, uint64_t index)
 {
-    CHECK(index > j->before && index <= raftlog_last(j));
-    return &j->entries[index - j->before - 1];
+    CHECK(index > raftlog->before && index <= raftlog_last(raftlog));
+    return &raftlog->entries[index - raftlog->before - 1];
 }
 
-uint64_t raftlog_members(const struct raftlog *j, uint64_t index, struct member_list *out)
+uint64_t raftlog_members(const struct raftlog *raftlog, uint64_t index, struct member_list *out)
 {
-    for (index = min_u64(index, raftlog_last(j)); index > j->snapshot.index; index--) {
-        const struct raftlog_entry *e = raftlog_get(j, index);
+    for (index = min_u64(index, raftlog_last(raftlog)); index > raftlog->snapshot.index; index--) {
+        const struct raftlog_entry *e = raftlog_get(raftlog, index);
 
         if (e->kind == RAFTLOG_MEMBERS && member_list_decode(e->data, out) == 0)
             return index;
     }
-    *out = j->snapshot.member_list;
-    return j->snapshot.members_index;
+    *out = raftlog->snapshot.member_list;
+    return raftlog->snapshot.members_index;
 }
 
 /* Applies the entries after the snapshot. */
-static int apply_entries(const struct raftlog *j, uint64_t last, struct fsm *to)
+static int apply_entries(const struct raftlog *raftlog, uint64_t last, struct fsm *to)
 {
     int rc = 0;
 
-    for (uint64_t index = j->snapshot.index + 1; rc == 0 && index <= last; index++)
-        if (raftlog_get(j, index)->kind == RAFTLOG_COMMAND)
-            rc = fsm_apply_bytes(to, raftlog_get(j, index)->data);
+    for (uint64_t index = raftlog->snapshot.index + 1; rc == 0 && index <= last; index++)
+        if (raftlog_get(raftlog, index)->kind == RAFTLOG_COMMAND)
+            rc = fsm_apply_bytes(to, raftlog_get(raftlog, index)->data);
     return rc;
 }
 
-int raftlog_replay(const struct raftlog *j, struct fsm *out)
+int raftlog_replay(const struct raftlog *raftlog, struct fsm *out)
 {
     struct codec state = {0};
     int rc;
 
-    if (j->base == NULL)
-        return j->snapshot.index != 0 ? DFS_ENOMEM : 0;
-    fsm_encode(&j->base->state, &state);
+    if (raftlog->base == NULL)
+        return raftlog->snapshot.index != 0 ? DFS_ENOMEM : 0;
+    fsm_encode(&raftlog->base->state, &state);
     rc = state.rc != 0 ? state.rc : fsm_apply_bytes(out, codec_written(&state));
     codec_release(&state);
-    return rc != 0 ? rc : apply_entries(j, raftlog_last(j), out);
+    return rc != 0 ? rc : apply_entries(raftlog, raftlog_last(raftlog), out);
 }
 
-void raftlog_set_vote(struct raftlog *j, uint64_t term, uint64_t vote)
+void raftlog_set_vote(struct raftlog *raftlog, uint64_t term, uint64_t vote)
 {
-    CHECK(term > j->term || (term == j->term && (j->vote == 0 || j->vote == vote)));
-    j->promises += term != j->term || vote != j->vote;
-    j->term = term;
-    j->vote = vote;
+    CHECK(term > raftlog->term || (term == raftlog->term && (raftlog->vote == 0 || raftlog->vote == vote)));
+    raftlog->promises += term != raftlog->term || vote != raftlog->vote;
+    raftlog->term = term;
+    raftlog->vote = vote;
 }
 
-static void truncate_after(struct raftlog *j, uint64_t index)
+static void truncate_after(struct raftlog *raftlog, uint64_t index)
 {
-    while (j->count > 0 && raftlog_last(j) > index)
-        free_bytes(j->entries[--j->count].data);
-    j->taken = min_u64(j->taken, index);
-    j->stored = min_u64(j->stored, index);
+    while (raftlog->count > 0 && raftlog_last(raftlog) > index)
+        free_bytes(raftlog->entries[--raftlog->count].data);
+    raftlog->taken = min_u64(raftlog->taken, index);
+    raftlog->stored = min_u64(raftlog->stored, index);
 }
 
-int raftlog_put(struct raftlog *j, uint64_t index, const struct raftlog_entry *e)
+int raftlog_put(struct raftlog *raftlog, uint64_t index, const struct raftlog_entry *e)
 {
     struct raftlog_entry copy = *e;
 
-    if (index <= j->commit || index > raftlog_last(j) + 1 || e->term > j->term ||
-        e->term < (index - 1 > j->before ? raftlog_get(j, index - 1)->term : j->snapshot.term))
+    if (index <= raftlog->commit || index > raftlog_last(raftlog) + 1 || e->term > raftlog->term ||
+        e->term < (index - 1 > raftlog->before ? raftlog_get(raftlog, index - 1)->term : raftlog->snapshot.term))
         return DFS_ECORRUPT;
-    if (!ARRAY_RESERVE(j->entries, j->cap, j->count + 1))
+    if (!ARRAY_RESERVE(raftlog->entries, raftlog->cap, raftlog->count + 1))
         return DFS_ENOMEM;
     if (copy_bytes(e->data, &copy.data) != 0)
         return DFS_ENOMEM;
-    truncate_after(j, index - 1);
-    j->entries[j->count++] = copy;
+    truncate_after(raftlog, index - 1);
+    raftlog->entries[raftlog->count++] = copy;
     return 0;
 }
 
@@ -122,7 +122,7 @@ static void leave_base(struct raftlog_base **base)
     *base = NULL;
 }
 
-int raftlog_install(struct raftlog *j, const struct snapshot *s)
+int raftlog_install(struct raftlog *raftlog, const struct snapshot *s)
 {
     struct raftlog_base *base = calloc(1, sizeof *base);
     int rc;
@@ -135,51 +135,51 @@ int raftlog_install(struct raftlog *j, const struct snapshot *s)
         leave_base(&base);
         return rc;
     }
-    leave_base(&j->base);
-    j->base = base;
-    j->snapshot = *s;
-    j->snapshot.state = BYTES_NONE;
-    j->whole = true;
-    truncate_after(j, 0);
-    j->before = j->commit = s->index;
-    j->promises++;
+    leave_base(&raftlog->base);
+    raftlog->base = base;
+    raftlog->snapshot = *s;
+    raftlog->snapshot.state = BYTES_NONE;
+    raftlog->whole = true;
+    truncate_after(raftlog, 0);
+    raftlog->before = raftlog->commit = s->index;
+    raftlog->promises++;
     return 0;
 }
 
-bool raftlog_may_compact(const struct raftlog *j)
+bool raftlog_may_compact(const struct raftlog *raftlog)
 {
-    return j->base != NULL && j->base->users == 1;
+    return raftlog->base != NULL && raftlog->base->users == 1;
 }
 
-int raftlog_compact(struct raftlog *j, uint64_t index, uint32_t trailing)
+int raftlog_compact(struct raftlog *raftlog, uint64_t index, uint32_t trailing)
 {
-    uint32_t gone = index > j->before + trailing ? (uint32_t)(index - trailing - j->before) : 0;
-    struct snapshot s = {.index = index, .term = raftlog_get(j, index)->term};
+    uint32_t gone = index > raftlog->before + trailing ? (uint32_t)(index - trailing - raftlog->before) : 0;
+    struct snapshot s = {.index = index, .term = raftlog_get(raftlog, index)->term};
     int rc;
 
-    CHECK(index > j->snapshot.index && index <= j->commit && raftlog_may_compact(j));
-    rc = apply_entries(j, index, &j->base->state);
+    CHECK(index > raftlog->snapshot.index && index <= raftlog->commit && raftlog_may_compact(raftlog));
+    rc = apply_entries(raftlog, index, &raftlog->base->state);
     if (rc != 0) {
-        leave_base(&j->base);
+        leave_base(&raftlog->base);
         return rc;
     }
-    s.members_index = raftlog_members(j, index, &s.member_list);
-    j->snapshot = s;
-    j->whole = true;
+    s.members_index = raftlog_members(raftlog, index, &s.member_list);
+    raftlog->snapshot = s;
+    raftlog->whole = true;
     for (uint32_t i = 0; i < gone; i++)
-        free_bytes(j->entries[i].data);
-    j->count -= gone;
-    j->before += gone;
-    memmove(j->entries, j->entries + gone, j->count * sizeof *j->entries);
+        free_bytes(raftlog->entries[i].data);
+    raftlog->count -= gone;
+    raftlog->before += gone;
+    memmove(raftlog->entries, raftlog->entries + gone, raftlog->count * sizeof *raftlog->entries);
     return 0;
 }
 
-void raftlog_release(struct raftlog *j)
+void raftlog_release(struct raftlog *raftlog)
 {
-    truncate_after(j, 0);
-    free(j->entries);
-    leave_base(&j->base);
-    memset(j, 0, sizeof *j);
+    truncate_after(raftlog, 0);
+    free(raftlog->entries);
+    leave_base(&raftlog->base);
+    memset(raftlog, 0, sizeof *raftlog);
 }
 
 /* ---- fields ---- */
@@ -207,13 +207,13 @@ void snapshot_code(struct codec *c, struct snapshot *s)
     codec_require(c, s->members_index != 0 && s->members_index <= s->index);
 }
 
-static void code_owner(struct codec *c, struct raftlog *j)
+static void code_owner(struct codec *c, struct raftlog *raftlog)
 {
-    codec_u64(c, &j->raft_cluster_id);
-    codec_u64(c, &j->self_id);
-    master_addr_code(c, &j->self);
-    codec_bool(c, &j->recovered);
-    codec_require(c, j->raft_cluster_id != 0 && j->self_id != 0);
+    codec_u64(c, &raftlog->raft_cluster_id);
+    codec_u64(c, &raftlog->self_id);
+    master_addr_code(c, &raftlog->self);
+    codec_bool(c, &raftlog->recovered);
+    codec_require(c, raftlog->raft_cluster_id != 0 && raftlog->self_id != 0);
 }
 
 /* The header that precedes the entries of a write. */
@@ -233,14 +233,14 @@ static void code_write_head(struct codec *c, struct write_head *h)
 
 /* ---- writing ---- */
 
-bool raftlog_dirty(const struct raftlog *j)
+bool raftlog_dirty(const struct raftlog *raftlog)
 {
-    return j->whole || j->promises_taken != j->promises || j->taken != raftlog_last(j);
+    return raftlog->whole || raftlog->promises_taken != raftlog->promises || raftlog->taken != raftlog_last(raftlog);
 }
 
-bool raftlog_promises_stored(const struct raftlog *j)
+bool raftlog_promises_stored(const struct raftlog *raftlog)
 {
-    return j->promises_stored == j->promises;
+    return raftlog->promises_stored == raftlog->promises;
 }
 
 void raftlog_mark(uint64_t file_bytes, uint8_t out[RAFTLOG_MARK_BYTES])
@@ -266,7 +266,7 @@ static void end_record(struct codec *out, size_t body_at)
 }
 
 /* raftlog_write_whole() ends this record. */
-static void write_beginning(struct raftlog *j, struct raftlog_write *w)
+static void write_beginning(struct raftlog *raftlog, struct raftlog_write *w)
 {
     uint8_t head[HEAD_BYTES] = MAGIC;
 
@@ -274,30 +274,30 @@ static void write_beginning(struct raftlog *j, struct raftlog_write *w)
     be32_put(head + 12, crc32c(0, head, 12));
     codec_append(&w->bytes, bytes_of(head, sizeof head));
     begin_record(&w->bytes);
-    code_owner(&w->bytes, j);
-    snapshot_code(&w->bytes, &j->snapshot);
+    code_owner(&w->bytes, raftlog);
+    snapshot_code(&w->bytes, &raftlog->snapshot);
     w->base_at = w->bytes.n;
-    w->base = j->base;
+    w->base = raftlog->base;
     w->base->users++;
 }
 
-void raftlog_take(struct raftlog *j, struct raftlog_write *out)
+void raftlog_take(struct raftlog *raftlog, struct raftlog_write *out)
 {
-    uint64_t after = j->whole ? j->snapshot.index : j->taken;
-    struct write_head h = {j->term, j->vote, j->commit, after + 1, (uint32_t)(raftlog_last(j) - after)};
+    uint64_t after = raftlog->whole ? raftlog->snapshot.index : raftlog->taken;
+    struct write_head h = {raftlog->term, raftlog->vote, raftlog->commit, after + 1, (uint32_t)(raftlog_last(raftlog) - after)};
     size_t body_at;
 
-    CHECK(out->bytes.n == 0 && j->base != NULL && after >= j->before);
-    if (j->whole)
-        write_beginning(j, out);
+    CHECK(out->bytes.n == 0 && raftlog->base != NULL && after >= raftlog->before);
+    if (raftlog->whole)
+        write_beginning(raftlog, out);
     body_at = begin_record(&out->bytes);
     code_write_head(&out->bytes, &h);
     for (uint32_t i = 0; i < h.count; i++)
-        raftlog_entry_code(&out->bytes, &j->entries[after - j->before + i]);
+        raftlog_entry_code(&out->bytes, &raftlog->entries[after - raftlog->before + i]);
     end_record(&out->bytes, body_at);
-    j->whole = false;
-    j->taken = raftlog_last(j);
-    j->promises_taken = j->promises;
+    raftlog->whole = false;
+    raftlog->taken = raftlog_last(raftlog);
+    raftlog->promises_taken = raftlog->promises;
 }
 
 /* Adds to *bytes and *crc. */
@@ -341,14 +341,14 @@ void raftlog_write_release(struct raftlog_write *w)
     leave_base(&w->base);
 }
 
-void raftlog_written(struct raftlog *j, bool flushed)
+void raftlog_written(struct raftlog *raftlog, bool flushed)
 {
     if (!flushed) {
-        j->whole = true;
+        raftlog->whole = true;
         return;
     }
-    j->stored = j->taken;
-    j->promises_stored = j->promises_taken;
+    raftlog->stored = raftlog->taken;
+    raftlog->promises_stored = raftlog->promises_taken;
 }
 
 /* ---- reading ---- */
@@ -366,33 +366,33 @@ static bool next_record(struct bytes file, size_t *at, struct codec *body)
     return true;
 }
 
-static int read_beginning(struct raftlog *j, struct codec *c)
+static int read_beginning(struct raftlog *raftlog, struct codec *c)
 {
     struct snapshot s;
 
-    code_owner(c, j);
+    code_owner(c, raftlog);
     snapshot_code(c, &s);
-    j->term = s.term;
-    return c->rc != 0 ? c->rc : raftlog_install(j, &s);
+    raftlog->term = s.term;
+    return c->rc != 0 ? c->rc : raftlog_install(raftlog, &s);
 }
 
-static int read_write(struct raftlog *j, struct codec *c)
+static int read_write(struct raftlog *raftlog, struct codec *c)
 {
     struct write_head h;
 
     code_write_head(c, &h);
-    codec_require(c, h.term >= j->term && h.term < RAFTLOG_NUMBER_END);
-    j->term = h.term;
-    j->vote = h.vote;
+    codec_require(c, h.term >= raftlog->term && h.term < RAFTLOG_NUMBER_END);
+    raftlog->term = h.term;
+    raftlog->vote = h.vote;
     for (uint32_t i = 0; c->rc == 0 && i < h.count; i++) {
         struct raftlog_entry e;
 
         raftlog_entry_code(c, &e);
         if (c->rc == 0)
-            c->rc = raftlog_put(j, h.first + i, &e);
+            c->rc = raftlog_put(raftlog, h.first + i, &e);
     }
-    codec_require(c, h.commit >= j->commit && h.commit <= raftlog_last(j));
-    j->commit = h.commit;
+    codec_require(c, h.commit >= raftlog->commit && h.commit <= raftlog_last(raftlog));
+    raftlog->commit = h.commit;
     return c->rc;
 }
 
@@ -402,7 +402,7 @@ static uint64_t read_mark(const char *mark)
     return be32_get(mark + 8) == crc32c(0, mark, 8) ? be64_get(mark) : 0;
 }
 
-int raftlog_parse(struct bytes file, struct raftlog *j)
+int raftlog_parse(struct bytes file, struct raftlog *raftlog)
 {
     size_t at = HEAD_BYTES, records = 0;
     struct codec body;
@@ -413,10 +413,10 @@ int raftlog_parse(struct bytes file, struct raftlog *j)
     if (be32_get(file.p + 8) != FORMAT)
         return DFS_EVERSION;
     while (rc == 0 && next_record(file, &at, &body))
-        rc = records++ == 0 ? read_beginning(j, &body) : read_write(j, &body);
+        rc = records++ == 0 ? read_beginning(raftlog, &body) : read_write(raftlog, &body);
     if (rc == 0 && (records < 2 || at < read_mark(file.p + RAFTLOG_MARK_AT)))
         rc = DFS_ECORRUPT;
     if (rc != 0)
-        raftlog_release(j);
+        raftlog_release(raftlog);
     return rc;
 }

@@ -87,35 +87,35 @@ void snapshot_code(struct codec *c, struct snapshot *s);
 
 /* Fills a zeroed raftlog, which stays zeroed on DFS_EVERSION, DFS_ECORRUPT or DFS_ENOMEM.  The file may have been only in the
  * page cache, so it must be rewritten before any promise in it counts. */
-int raftlog_parse(struct bytes file, struct raftlog *j);
-void raftlog_release(struct raftlog *j);
+int raftlog_parse(struct bytes file, struct raftlog *raftlog);
+void raftlog_release(struct raftlog *raftlog);
 
 /* 0 when it is empty. */
-uint64_t raftlog_last(const struct raftlog *j);
+uint64_t raftlog_last(const struct raftlog *raftlog);
 /* before < index <= raftlog_last(); valid until the log changes. */
-const struct raftlog_entry *raftlog_get(const struct raftlog *j, uint64_t index);
+const struct raftlog_entry *raftlog_get(const struct raftlog *raftlog, uint64_t index);
 /* The member list in effect at that index (or at the snapshot, if that is later).  Returns the index of its entry. */
-uint64_t raftlog_members(const struct raftlog *j, uint64_t index, struct member_list *out);
+uint64_t raftlog_members(const struct raftlog *raftlog, uint64_t index, struct member_list *out);
 /* The state after all entries, committed or not, into a zeroed one.  Fails as fsm_apply_bytes() does. */
-int raftlog_replay(const struct raftlog *j, struct fsm *out);
+int raftlog_replay(const struct raftlog *raftlog, struct fsm *out);
 
 /* Counts as a promise if it changes anything. */
-void raftlog_set_vote(struct raftlog *j, uint64_t term, uint64_t vote);
+void raftlog_set_vote(struct raftlog *raftlog, uint64_t term, uint64_t vote);
 /* Makes e the last entry, at that index.  DFS_ECORRUPT: a gap, a decreasing term, or a committed index; DFS_ENOMEM. */
-int raftlog_put(struct raftlog *j, uint64_t index, const struct raftlog_entry *e);
+int raftlog_put(struct raftlog *raftlog, uint64_t index, const struct raftlog_entry *e);
 /* Replaces the whole log with a snapshot.  Fails as fsm_apply_bytes() does, and changes nothing then. */
-int raftlog_install(struct raftlog *j, const struct snapshot *s);
+int raftlog_install(struct raftlog *raftlog, const struct snapshot *s);
 /* Not while a write reads the snapshot. */
-bool raftlog_may_compact(const struct raftlog *j);
+bool raftlog_may_compact(const struct raftlog *raftlog);
 /* Advances the snapshot to that committed entry.  The last `trailing` entries stay in memory, for members that lag a little.
  * DFS_ENOMEM: the snapshot is lost, and nothing may be written any more. */
-int raftlog_compact(struct raftlog *j, uint64_t index, uint32_t trailing);
+int raftlog_compact(struct raftlog *raftlog, uint64_t index, uint32_t trailing);
 
 /* Whether a write is due, and whether all promises are on the disk. */
-bool raftlog_dirty(const struct raftlog *j);
-bool raftlog_promises_stored(const struct raftlog *j);
+bool raftlog_dirty(const struct raftlog *raftlog);
+bool raftlog_promises_stored(const struct raftlog *raftlog);
 /* Fills the empty *out with the next write; out->bytes.rc reports failure.  Call raftlog_written() before the next one. */
-void raftlog_take(struct raftlog *j, struct raftlog_write *out);
+void raftlog_take(struct raftlog *raftlog, struct raftlog_write *out);
 /* Passes the whole file of a write with a base to `put`, in pieces and out of order.  Any thread, even after the log is
  * released.  DFS_ENOMEM, or the first failure of `put`. */
 typedef int raftlog_piece_fn(void *arg, uint64_t at, struct bytes piece);
@@ -123,7 +123,7 @@ int raftlog_write_whole(struct raftlog_write *w, raftlog_piece_fn *put, void *ar
 /* Call on the log's thread.  Leaves w empty. */
 void raftlog_write_release(struct raftlog_write *w);
 /* After a failure nothing in the file is trusted: the next write rewrites all of it. */
-void raftlog_written(struct raftlog *j, bool flushed);
+void raftlog_written(struct raftlog *raftlog, bool flushed);
 /* The value for RAFTLOG_MARK_AT once file_bytes are flushed. */
 void raftlog_mark(uint64_t file_bytes, uint8_t out[RAFTLOG_MARK_BYTES]);
 

@@ -20,23 +20,23 @@ bool reconfig_may_change(const struct node *n)
 
 static void put(struct node *n, struct member m, const char *message)
 {
-    struct member_list r = n->consensus.member_list;
+    struct member_list members = n->consensus.member_list;
 
-    member_list_put(&r, &m);
-    if (consensus_change(&n->consensus, &r) == 0 && message != NULL)
+    member_list_put(&members, &m);
+    if (consensus_change(&n->consensus, &members) == 0 && message != NULL)
         log_info("master %s:%u %s", m.addr.host, m.addr.port, message);
 }
 
 /* DFS_EDENIED: too few of the others are up. */
 static int drop(struct node *n, struct member m, const char *message)
 {
-    struct member_list r = n->consensus.member_list;
+    struct member_list members = n->consensus.member_list;
     int rc;
 
-    member_list_drop(&r, m.id);
-    if (node_voters_up(n, &r, true) <= member_list_voters(&r) / 2)
+    member_list_drop(&members, m.id);
+    if (node_voters_up(n, &members, true) <= member_list_voters(&members) / 2)
         return DFS_EDENIED;
-    rc = consensus_change(&n->consensus, &r);
+    rc = consensus_change(&n->consensus, &members);
     if (rc == 0)
         log_info("master %s:%u %s", m.addr.host, m.addr.port, message);
     return rc;
@@ -56,15 +56,15 @@ bool reconfig_is_fit(const struct node *n, const struct member *m)
 
 static bool admit(struct node *n, const struct peer *p)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
 
     if (!node_is_with(n, p) || !peer_reached(p) || p->status.progress.last_index != 0 ||
-        member_list_find(r, p->status.id) != NULL || peer_status_is_too_old(&p->status))
+        member_list_find(members, p->status.id) != NULL || peer_status_is_too_old(&p->status))
         return false;
-    MEMBERS_EACH(m, r)
+    MEMBERS_EACH(m, members)
         if (m->role != MEMBER_VOTER && master_addr_equal(&m->addr, &p->addr))
             return drop(n, *m, "has restarted with an empty Raft log") == 0;
-    if (r->count >= (member_list_at(r, &p->addr) != NULL ? RAFT_MEMBERS_MAX : RAFT_MASTERS_MAX))
+    if (members->count >= (member_list_at(members, &p->addr) != NULL ? RAFT_MEMBERS_MAX : RAFT_MASTERS_MAX))
         return false;
     put(n, (struct member){p->status.id, MEMBER_NEW, p->status.from}, NULL);
     return true;
@@ -87,14 +87,14 @@ static bool bring_up_to_date(struct node *n, const struct member *m)
 /* An odd number of voters grows only when two standbys are ready, so one master never becomes two that must both be up. */
 static bool promote(struct node *n)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     const struct member *next = NULL;
     uint32_t fit = 0;
 
-    MEMBERS_EACH(m, r)
-        if (m->role == MEMBER_STANDBY && reconfig_is_fit(n, m) && member_list_at(r, &m->addr) == m && fit++ == 0)
+    MEMBERS_EACH(m, members)
+        if (m->role == MEMBER_STANDBY && reconfig_is_fit(n, m) && member_list_at(members, &m->addr) == m && fit++ == 0)
             next = m;
-    if (next == NULL || fit <= member_list_voters(r) % 2)
+    if (next == NULL || fit <= member_list_voters(members) % 2)
         return false;
     put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "is now a voter");
     return true;

@@ -152,21 +152,21 @@ int state_dir_read_state(struct state_dir *f, enum state_found *found, struct fs
     return rc != 0 ? rc : DFS_ECORRUPT;
 }
 
-int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state, bool dispensable, bool *damaged)
+int state_dir_read_log(struct state_dir *f, struct raftlog *raftlog, struct fsm *state, bool dispensable, bool *damaged)
 {
     char path[PATH_MAX], *file = NULL;
     size_t n = 0;
     int rc = disk_read_file(path_of(f, "raft/log", path), RAFTLOG_FILE_MAX, &file, &n);
 
     if (rc == 0)
-        rc = raftlog_parse(bytes_of(file, n), j);
+        rc = raftlog_parse(bytes_of(file, n), raftlog);
     free(file);
     if (rc == 0)
-        rc = raftlog_replay(j, state);
+        rc = raftlog_replay(raftlog, state);
     *damaged = rc == DFS_ECORRUPT || rc == DFS_ETOOBIG || (rc == DFS_EIO && dispensable);
     if (rc == 0 || rc == DFS_ENOTFOUND)
         return 0;
-    raftlog_release(j);
+    raftlog_release(raftlog);
     fsm_release(state);
     if (*damaged)
         log_warning("the Raft log '%s' is damaged: it is quarantined as 'log.aside', and this master continues without it", path);
@@ -311,26 +311,26 @@ int state_dir_write(struct state_dir *f, struct state_dir_write *w)
 int state_dir_write_seed(struct state_dir *f, const struct fsm *state)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
-    struct raftlog j = {.raft_cluster_id = 1, .self_id = 1};
+    struct raftlog raftlog = {.raft_cluster_id = 1, .self_id = 1};
     struct state_dir_write w = {.state = true};
     struct codec bytes = {0};
 
     fsm_encode(state, &bytes);
     s.state = codec_written(&bytes);
-    member_list_put(&s.member_list, &(struct member){j.self_id, MEMBER_VOTER, j.self});
-    raftlog_set_vote(&j, s.term, 0);
-    int rc = bytes.rc != 0 ? bytes.rc : raftlog_install(&j, &s);
+    member_list_put(&s.member_list, &(struct member){raftlog.self_id, MEMBER_VOTER, raftlog.self});
+    raftlog_set_vote(&raftlog, s.term, 0);
+    int rc = bytes.rc != 0 ? bytes.rc : raftlog_install(&raftlog, &s);
     if (rc == 0) {
-        raftlog_take(&j, &w.log);
+        raftlog_take(&raftlog, &w.log);
         rc = state_dir_write(f, &w);
         raftlog_write_release(&w.log);
     }
-    raftlog_release(&j);
+    raftlog_release(&raftlog);
     codec_release(&bytes);
     return rc;
 }
 
-bool state_dir_is_seed(const struct raftlog *j)
+bool state_dir_is_seed(const struct raftlog *raftlog)
 {
-    return j->self_id != 0 && j->self.port == 0;
+    return raftlog->self_id != 0 && raftlog->self.port == 0;
 }

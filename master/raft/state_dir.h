@@ -40,7 +40,7 @@ int state_dir_open(struct state_dir *f, const char *dir);
 int state_dir_read_state(struct state_dir *f, enum state_found *found, struct fsm_ids *ids);
 /* Fills the zeroed log, and `state` as raftlog_replay() does.  Both stay empty if the log is missing or *damaged.  DFS_EVERSION:
  * a newer version wrote it.  dispensable: the file `state` has the ids, so a log that the disk cannot read counts as damaged. */
-int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state, bool dispensable, bool *damaged);
+int state_dir_read_log(struct state_dir *f, struct raftlog *raftlog, struct fsm *state, bool dispensable, bool *damaged);
 
 /* Everything is flushed when this returns 0.  After a failure the next write must rewrite the whole log. */
 int state_dir_write(struct state_dir *f, struct state_dir_write *w);
@@ -50,7 +50,7 @@ int state_dir_write_seed(struct state_dir *f, const struct fsm *state);
 /* Quarantines the log of a directory that no master has open.  It returns 0 also if there is none. */
 int state_dir_quarantine_log(const char *dir);
 /* Whether no master has started on this log yet. */
-bool state_dir_is_seed(const struct raftlog *j);
+bool state_dir_is_seed(const struct raftlog *raftlog);
 /* Frees the reserve; false if there was none. */
 bool state_dir_release_reserve(struct state_dir *f);
 /* Unlocks it. */

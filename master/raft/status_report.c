@@ -29,7 +29,7 @@ static bool is_unsteady(const struct node *n, uint64_t id)
 
 void status_report_send(struct node *n, const struct status_report *t)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     struct peer_status s;
 
     if (n->unannounced)
@@ -42,9 +42,9 @@ void status_report_send(struct node *n, const struct status_report *t)
         s.your_question = p->status.question;
         s.progress.your_clock_ms = p->status.progress.clock_ms;
         s.your_id = p->status.id;
-        s.lists_you = member_list_at(r, &p->addr) != NULL;
+        s.lists_you = member_list_at(members, &p->addr) != NULL;
         s.you_were_removed = s.leads && p->status.raft_cluster_id == s.raft_cluster_id && p->status.progress.last_index != 0 &&
-                             member_list_find(r, s.your_id) == NULL && n->consensus.members_index <= n->consensus.applied;
+                             member_list_find(members, s.your_id) == NULL && n->consensus.members_index <= n->consensus.applied;
         s.you_are_unsteady = s.leads && is_unsteady(n, s.your_id);
         s.progress.you_have =
             s.you_were_removed && s.your_id == n->rejoin_id ? UINT64_MAX : consensus_matched(&n->consensus, s.your_id);
@@ -196,8 +196,8 @@ static void why_seeking(const struct node *n, struct raft_view *v)
 
 static void why_no_leader(const struct node *n, struct raft_view *v)
 {
-    const struct member_list *r = &n->consensus.member_list;
-    uint32_t voters = member_list_voters(r), up = node_voters_up(n, r, false), missing = 0;
+    const struct member_list *members = &n->consensus.member_list;
+    uint32_t voters = member_list_voters(members), up = node_voters_up(n, members, false), missing = 0;
 
     if (up > voters / 2 || voters == 0) {
         say(v->trouble, "the masters are electing a leader");
@@ -205,10 +205,10 @@ static void why_no_leader(const struct node *n, struct raft_view *v)
     }
     say(v->trouble, "%u of %u voting masters are reachable, and a majority is %u, so no leader can be elected.  Start ", up, voters,
         voters / 2 + 1);
-    for (uint32_t i = 0; i < r->count; i++)
+    for (uint32_t i = 0; i < members->count; i++)
         if (v->members[i].voter && !v->members[i].up)
-            say(v->trouble, "%s%s:%u (Raft port %u)", missing++ == 0 ? "" : ", ", r->members[i].addr.host, r->members[i].addr.port,
-                v->members[i].raft_port);
+            say(v->trouble, "%s%s:%u (Raft port %u)", missing++ == 0 ? "" : ", ", members->members[i].addr.host,
+                members->members[i].addr.port, v->members[i].raft_port);
     say(v->trouble, " or, if they are running, open their Raft ports to this master");
     if (v->notice_count > 0)
         say(v->trouble, "; %s", v->notices[0]);
@@ -359,7 +359,7 @@ static void fill_lost_commits(const struct node *n, struct raft_view *v)
 
 bool status_report_update_view(struct node *n, struct status_report *t)
 {
-    const struct member_list *r = &n->consensus.member_list;
+    const struct member_list *members = &n->consensus.member_list;
     struct peer_status self;
     struct raft_view v;
     bool changed;
@@ -375,8 +375,8 @@ bool status_report_update_view(struct node *n, struct status_report *t)
     v.listed_count = n->list.count;
     v.refused_connections = n->peers.rejected;
     fill_leader(n, t, &self, &v);
-    for (; v.member_count < r->count; v.member_count++)
-        fill_member(n, t, &self, &r->members[v.member_count], &v.members[v.member_count]);
+    for (; v.member_count < members->count; v.member_count++)
+        fill_member(n, t, &self, &members->members[v.member_count], &v.members[v.member_count]);
     fill_notices(n, &self, &v);
     fill_trouble(n, &v);
     fill_lost_commits(n, &v);

@@ -18,14 +18,14 @@
 bool journal_dirs_have_fault(const struct topology *t);
 /* Whether the volume is unavailable and could be in such a directory, so that it must not be given up.  That includes the directory
  * of a member that went offline with the fault. */
-bool faulty_journal_dir_may_hold(struct repair *r, const struct condition *v);
+bool faulty_journal_dir_may_hold(struct repair *r, const struct condition *condition);
 
 /* The URL of such a server that has a member, or NULL.  Until it has reported, nothing of the volume may be given up.  Valid as
  * long as the view. */
-const char *accept_starting_server(struct repair *r, const struct condition *v);
+const char *accept_starting_server(struct repair *r, const struct condition *condition);
 
 /* Without `apply`, reports what may be missing or reappear afterwards.  With it, returns DFS_EAGAIN until the change is
  * committed, and must be called again.  DFS_ENOTFOUND, DFS_EDENIED, DFS_ENOSPC, DFS_ENOMEM.  Every result is also reported to s. */
-int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s);
+int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *reporter);
 
 #endif

@@ -38,19 +38,20 @@ static struct room_claim claim_of(const struct planning *p, uint64_t bytes)
 
 static bool may_move(const struct planning *p, const struct balance_move *m)
 {
-    struct condition v;
-    struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
+    struct condition condition;
+    struct choice choice = {.volume = &condition, .work_item = &(struct work_item){0}};
     uint8_t type = p->disk_type;
 
     if (is_planned(p->plan, m->volume_id)) {
         p->plan->may_continue = true;
         return false;
     }
-    if (pins_have(p->repair, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
-        m->bytes > v.file_bytes || (conversion_disk_type(p->repair, &v, &type) && type != p->disk_type))
+    if (pins_have(p->repair, m->volume_id) || !planner_look(p->repair, m->volume_id, &condition) || condition.traits != 0 ||
+        condition.legacy || m->bytes > condition.file_bytes ||
+        (conversion_disk_type(p->repair, &condition, &type) && type != p->disk_type))
         return false;
-    return m->from == m->to || (condition_replica_at(&v, m->to) == NULL && choice_allows(&choice, m->to->repair_node) &&
-                                choice_move_is_safe(&v, m->from, m->to));
+    return m->from == m->to || (condition_replica_at(&condition, m->to) == NULL && choice_allows(&choice, m->to->repair_node) &&
+                                choice_move_is_safe(&condition, m->from, m->to));
 }
 
 /* `share` is the target's fullness divided by the source's. */
@@ -97,17 +98,17 @@ static bool plan_between(struct planning *p, struct repair_node *from, struct re
     return true;
 }
 
-static bool takes_part(const struct repair_node *d)
+static bool takes_part(const struct repair_node *node)
 {
-    return repair_node_is_open(d) && controller_sees_live(d->node);
+    return repair_node_is_open(node) && controller_sees_live(node->node);
 }
 
 /* A backfilling replica takes part in every write, so a faulty target would slow the clients down. */
-static bool may_be_target(const struct planning *p, const struct repair_node *d)
+static bool may_be_target(const struct planning *p, const struct repair_node *node)
 {
-    if (p->is_automatic && (d->node->is_slow || choice_has_failed_lately(p->repair, d)))
+    if (p->is_automatic && (node->node->is_slow || choice_has_failed_lately(p->repair, node)))
         return false;
-    return repair_node_has_room(d, p->disk_type, claim_of(p, 0));
+    return repair_node_has_room(node, p->disk_type, claim_of(p, 0));
 }
 
 static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const struct data_node *a, const struct data_node *b))
@@ -137,14 +138,14 @@ static bool plan_one(struct planning *p)
     repair_nodes_sort(ds, p->disk_type);
     p->looks += ds->count / 2;
     for (uint32_t i = ds->count; i-- > 0;) {
-        struct repair_node *d = ds->all[i];
+        struct repair_node *node = ds->all[i];
 
-        if (!takes_part(d) || d->balance.is_exhausted ||
-            (p->crosses_mean && repair_node_fullness(d, p->disk_type) <= d->balance.mean_fullness))
+        if (!takes_part(node) || node->balance.is_exhausted ||
+            (p->crosses_mean && repair_node_fullness(node, p->disk_type) <= node->balance.mean_fullness))
             continue;
         if (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center))
             return true;
-        d->balance.is_exhausted = true;
+        node->balance.is_exhausted = true;
     }
     return false;
 }
@@ -194,9 +195,9 @@ struct disk_fill {
     double fullness, capacity_bytes; /* 0: the directory takes no part */
 };
 
-static struct disk_fill fill_of(const struct planning *p, const struct repair_node *d, uint32_t dir)
+static struct disk_fill fill_of(const struct planning *p, const struct repair_node *node, uint32_t dir)
 {
-    const struct data_node *n = d->node;
+    const struct data_node *n = node->node;
     const struct disk_report *disk = data_node_disk(n, dir);
     double stored = 0, planned = 0, capacity;
 
@@ -206,7 +207,7 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
     for (uint32_t i = 0; i < n->uuid_count; i++) {
         if (data_node_same_space(n, i, dir)) {
             stored += (double)n->uuids[i].weight_bytes;
-            planned += (double)d->dirs[i].trial.bytes;
+            planned += (double)node->dirs[i].trial.bytes;
         }
     }
     capacity = stored + (double)disk->free_bytes + (double)disk->trash_bytes + (double)disk->quarantine_bytes + 1;
@@ -215,33 +216,33 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
 }
 
 /* Fills in the server's directories, and returns the emptiest one with room; DIR_NONE if no other is clearly fuller. */
-static uint32_t find_emptiest(const struct planning *p, const struct repair_node *d, struct disk_fill *fills)
+static uint32_t find_emptiest(const struct planning *p, const struct repair_node *node, struct disk_fill *fills)
 {
     uint32_t best = DIR_NONE;
     double most = 0;
 
-    for (uint32_t i = 0; i < d->node->uuid_count; i++) {
-        fills[i] = fill_of(p, d, i);
+    for (uint32_t i = 0; i < node->node->uuid_count; i++) {
+        fills[i] = fill_of(p, node, i);
         most = fills[i].fullness > most ? fills[i].fullness : most;
         if (fills[i].capacity_bytes > 0 && (best == DIR_NONE || fills[i].fullness < fills[best].fullness) &&
-            repair_node_dir_has_room(d, i, claim_of(p, 0)))
+            repair_node_dir_has_room(node, i, claim_of(p, 0)))
             best = i;
     }
     return best != DIR_NONE && fills[best].fullness < BALANCE_EVEN_SHARE * most ? best : DIR_NONE;
 }
 
 /* The largest volume of the fullest disk that leaves the target clearly emptier than that disk was. */
-static bool plan_within(struct planning *p, struct repair_node *d)
+static bool plan_within(struct planning *p, struct repair_node *node)
 {
-    struct data_node *n = d->node;
+    struct data_node *n = node->node;
     struct disk_fill fills[DATA_NODE_UUIDS_MAX];
-    uint32_t to = find_emptiest(p, d, fills);
+    uint32_t to = find_emptiest(p, node, fills);
     struct balance_move best = {0};
     double best_fullness = 0;
 
     for (uint32_t i = 0; to != DIR_NONE && i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX;
          i++, p->looks++) {
-        struct topo_volume *v = n->volumes[d->trial_cursor++ % n->volume_count];
+        struct topo_volume *v = n->volumes[node->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
         struct balance_move m = {v->id, replica_weight(copy), n, n, copy->disk_id, to};
         double fullness = m.from_dir < n->uuid_count ? fills[m.from_dir].fullness : 0;
@@ -249,7 +250,7 @@ static bool plan_within(struct planning *p, struct repair_node *d)
         if (fills[to].fullness >= BALANCE_EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
             (fullness <= best_fullness && m.bytes <= best.bytes) ||
             (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * BALANCE_STEP_SHARE ||
-            !repair_node_dir_has_room(d, to, claim_of(p, replica_disk_bytes(copy))) || !may_move(p, &m))
+            !repair_node_dir_has_room(node, to, claim_of(p, replica_disk_bytes(copy))) || !may_move(p, &m))
             continue;
         best = m;
         best_fullness = fullness;
@@ -319,22 +320,23 @@ void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out)
     repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
 }
 
-static void describe_move(const struct balance_move *m, const struct reporter *s)
+static void describe_move(const struct balance_move *m, const struct reporter *reporter)
 {
     const struct disk_report *from = data_node_disk(m->from, m->from_dir), *to = data_node_disk(m->to, m->to_dir);
 
     if (m->from == m->to && from != NULL && to != NULL)
-        reportf(s, "Volume %u (%s) on %s from '%s' (has %s, %s free) to '%s' (has %s, %s free).", m->volume_id,
+        reportf(reporter, "Volume %u (%s) on %s from '%s' (has %s, %s free) to '%s' (has %s, %s free).", m->volume_id,
                 phrase_bytes(m->bytes).text, m->from->url, from->path, phrase_bytes(m->from->uuids[m->from_dir].weight_bytes).text,
                 phrase_bytes(from->free_bytes).text, to->path, phrase_bytes(m->to->uuids[m->to_dir].weight_bytes).text,
                 phrase_bytes(to->free_bytes).text);
     else
-        reportf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,
-                m->from->url, phrase_bytes(m->from->stored_bytes).text, phrase_bytes(m->from->disk_free_bytes).text, m->to->url,
-                phrase_bytes(m->to->stored_bytes).text, phrase_bytes(m->to->disk_free_bytes).text);
+        reportf(reporter, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id,
+                phrase_bytes(m->bytes).text, m->from->url, phrase_bytes(m->from->stored_bytes).text,
+                phrase_bytes(m->from->disk_free_bytes).text, m->to->url, phrase_bytes(m->to->stored_bytes).text,
+                phrase_bytes(m->to->disk_free_bytes).text);
 }
 
-void balance_describe(const struct balance_plan *p, const struct reporter *s)
+void balance_describe(const struct balance_plan *p, const struct reporter *reporter)
 {
     const char *more = "";
 
@@ -343,16 +345,16 @@ void balance_describe(const struct balance_plan *p, const struct reporter *s)
     else if (p->may_continue)
         more = "; more may be planned when these are done";
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++)
-        describe_move(m, s);
+        describe_move(m, reporter);
     if (p->count > 0)
-        reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(p->bytes).text, more);
+        reportf(reporter, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(p->bytes).text, more);
     else if (p->cut_short)
-        reportf(s, "Nothing can be moved off the fullest servers; the others were not examined.");
+        reportf(reporter, "Nothing can be moved off the fullest servers; the others were not examined.");
     else if (p->unready == NULL && p->returning == NULL)
-        reportf(s, "Nothing to move: the servers and their disks are as even as their volumes allow.");
+        reportf(reporter, "Nothing to move: the servers and their disks are as even as their volumes allow.");
     if (p->unready != NULL)
-        reportf(s, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
+        reportf(reporter, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
     if (p->returning != NULL)
-        reportf(s, "A disk of %s is just returning from a drain, and was skipped: ask again in a moment.",
+        reportf(reporter, "A disk of %s is just returning from a drain, and was skipped: ask again in a moment.",
                 p->returning->url);
 }

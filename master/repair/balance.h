@@ -37,7 +37,7 @@ struct balance_plan {
 /* Changes nothing; its work is bounded.  An automatic plan has no target that is slow or has failed lately. */
 void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out);
 /* Reports the moves and their total. */
-void balance_describe(const struct balance_plan *p, const struct reporter *s);
+void balance_describe(const struct balance_plan *p, const struct reporter *reporter);
 /* A server that is up and cannot take part yet, or NULL. */
 const struct data_node *balance_find_newcomer(struct repair *r);
 

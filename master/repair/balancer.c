@@ -176,10 +176,10 @@ static void take_plan(struct repair *r, const struct balance_plan *p)
     struct balancer *b = &r->balancer;
 
     for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
-        struct work_item *c = planner_touch(r, m->volume_id);
+        struct work_item *item = planner_touch(r, m->volume_id);
 
-        if (c != NULL && !c->move.is_named && !c->move.has_begun)
-            planner_plan_move(r, c, m->from, m->from_dir, m->to, m->to_dir);
+        if (item != NULL && !item->move.is_named && !item->move.has_begun)
+            planner_plan_move(r, item, m->from, m->from_dir, m->to, m->to_dir);
     }
     b->has_plan = b->is_fresh = p->count > 0;
     b->is_even = p->count == 0;
@@ -350,41 +350,41 @@ void balancer_note_mode(struct repair *r)
     planner_wake(r);
 }
 
-void balancer_say_run(const struct repair *r, const struct reporter *s)
+void balancer_say_run(const struct repair *r, const struct reporter *reporter)
 {
     const struct balancer *b = &r->balancer;
     const struct repair_stats *c = &r->repair_stats;
 
     if (b->run == BALANCE_RUN_CANCELLED)
-        reportf(s, "The balance was cancelled.");
+        reportf(reporter, "The balance was cancelled.");
     else if (!balancer_is_running(r) && b->failures > 0)
-        reportf(s, "The balance has ended, but %s failed: see `dfs cluster status`.",
+        reportf(reporter, "The balance has ended, but %s failed: see `dfs cluster status`.",
                 phrase_count(b->failures, "move", "moves").text);
     else if (!balancer_is_running(r))
-        reportf(s, "The balance is complete.");
+        reportf(reporter, "The balance is complete.");
     else if (b->pause != NULL)
-        reportf(s, "The balance is paused, because %s.", b->pause);
+        reportf(reporter, "The balance is paused, because %s.", b->pause);
     else if (b->is_even)
-        reportf(s, "The balance is moving shards.");
+        reportf(reporter, "The balance is moving shards.");
     else if (c->balance_moves == 0)
-        reportf(s, "The balance is in progress.");
+        reportf(reporter, "The balance is in progress.");
     else
-        reportf(s, "%s in the balance%s%s.", phrase_count(c->balance_moves, "move remains", "moves remain").text,
+        reportf(reporter, "%s in the balance%s%s.", phrase_count(c->balance_moves, "move remains", "moves remain").text,
                 b->is_plan_whole ? "" : ", and more will be planned", c->locked ? "; it waits for the lock of `weed shell`" : "");
 }
 
-void balancer_say_mode(const struct repair *r, const struct reporter *s)
+void balancer_say_mode(const struct repair *r, const struct reporter *reporter)
 {
     const char *master = r->deps.self->address;
 
     if (balancer_is_automatic(r))
-        reportf(s, "Automatic balancing is on.");
+        reportf(reporter, "Automatic balancing is on.");
     else
-        reportf(s, "Automatic balancing is %s. To turn it on: %s",
+        reportf(reporter, "Automatic balancing is %s. To turn it on: %s",
                 stored(r)->mode == BALANCE_MODE_ON ? "suspended since a balance was cancelled" : "off",
                 advice_command("dfs balance -auto on -master %s", master).text);
     if (stored(r)->pins.count > 0)
-        reportf(s, "No balance moves the %s that an operator has moved. To allow that: %s",
+        reportf(reporter, "No balance moves the %s that an operator has moved. To allow that: %s",
                 phrase_count(stored(r)->pins.count, "volume", "volumes").text,
                 advice_command("dfs balance -unpin -master %s", master).text);
 }

@@ -33,8 +33,8 @@ bool balancer_keeps(const struct repair *r, const struct planned_move *m);
 /* Whether the leader starts a run by itself. */
 bool balancer_is_automatic(const struct repair *r);
 /* Reports the progress of the run, or how it has ended. */
-void balancer_say_run(const struct repair *r, const struct reporter *s);
+void balancer_say_run(const struct repair *r, const struct reporter *reporter);
 /* Reports whether balancing is automatic, and how many volumes are pinned. */
-void balancer_say_mode(const struct repair *r, const struct reporter *s);
+void balancer_say_mode(const struct repair *r, const struct reporter *reporter);
 
 #endif

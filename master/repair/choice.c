@@ -62,40 +62,41 @@ struct placement choice_keep_after_move(const struct choice *c)
     return stay.count == c->volume->set_view.wanted ? stay : choice_keep(c);
 }
 
-bool choice_move_is_safe(const struct condition *v, const struct data_node *from, struct data_node *to)
+bool choice_move_is_safe(const struct condition *condition, const struct data_node *from, struct data_node *to)
 {
     struct data_node *nodes[VIEW_REPLICAS_MAX] = {NULL};
     struct placement before, after;
     uint32_t count = 0;
 
-    FOREACH_REPLICA (copy, &v->set_view)
+    FOREACH_REPLICA (copy, &condition->set_view)
         if (replica_serves(copy))
             nodes[count++] = copy->node;
-    before = condition_place(v, nodes, count, count);
+    before = condition_place(condition, nodes, count, count);
     for (uint32_t i = 0; i < count; i++)
         if (nodes[i] == from)
             nodes[i] = to;
-    after = condition_place(v, nodes, count, count);
+    after = condition_place(condition, nodes, count, count);
     return !placement_safer(&before, &after);
 }
 
 /* ---- targets ---- */
 
 /* dfs keeps the existing replica until VolumeCopy is complete, and then quarantines it.  SeaweedFS removes it first. */
-static bool may_be_copied_over(const struct condition *v, const struct replica_view *c)
+static bool may_be_copied_over(const struct condition *condition, const struct replica_view *replica)
 {
-    if (c->legacy || c->elsewhere || replica_serves(c))
+    if (replica->legacy || replica->elsewhere || replica_serves(replica))
         return false;
-    if (c->replica == NULL)
-        return c->missing;
-    if (c->role == ROLE_FULL)
-        return replica_is_lost(c);
-    return c->settled && condition_why_keep(v, c) == NULL; /* until then it may still rejoin as it is */
+    if (replica->replica == NULL)
+        return replica->missing;
+    if (replica->role == ROLE_FULL)
+        return replica_is_lost(replica);
+    return replica->settled && condition_why_keep(condition, replica) == NULL; /* until then it may still rejoin as it is */
 }
 
-uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d)
+uint8_t choice_disk_type(const struct condition *condition, const struct repair_node *node)
 {
-    return repair_node_has_room(d, condition_disk_type(v), v->claim) ? condition_disk_type(v) : DISK_TYPE_ANY;
+    return repair_node_has_room(node, condition_disk_type(condition), condition->claim) ? condition_disk_type(condition)
+                                                                                        : DISK_TYPE_ANY;
 }
 
 static uint8_t allowed_type(const struct choice *c)
@@ -103,11 +104,11 @@ static uint8_t allowed_type(const struct choice *c)
     return c->any_disk_type ? DISK_TYPE_ANY : condition_disk_type(c->volume);
 }
 
-static bool has_room(const struct choice *c, const struct repair_node *d)
+static bool has_room(const struct choice *c, const struct repair_node *node)
 {
     struct room_claim claim = c->by_volume_copy ? condition_file_claim(c->volume) : c->volume->claim;
 
-    return repair_node_has_room(d, allowed_type(c), claim);
+    return repair_node_has_room(node, allowed_type(c), claim);
 }
 
 /* The choice for a volume that would otherwise stay under-replicated: durability comes before a type that nobody has asked for. */
@@ -123,9 +124,9 @@ static struct choice last_resort(const struct choice *c)
     return wider;
 }
 
-bool choice_allows_other_type(const struct condition *v)
+bool choice_allows_other_type(const struct condition *condition)
 {
-    return last_resort(&(struct choice){.volume = v}).any_disk_type;
+    return last_resort(&(struct choice){.volume = condition}).any_disk_type;
 }
 
 static bool is_unsupported(const struct choice *c, const struct data_node *n)
@@ -137,43 +138,43 @@ static bool is_unsupported(const struct choice *c, const struct data_node *n)
     return v != NULL && !volume_layout_is_supported(v->layout, n);
 }
 
-static bool has_awaited_dir(const struct condition *v, const struct data_node *n)
+static bool has_awaited_dir(const struct condition *condition, const struct data_node *n)
 {
-    FOREACH_REPLICA (copy, &v->set_view)
-        if (condition_awaits_dir(v, copy) && strcmp(copy->url, n->url) == 0)
+    FOREACH_REPLICA (copy, &condition->set_view)
+        if (condition_awaits_dir(condition, copy) && strcmp(copy->url, n->url) == 0)
             return true;
     return false;
 }
 
-bool choice_allows(const struct choice *c, const struct repair_node *d)
+bool choice_allows(const struct choice *c, const struct repair_node *node)
 {
     const struct replica_view *there;
 
-    if (!repair_node_is_open(d) || d->node == c->without || is_unsupported(c, d->node) || has_awaited_dir(c->volume, d->node) ||
-        !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
+    if (!repair_node_is_open(node) || node->node == c->without || is_unsupported(c, node->node) ||
+        has_awaited_dir(c->volume, node->node) || !(node->node->keeps_sets ? controller_sees_live(node->node) : c->by_volume_copy))
         return false;
-    there = condition_replica_at(c->volume, d->node);
+    there = condition_replica_at(c->volume, node->node);
     if (there != NULL && replica_waits_for_disk(there)) /* a server has one replica of a volume, whichever disk it is on */
         return false;
     if (there != NULL && replica_is_in_the_way(there))
-        return !c->by_volume_copy && condition_why_keep(c->volume, there) == NULL && has_room(c, d);
+        return !c->by_volume_copy && condition_why_keep(c->volume, there) == NULL && has_room(c, node);
     if (there != NULL && c->by_volume_copy)
-        return may_be_copied_over(c->volume, there) && has_room(c, d);
+        return may_be_copied_over(c->volume, there) && has_room(c, node);
     if (there != NULL && (there->role == ROLE_FULL || there->role == ROLE_BACKFILLING))
         return false;
     if (there != NULL && replica_is_stray(there)) /* a backfill overwrites it; heartbeats omit it once that has begun */
         return (there->replica == NULL && there->missing && !replica_is_lost(there)) ||
                condition_why_keep(c->volume, there) == NULL;
-    return rejected_replicas_find(&d->node->rejected, c->volume->set_view.set.volume_id) == NULL && has_room(c, d);
+    return rejected_replicas_find(&node->node->rejected, c->volume->set_view.set.volume_id) == NULL && has_room(c, node);
 }
 
 /* A writer may have asked for the data center. */
-static bool is_near(const struct condition *v, const struct data_node *n)
+static bool is_near(const struct condition *condition, const struct data_node *n)
 {
-    FOREACH_REPLICA (copy, &v->set_view)
+    FOREACH_REPLICA (copy, &condition->set_view)
         if (replica_serves(copy) && placement_same_data_center(copy->node, n))
             return true;
-    return v->spread.domain == DOMAIN_DATA_CENTER;
+    return condition->spread.domain == DOMAIN_DATA_CENTER;
 }
 
 enum rank {
@@ -188,26 +189,26 @@ enum rank {
     RANKS
 };
 
-bool choice_has_failed_lately(const struct repair *r, const struct repair_node *d)
+bool choice_has_failed_lately(const struct repair *r, const struct repair_node *node)
 {
-    return d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS;
+    return node->failed_ms != 0 && planner_now_ms(r) - node->failed_ms < FAILED_LATELY_MS;
 }
 
-static enum rank rank_of(const struct repair *r, const struct choice *c, const struct repair_node *d)
+static enum rank rank_of(const struct repair *r, const struct choice *c, const struct repair_node *node)
 {
-    const struct replica_view *there = condition_replica_at(c->volume, d->node);
-    uint32_t dir = repair_node_best_dir(d, allowed_type(c), c->volume->claim);
-    bool busy = !transfers_may_enter(d, dir) || !repair_node_dir_is_ready(d, dir, c->volume->claim);
+    const struct replica_view *there = condition_replica_at(c->volume, node->node);
+    uint32_t dir = repair_node_best_dir(node, allowed_type(c), c->volume->claim);
+    bool busy = !transfers_may_enter(node, dir) || !repair_node_dir_is_ready(node, dir, c->volume->claim);
 
-    if (d->node == c->work_item->failed)
+    if (node->node == c->work_item->failed)
         return RANK_FAILED;
-    if (choice_has_failed_lately(r, d))
+    if (choice_has_failed_lately(r, node))
         return RANK_DOUBTFUL;
     if (there != NULL) /* else its replica is broken, or an operator has taken it away */
         return there->replica != NULL && !replica_is_lost(there) ? RANK_HAS_OLD_REPLICA : RANK_DOUBTFUL;
-    if (c->any_disk_type && choice_disk_type(c->volume, d) != condition_disk_type(c->volume))
+    if (c->any_disk_type && choice_disk_type(c->volume, node) != condition_disk_type(c->volume))
         return RANK_OTHER_TYPE;
-    if (!is_near(c->volume, d->node))
+    if (!is_near(c->volume, node->node))
         return busy ? RANK_FAR_AND_BUSY : RANK_FAR;
     return busy ? RANK_BUSY : RANK_FREE;
 }
@@ -219,10 +220,10 @@ static uint32_t list_targets(const struct repair *r, const struct choice *c, boo
     uint32_t begin[RANKS + 2] = {0};
 
     for (uint32_t i = 0; i < ds->count; i++) {
-        struct repair_node *d = ds->all[i];
+        struct repair_node *node = ds->all[i];
 
-        d->rank = choice_allows(c, d) && (!only_near || is_near(c->volume, d->node)) ? rank_of(r, c, d) : RANKS;
-        begin[d->rank + 1]++;
+        node->rank = choice_allows(c, node) && (!only_near || is_near(c->volume, node->node)) ? rank_of(r, c, node) : RANKS;
+        begin[node->rank + 1]++;
     }
     for (unsigned rank = 1; rank <= RANKS; rank++)
         begin[rank] += begin[rank - 1];
@@ -263,32 +264,33 @@ static struct phrase phrase_more(unsigned count, const char *where)
     return out;
 }
 
-static void describe_rule(const struct condition *v, char *out, size_t cap)
+static void describe_rule(const struct condition *condition, char *out, size_t cap)
 {
     char rp[4];
 
-    replica_placement_format(v->rp, rp);
-    if (v->spread.count != 0)
-        snprintf(out, cap, "its erasure code needs %u servers in at least %u %s", v->spread.count, v->spread.domains,
-                 failure_domain_noun(v->spread.domain, v->spread.domains));
+    replica_placement_format(condition->rp, rp);
+    if (condition->spread.count != 0)
+        snprintf(out, cap, "its erasure code needs %u servers in at least %u %s", condition->spread.count,
+                 condition->spread.domains, failure_domain_noun(condition->spread.domain, condition->spread.domains));
     else
         snprintf(out, cap, "replication %s needs %s%s%s", rp,
-                 phrase_count(1u + v->rp.same_rack, "server", "servers in one rack").text,
-                 phrase_more(v->rp.other_racks, " more in other racks").text,
-                 phrase_more(v->rp.other_data_centers, " more in other data centers").text);
+                 phrase_count(1u + condition->rp.same_rack, "server", "servers in one rack").text,
+                 phrase_more(condition->rp.other_racks, " more in other racks").text,
+                 phrase_more(condition->rp.other_data_centers, " more in other data centers").text);
 }
 
-static bool fits_in_clients_room(const struct choice *c, const struct repair_node *d)
+static bool fits_in_clients_room(const struct choice *c, const struct repair_node *node)
 {
     struct room_claim claim = c->volume->claim;
 
     claim.clients_share = 0;
-    return !has_room(c, d) && repair_node_has_room(d, allowed_type(c), claim);
+    return !has_room(c, node) && repair_node_has_room(node, allowed_type(c), claim);
 }
 
-void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
+void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal,
+                        const struct reporter *reporter)
 {
-    const struct condition *v = c->volume;
+    const struct condition *condition = c->volume;
     uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0, failed = 0, others;
     struct choice wider = last_resort(c);
     uint8_t disk_type = allowed_type(&wider);
@@ -296,24 +298,24 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     char rule[320], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        const struct repair_node *d = r->repair_nodes.all[i];
+        const struct repair_node *node = r->repair_nodes.all[i];
         const struct replica_view *there;
 
-        if (!repair_node_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
+        if (!repair_node_is_up(node) || node->node == c->without || placement_has(goal->nodes, goal->count, node->node))
             continue;
-        there = condition_replica_at(v, d->node);
-        spares_clients |= fits_in_clients_room(&wider, d);
+        there = condition_replica_at(condition, node->node);
+        spares_clients |= fits_in_clients_room(&wider, node);
         if (there != NULL && replica_waits_for_disk(there))
             failed++;
-        else if (!repair_node_is_open(d))
+        else if (!repair_node_is_open(node))
             closed++;
-        else if ((!d->node->keeps_sets && !c->by_volume_copy) || is_unsupported(c, d->node))
+        else if ((!node->node->keeps_sets && !c->by_volume_copy) || is_unsupported(c, node->node))
             legacy++;
-        else if (data_node_disks(d->node, disk_type).max_volumes == 0 && d->node->max_volumes > 0)
+        else if (data_node_disks(node->node, disk_type).max_volumes == 0 && node->node->max_volumes > 0)
             other_type++;
-        else if (!has_room(&wider, d))
+        else if (!has_room(&wider, node))
             full++;
-        else if (c->by_volume_copy && condition_replica_at(v, d->node) != NULL && !choice_allows(&wider, d))
+        else if (c->by_volume_copy && condition_replica_at(condition, node->node) != NULL && !choice_allows(&wider, node))
             old++;
         else
             elsewhere++;
@@ -322,10 +324,10 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
         snprintf(without_type, sizeof without_type, ", %u without a disk of type '%s'", other_type,
                  disk_types_shown(&r->deps.topology->disk_types, disk_type));
     others = closed + legacy + full + old + elsewhere + other_type + failed;
-    describe_rule(v, rule, sizeof rule);
-    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,
-            phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
-            others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
+    describe_rule(condition, rule, sizeof rule);
+    reportf(reporter, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", condition->set_view.set.volume_id,
+            phrase_bytes(condition->bytes).text, goal->count, phrase_count(condition->set_view.wanted, "replica", "replicas").text,
+            rule, others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, spares_clients ? " without room beyond -clientRoom" : " without room").text,
             phrase_more(closed, " accepting no new data").text, phrase_more(legacy, " running SeaweedFS").text,
             phrase_more(old, " with a stale replica").text, phrase_more(failed, " with its replica on a failed disk").text,

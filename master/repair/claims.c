@@ -75,21 +75,21 @@ struct room_claim claims_for(const struct repair *r, enum copy_purpose purpose, 
     return (struct room_claim){.bytes = bytes, .clients_share = share, .keeps_floor = has_gateways(r)};
 }
 
-static enum copy_purpose purpose_of(const struct condition *v)
+static enum copy_purpose purpose_of(const struct condition *condition)
 {
-    uint32_t sound = v->backfilling;
+    uint32_t sound = condition->backfilling;
 
-    FOREACH_REPLICA (c, &v->set_view)
-        sound += replica_serves(c) && !c->report->disk_failed;
-    if (sound >= v->set_view.wanted)
+    FOREACH_REPLICA (replica, &condition->set_view)
+        sound += replica_serves(replica) && !replica->report->disk_failed;
+    if (sound >= condition->set_view.wanted)
         return COPY_TO_MOVE;
     return sound <= 1 ? COPY_TO_RESCUE : COPY_TO_REPAIR;
 }
 
-struct room_claim claims_for_volume(const struct repair *r, const struct condition *v)
+struct room_claim claims_for_volume(const struct repair *r, const struct condition *condition)
 {
-    const struct topo_volume *volume = v->set_view.volume;
-    struct room_claim claim = claims_for(r, purpose_of(v), v->bytes);
+    const struct topo_volume *volume = condition->set_view.volume;
+    struct room_claim claim = claims_for(r, purpose_of(condition), condition->bytes);
 
     claim.keeps_floor |= volume != NULL && volume_layout_role(volume->layout) != COLLECTION_USER;
     return claim;

@@ -19,6 +19,6 @@ void claims_review(struct repair *r);
 /* The claim of a copy of that size. */
 struct room_claim claims_for(const struct repair *r, enum copy_purpose purpose, uint64_t bytes);
 /* The claim of the volume's next backfill. */
-struct room_claim claims_for_volume(const struct repair *r, const struct condition *v);
+struct room_claim claims_for_volume(const struct repair *r, const struct condition *condition);
 
 #endif

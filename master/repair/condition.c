@@ -10,264 +10,271 @@
 
 static const char may_be_healthier[] = "it may have records that are corrupt in the others";
 
-bool replica_is_lost(const struct replica_view *c)
+bool replica_is_lost(const struct replica_view *replica)
 {
-    return c->dir_gone || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN;
+    return replica->dir_gone || replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN;
 }
 
-bool replica_serves(const struct replica_view *c)
+bool replica_serves(const struct replica_view *replica)
 {
-    return c->role == ROLE_FULL && c->node != NULL && c->replica != NULL && (c->heard || c->legacy) && !replica_is_lost(c) &&
-           !c->restored;
+    return replica->role == ROLE_FULL && replica->node != NULL && replica->replica != NULL && (replica->heard || replica->legacy) &&
+           !replica_is_lost(replica) && !replica->restored;
 }
 
-bool replica_is_backfilling(const struct replica_view *c)
+bool replica_is_backfilling(const struct replica_view *replica)
 {
-    return c->role == ROLE_BACKFILLING && c->node != NULL && c->heard;
+    return replica->role == ROLE_BACKFILLING && replica->node != NULL && replica->heard;
 }
 
-bool replica_waits_for_space(const struct replica_view *c)
+bool replica_waits_for_space(const struct replica_view *replica)
 {
-    return replica_is_backfilling(c) && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK && c->report->low_space;
+    return replica_is_backfilling(replica) && replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_STUCK &&
+           replica->report->low_space;
 }
 
-bool replica_is_stray(const struct replica_view *c)
+bool replica_is_stray(const struct replica_view *replica)
 {
-    DfsPb__ReplicaState state = c->report->state;
+    DfsPb__ReplicaState state = replica->report->state;
 
-    return c->role == ROLE_OUTSIDE && c->node != NULL &&
-           (c->replica != NULL ||
+    return replica->role == ROLE_OUTSIDE && replica->node != NULL &&
+           (replica->replica != NULL ||
             (state != DFS_PB__REPLICA_STATE__REPLICA_ABSENT && state != DFS_PB__REPLICA_STATE__REPLICA_DELETED));
 }
 
-bool replica_waits_for_disk(const struct replica_view *c)
+bool replica_waits_for_disk(const struct replica_view *replica)
 {
-    return c->report->disk_failed && !c->disk_draining;
+    return replica->report->disk_failed && !replica->disk_draining;
 }
 
-bool replica_is_in_the_way(const struct replica_view *c)
+bool replica_is_in_the_way(const struct replica_view *replica)
 {
-    return c->disk_draining && c->role > ROLE_BACKFILLING &&
-           (c->replica != NULL || (c->reported && !replica_report_says_gone(c->report)));
+    return replica->disk_draining && replica->role > ROLE_BACKFILLING &&
+           (replica->replica != NULL || (replica->reported && !replica_report_says_gone(replica->report)));
 }
 
-bool replica_has_just_moved(const struct replica_view *c)
+bool replica_has_just_moved(const struct replica_view *replica)
 {
-    return !c->legacy && replica_serves(c) && c->replica->located && c->replica->disk_id != c->dir;
+    return !replica->legacy && replica_serves(replica) && replica->replica->located && replica->replica->disk_id != replica->dir;
 }
 
-bool replica_is_absent(const struct replica_view *c)
+bool replica_is_absent(const struct replica_view *replica)
 {
-    return c->role != ROLE_OUTSIDE && !replica_serves(c) && !replica_is_backfilling(c);
+    return replica->role != ROLE_OUTSIDE && !replica_serves(replica) && !replica_is_backfilling(replica);
 }
 
-bool condition_awaits_dir(const struct condition *v, const struct replica_view *c)
+bool condition_awaits_dir(const struct condition *condition, const struct replica_view *replica)
 {
     uint32_t absent = 0;
 
-    if (!c->dir_may_return || c->draining || !replica_is_absent(c) || !v->set_view.unverified)
+    if (!replica->dir_may_return || replica->draining || !replica_is_absent(replica) || !condition->set_view.unverified)
         return false;
-    FOREACH_REPLICA (o, &v->set_view)
+    FOREACH_REPLICA (o, &condition->set_view)
         absent += replica_is_absent(o);
-    return v->full == 1 || absent + 1 >= v->set_view.wanted;
+    return condition->full == 1 || absent + 1 >= condition->set_view.wanted;
 }
 
-uint8_t condition_disk_type(const struct condition *v)
+uint8_t condition_disk_type(const struct condition *condition)
 {
-    if (v->wanted_disk_type != DISK_TYPE_ANY)
-        return v->wanted_disk_type;
-    return v->set_view.volume != NULL ? v->set_view.volume->layout->disk_type : DISK_TYPE_ANY;
+    if (condition->wanted_disk_type != DISK_TYPE_ANY)
+        return condition->wanted_disk_type;
+    return condition->set_view.volume != NULL ? condition->set_view.volume->layout->disk_type : DISK_TYPE_ANY;
 }
 
-const struct replica_view *condition_replica_at(const struct condition *v, const struct data_node *n)
+const struct replica_view *condition_replica_at(const struct condition *condition, const struct data_node *n)
 {
     const struct replica_view *found = NULL;
 
-    FOREACH_REPLICA (c, &v->set_view)
-        if (c->node == n && (found == NULL || c->role < found->role || (found->role == ROLE_EXPECTED && found->elsewhere)))
-            found = c;
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica->node == n &&
+            (found == NULL || replica->role < found->role || (found->role == ROLE_EXPECTED && found->elsewhere)))
+            found = replica;
     return found;
 }
 
-static unsigned traits_of_replica(const struct condition *v, const struct replica_view *c)
+static unsigned traits_of_replica(const struct condition *condition, const struct replica_view *replica)
 {
-    unsigned traits = c->retiring ? TRAIT(CHANGING) : 0;
+    unsigned traits = replica->retiring ? TRAIT(CHANGING) : 0;
 
-    if (replica_is_stray(c) && replica_waits_for_disk(c)) /* its retirement must not hold up repairs */
+    if (replica_is_stray(replica) && replica_waits_for_disk(replica)) /* its retirement must not hold up repairs */
         return 0;
-    if (replica_is_stray(c))
-        return traits | (v->full >= v->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
-    if (c->role == ROLE_BACKFILLING)
+    if (replica_is_stray(replica))
+        return traits | (condition->full >= condition->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
+    if (replica->role == ROLE_BACKFILLING)
         return traits | TRAIT(BACKFILLING);
-    if (!replica_serves(c))
-        return traits | (c->role == ROLE_FULL && v->full >= v->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
-    if (c->draining || c->move != MOVE_NONE || replica_has_just_moved(c) ||
-        (c->leaving && v->full + v->backfilling > v->set_view.wanted))
+    if (!replica_serves(replica))
+        return traits | (replica->role == ROLE_FULL && condition->full >= condition->set_view.wanted ? TRAIT(OVER_REPLICATED) : 0);
+    if (replica->draining || replica->move != MOVE_NONE || replica_has_just_moved(replica) ||
+        (replica->leaving && condition->full + condition->backfilling > condition->set_view.wanted))
         traits |= TRAIT(MOVING);
-    if (c->report->corrupt > 0)
+    if (replica->report->corrupt > 0)
         traits |= TRAIT(CORRUPT);
-    if (c->report->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT)
+    if (replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT)
         traits |= TRAIT(INCONSISTENT);
-    else if (!v->unmanaged &&
-             (c->report->state != DFS_PB__REPLICA_STATE__REPLICA_HEALTHY || c->report->generation != v->set_view.set.generation))
+    else if (!condition->unmanaged && (replica->report->state != DFS_PB__REPLICA_STATE__REPLICA_HEALTHY ||
+                                       replica->report->generation != condition->set_view.set.generation))
         traits |= TRAIT(UNVERIFIED);
     return traits;
 }
 
-struct placement condition_place(const struct condition *v, struct data_node *const *nodes, uint32_t count, uint32_t members)
+struct placement condition_place(const struct condition *condition, struct data_node *const *nodes, uint32_t count,
+                                 uint32_t members)
 {
-    return v->spread.count != 0 ? placement_best_spread(v->spread, nodes, count, members)
-                                : placement_best(v->rp, nodes, count, members);
+    return condition->spread.count != 0 ? placement_best_spread(condition->spread, nodes, count, members)
+                                : placement_best(condition->rp, nodes, count, members);
 }
 
 /* A replication cannot say "any three hosts", so the replicas that a code asks for follow the code's failure domain. */
-static struct spread spread_of(const struct condition *v)
+static struct spread spread_of(const struct condition *condition)
 {
-    const struct set_coding *coding = &v->set_view.set.coding;
-    struct spread spread = {.count = (uint8_t)min_u64(v->set_view.wanted, PLACEMENT_REPLICAS_MAX), .domains = 1};
+    const struct set_coding *coding = &condition->set_view.set.coding;
+    struct spread spread = {.count = (uint8_t)min_u64(condition->set_view.wanted, PLACEMENT_REPLICAS_MAX), .domains = 1};
 
-    if (coding->replicas == 0 && (!set_record_is_coded(&v->set_view.set) || v->set_view.wanted == replica_placement_copies(v->rp)))
+    if (coding->replicas == 0 &&
+        (!set_record_is_coded(&condition->set_view.set) || condition->set_view.wanted == replica_placement_copies(condition->rp)))
         return (struct spread){0};
-    if (coding->replicas != 0 && policy_sets(v->policy, POLICY_CODE) && v->policy->code.k != 0) {
-        spread.domain = v->policy->code.domain;
-        spread.domains = (uint8_t)min_u64(v->policy->code.survive + 1u, spread.count);
+    if (coding->replicas != 0 && policy_sets(condition->policy, POLICY_CODE) && condition->policy->code.k != 0) {
+        spread.domain = condition->policy->code.domain;
+        spread.domains = (uint8_t)min_u64(condition->policy->code.survive + 1u, spread.count);
     }
     return spread;
 }
 
 /* Whether it has lost no replica, and lacks only those that its code adds. */
-static bool is_growing(const struct condition *v)
+static bool is_growing(const struct condition *condition)
 {
-    const struct set_view *s = &v->set_view;
+    const struct set_view *s = &condition->set_view;
 
-    return s->set.coding.replicas != 0 && s->count == v->full + v->backfilling && v->full >= replica_placement_copies(v->rp) &&
-           v->full >= (set_record_is_coded(&s->set) ? 2u : 1u);
+    return s->set.coding.replicas != 0 && s->count == condition->full + condition->backfilling &&
+           condition->full >= replica_placement_copies(condition->rp) &&
+           condition->full >= (set_record_is_coded(&s->set) ? 2u : 1u);
 }
 
-static unsigned traits_of_placement(struct condition *v, struct data_node *const *nodes)
+static unsigned traits_of_placement(struct condition *condition, struct data_node *const *nodes)
 {
-    uint32_t wanted = v->set_view.wanted;
+    uint32_t wanted = condition->set_view.wanted;
     struct placement p;
 
-    if (v->full < wanted)
-        return v->full == 0 ? TRAIT(UNAVAILABLE) : is_growing(v) ? TRAIT(CONVERTING) : TRAIT(UNDER_REPLICATED);
-    p = condition_place(v, nodes, v->full, v->full);
-    v->shares_host = p.count == wanted && p.hosts < wanted;
-    return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (v->full > wanted ? TRAIT(OVER_REPLICATED) : 0);
+    if (condition->full < wanted)
+        return condition->full == 0 ? TRAIT(UNAVAILABLE) : is_growing(condition) ? TRAIT(CONVERTING) : TRAIT(UNDER_REPLICATED);
+    p = condition_place(condition, nodes, condition->full, condition->full);
+    condition->shares_host = p.count == wanted && p.hosts < wanted;
+    return (p.count < wanted ? TRAIT(MISPLACED) : 0) | (condition->full > wanted ? TRAIT(OVER_REPLICATED) : 0);
 }
 
-static bool is_writable_degraded(const struct condition *v)
+static bool is_writable_degraded(const struct condition *condition)
 {
-    const struct set_view *s = &v->set_view;
+    const struct set_view *s = &condition->set_view;
     uint32_t targets[LAYOUT_TARGETS_MAX];
 
-    return v->full >= s->required && s->volume != NULL && volume_layout_write_targets(s->volume, targets) > 0;
+    return condition->full >= s->required && s->volume != NULL && volume_layout_write_targets(s->volume, targets) > 0;
 }
 
-void condition_judge(struct condition *v)
+void condition_judge(struct condition *condition)
 {
-    const struct set_view *s = &v->set_view;
+    const struct set_view *s = &condition->set_view;
     struct data_node *nodes[VIEW_REPLICAS_MAX];
 
-    v->full = v->backfilling = 0;
-    v->bytes = v->file_bytes = 0;
-    v->converting = CONVERTING_NOTHING;
-    v->wanted_disk_type = DISK_TYPE_ANY;
-    v->shares_host = v->legacy = v->brought = false;
-    v->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
-    replica_placement_from_byte(s->replication, &v->rp);
-    v->spread = spread_of(v);
-    FOREACH_REPLICA (c, s) {
-        v->brought |= c->brought;
-        v->backfilling += replica_is_backfilling(c);
-        if (!replica_serves(c))
+    condition->full = condition->backfilling = 0;
+    condition->bytes = condition->file_bytes = 0;
+    condition->converting = CONVERTING_NOTHING;
+    condition->wanted_disk_type = DISK_TYPE_ANY;
+    condition->shares_host = condition->legacy = condition->brought = false;
+    condition->unmanaged = (s->set.flags & SET_IS_UNMANAGED) != 0;
+    replica_placement_from_byte(s->replication, &condition->rp);
+    condition->spread = spread_of(condition);
+    FOREACH_REPLICA (replica, s) {
+        condition->brought |= replica->brought;
+        condition->backfilling += replica_is_backfilling(replica);
+        if (!replica_serves(replica))
             continue;
-        nodes[v->full++] = c->node;
-        v->legacy |= c->legacy;
-        v->bytes = max_u64(v->bytes, min_u64(replica_weight(c->replica), BYTES_BELIEVED_MAX));
-        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_disk_bytes(c->replica), BYTES_BELIEVED_MAX));
+        nodes[condition->full++] = replica->node;
+        condition->legacy |= replica->legacy;
+        condition->bytes = max_u64(condition->bytes, min_u64(replica_weight(replica->replica), BYTES_BELIEVED_MAX));
+        condition->file_bytes = max_u64(condition->file_bytes, min_u64(replica_disk_bytes(replica->replica), BYTES_BELIEVED_MAX));
     }
-    v->traits = traits_of_placement(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
-    FOREACH_REPLICA (c, s)
-        v->traits |= traits_of_replica(v, c);
-    if ((v->traits & TRAIT(UNDER_REPLICATED)) != 0 && is_writable_degraded(v))
-        v->traits |= TRAIT(DEGRADED);
+    condition->traits = traits_of_placement(condition, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
+    FOREACH_REPLICA (view, s)
+        condition->traits |= traits_of_replica(condition, view);
+    if ((condition->traits & TRAIT(UNDER_REPLICATED)) != 0 && is_writable_degraded(condition))
+        condition->traits |= TRAIT(DEGRADED);
     if (set_view_has_expired(s))
-        v->traits = 0;
+        condition->traits = 0;
 }
 
-struct room_claim condition_file_claim(const struct condition *v)
+struct room_claim condition_file_claim(const struct condition *condition)
 {
-    struct room_claim claim = v->claim;
+    struct room_claim claim = condition->claim;
 
-    claim.bytes = v->file_bytes;
+    claim.bytes = condition->file_bytes;
     return claim;
 }
 
-bool condition_is_draining(const struct condition *v)
+bool condition_is_draining(const struct condition *condition)
 {
-    FOREACH_REPLICA (c, &v->set_view)
-        if (c->draining)
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica->draining)
             return true;
     return false;
 }
 
-bool condition_members_have(const struct condition *v, uint8_t replication)
+bool condition_members_have(const struct condition *condition, uint8_t replication)
 {
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) && replica_placement_to_byte(c->replica->placement) != replication)
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica_serves(replica) && replica_placement_to_byte(replica->replica->placement) != replication)
             return false;
     return true;
 }
 
-bool condition_is_half_reconfigured(const struct condition *v)
+bool condition_is_half_reconfigured(const struct condition *condition)
 {
-    return v->full >= v->set_view.wanted && !condition_members_have(v, v->set_view.set.replication);
+    return condition->full >= condition->set_view.wanted && !condition_members_have(condition, condition->set_view.set.replication);
 }
 
-bool condition_has_replica_in_the_way(const struct condition *v)
+bool condition_has_replica_in_the_way(const struct condition *condition)
 {
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_is_in_the_way(c))
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica_is_in_the_way(replica))
             return true;
     return false;
 }
 
-bool condition_is_checked(const struct condition *v)
+bool condition_is_checked(const struct condition *condition)
 {
-    return v->full == set_record_count(&v->set_view.set, ROLE_FULL) && (v->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
+    return condition->full == set_record_count(&condition->set_view.set, ROLE_FULL) &&
+           (condition->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
 }
 
 /* A disk that is being drained may be failing too.  A peer with corrupt records may need those of the unreadable member. */
-bool condition_has_sound_source(const struct condition *v)
+bool condition_has_sound_source(const struct condition *condition)
 {
     bool found = false;
 
-    FOREACH_REPLICA (c, &v->set_view) {
-        if (!replica_serves(c) || replica_view_is_unmovable(c))
+    FOREACH_REPLICA (replica, &condition->set_view) {
+        if (!replica_serves(replica) || replica_view_is_unmovable(replica))
             continue;
-        if (c->report->corrupt > 0)
+        if (replica->report->corrupt > 0)
             return false;
-        found |= !c->disk_draining;
+        found |= !replica->disk_draining;
     }
     return found;
 }
 
-bool condition_will_join(const struct condition *v, const struct replica_view *c)
+bool condition_will_join(const struct condition *condition, const struct replica_view *replica)
 {
-    const struct set_view *s = &v->set_view;
+    const struct set_view *s = &condition->set_view;
 
     return (s->set.flags & (SET_IS_UNMANAGED | SET_WAS_MANAGED)) == SET_IS_UNMANAGED && !s->partial &&
-           s->set.count < FSM_MEMBERS_MAX && c->role == ROLE_OUTSIDE && c->replica != NULL && !c->retiring && !replica_is_lost(c) &&
-           !replica_report_says_gone(c->report);
+           s->set.count < FSM_MEMBERS_MAX && replica->role == ROLE_OUTSIDE && replica->replica != NULL && !replica->retiring &&
+           !replica_is_lost(replica) && !replica_report_says_gone(replica->report);
 }
 
-bool condition_is_unlisted(const struct condition *v, const struct replica_view *c)
+bool condition_is_unlisted(const struct condition *condition, const struct replica_view *replica)
 {
-    const struct set_view *s = &v->set_view;
+    const struct set_view *s = &condition->set_view;
 
-    return s->wanted > 1 && (s->set.flags & (SET_WAS_MANAGED | SET_IS_UNCONFIRMED)) == SET_WAS_MANAGED && c->replica != NULL &&
-           (replica_serves(c) || replica_is_stray(c)) && !topo_volume_names(s->volume, c->node);
+    return s->wanted > 1 && (s->set.flags & (SET_WAS_MANAGED | SET_IS_UNCONFIRMED)) == SET_WAS_MANAGED &&
+           replica->replica != NULL && (replica_serves(replica) || replica_is_stray(replica)) &&
+           !topo_volume_names(s->volume, replica->node);
 }
 
 bool replica_has_more_files(const struct replica *a, const struct replica *b)
@@ -277,24 +284,24 @@ bool replica_has_more_files(const struct replica *a, const struct replica *b)
     return replica_live_files(a) > replica_live_files(b);
 }
 
-const char *condition_why_keep(const struct condition *v, const struct replica_view *c)
+const char *condition_why_keep(const struct condition *condition, const struct replica_view *replica)
 {
     /* The members of other sets have every write that was acknowledged. */
-    bool larger = v->legacy && c->replica != NULL, healthier = true;
-    bool later = c->role == ROLE_OUTSIDE && !v->unmanaged && !replica_is_lost(c);
+    bool larger = condition->legacy && replica->replica != NULL, healthier = true;
+    bool later = replica->role == ROLE_OUTSIDE && !condition->unmanaged && !replica_is_lost(replica);
 
-    if (c->legacy && !condition_is_unlisted(v, c))
+    if (replica->legacy && !condition_is_unlisted(condition, replica))
         return "its server runs SeaweedFS or lacks the cluster key";
-    if (c->role == ROLE_FULL && v->unmanaged && !condition_is_unlisted(v, c))
+    if (replica->role == ROLE_FULL && condition->unmanaged && !condition_is_unlisted(condition, replica))
         return "it was never compared with the others";
-    if (c->report->generation > v->set_view.set.generation)
+    if (replica->report->generation > condition->set_view.set.generation)
         return "it is newer than what the masters know";
-    FOREACH_REPLICA (other, &v->set_view) {
-        if (other == c || !replica_serves(other))
+    FOREACH_REPLICA (other, &condition->set_view) {
+        if (other == replica || !replica_serves(other))
             continue;
-        later &= c->report->agreed_ns > other->report->agreed_ns;
-        healthier &= c->report->corrupt < other->report->corrupt;
-        larger = larger && replica_has_more_files(c->replica, other->replica);
+        later &= replica->report->agreed_ns > other->report->agreed_ns;
+        healthier &= replica->report->corrupt < other->report->corrupt;
+        larger = larger && replica_has_more_files(replica->replica, other->replica);
     }
     if (later)
         return "it was compared later than the others, which may come from a backup";
@@ -323,21 +330,21 @@ static bool may_repair(const struct replica_report *source, const struct replica
 }
 
 /* One member's report is enough, because the others may not have found the same corruption yet. */
-bool condition_is_needed_by_scrub(const struct condition *v, const struct replica_view *c)
+bool condition_is_needed_by_scrub(const struct condition *condition, const struct replica_view *replica)
 {
-    if (v->unmanaged || c->legacy || replica_is_lost(c))
+    if (condition->unmanaged || replica->legacy || replica_is_lost(replica))
         return false;
-    FOREACH_REPLICA (other, &v->set_view)
-        if (replica_serves(other) && may_repair(c->report, other->report))
+    FOREACH_REPLICA (other, &condition->set_view)
+        if (replica_serves(other) && may_repair(replica->report, other->report))
             return true;
     return false;
 }
 
-bool condition_may_heal(const struct condition *v, const struct replica_view *c)
+bool condition_may_heal(const struct condition *condition, const struct replica_view *replica)
 {
-    if (!replica_is_stray(c) || replica_is_lost(c) || !c->heard || c->legacy || v->unmanaged)
+    if (!replica_is_stray(replica) || replica_is_lost(replica) || !replica->heard || replica->legacy || condition->unmanaged)
         return false;
-    const char *why = condition_why_keep(v, c);
+    const char *why = condition_why_keep(condition, replica);
 
-    return why == may_be_healthier || (why == NULL && condition_is_needed_by_scrub(v, c));
+    return why == may_be_healthier || (why == NULL && condition_is_needed_by_scrub(condition, replica));
 }

@@ -26,11 +26,11 @@ static bool is_current(struct repair *r, const struct fsm_location *location)
 /* The server's next directory after that one; NULL gives the first. */
 static const struct fsm_location *next_dir(struct repair *r, const char *url, const struct fsm_location *after)
 {
-    const struct fsm *a = raft_cluster_fsm(r->deps.raft);
+    const struct fsm *fsm = raft_cluster_fsm(r->deps.raft);
 
-    for (uint32_t i = after != NULL ? after->number : 0; i < a->location_count; i++)
-        if (strcmp(a->locations[i].server, url) == 0 && is_current(r, &a->locations[i]))
-            return &a->locations[i];
+    for (uint32_t i = after != NULL ? after->number : 0; i < fsm->location_count; i++)
+        if (strcmp(fsm->locations[i].server, url) == 0 && is_current(r, &fsm->locations[i]))
+            return &fsm->locations[i];
     return NULL;
 }
 
@@ -46,20 +46,20 @@ static void mark_node(struct repair *r, struct data_node *n, bool is_draining)
 /* Of an offline server only the latest directory counts, because the others may be those of a removed server at that address. */
 void drain_mark(struct repair *r)
 {
-    const struct fsm *a = raft_cluster_fsm(r->deps.raft);
+    const struct fsm *fsm = raft_cluster_fsm(r->deps.raft);
     bool has_drain = false;
 
-    for (uint32_t i = 0; i < a->location_count; i++) {
-        const struct fsm_location *location = &a->locations[i];
-        struct repair_node *d = fsm_location_server_drains(location) && is_current(r, location)
+    for (uint32_t i = 0; i < fsm->location_count; i++) {
+        const struct fsm_location *location = &fsm->locations[i];
+        struct repair_node *node = fsm_location_server_drains(location) && is_current(r, location)
                                     ? repair_nodes_at(&r->repair_nodes, location->server)
                                     : NULL;
 
-        if (d != NULL)
-            has_drain = d->now.draining = true;
+        if (node != NULL)
+            has_drain = node->now.draining = true;
         else if (has_drain && location->use != LOCATION_REPLACED &&
-                 (d = repair_nodes_find(&r->repair_nodes, location->server)) != NULL)
-            d->now.draining &= repair_node_is_up(d);
+                 (node = repair_nodes_find(&r->repair_nodes, location->server)) != NULL)
+            node->now.draining &= repair_node_is_up(node);
     }
     TOPOLOGY_FOREACH_NODE (n, r->deps.topology)
         if (n->repair_node != NULL)
@@ -75,19 +75,19 @@ void drain_note_cancelled(struct repair *r, const char *url)
         mark_node(r, n, false);
 }
 
-struct stats_server drain_left(const struct repair *r, const struct repair_node *d)
+struct stats_server drain_left(const struct repair *r, const struct repair_node *node)
 {
-    struct stats_server left = {.volumes = d->last.to_drain, .shards = d->shards, .is_unconfirmed = !planner_knows_shards(r)};
+    struct stats_server left = {.volumes = node->last.to_drain, .shards = node->shards, .is_unconfirmed = !planner_knows_shards(r)};
 
-    memcpy(left.url, d->url, sizeof left.url);
-    if (repair_node_is_up(d)) { /* also volumes that have no set yet */
-        uint32_t has = d->node->volume_count + (uint32_t)d->node->pending_volumes;
+    memcpy(left.url, node->url, sizeof left.url);
+    if (repair_node_is_up(node)) { /* also volumes that have no set yet */
+        uint32_t has = node->node->volume_count + (uint32_t)node->node->pending_volumes;
 
         left.volumes = has > left.volumes ? has : left.volumes;
-        left.bytes = d->node->weight_bytes;
+        left.bytes = node->node->weight_bytes;
     }
-    if (repair_node_is_up(d) && stats_server_is_drained(&left))
-        left.is_needed = r->deps.is_needed(r->deps.arg, d->node);
+    if (repair_node_is_up(node) && stats_server_is_drained(&left))
+        left.is_needed = r->deps.is_needed(r->deps.arg, node->node);
     return left;
 }
 
@@ -130,29 +130,30 @@ bool drain_look(struct repair *r, uint32_t volume_id, double dead_share, struct 
     return true;
 }
 
-bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
+bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *condition,
+                        const struct reporter *reporter)
 {
-    struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true,
-                            .by_volume_copy = v->legacy};
+    struct choice choice = {.volume = condition, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true,
+                            .by_volume_copy = condition->legacy};
     struct placement goal;
 
     choice_target(r, &choice, &goal);
-    if (goal.count < v->set_view.wanted) {
-        choice_say_missing(r, &choice, &goal, s);
+    if (goal.count < condition->set_view.wanted) {
+        choice_say_missing(r, &choice, &goal, reporter);
         return false;
     }
     for (uint32_t i = 0; i < goal.count; i++) {
-        struct repair_node *d = goal.nodes[i]->repair_node;
+        struct repair_node *node = goal.nodes[i]->repair_node;
 
-        if (condition_replica_at(v, d->node) == NULL)
-            promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->claim.bytes, 1);
+        if (condition_replica_at(condition, node->node) == NULL)
+            promises_add(&node->trial, choice_disk_type(condition, node), (int64_t)condition->claim.bytes, 1);
     }
     if (r->repair_nodes.count <= FEW_SERVERS)
         repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     return true;
 }
 
-static bool sums_fit(const struct repair *r, const struct data_node *n, double dead_share, const struct reporter *s)
+static bool sums_fit(const struct repair *r, const struct data_node *n, double dead_share, const struct reporter *reporter)
 {
     struct room_claim claim = claims_for(r, COPY_TO_MOVE, n->weight_bytes);
     uint64_t bytes = 0, slots = 0;
@@ -170,22 +171,22 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, double d
     }
     if (bytes >= claim.bytes && slots >= n->volume_count)
         return true;
-    reportf(s, "It has %u replicas with %s in total; the other servers have %s and %s free. Add a server or free some space.",
-            n->volume_count, phrase_bytes(claim.bytes).text, phrase_count(slots, "slot", "slots").text,
-            phrase_bytes(bytes).text);
+    reportf(reporter,
+            "It has %u replicas with %s in total; the other servers have %s and %s free. Add a server or free some space.",
+            n->volume_count, phrase_bytes(claim.bytes).text, phrase_count(slots, "slot", "slots").text, phrase_bytes(bytes).text);
     return false;
 }
 
-bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s)
+bool drain_is_possible(struct repair *r, const char *url, const struct reporter *reporter)
 {
     const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     uint32_t most = DRAIN_TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
     double dead_share = drain_begin_trial(r);
-    bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, dead_share, s);
-    struct condition v;
+    bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, dead_share, reporter);
+    struct condition condition;
 
     for (uint32_t i = 0; possible && n != NULL && i < n->volume_count && i < most; i++)
-        possible = !drain_look(r, n->volumes[i]->id, dead_share, &v) || drain_finds_target(r, n, &v, s);
+        possible = !drain_look(r, n->volumes[i]->id, dead_share, &condition) || drain_finds_target(r, n, &condition, reporter);
     repair_nodes_end_trial(&r->repair_nodes);
     return possible;
 }
@@ -228,36 +229,36 @@ uint32_t drain_count_disks(struct repair *r, const char *url)
     return count;
 }
 
-void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s)
+void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *reporter)
 {
     const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
 
     if (n != NULL && n->up)
-        reportf(s, "%s (%s) would move from %s to other servers. This was a dry run.",
+        reportf(reporter, "%s (%s) would move from %s to other servers. This was a dry run.",
                 phrase_count(n->volume_count, "replica", "replicas").text, phrase_bytes(n->weight_bytes).text, url);
     else
-        reportf(s, "%s is offline: its replicas would be rebuilt on other servers where possible. This was a dry run.", url);
+        reportf(reporter, "%s is offline: its replicas would be rebuilt on other servers where possible. This was a dry run.", url);
 }
 
-bool drain_say(struct repair *r, const char *url, const struct reporter *s)
+bool drain_say(struct repair *r, const char *url, const struct reporter *reporter)
 {
-    const struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
+    const struct repair_node *node = repair_nodes_at(&r->repair_nodes, url);
     struct stats_server left;
 
-    if (d == NULL || !d->last.draining) {
-        reportf(s, "%s gets no new data, and its replicas are being moved to other servers.", url);
+    if (node == NULL || !node->last.draining) {
+        reportf(reporter, "%s gets no new data, and its replicas are being moved to other servers.", url);
         return false;
     }
-    left = drain_left(r, d);
+    left = drain_left(r, node);
     const struct data_node *n = topology_find_node(r->deps.topology, bytes_str(url));
     if (stats_server_is_drained(&left) && n != NULL && n->up && n->legacy_shards != NULL) {
-        reportf(s, "%s still has shards that SeaweedFS has made, which are not moved: run `dfs ec adopt`.", url);
+        reportf(reporter, "%s still has shards that SeaweedFS has made, which are not moved: run `dfs ec adopt`.", url);
         return false;
     }
-    repair_stats_say_drain(&left, s);
+    repair_stats_say_drain(&left, reporter);
     if (left.volumes > 0 && (r->repair_stats.locked || repair_stats_needs_operator(&r->repair_stats)))
-        reportf(s, "The drain may be blocked: see `dfs cluster status`.");
+        reportf(reporter, "The drain may be blocked: see `dfs cluster status`.");
     else if (left.shards > 0)
-        reportf(s, "`dfs ec status` shows the progress of the shards.");
+        reportf(reporter, "`dfs ec status` shows the progress of the shards.");
     return stats_server_is_drained(&left);
 }

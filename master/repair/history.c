@@ -92,14 +92,14 @@ void history_note(struct history *h, uint64_t now_s, const struct event *e)
     log_info("%s", text);
 }
 
-void history_describe(const struct history *h, const struct reporter *s)
+void history_describe(const struct history *h, const struct reporter *reporter)
 {
     for (const struct history_line *l = h->lines; l < h->lines + h->count; l++) {
         bool lasted = l->last_s > l->first_s;
         char text[SENTENCE_MAX];
 
         word(l, text, sizeof text);
-        reportf(s, "%s%s%s: %s.", phrase_time(l->first_s).text, lasted ? ", within " : "",
+        reportf(reporter, "%s%s%s: %s.", phrase_time(l->first_s).text, lasted ? ", within " : "",
                 lasted ? phrase_span(l->last_s - l->first_s).text : "", text);
     }
 }

@@ -51,6 +51,6 @@ struct history {
 /* Strings are copied.  An event that starts a new line is also logged. */
 void history_note(struct history *h, uint64_t now_s, const struct event *e);
 /* The oldest first; each sentence begins with its time. */
-void history_describe(const struct history *h, const struct reporter *s);
+void history_describe(const struct history *h, const struct reporter *reporter);
 
 #endif

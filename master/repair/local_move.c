@@ -3,65 +3,66 @@
 
 #include "needle/err.h"
 
-uint32_t local_move_target(const struct condition *v, const struct replica_view *c, bool any_type)
+uint32_t local_move_target(const struct condition *condition, const struct replica_view *replica, bool any_type)
 {
-    const struct repair_node *d = c->node->repair_node;
-    uint8_t type = condition_disk_type(v) != DISK_TYPE_ANY ? condition_disk_type(v) : c->replica->disk_type;
+    const struct repair_node *node = replica->node->repair_node;
+    uint8_t type = condition_disk_type(condition) != DISK_TYPE_ANY ? condition_disk_type(condition) : replica->replica->disk_type;
 
-    if (!repair_node_is_open(d))
+    if (!repair_node_is_open(node))
         return DIR_NONE;
-    return repair_node_other_dir(d, c->dir, any_type ? DISK_TYPE_ANY : type, condition_file_claim(v));
+    return repair_node_other_dir(node, replica->dir, any_type ? DISK_TYPE_ANY : type, condition_file_claim(condition));
 }
 
-bool local_move_is_running(const struct condition *v)
+bool local_move_is_running(const struct condition *condition)
 {
-    FOREACH_REPLICA (c, &v->set_view)
-        if (c->move == MOVE_RUNNING)
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica->move == MOVE_RUNNING)
             return true;
     return false;
 }
 
 /* Repair has the server's disks to itself, unless the replica is on one that is failing. */
-static bool server_is_busy(const struct repair *r, const struct replica_view *c)
+static bool server_is_busy(const struct repair *r, const struct replica_view *replica)
 {
-    const struct node_tally *t = &c->node->repair_node->now;
+    const struct node_tally *t = &replica->node->repair_node->now;
     bool repairs = t->in + t->out > 0 && r->round.repair_stats.with[TRAIT_UNDER_REPLICATED] > 0;
 
-    return t->local_moves >= NODE_LOCAL_MOVES_MAX || (repairs && !c->report->disk_failed);
+    return t->local_moves >= NODE_LOCAL_MOVES_MAX || (repairs && !replica->report->disk_failed);
 }
 
-int local_move_begin(struct repair *r, struct work_item *w, const struct condition *v, const struct replica_view *c, uint32_t dir)
+int local_move_begin(struct repair *r, struct work_item *w, const struct condition *condition, const struct replica_view *replica,
+                     uint32_t dir)
 {
-    struct controller *k = r->deps.controller;
+    struct controller *controller = r->deps.controller;
     int rc;
 
-    if (server_is_busy(r, c) || w->local.retry_ms > planner_now_ms(r) || v->backfilling > 0 || local_move_is_running(v) ||
-        (v->traits & TRAIT(UNVERIFIED)) != 0)
+    if (server_is_busy(r, replica) || w->local.retry_ms > planner_now_ms(r) || condition->backfilling > 0 ||
+        local_move_is_running(condition) || (condition->traits & TRAIT(UNVERIFIED)) != 0)
         return DFS_EBUSY;
-    if (!repair_node_prepare_dir(c->node->repair_node, dir, condition_file_claim(v), planner_now_ms(r)))
+    if (!repair_node_prepare_dir(replica->node->repair_node, dir, condition_file_claim(condition), planner_now_ms(r)))
         return DFS_EBUSY;
-    rc = controller_move(k, w->volume_id, c->location, controller_location(k, c->node, dir));
+    rc = controller_move(controller, w->volume_id, replica->location, controller_location(controller, replica->node, dir));
     if (rc == 0) {
         w->local.failure_noted = false;
-        planner_book_local(v, c);
+        planner_book_local(condition, replica);
     }
     return rc;
 }
 
-void local_move_watch(struct repair *r, struct work_item *w, const struct condition *v)
+void local_move_watch(struct repair *r, struct work_item *w, const struct condition *condition)
 {
-    FOREACH_REPLICA (c, &v->set_view) {
-        const char *why = c->report->move_why != NULL ? c->report->move_why : "the server gave no reason";
+    FOREACH_REPLICA (replica, &condition->set_view) {
+        const char *why = replica->report->move_why != NULL ? replica->report->move_why : "the server gave no reason";
 
-        if (c->move != MOVE_FAILED)
+        if (replica->move != MOVE_FAILED)
             continue;
         if (!w->local.failure_noted) {
             w->local.failure_noted = true;
             w->local.retry_ms = planner_back_off(r, &w->local.failures);
             planner_move_failed(r, w, why);
-            planner_note(r, (struct event){EVENT_STUCK, c->url, w->volume_id, 1, why});
+            planner_note(r, (struct event){EVENT_STUCK, replica->url, w->volume_id, 1, why});
         }
-        if (!c->disk_draining) /* a drain shows the reason until it tries again */
-            (void)controller_cancel_move(r->deps.controller, w->volume_id, c->location);
+        if (!replica->disk_draining) /* a drain shows the reason until it tries again */
+            (void)controller_cancel_move(r->deps.controller, w->volume_id, replica->location);
     }
 }

@@ -10,13 +10,14 @@
 
 /* The directory of its own server to which a serving replica can move, or DIR_NONE.  With `any_type`, a disk of another type
  * will do. */
-uint32_t local_move_target(const struct condition *v, const struct replica_view *c, bool any_type);
+uint32_t local_move_target(const struct condition *condition, const struct replica_view *replica, bool any_type);
 /* Starts the move of a serving member to that directory.  DFS_EBUSY: it has to wait for other moves, for repair, or after a
  * failure; other errors as with controller_move(). */
-int local_move_begin(struct repair *r, struct work_item *w, const struct condition *v, const struct replica_view *c, uint32_t dir);
+int local_move_begin(struct repair *r, struct work_item *w, const struct condition *condition, const struct replica_view *replica,
+                     uint32_t dir);
 /* Records a move of the volume that has failed, so that it is tried again only after a pause. */
-void local_move_watch(struct repair *r, struct work_item *w, const struct condition *v);
+void local_move_watch(struct repair *r, struct work_item *w, const struct condition *condition);
 /* Whether a server is moving one of the volume's replicas. */
-bool local_move_is_running(const struct condition *v);
+bool local_move_is_running(const struct condition *condition);
 
 #endif

@@ -6,7 +6,7 @@
 #include "master/repair/planner.h"
 
 /* Whether this unavailable volume is such a one.  An operator then accepts the loss of journals, and not that of the volume. */
-bool lost_tails_may_resolve(struct repair *r, const struct condition *v);
+bool lost_tails_may_resolve(struct repair *r, const struct condition *condition);
 /* Takes the next step for an unavailable volume, if it is such a one. */
 void lost_tails_step(struct repair *r, uint32_t volume_id);
 

@@ -32,9 +32,9 @@ static struct end_name name_of(const struct data_node *n, uint32_t dir)
     return name;
 }
 
-static bool is_at(const struct replica_view *c, const struct move_end *end)
+static bool is_at(const struct replica_view *replica, const struct move_end *end)
 {
-    return c->node != NULL && c->node == end->node && (end->dir == DIR_NONE || c->dir == end->dir);
+    return replica->node != NULL && replica->node == end->node && (end->dir == DIR_NONE || replica->dir == end->dir);
 }
 
 /* Within one server, the end that names a directory excludes it from the other end. */
@@ -42,13 +42,13 @@ static void find_ends(struct request *q)
 {
     const struct move *m = q->move;
 
-    FOREACH_REPLICA (c, &q->volume.set_view) {
-        if (c->role != ROLE_FULL)
+    FOREACH_REPLICA (replica, &q->volume.set_view) {
+        if (replica->role != ROLE_FULL)
             continue;
-        if (is_at(c, &m->to) && !(m->from.dir != DIR_NONE && is_at(c, &m->from)))
-            q->arrived = c;
-        else if (m->from.node == NULL || is_at(c, &m->from))
-            q->source = c;
+        if (is_at(replica, &m->to) && !(m->from.dir != DIR_NONE && is_at(replica, &m->from)))
+            q->arrived = replica;
+        else if (m->from.node == NULL || is_at(replica, &m->from))
+            q->source = replica;
     }
 }
 
@@ -57,16 +57,16 @@ static bool say_progress(const struct request *q)
 {
     const struct move *m = q->move;
     const struct work_item *w = id_table_find(&q->repair->work_items, m->volume_id);
-    const struct replica_view *c = q->source, *copying = c;
-    bool is_queued = w != NULL && w->move.is_named && w->move.to == m->to.node && w->move.from_location == c->location;
-    bool is_running = c->move == MOVE_RUNNING && c->node == m->to.node;
+    const struct replica_view *replica = q->source, *copying = replica;
+    bool is_queued = w != NULL && w->move.is_named && w->move.to == m->to.node && w->move.from_location == replica->location;
+    bool is_running = replica->move == MOVE_RUNNING && replica->node == m->to.node;
 
-    if (c->node != m->to.node) {
+    if (replica->node != m->to.node) {
         copying = condition_replica_at(&q->volume, m->to.node);
-        is_running = c->leaving && copying != NULL && copying->role <= ROLE_BACKFILLING;
+        is_running = replica->leaving && copying != NULL && copying->role <= ROLE_BACKFILLING;
     }
     if (is_running && q->arrived != NULL)
-        reportf(q->reporter, "Volume %u is copied, and its replica on %s is being retired.", m->volume_id, c->url);
+        reportf(q->reporter, "Volume %u is copied, and its replica on %s is being retired.", m->volume_id, replica->url);
     else if (is_running)
         reportf(q->reporter, "Volume %u is being moved: %s of %s are copied.", m->volume_id,
                 phrase_bytes(min_u64(copying->report->done_bytes, q->volume.bytes)).text, phrase_bytes(q->volume.bytes).text);
@@ -88,16 +88,16 @@ static int reject(const struct request *q, const char *why)
 
 static int check_volume(const struct request *q)
 {
-    const struct condition *v = &q->volume;
+    const struct condition *condition = &q->volume;
     const struct work_item *w = id_table_find(&q->repair->work_items, q->move->volume_id);
 
-    if (v->legacy)
+    if (condition->legacy)
         return reject(q, "it has a replica on a server that runs SeaweedFS or lacks the cluster key");
-    if ((v->traits & (NEEDS_REPAIR | TRAIT(INCONSISTENT) | TRAIT(CORRUPT))) != 0 || !replica_serves(q->source))
+    if ((condition->traits & (NEEDS_REPAIR | TRAIT(INCONSISTENT) | TRAIT(CORRUPT))) != 0 || !replica_serves(q->source))
         return reject(q, "it must be repaired first, and `dfs cluster status` says why");
-    if (v->backfilling > 0 || local_move_is_running(v) || (w != NULL && w->move.to != NULL))
+    if (condition->backfilling > 0 || local_move_is_running(condition) || (w != NULL && w->move.to != NULL))
         return reject(q, "another move or a backfill of it is in progress");
-    if ((v->traits & ~TRAIT(MOVING)) == 0)
+    if ((condition->traits & ~TRAIT(MOVING)) == 0)
         return 0;
     reportf(q->reporter, "The replicas of volume %u are still being compared or retired: try again.", q->move->volume_id);
     return DFS_EBUSY;
@@ -116,7 +116,7 @@ static int reject_type(const struct request *q, uint8_t type, bool by_policy)
 static int check_dir(struct request *q)
 {
     const struct move_end *to = &q->move->to;
-    const struct repair_node *d = to->node->repair_node;
+    const struct repair_node *node = to->node->repair_node;
     uint8_t type = condition_disk_type(&q->volume);
     bool by_policy = conversion_disk_type(q->repair, &q->volume, &type);
     uint32_t source_dir = q->source->node == to->node ? q->source->dir : DIR_NONE;
@@ -127,8 +127,8 @@ static int check_dir(struct request *q)
         return reject_type(q, type, by_policy);
     if (to->dir != DIR_NONE && to->node->uuids[to->dir].draining)
         return reject(q, "that directory is being drained");
-    q->target_dir = to->dir != DIR_NONE ? to->dir : repair_node_other_dir(d, source_dir, type, claim);
-    if (q->target_dir == DIR_NONE || !repair_node_dir_has_room(d, q->target_dir, claim))
+    q->target_dir = to->dir != DIR_NONE ? to->dir : repair_node_other_dir(node, source_dir, type, claim);
+    if (q->target_dir == DIR_NONE || !repair_node_dir_has_room(node, q->target_dir, claim))
         return reject(q, "no working disk there has a free slot and enough space");
     return 0;
 }
@@ -190,16 +190,16 @@ static int check_and_start(struct request *q, enum move_mode mode)
     return DFS_EAGAIN;
 }
 
-int move_replica(struct repair *r, const struct move *m, enum move_mode mode, const struct reporter *s)
+int move_replica(struct repair *r, const struct move *m, enum move_mode mode, const struct reporter *reporter)
 {
-    struct request q = {.repair = r, .move = m, .reporter = s};
+    struct request q = {.repair = r, .move = m, .reporter = reporter};
 
     if (repair_nodes_of(&r->repair_nodes, m->to.node) == NULL || !planner_look(r, m->volume_id, &q.volume)) {
         if (topology_find(r->deps.topology, m->volume_id) != NULL && q.volume.set_view.set.generation == 0) {
-            reportf(s, "Volume %u has no replica set yet: try again.", m->volume_id);
+            reportf(reporter, "Volume %u has no replica set yet: try again.", m->volume_id);
             return DFS_EBUSY;
         }
-        reportf(s, "Volume %u does not exist: `dfs volume ls` lists the volumes.", m->volume_id);
+        reportf(reporter, "Volume %u does not exist: `dfs volume ls` lists the volumes.", m->volume_id);
         return DFS_ENOTFOUND;
     }
     if (m->from.node == NULL && q.volume.set_view.wanted > 1)
@@ -210,11 +210,11 @@ int move_replica(struct repair *r, const struct move *m, enum move_mode mode, co
         return reject(&q, "the source server is offline");
     find_ends(&q);
     if (q.source == NULL && q.arrived != NULL) {
-        reportf(s, "Volume %u is on %s.", m->volume_id, name_of(q.arrived->node, q.arrived->dir).text);
+        reportf(reporter, "Volume %u is on %s.", m->volume_id, name_of(q.arrived->node, q.arrived->dir).text);
         return 0;
     }
     if (q.source == NULL) {
-        reportf(s, "Volume %u has no replica on %s: `dfs volume ls` shows where it is.", m->volume_id,
+        reportf(reporter, "Volume %u has no replica on %s: `dfs volume ls` shows where it is.", m->volume_id,
                 m->from.node != NULL ? name_of(m->from.node, m->from.dir).text : "any server");
         return DFS_ENOTFOUND;
     }

@@ -26,6 +26,6 @@ enum move_mode {
 /* Returns 0 when the replica is at its target, and DFS_EAGAIN while it is on its way or after a dry run that would start it.
  * DFS_EBUSY: the volume is changing, so ask again; DFS_ENOTFOUND; DFS_EDENIED: the move is rejected or has failed; DFS_ENOMEM.
  * Every result is reported to s in one sentence.  Except for a dry run, the planner must be ready. */
-int move_replica(struct repair *r, const struct move *m, enum move_mode mode, const struct reporter *s);
+int move_replica(struct repair *r, const struct move *m, enum move_mode mode, const struct reporter *reporter);
 
 #endif

@@ -21,15 +21,15 @@ bool pins_have(const struct repair *r, uint32_t volume_id)
     return id_table_find(pins_of(r), volume_id) != NULL;
 }
 
-void pins_add(struct repair *r, struct work_item *c, uint32_t location)
+void pins_add(struct repair *r, struct work_item *item, uint32_t location)
 {
-    const struct fsm_pin *pin = id_table_find(pins_of(r), c->volume_id);
+    const struct fsm_pin *pin = id_table_find(pins_of(r), item->volume_id);
     bool is_due = pin != NULL ? pin->location != location : pins_of(r)->count < FSM_PINS_MAX;
 
-    if (!is_due || location == 0 || planner_now_ms(r) < c->pin_again_ms)
+    if (!is_due || location == 0 || planner_now_ms(r) < item->pin_again_ms)
         return;
-    c->pin_again_ms = planner_now_ms(r) + PROPOSE_AGAIN_MS;
-    propose(r, c->volume_id, location);
+    item->pin_again_ms = planner_now_ms(r) + PROPOSE_AGAIN_MS;
+    propose(r, item->volume_id, location);
 }
 
 /* A volume in the work queue may still be on its way. */

@@ -9,7 +9,7 @@
 bool pins_have(const struct repair *r, uint32_t volume_id);
 /* Proposes the pin of a volume in the work queue, unless it has it.  Call it in each step until the move has begun,
  * because a proposal can fail. */
-void pins_add(struct repair *r, struct work_item *c, uint32_t location);
+void pins_add(struct repair *r, struct work_item *item, uint32_t location);
 /* Proposes the removal of some pins whose replicas are gone.  Its work is bounded; call it after each round. */
 void pins_sweep(struct repair *r);
 

@@ -19,24 +19,24 @@ void planner_wake(struct repair *r)
 
 struct work_item *planner_touch(struct repair *r, uint32_t volume_id)
 {
-    struct work_item *c = id_table_get(&r->work_items, volume_id, sizeof *c);
+    struct work_item *item = id_table_get(&r->work_items, volume_id, sizeof *item);
 
-    if (c != NULL)
-        c->touched = true;
+    if (item != NULL)
+        item->touched = true;
     else
         r->whole_ms = 0;
     planner_wake(r);
-    return c;
+    return item;
 }
 
 bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 {
-    struct controller *k = r->deps.controller;
+    struct controller *controller = r->deps.controller;
 
-    if (!controller_is_active(k) || !set_view_get(k, volume_id, &out->set_view))
+    if (!controller_is_active(controller) || !set_view_get(controller, volume_id, &out->set_view))
         return false;
-    FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
-        if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
+    FOREACH_REPLICA (replica, &out->set_view) /* so that every server of a condition has a repair_node */
+        if (replica->node != NULL && repair_nodes_of(&r->repair_nodes, replica->node) == NULL)
             return false;
     out->policy = fsm_policies_find(&raft_cluster_fsm(r->deps.raft)->policies, out->set_view.collection);
     out->is_cold = out->set_view.volume != NULL && conversions_is_cold(r, out->policy, out->set_view.volume);
@@ -57,14 +57,14 @@ uint64_t planner_back_off(const struct repair *r, uint8_t *failures)
     return planner_now_ms(r) + backoff_ms(RETRY, *failures);
 }
 
-void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *from, uint32_t from_dir, struct data_node *to,
+void planner_plan_move(struct repair *r, struct work_item *item, struct data_node *from, uint32_t from_dir, struct data_node *to,
                        uint32_t to_dir)
 {
-    c->move = (struct planned_move){.from = from, .to = to, .to_dir = (uint8_t)to_dir};
-    c->move.from_location = controller_location(r->deps.controller, from, from_dir);
-    c->outcome = 0;
-    c->asked = NULL;
-    c->local.retry_ms = 0;
+    item->move = (struct planned_move){.from = from, .to = to, .to_dir = (uint8_t)to_dir};
+    item->move.from_location = controller_location(r->deps.controller, from, from_dir);
+    item->outcome = 0;
+    item->asked = NULL;
+    item->local.retry_ms = 0;
 }
 
 struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id)
@@ -75,32 +75,33 @@ struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id)
     return NULL;
 }
 
-void planner_move_failed(struct repair *r, struct work_item *c, const char *why)
+void planner_move_failed(struct repair *r, struct work_item *item, const char *why)
 {
-    if (c->move.is_named) {
+    if (item->move.is_named) {
         struct move_failure *f = &r->move_failures[r->move_failure_count++ % MOVE_FAILURES_KEPT];
 
-        f->volume_id = c->volume_id;
+        f->volume_id = item->volume_id;
         snprintf(f->why, sizeof f->why, "%s", why != NULL ? why : "the server gave no reason");
-    } else if (c->move.to != NULL) {
+    } else if (item->move.to != NULL) {
         r->balancer.failures++;
     }
-    c->move = (struct planned_move){0};
+    item->move = (struct planned_move){0};
 }
 
-void planner_failed(struct repair *r, struct work_item *c, struct data_node *n, const char *why)
+void planner_failed(struct repair *r, struct work_item *item, struct data_node *n, const char *why)
 {
-    c->retry_ms = planner_back_off(r, &c->failures);
-    c->failed = n;
-    planner_move_failed(r, c, why);
+    item->retry_ms = planner_back_off(r, &item->failures);
+    item->failed = n;
+    planner_move_failed(r, item, why);
     n->repair_node->failed_ms = planner_now_ms(r);
-    planner_note(r, (struct event){EVENT_STUCK, n->url, c->volume_id, 1, why});
+    planner_note(r, (struct event){EVENT_STUCK, n->url, item->volume_id, 1, why});
 }
 
-void planner_book_local(const struct condition *v, const struct replica_view *c)
+void planner_book_local(const struct condition *condition, const struct replica_view *replica)
 {
-    c->node->repair_node->now.local_moves++;
-    c->node->repair_node->now.local_bytes += v->file_bytes - min_u64(c->report->done_bytes, v->file_bytes);
+    replica->node->repair_node->now.local_moves++;
+    replica->node->repair_node->now.local_bytes +=
+        condition->file_bytes - min_u64(replica->report->done_bytes, condition->file_bytes);
 }
 
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e)

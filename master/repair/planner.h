@@ -218,18 +218,18 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out);
 /* Records the event in the history. */
 void planner_note(struct repair *r, struct event e);
 /* Creating a replica on n has failed: other servers are tried first, with exponential backoff. */
-void planner_failed(struct repair *r, struct work_item *c, struct data_node *n, const char *why);
+void planner_failed(struct repair *r, struct work_item *item, struct data_node *n, const char *why);
 /* Counts one more failure, and returns the loop time of the next attempt. */
 uint64_t planner_back_off(const struct repair *r, uint8_t *failures);
 /* Gives the volume a move between two directories, which are indexes into the servers' uuids. */
-void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *from, uint32_t from_dir, struct data_node *to,
+void planner_plan_move(struct repair *r, struct work_item *item, struct data_node *from, uint32_t from_dir, struct data_node *to,
                        uint32_t to_dir);
 /* Gives up the volume's planned move, if it has one.  `why` is copied. */
-void planner_move_failed(struct repair *r, struct work_item *c, const char *why);
+void planner_move_failed(struct repair *r, struct work_item *item, const char *why);
 /* The record of the volume's last failed move by an operator, or NULL. */
 struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id);
 /* Counts a running local move of that member against its server. */
-void planner_book_local(const struct condition *v, const struct replica_view *c);
+void planner_book_local(const struct condition *condition, const struct replica_view *replica);
 /* A reporter that stores its sentences in e. */
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e);
 

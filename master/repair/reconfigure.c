@@ -23,9 +23,9 @@ struct configure_call {
     const struct data_node *node;
 };
 
-bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration *state, const struct condition *v)
+bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration *state, const struct condition *condition)
 {
-    return state->until_ms > planner_now_ms(r) && !condition_members_have(v, state->replication);
+    return state->until_ms > planner_now_ms(r) && !condition_members_have(condition, state->replication);
 }
 
 /* A server rejects the call for as long as it vacuums the volume.  Its response has only a text. */
@@ -55,19 +55,19 @@ static void on_configured(void *arg, enum grpc_status status, struct bytes messa
 {
     struct configure_call *call = arg;
     struct repair *r = call->repair;
-    struct work_item *c = id_table_find(&r->work_items, call->volume_id);
+    struct work_item *item = id_table_find(&r->work_items, call->volume_id);
 
     if (status == GRPC_OK)
         message = bytes_str(((const VolumeServerPb__VolumeConfigureResponse *)response)->error);
-    if (c != NULL && (status != GRPC_OK || message.n > 0))
-        note_failure(call, &c->reconfiguration, message);
-    if (c != NULL)
+    if (item != NULL && (status != GRPC_OK || message.n > 0))
+        note_failure(call, &item->reconfiguration, message);
+    if (item != NULL)
         planner_wake(r);
     r->configure_calls--;
     free(call);
 }
 
-static bool call_member(struct repair *r, const struct condition *v, struct data_node *n)
+static bool call_member(struct repair *r, const struct condition *condition, struct data_node *n)
 {
     VolumeServerPb__VolumeConfigureRequest request = VOLUME_SERVER_PB__VOLUME_CONFIGURE_REQUEST__INIT;
     struct configure_call *call = malloc(sizeof *call);
@@ -75,8 +75,8 @@ static bool call_member(struct repair *r, const struct condition *v, struct data
 
     if (call == NULL)
         return false;
-    *call = (struct configure_call){r, v->set_view.set.volume_id, n};
-    replica_placement_format(v->rp, replication);
+    *call = (struct configure_call){r, condition->set_view.set.volume_id, n};
+    replica_placement_format(condition->rp, replication);
     request.volume_id = call->volume_id;
     request.replication = replication;
     if (data_node_call(n, r->deps.loop, "/volume_server_pb.VolumeServer/VolumeConfigure", &request.base,
@@ -88,21 +88,21 @@ static bool call_member(struct repair *r, const struct condition *v, struct data
     return true;
 }
 
-unsigned reconfigure_step(struct repair *r, struct reconfiguration *state, const struct condition *v,
+unsigned reconfigure_step(struct repair *r, struct reconfiguration *state, const struct condition *condition,
                           const struct reporter *blocked)
 {
-    uint8_t replication = replica_placement_to_byte(v->rp);
+    uint8_t replication = replica_placement_to_byte(condition->rp);
     bool may_call = state->retry_ms <= planner_now_ms(r) && r->configure_calls < CALLS_MAX &&
-                    (v->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
+                    (condition->traits & (TRAIT(UNVERIFIED) | TRAIT(INCONSISTENT))) == 0;
 
-    FOREACH_REPLICA (c, &v->set_view) {
-        if (!may_call || !replica_serves(c) || replica_placement_to_byte(c->replica->placement) == replication ||
-            !call_member(r, v, c->node))
+    FOREACH_REPLICA (replica, &condition->set_view) {
+        if (!may_call || !replica_serves(replica) || replica_placement_to_byte(replica->replica->placement) == replication ||
+            !call_member(r, condition, replica->node))
             continue;
         state->replication = replication;
         state->until_ms = planner_now_ms(r) + CALL_MS + REPORTED_MS;
     }
-    if (state->failures < FAILURES_TOLD || condition_members_have(v, replication))
+    if (state->failures < FAILURES_TOLD || condition_members_have(condition, replication))
         return TRAIT(CHANGING);
     reportf(blocked, "%s", r->conversions.failure);
     return TRAIT(BLOCKED);

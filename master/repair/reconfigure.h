@@ -17,10 +17,10 @@ struct reconfiguration {
 };
 
 /* Whether a member may have a new replication that its heartbeats do not show yet.  No replica may be retired meanwhile. */
-bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration *state, const struct condition *v);
-/* Sends v->rp to the members that have another replication, once all are verified.  Returns TRAIT(CHANGING), or after repeated
- * failures TRAIT(BLOCKED) with a sentence to `blocked`. */
-unsigned reconfigure_step(struct repair *r, struct reconfiguration *state, const struct condition *v,
+bool reconfigure_is_pending(const struct repair *r, const struct reconfiguration *state, const struct condition *condition);
+/* Sends condition->rp to the members that have another replication, once all are verified.  Returns TRAIT(CHANGING), or after
+ * repeated failures TRAIT(BLOCKED) with a sentence to `blocked`. */
+unsigned reconfigure_step(struct repair *r, struct reconfiguration *state, const struct condition *condition,
                           const struct reporter *blocked);
 
 #endif

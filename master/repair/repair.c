@@ -50,57 +50,58 @@ static void on_touched(void *arg, uint32_t volume_id)
 
 static bool is_well(struct repair *r, uint32_t volume_id)
 {
-    struct condition v;
+    struct condition condition;
 
-    return planner_look(r, volume_id, &v) && (v.traits & ~TRAIT(UNVERIFIED)) == 0;
+    return planner_look(r, volume_id, &condition) && (condition.traits & ~TRAIT(UNVERIFIED)) == 0;
 }
 
 /* Returns the bytes that were copied. */
 static uint64_t note_copied(struct repair *r, uint32_t volume_id, const char *url)
 {
     const struct topo_volume *v = topology_find(r->deps.topology, volume_id);
-    struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
+    struct repair_node *node = repair_nodes_at(&r->repair_nodes, url);
     uint64_t bytes = 0;
 
     for (uint32_t i = 0; v != NULL && i < v->replica_count; i++)
         bytes = max_u64(bytes, replica_weight(&v->replicas[i]));
-    if (d != NULL)
-        repair_node_note_copied(d, bytes, planner_now_ms(r));
+    if (node != NULL)
+        repair_node_note_copied(node, bytes, planner_now_ms(r));
     return bytes;
 }
 
-static void note_backfilled(struct repair *r, struct work_item *c, const char *url)
+static void note_backfilled(struct repair *r, struct work_item *item, const char *url)
 {
-    uint64_t bytes = note_copied(r, c->volume_id, url);
-    bool planned = c->planned > 0;
-    struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
+    uint64_t bytes = note_copied(r, item->volume_id, url);
+    bool planned = item->planned > 0;
+    struct repair_node *node = repair_nodes_at(&r->repair_nodes, url);
 
-    if (d != NULL)
-        d->progress_ms = planner_now_ms(r);
+    if (node != NULL)
+        node->progress_ms = planner_now_ms(r);
     if (planned)
         r->backfilled_bytes += bytes;
-    c->failures = 0;
+    item->failures = 0;
     planner_note(r, (struct event){!planned              ? EVENT_CAUGHT_UP
-                                   : c->under_replicated ? EVENT_MADE
-                                   : c->converting       ? EVENT_CONVERTED
+                                   : item->under_replicated ? EVENT_MADE
+                                   : item->converting       ? EVENT_CONVERTED
                                                          : EVENT_MOVED,
-                                   url, c->volume_id, 1, NULL});
+                                   url, item->volume_id, 1, NULL});
 }
 
-static void note_moved_locally(struct repair *r, struct work_item *c, const char *url)
+static void note_moved_locally(struct repair *r, struct work_item *item, const char *url)
 {
-    r->backfilled_bytes += note_copied(r, c->volume_id, url);
-    c->local.failures = 0;
-    planner_note(r, (struct event){EVENT_MOVED, url, c->volume_id, 1, NULL});
+    r->backfilled_bytes += note_copied(r, item->volume_id, url);
+    item->local.failures = 0;
+    planner_note(r, (struct event){EVENT_MOVED, url, item->volume_id, 1, NULL});
 }
 
 /* At once: by the next round the replica may be backfilling, and its reason gone. */
 static void note_stepped_down(struct repair *r, uint32_t volume_id, uint32_t location, const char *url)
 {
-    struct condition v;
-    const struct replica_view *c = planner_look(r, volume_id, &v) ? set_view_replica(&v.set_view, location) : NULL;
+    struct condition condition;
+    const struct replica_view *replica =
+        planner_look(r, volume_id, &condition) ? set_view_replica(&condition.set_view, location) : NULL;
 
-    planner_note(r, (struct event){EVENT_STEPPED_DOWN, url, volume_id, 1, c != NULL ? c->report->why : NULL});
+    planner_note(r, (struct event){EVENT_STEPPED_DOWN, url, volume_id, 1, replica != NULL ? replica->report->why : NULL});
 }
 
 static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum replica_role from, enum replica_role to,
@@ -108,37 +109,37 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum re
 {
     struct repair *r = arg;
     bool matters = r->leader_epoch != 0 && !(cause == CAUSE_DISCOVERED && from == ROLE_OUTSIDE && is_well(r, volume_id));
-    struct work_item *c = matters ? planner_touch(r, volume_id) : NULL;
+    struct work_item *item = matters ? planner_touch(r, volume_id) : NULL;
     const char *url = raft_cluster_fsm(r->deps.raft)->locations[location - 1].server;
 
-    if (c == NULL)
+    if (item == NULL)
         return;
     if (cause == CAUSE_DISCOVERED || cause == CAUSE_DELETED || cause == CAUSE_BROUGHT)
-        c->held_ms = planner_now_ms(r);
+        item->held_ms = planner_now_ms(r);
     else if (cause == CAUSE_CREATED_DEGRADED)
-        c->held_ms = 0;
+        item->held_ms = 0;
     else if (cause == CAUSE_PLANNED && to == ROLE_BACKFILLING)
-        c->planned++;
+        item->planned++;
     else if (cause == CAUSE_BACKFILLED && to == ROLE_FULL)
-        note_backfilled(r, c, url);
+        note_backfilled(r, item, url);
     else if (cause == CAUSE_MOVED && to == ROLE_FULL)
-        note_moved_locally(r, c, url);
+        note_moved_locally(r, item, url);
     else if (cause == CAUSE_STEPPED_DOWN && from == ROLE_FULL)
         note_stepped_down(r, volume_id, location, url);
     else if (cause == CAUSE_ACCEPTED && to == ROLE_FULL)
         planner_note(r, (struct event){EVENT_ACCEPTED, url, volume_id, 1, NULL});
-    if (from == ROLE_BACKFILLING && c->planned > 0) {
-        c->planned--;
-        c->unfinished_location = to == ROLE_EXPECTED ? location : 0;
+    if (from == ROLE_BACKFILLING && item->planned > 0) {
+        item->planned--;
+        item->unfinished_location = to == ROLE_EXPECTED ? location : 0;
     }
 }
 
 static uint32_t on_source(void *arg, uint32_t volume_id)
 {
     const struct repair *r = arg;
-    const struct work_item *c = id_table_find(&r->work_items, volume_id);
+    const struct work_item *item = id_table_find(&r->work_items, volume_id);
 
-    return c != NULL ? c->source : 0;
+    return item != NULL ? item->source : 0;
 }
 
 /* ---- a round ---- */
@@ -179,45 +180,47 @@ static void count_next(struct repair *r)
     r->round.phase = ROUND_ACTING;
 }
 
-static void count_left_bytes(struct repair_stats *repair_stats, const struct condition *v, unsigned traits)
+static void count_left_bytes(struct repair_stats *repair_stats, const struct condition *condition, unsigned traits)
 {
     if ((traits & (TRAIT(WAITING) | TRAIT(BLOCKED))) != 0)
-        repair_stats->left_bytes += v->backfilling * v->bytes;
-    else if (v->full < v->set_view.wanted)
-        repair_stats->left_bytes += (v->set_view.wanted - v->full) * v->bytes;
+        repair_stats->left_bytes += condition->backfilling * condition->bytes;
+    else if (condition->full < condition->set_view.wanted)
+        repair_stats->left_bytes += (condition->set_view.wanted - condition->full) * condition->bytes;
     else if ((traits & (TRAIT(BACKFILLING) | TRAIT(MOVING) | TRAIT(MISPLACED))) != 0)
-        repair_stats->left_bytes += v->bytes;
+        repair_stats->left_bytes += condition->bytes;
 }
 
 /* While its sources are busy, a step does not find out whether the volume is blocked, so that is remembered. */
-static void count_due(struct repair_stats *repair_stats, struct work_item *c, const struct condition *v)
+static void count_due(struct repair_stats *repair_stats, struct work_item *item, const struct condition *condition)
 {
-    c->is_blocked |= (c->outcome & TRAIT(BLOCKED)) != 0;
-    c->is_blocked &= (c->outcome & TRAIT(BACKFILLING)) == 0;
-    if (c->is_blocked)
+    item->is_blocked |= (item->outcome & TRAIT(BLOCKED)) != 0;
+    item->is_blocked &= (item->outcome & TRAIT(BACKFILLING)) == 0;
+    if (item->is_blocked)
         return;
-    if ((c->traits & TRAIT(UNDER_REPLICATED)) != 0)
+    if ((item->traits & TRAIT(UNDER_REPLICATED)) != 0)
         repair_stats->due_repairs++;
-    else if (condition_is_draining(v))
+    else if (condition_is_draining(condition))
         repair_stats->due_drains++;
 }
 
-static void act_on(struct repair *r, struct work_item *c)
+static void act_on(struct repair *r, struct work_item *item)
 {
-    struct condition v;
+    struct condition condition;
 
-    if (c->rest_rounds > 0) {
-        c->rest_rounds--;
-    } else if (planner_look(r, c->volume_id, &v) && v.full > 0) {
-        if (c->move.is_named && (v.traits & NEEDS_REPAIR) == 0) /* the operator has chosen the target */
-            v.claim = (struct room_claim){.bytes = v.bytes};
-        c->outcome = (uint16_t)(c->converting ? conversion_step(r, c, &v) : step_take(r, c, &v, &r->round.repair_stats.blocked));
-        count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
-        count_due(&r->round.repair_stats, c, &v);
+    if (item->rest_rounds > 0) {
+        item->rest_rounds--;
+    } else if (planner_look(r, item->volume_id, &condition) && condition.full > 0) {
+        if (item->move.is_named && (condition.traits & NEEDS_REPAIR) == 0) /* the operator has chosen the target */
+            condition.claim = (struct room_claim){.bytes = condition.bytes};
+        item->outcome = (uint16_t)(item->converting ? conversion_step(r, item, &condition)
+                                                    : step_take(r, item, &condition, &r->round.repair_stats.blocked));
+        count_left_bytes(&r->round.repair_stats, &condition, item->traits | item->outcome);
+        count_due(&r->round.repair_stats, item, &condition);
     }
-    count_traits(&r->round.repair_stats, c->outcome & ~(unsigned)c->traits);
-    if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its replicas share a host, and there is no other */
-        id_table_remove(&r->work_items, c->volume_id);
+    count_traits(&r->round.repair_stats, item->outcome & ~(unsigned)item->traits);
+    if ((item->traits | item->outcome) == 0 && !item->touched &&
+        !item->in_sums) /* its replicas share a host, and there is no other */
+        id_table_remove(&r->work_items, item->volume_id);
 }
 
 /* The mean since copying began. */
@@ -259,14 +262,14 @@ static void end_round(struct repair *r)
 
 static void act_next(struct repair *r)
 {
-    struct work_item *c = id_table_next(&r->work_items, r->round.cursor);
+    struct work_item *item = id_table_next(&r->work_items, r->round.cursor);
 
-    r->round.cursor = c != NULL ? c->volume_id : 0;
-    if (c != NULL && r->round.urgency == 1 && (c->traits & TRAIT(UNAVAILABLE)) != 0)
-        lost_tails_step(r, c->volume_id);
-    if (c != NULL && c->urgency == r->round.urgency)
-        act_on(r, c);
-    else if (c == NULL && r->round.urgency++ == URGENCY_CONVERSION)
+    r->round.cursor = item != NULL ? item->volume_id : 0;
+    if (item != NULL && r->round.urgency == 1 && (item->traits & TRAIT(UNAVAILABLE)) != 0)
+        lost_tails_step(r, item->volume_id);
+    if (item != NULL && item->urgency == r->round.urgency)
+        act_on(r, item);
+    else if (item == NULL && r->round.urgency++ == URGENCY_CONVERSION)
         end_round(r);
 }
 
@@ -285,16 +288,17 @@ static bool servers_are_coming(const struct repair *r)
 static void repair_verify(const struct repair *r)
 {
     CHECK(r->leader_epoch != 0 && (r->round.phase != ROUND_OVER || r->counted));
-    for (const struct work_item *c = id_table_next(&r->work_items, 0); c != NULL; c = id_table_next(&r->work_items, c->volume_id)) {
-        CHECK(c->urgency <= URGENCY_CONVERSION && (c->failures == 0 || c->failed != NULL));
-        CHECK((c->move.from == NULL) == (c->move.to == NULL) && (c->move.to != NULL || !c->move.is_named));
+    for (const struct work_item *item = id_table_next(&r->work_items, 0); item != NULL;
+         item = id_table_next(&r->work_items, item->volume_id)) {
+        CHECK(item->urgency <= URGENCY_CONVERSION && (item->failures == 0 || item->failed != NULL));
+        CHECK((item->move.from == NULL) == (item->move.to == NULL) && (item->move.to != NULL || !item->move.is_named));
     }
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        const struct repair_node *d = r->repair_nodes.all[i];
+        const struct repair_node *node = r->repair_nodes.all[i];
 
-        CHECK(repair_nodes_find(&r->repair_nodes, d->url) == d && (d->node == NULL || d->node->repair_node == d));
-        CHECK(d->node == NULL || d->node->uuid_count <= d->dir_count);
-        CHECK(d->trial.all.bytes == 0 && d->trial.all.slots == 0); /* a dry run leaves no reservation */
+        CHECK(repair_nodes_find(&r->repair_nodes, node->url) == node && (node->node == NULL || node->node->repair_node == node));
+        CHECK(node->node == NULL || node->node->uuid_count <= node->dir_count);
+        CHECK(node->trial.all.bytes == 0 && node->trial.all.slots == 0); /* a dry run leaves no reservation */
     }
 }
 

@@ -117,31 +117,31 @@ void repair_nodes_end_trial(struct repair_nodes *ds);
 uint32_t repair_nodes_mass_failure(const struct repair_nodes *ds, uint64_t at_ms, uint64_t window_ms);
 
 /* Whether its heartbeats come. */
-bool repair_node_is_up(const struct repair_node *d);
+bool repair_node_is_up(const struct repair_node *node);
 /* For a server that is up: the bytes that it could hold, and the share of them that its replicas and reservations take.  These
  * and the following consider the disks of one type, or all with DISK_TYPE_ANY. */
-double repair_node_capacity(const struct repair_node *d, uint8_t disk_type);
-double repair_node_fullness(const struct repair_node *d, uint8_t disk_type);
+double repair_node_capacity(const struct repair_node *node, uint8_t disk_type);
+double repair_node_fullness(const struct repair_node *node, uint8_t disk_type);
 /* Whether it is up and takes new data. */
-bool repair_node_is_open(const struct repair_node *d);
+bool repair_node_is_open(const struct repair_node *node);
 /* Whether an open one has a slot and the room for one more replica, counting the space that it can release. */
-bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
+bool repair_node_has_room(const struct repair_node *node, uint8_t disk_type, struct room_claim claim);
 /* The load of the directory's disk; zeros, or NULL, if the server has no such directory. */
-struct disk_load repair_node_load(const struct repair_node *d, uint32_t dir);
-struct disk_load *repair_node_edit_load(struct repair_node *d, uint32_t dir);
+struct disk_load repair_node_load(const struct repair_node *node, uint32_t dir);
+struct disk_load *repair_node_edit_load(struct repair_node *node, uint32_t dir);
 /* The directory that has the most to spare after the claim, as an index into the server's uuids.  Among those with
  * enough room, one whose disk can take another transfer is preferred. */
-uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
+uint32_t repair_node_best_dir(const struct repair_node *node, uint8_t disk_type, struct room_claim claim);
 /* Whether that directory of an open server has a slot and the bytes for one more replica. */
-bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, struct room_claim claim);
+bool repair_node_dir_has_room(const struct repair_node *node, uint32_t dir, struct room_claim claim);
 /* Whether it has that room without releasing garbage or quarantine. */
-bool repair_node_dir_is_ready(const struct repair_node *d, uint32_t dir, struct room_claim claim);
+bool repair_node_dir_is_ready(const struct repair_node *node, uint32_t dir, struct room_claim claim);
 /* The same, but if it has not, the server is asked to release them.  A copy must not begin before this returns true. */
-bool repair_node_prepare_dir(const struct repair_node *d, uint32_t dir, struct room_claim claim, uint64_t now_ms);
+bool repair_node_prepare_dir(const struct repair_node *node, uint32_t dir, struct room_claim claim, uint64_t now_ms);
 /* A copy has ended.  Its bytes stay reserved until a heartbeat shows the space that it has taken. */
-void repair_node_note_copied(struct repair_node *d, uint64_t bytes, uint64_t now_ms);
+void repair_node_note_copied(struct repair_node *node, uint64_t bytes, uint64_t now_ms);
 /* Of the directories with such room, the one with the most; DIR_NONE if there is none.  It is not `but`, which may be DIR_NONE,
  * and is on another device if possible. */
-uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, struct room_claim claim);
+uint32_t repair_node_other_dir(const struct repair_node *node, uint32_t but, uint8_t disk_type, struct room_claim claim);
 
 #endif

@@ -35,38 +35,38 @@ void repair_stats_keep_example(void *examples, const char *text)
     repair_stats_keep_volume_example(&(struct volume_examples){.examples = examples}, text);
 }
 
-void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s)
+void repair_stats_say_drain(const struct stats_server *server, const struct reporter *reporter)
 {
     char disk[32] = "";
 
     if (server->is_disk)
         snprintf(disk, sizeof disk, "Disk %u of ", server->disk);
     if (server->is_unconfirmed)
-        reportf(s, "%s%s gets no new data, and its replicas are being moved.", disk, server->url);
+        reportf(reporter, "%s%s gets no new data, and its replicas are being moved.", disk, server->url);
     else if (server->shards > 0)
-        reportf(s, "%s%s is being drained: %s and %s are left.", disk, server->url,
+        reportf(reporter, "%s%s is being drained: %s and %s are left.", disk, server->url,
                 phrase_count(server->volumes, "replica", "replicas").text, phrase_count(server->shards, "shard", "shards").text);
     else if (server->volumes == 0 && server->is_journal_dir)
-        reportf(s, "%s%s is drained, so -journalDir may be removed from its options.%s", disk, server->url,
+        reportf(reporter, "%s%s is drained, so -journalDir may be removed from its options.%s", disk, server->url,
                 server->holds_master ? " Keep the device, which the master uses too." : "");
     else if (server->volumes == 0 && server->holds_master)
-        reportf(s,
+        reportf(reporter,
                 "%s%s is drained. Its device also holds the master's state, and may be removed only after you have moved "
                 "-master.dir.",
                 disk, server->url);
     else if (server->volumes == 0 && server->is_needed)
-        reportf(s, "%s is drained, but `dfs ok-to-stop` does not permit its stop now.", server->url);
+        reportf(reporter, "%s is drained, but `dfs ok-to-stop` does not permit its stop now.", server->url);
     else if (server->volumes == 0)
-        reportf(s, "%s%s is drained and may be %s.", disk, server->url, server->is_disk ? "removed" : "stopped");
+        reportf(reporter, "%s%s is drained and may be %s.", disk, server->url, server->is_disk ? "removed" : "stopped");
     else
-        reportf(s, "%s%s is being drained: %s left, %s.", disk, server->url,
+        reportf(reporter, "%s%s is being drained: %s left, %s.", disk, server->url,
                 phrase_count(server->volumes, "replica is", "replicas are").text, phrase_bytes(server->bytes).text);
 }
 
-void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s)
+void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *reporter)
 {
     if (c->volumes > 0 && repair_stats_settled(c))
-        reportf(s, "%s fully replicated and correctly placed.", phrase_count(c->volumes, "volume is", "volumes are").text);
+        reportf(reporter, "%s fully replicated and correctly placed.", phrase_count(c->volumes, "volume is", "volumes are").text);
     if (!has_loss && c->volumes > 0 && c->with[TRAIT_UNAVAILABLE] == 0 && c->corrupt_records == 0)
-        reportf(s, "No data is lost.");
+        reportf(reporter, "No data is lost.");
 }

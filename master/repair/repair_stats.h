@@ -95,7 +95,7 @@ bool repair_stats_settled(const struct repair_stats *c);
 /* Whether something is wrong that will not be repaired automatically. */
 bool repair_stats_needs_operator(const struct repair_stats *c);
 /* Says what is in order; problems are findings.  has_loss: a server has reported a loss that the replica sets do not show. */
-void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *s);
+void repair_stats_describe(const struct repair_stats *c, bool has_loss, const struct reporter *reporter);
 /* Whether nothing is left on a server or a disk that is being drained. */
 static inline bool stats_server_is_drained(const struct stats_server *server)
 {
@@ -103,7 +103,7 @@ static inline bool stats_server_is_drained(const struct stats_server *server)
 }
 
 /* The sentence on a server or a disk that is being drained. */
-void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
+void repair_stats_say_drain(const struct stats_server *server, const struct reporter *reporter);
 /* A reporter's `say`: stores the sentence in a struct stats_examples, if that has room. */
 void repair_stats_keep_example(void *examples, const char *text);
 

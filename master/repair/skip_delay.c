@@ -5,8 +5,8 @@
 
 void repair_skip_delay(struct repair *r, uint32_t volume_id)
 {
-    struct work_item *c = id_table_find(&r->work_items, volume_id);
+    struct work_item *item = id_table_find(&r->work_items, volume_id);
 
-    if (c != NULL)
-        c->held_ms = 0;
+    if (item != NULL)
+        item->held_ms = 0;
 }

@@ -7,6 +7,6 @@
 #define MASS_FAILURE_GUARD_MS 3600000u
 
 /* v must have a serving full member.  Returns the traits that only the attempt reveals; reasons go into `blocked`. */
-unsigned step_take(struct repair *r, struct work_item *c, const struct condition *v, struct stats_examples *blocked);
+unsigned step_take(struct repair *r, struct work_item *item, const struct condition *condition, struct stats_examples *blocked);
 
 #endif

@@ -16,15 +16,15 @@ struct transfer {
 /* The most transfers into the server, and out of it. */
 uint32_t transfers_server_limit(const struct data_node *n);
 /* Whether one more transfer may begin into that directory, which may be DIR_NONE. */
-bool transfers_may_enter(const struct repair_node *d, uint32_t dir);
+bool transfers_may_enter(const struct repair_node *node, uint32_t dir);
 /* Whether any member could be the source of one more transfer with that urgency. */
-bool transfers_have_source(const struct condition *v, unsigned urgency);
+bool transfers_have_source(const struct condition *condition, unsigned urgency);
 /* Returns whether the transfer may begin, and sets t->source.  If only the target is busy, the source keeps one of
  * its transfers from less urgent volumes for the rest of the round. */
-bool transfer_admit(const struct condition *v, unsigned urgency, struct transfer *t);
+bool transfer_admit(const struct condition *condition, unsigned urgency, struct transfer *t);
 /* The transfer of a backfilling member.  `advised` is the source that it was told, or 0. */
-struct transfer transfer_of(const struct condition *v, const struct replica_view *c, uint32_t advised);
+struct transfer transfer_of(const struct condition *condition, const struct replica_view *replica, uint32_t advised);
 /* Counts a running transfer against its target and its source, and reserves the space that it still needs. */
-void transfer_book(const struct condition *v, const struct transfer *t, uint64_t done_bytes);
+void transfer_book(const struct condition *condition, const struct transfer *t, uint64_t done_bytes);
 
 #endif

@@ -58,58 +58,63 @@ struct unmanaged_repair {
     struct loop_timer timer; /* while it rests */
 };
 
-bool unmanaged_member_is_listed(const struct condition *v, const struct replica_view *c)
+bool unmanaged_member_is_listed(const struct condition *condition, const struct replica_view *replica)
 {
-    return v->legacy && c->role == ROLE_FULL && c->replica != NULL && !replica_serves(c) && !replica_is_lost(c);
+    return condition->legacy && replica->role == ROLE_FULL && replica->replica != NULL && !replica_serves(replica) &&
+           !replica_is_lost(replica);
 }
 
 /* Whether the set is unmanaged and under-replicated, and has a member, even an offline one, that is being drained or is on a
  * server that supports sets. */
-static bool unmanaged_repair_is_safe(const struct repair *r, const struct condition *v)
+static bool unmanaged_repair_is_safe(const struct repair *r, const struct condition *condition)
 {
-    if (v->converting != CONVERTING_NOTHING) /* it lacks replicas only by its policy, and still accepts writes */
+    if (condition->converting != CONVERTING_NOTHING) /* it lacks replicas only by its policy, and still accepts writes */
         return false;
-    if (!v->unmanaged || v->full == 0 || v->full >= v->set_view.wanted)
+    if (!condition->unmanaged || condition->full == 0 || condition->full >= condition->set_view.wanted)
         return false;
-    FOREACH_REPLICA (c, &v->set_view)
-        if (unmanaged_member_is_listed(v, c))
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (unmanaged_member_is_listed(condition, replica))
             return false;
-    FOREACH_REPLICA (c, &v->set_view) {
-        const struct data_node *n = c->node != NULL ? c->node : topology_find_node(r->deps.topology, bytes_str(c->url));
+    FOREACH_REPLICA (view, &condition->set_view) {
+        const struct data_node *n = view->node != NULL ? view->node : topology_find_node(r->deps.topology, bytes_str(view->url));
 
-        if (c->role != ROLE_OUTSIDE && (c->draining || (n != NULL && n->keeps_sets)))
+        if (view->role != ROLE_OUTSIDE && (view->draining || (n != NULL && n->keeps_sets)))
             return true;
     }
     return false;
 }
 
-const struct replica_view *unmanaged_leaver(const struct condition *v)
+const struct replica_view *unmanaged_leaver(const struct condition *condition)
 {
     const struct replica_view *found = NULL;
 
-    if (!v->legacy || !v->unmanaged || v->full < v->set_view.wanted || v->converting != CONVERTING_NOTHING ||
-        (v->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
+    if (!condition->legacy || !condition->unmanaged || condition->full < condition->set_view.wanted ||
+        condition->converting != CONVERTING_NOTHING || (condition->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
         return NULL;
-    FOREACH_REPLICA (c, &v->set_view)
-        if (c->draining && replica_serves(c) && (found == NULL || !topo_volume_names(v->set_view.volume, c->node)))
-            found = c;
-    return found != NULL && !condition_is_unlisted(v, found) ? found : NULL;
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica->draining && replica_serves(replica) &&
+            (found == NULL || !topo_volume_names(condition->set_view.volume, replica->node)))
+            found = replica;
+    return found != NULL && !condition_is_unlisted(condition, found) ? found : NULL;
 }
 
-bool unmanaged_accepts_copy(const struct repair *r, const struct condition *v)
+bool unmanaged_accepts_copy(const struct repair *r, const struct condition *condition)
 {
-    return unmanaged_repair_is_safe(r, v) || (unmanaged_leaver(v) != NULL && v->full == v->set_view.wanted);
+    return unmanaged_repair_is_safe(r, condition) ||
+           (unmanaged_leaver(condition) != NULL && condition->full == condition->set_view.wanted);
 }
 
-const struct replica_view *unmanaged_successor(const struct condition *v)
+const struct replica_view *unmanaged_successor(const struct condition *condition)
 {
     const struct replica_view *found = NULL;
 
-    if (unmanaged_leaver(v) == NULL || v->full != v->set_view.wanted + 1) /* of two extra ones, a stale one might move up */
+    if (unmanaged_leaver(condition) == NULL ||
+        condition->full != condition->set_view.wanted + 1) /* of two extra ones, a stale one might move up */
         return NULL;
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) && !c->draining && (found == NULL || !topo_volume_names(v->set_view.volume, c->node)))
-            found = c;
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica_serves(replica) && !replica->draining &&
+            (found == NULL || !topo_volume_names(condition->set_view.volume, replica->node)))
+            found = replica;
     return found;
 }
 
@@ -137,16 +142,16 @@ static void forget(struct unmanaged_repair *f)
 static void note_outcome(struct unmanaged_repair *f)
 {
     struct repair *r = f->repair;
-    struct work_item *c = planner_touch(r, f->volume_id);
+    struct work_item *item = planner_touch(r, f->volume_id);
 
-    if (c != NULL && f->why[0] != '\0') {
-        planner_failed(r, c, f->target, f->why);
-    } else if (c != NULL) {
-        c->retry_ms = planner_now_ms(r) + REPORTED_MS;
+    if (item != NULL && f->why[0] != '\0') {
+        planner_failed(r, item, f->target, f->why);
+    } else if (item != NULL) {
+        item->retry_ms = planner_now_ms(r) + REPORTED_MS;
         if (!f->has_recopied)
-            c->failures = 0;
+            item->failures = 0;
         if (f->stage == DELETING)
-            c->retired_location = f->leaver_location;
+            item->retired_location = f->leaver_location;
         else
             planner_note(r, (struct event){EVENT_MADE, f->target->url, f->volume_id, 1, NULL});
     }
@@ -303,30 +308,31 @@ static void run_stage(struct unmanaged_repair *f, enum stage stage)
 
 /* ---- between the tasks of a move ---- */
 
-static bool is_leaving(const struct unmanaged_repair *f, const struct condition *v)
+static bool is_leaving(const struct unmanaged_repair *f, const struct condition *condition)
 {
-    const struct replica_view *leaver = unmanaged_leaver(v);
+    const struct replica_view *leaver = unmanaged_leaver(condition);
 
     return leaver != NULL && leaver->node == f->leaver;
 }
 
 /* Of two replicas of a volume that wants one, nothing keeps both from getting writes.  So the leaver stays frozen beside its
  * successor, unless the drain is cancelled while both are online and it is the listed one. */
-static bool may_thaw(const struct unmanaged_repair *f, const struct condition *v, const struct replica_view *c)
+static bool may_thaw(const struct unmanaged_repair *f, const struct condition *condition, const struct replica_view *replica)
 {
-    bool is_due = f->why[0] != '\0' || planner_now_ms(f->repair) >= f->rests_since_ms + FROZEN_MS || !is_leaving(f, v);
+    bool is_due = f->why[0] != '\0' || planner_now_ms(f->repair) >= f->rests_since_ms + FROZEN_MS || !is_leaving(f, condition);
 
-    if (!replica_serves(c) || !f->is_single)
-        return replica_serves(c) && is_due;
-    return is_due && (v->full == 1 || !c->draining) && v->full == set_record_count(&v->set_view.set, ROLE_FULL) &&
-           topo_volume_names(v->set_view.volume, c->node);
+    if (!replica_serves(replica) || !f->is_single)
+        return replica_serves(replica) && is_due;
+    return is_due && (condition->full == 1 || !replica->draining) &&
+           condition->full == set_record_count(&condition->set_view.set, ROLE_FULL) &&
+           topo_volume_names(condition->set_view.volume, replica->node);
 }
 
 /* If the leaver was read-only before this leader froze it, only the other members suggest that an earlier leader had done that. */
-static bool is_frozen_alone(const struct condition *v, const struct replica_view *leaver)
+static bool is_frozen_alone(const struct condition *condition, const struct replica_view *leaver)
 {
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) && unmanaged_accepts_changes(c->replica))
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica_serves(replica) && unmanaged_accepts_changes(replica->replica))
             return !unmanaged_accepts_changes(leaver->replica);
     return false;
 }
@@ -335,31 +341,32 @@ static bool is_frozen_alone(const struct condition *v, const struct replica_view
 static void review_rest(void *arg)
 {
     struct unmanaged_repair *f = arg;
-    struct condition v;
-    const struct replica_view *c =
-        planner_look(f->repair, f->volume_id, &v) ? set_view_replica(&v.set_view, f->leaver_location) : NULL;
+    struct condition condition;
+    const struct replica_view *replica =
+        planner_look(f->repair, f->volume_id, &condition) ? set_view_replica(&condition.set_view, f->leaver_location) : NULL;
 
     loop_timer_set(&f->timer, REVIEW_MS);
-    if (c == NULL || c->role != ROLE_FULL || (!f->is_frozen && planner_now_ms(f->repair) >= f->rests_since_ms + REPORTED_MS)) {
+    if (replica == NULL || replica->role != ROLE_FULL ||
+        (!f->is_frozen && planner_now_ms(f->repair) >= f->rests_since_ms + REPORTED_MS)) {
         forget(f);
-    } else if (!f->is_frozen || !may_thaw(f, &v, c)) {
+    } else if (!f->is_frozen || !may_thaw(f, &condition, replica)) {
         f->awaits_unseal = false;
     } else if (f->took_deletes) {
         run_stage(f, THAWING);
     } else {
-        f->is_frozen = f->awaits_unseal = is_frozen_alone(&v, c);
+        f->is_frozen = f->awaits_unseal = is_frozen_alone(&condition, replica);
     }
 }
 
-uint32_t unmanaged_report_frozen(const struct repair *r, const struct reporter *s)
+uint32_t unmanaged_report_frozen(const struct repair *r, const struct reporter *reporter)
 {
     uint32_t count = 0;
 
     for (const struct unmanaged_repair *f = LIST_FIRST(&r->unmanaged_repairs); f != NULL; f = LIST_NEXT(f, entry)) {
         if (!f->awaits_unseal)
             continue;
-        reportf(s, "Volume %u is still read-only on %s after a drain. Run `dfs volume unseal %u`.", f->volume_id, f->leaver->url,
-                f->volume_id);
+        reportf(reporter, "Volume %u is still read-only on %s after a drain. Run `dfs volume unseal %u`.", f->volume_id,
+                f->leaver->url, f->volume_id);
         count++;
     }
     return count;
@@ -368,47 +375,48 @@ uint32_t unmanaged_report_frozen(const struct repair *r, const struct reporter *
 /* ---- beginning and cancelling ---- */
 
 /* The replica that has seen most. */
-static struct data_node *best_source(const struct condition *v)
+static struct data_node *best_source(const struct condition *condition)
 {
     const struct replica *best = NULL;
 
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) &&
-            (best == NULL || c->replica->file_count + c->replica->delete_count > best->file_count + best->delete_count))
-            best = c->replica;
+    FOREACH_REPLICA (replica, &condition->set_view)
+        if (replica_serves(replica) &&
+            (best == NULL || replica->replica->file_count + replica->replica->delete_count > best->file_count + best->delete_count))
+            best = replica->replica;
     CHECK(best != NULL);
     return best->node;
 }
 
 /* The leaver may have a corrupt record, so with each failure the next listed member that lacks nothing takes its turn.  A successor
  * is compared with the member from which it was copied. */
-static struct data_node *source_of_move(const struct unmanaged_repair *f, const struct condition *v,
+static struct data_node *source_of_move(const struct unmanaged_repair *f, const struct condition *condition,
                                         const struct replica_view *leaver)
 {
     const struct work_item *item = id_table_find(&f->repair->work_items, f->volume_id);
-    const struct topo_volume *volume = v->set_view.volume;
+    const struct topo_volume *volume = condition->set_view.volume;
     struct data_node *members[VIEW_REPLICAS_MAX] = {leaver->node};
     uint32_t count = 1;
 
-    FOREACH_REPLICA (c, &v->set_view) {
-        if (c == leaver || !replica_serves(c) || c->node == f->target || !topo_volume_names(volume, c->node) ||
-            !topo_volume_names(volume, leaver->node) || unmanaged_has_more_changes(leaver->replica, c->replica))
+    FOREACH_REPLICA (replica, &condition->set_view) {
+        if (replica == leaver || !replica_serves(replica) || replica->node == f->target ||
+            !topo_volume_names(volume, replica->node) || !topo_volume_names(volume, leaver->node) ||
+            unmanaged_has_more_changes(leaver->replica, replica->replica))
             continue;
-        if (c->node == f->source && f->why[0] == '\0')
-            return c->node;
-        members[count++] = c->node;
+        if (replica->node == f->source && f->why[0] == '\0')
+            return replica->node;
+        members[count++] = replica->node;
     }
     return members[item == NULL || (f->source == leaver->node && f->why[0] == '\0') ? 0 : item->failures % count];
 }
 
 /* A successor may be overwritten only if it has never had writes of its own, which is not known of a single replica, and has no
  * more records than the leaver.  Returns the first stage. */
-static enum stage plan_move(struct unmanaged_repair *f, const struct condition *v, const struct replica_view *leaver)
+static enum stage plan_move(struct unmanaged_repair *f, const struct condition *condition, const struct replica_view *leaver)
 {
-    const struct replica_view *there = condition_replica_at(v, f->target);
-    const struct topo_volume *volume = v->set_view.volume;
+    const struct replica_view *there = condition_replica_at(condition, f->target);
+    const struct topo_volume *volume = condition->set_view.volume;
 
-    f->source = source_of_move(f, v, leaver);
+    f->source = source_of_move(f, condition, leaver);
     f->leaver = leaver->node;
     f->leaver_location = leaver->location;
     if (unmanaged_accepts_changes(leaver->replica)) {
@@ -416,7 +424,7 @@ static enum stage plan_move(struct unmanaged_repair *f, const struct condition *
         f->took_deletes = true;
     }
     f->awaits_unseal = false;
-    f->is_single = v->set_view.wanted == 1;
+    f->is_single = condition->set_view.wanted == 1;
     f->has_successor = there != NULL && replica_serves(there);
     f->may_overwrite = f->has_successor && !f->is_single && topo_volume_names(volume, f->leaver) &&
                        !topo_volume_names(volume, f->target) && !unmanaged_has_more_changes(there->replica, leaver->replica);
@@ -443,21 +451,21 @@ static struct unmanaged_repair *entry_for(struct repair *r, uint32_t volume_id, 
     return f;
 }
 
-int unmanaged_repair_begin(struct repair *r, const struct condition *v, struct data_node *target)
+int unmanaged_repair_begin(struct repair *r, const struct condition *condition, struct data_node *target)
 {
-    const struct replica_view *leaver = unmanaged_leaver(v);
-    struct unmanaged_repair *f = entry_for(r, v->set_view.set.volume_id, leaver);
+    const struct replica_view *leaver = unmanaged_leaver(condition);
+    struct unmanaged_repair *f = entry_for(r, condition->set_view.set.volume_id, leaver);
 
-    CHECK(leaver != NULL || unmanaged_repair_is_safe(r, v));
+    CHECK(leaver != NULL || unmanaged_repair_is_safe(r, condition));
     if (f == NULL)
         return DFS_ENOMEM;
     f->target = target;
-    f->disk_type = data_node_pick_disk_type(target, choice_disk_type(v, target->repair_node));
-    f->copy_ms = (uint32_t)min_u64(COPY_MS + v->file_bytes / 1024, INT32_MAX);
-    memcpy(f->collection, v->set_view.volume->layout->collection, sizeof f->collection);
+    f->disk_type = data_node_pick_disk_type(target, choice_disk_type(condition, target->repair_node));
+    f->copy_ms = (uint32_t)min_u64(COPY_MS + condition->file_bytes / 1024, INT32_MAX);
+    memcpy(f->collection, condition->set_view.volume->layout->collection, sizeof f->collection);
     if (leaver == NULL)
-        f->source = best_source(v);
-    int rc = send_stage(f, leaver != NULL ? plan_move(f, v, leaver) : COPYING);
+        f->source = best_source(condition);
+    int rc = send_stage(f, leaver != NULL ? plan_move(f, condition, leaver) : COPYING);
 
     f->why[0] = '\0';
     f->is_cancelled = rc != 0; /* the caller tries again, so it counts as no failure */
@@ -476,29 +484,29 @@ static void cancel(struct unmanaged_repair *f)
 }
 
 /* Whether the copy is done, except for its response. */
-static bool is_done(const struct unmanaged_repair *f, const struct condition *v)
+static bool is_done(const struct unmanaged_repair *f, const struct condition *condition)
 {
-    const struct replica_view *there = condition_replica_at(v, f->target);
+    const struct replica_view *there = condition_replica_at(condition, f->target);
 
     return there != NULL && (there->legacy || there->brought || replica_serves(there));
 }
 
-static bool may_go_on(const struct unmanaged_repair *f, const struct condition *v)
+static bool may_go_on(const struct unmanaged_repair *f, const struct condition *condition)
 {
     if (f->leaver == NULL)
-        return unmanaged_repair_is_safe(f->repair, v) || is_done(f, v);
-    return f->stage == DELETING || is_leaving(f, v);
+        return unmanaged_repair_is_safe(f->repair, condition) || is_done(f, condition);
+    return f->stage == DELETING || is_leaving(f, condition);
 }
 
-bool unmanaged_repair_watch(struct repair *r, const struct condition *v)
+bool unmanaged_repair_watch(struct repair *r, const struct condition *condition)
 {
     struct unmanaged_repair *f;
 
     LIST_FOREACH(f, &r->unmanaged_repairs, entry)
     {
-        if (f->volume_id != v->set_view.set.volume_id || f->stage == RESTING)
+        if (f->volume_id != condition->set_view.set.volume_id || f->stage == RESTING)
             continue;
-        if (!may_go_on(f, v))
+        if (!may_go_on(f, condition))
             cancel(f);
         return true;
     }
@@ -525,14 +533,14 @@ static void on_unmounted(void *arg, enum grpc_status status, struct bytes messag
         log_warning("cannot unmount a replica that gets no writes: %.*s", BYTES_SHOWN(message, 120));
 }
 
-int unmanaged_unmount(struct repair *r, struct work_item *c, struct data_node *n)
+int unmanaged_unmount(struct repair *r, struct work_item *item, struct data_node *n)
 {
     VolumeServerPb__VolumeUnmountRequest req = VOLUME_SERVER_PB__VOLUME_UNMOUNT_REQUEST__INIT;
 
-    if (c->retry_ms > planner_now_ms(r))
+    if (item->retry_ms > planner_now_ms(r))
         return DFS_EBUSY;
-    c->retry_ms = planner_now_ms(r) + REPORTED_MS;
-    req.volume_id = c->volume_id;
+    item->retry_ms = planner_now_ms(r) + REPORTED_MS;
+    req.volume_id = item->volume_id;
     return data_node_call(n, r->deps.loop, SERVICE "VolumeUnmount", &req.base,
                           &volume_server_pb__volume_unmount_response__descriptor, REPORTED_MS, on_unmounted, NULL);
 }

@@ -78,31 +78,31 @@ static void log_moves(const struct batch *b)
     }
 }
 
-static void end_move(struct controller *k, const struct move *m)
+static void end_move(struct controller *controller, const struct move *m)
 {
-    struct location_note *p = soft_state_location(k, m->location);
+    struct location_note *p = soft_state_location(controller, m->location);
     struct set_record set;
 
     if (m->from == ROLE_FULL && --p->outs == 0 && p->owner != NULL)
         updates_wake(p->owner);
-    fsm_sets_find(&k->fsm->sets, m->volume_id, &set);
-    if (k->watch.changed != NULL && set_record_role(&set, m->location) == m->to)
-        k->watch.changed(k->watch.arg, m->volume_id, m->location, m->from, m->to, m->cause);
+    fsm_sets_find(&controller->fsm->sets, m->volume_id, &set);
+    if (controller->watch.changed != NULL && set_record_role(&set, m->location) == m->to)
+        controller->watch.changed(controller->watch.arg, m->volume_id, m->location, m->from, m->to, m->cause);
 }
 
 static void end_batch(struct batch *b)
 {
-    struct controller *k = b->controller;
+    struct controller *controller = b->controller;
 
     log_moves(b);
     for (uint32_t i = 0; i < b->count; i++) {
-        struct volume_note *v = id_table_find(&k->volumes, b->volume_ids[i]);
+        struct volume_note *v = id_table_find(&controller->volumes, b->volume_ids[i]);
 
         v->changing = false;
-        soft_state_touch(k, v->id);
+        soft_state_touch(controller, v->id);
     }
     for (uint32_t i = 0; i < b->move_count; i++)
-        end_move(k, &b->moves[i]);
+        end_move(controller, &b->moves[i]);
     detach(b);
 }
 
@@ -125,9 +125,9 @@ static void propose(struct batch *b)
     b->proposed = raft_cluster_propose(b->controller->raft, &e, on_proposed, b) == 0;
 }
 
-static struct batch **open_batch(struct controller *k, enum entry_op op)
+static struct batch **open_batch(struct controller *controller, enum entry_op op)
 {
-    return &k->open_batches[op == ENTRY_SHARD_SETS];
+    return &controller->open_batches[op == ENTRY_SHARD_SETS];
 }
 
 static void close_batch(struct batch **open)
@@ -137,24 +137,24 @@ static void close_batch(struct batch **open)
     *open = NULL;
 }
 
-void changes_propose(struct controller *k)
+void changes_propose(struct controller *controller)
 {
-    close_batch(open_batch(k, ENTRY_SETS));
-    close_batch(open_batch(k, ENTRY_SHARD_SETS));
+    close_batch(open_batch(controller, ENTRY_SETS));
+    close_batch(open_batch(controller, ENTRY_SHARD_SETS));
 }
 
-void changes_retry(struct controller *k)
+void changes_retry(struct controller *controller)
 {
-    changes_propose(k);
-    for (struct batch *b = LIST_FIRST(&k->batches); b != NULL; b = LIST_NEXT(b, entry))
+    changes_propose(controller);
+    for (struct batch *b = LIST_FIRST(&controller->batches); b != NULL; b = LIST_NEXT(b, entry))
         if (!b->proposed)
             propose(b);
 }
 
-void changes_abandon(struct controller *k)
+void changes_abandon(struct controller *controller)
 {
-    *open_batch(k, ENTRY_SETS) = *open_batch(k, ENTRY_SHARD_SETS) = NULL;
-    for (struct batch *b = LIST_FIRST(&k->batches), *next; b != NULL; b = next) {
+    *open_batch(controller, ENTRY_SETS) = *open_batch(controller, ENTRY_SHARD_SETS) = NULL;
+    for (struct batch *b = LIST_FIRST(&controller->batches), *next; b != NULL; b = next) {
         next = LIST_NEXT(b, entry);
         detach(b);
         if (!b->proposed)
@@ -162,38 +162,39 @@ void changes_abandon(struct controller *k)
     }
 }
 
-void changes_verify(const struct controller *k)
+void changes_verify(const struct controller *controller)
 {
     uint32_t batches = 0, changes = 0, outs = 0;
 
-    for (const struct batch *b = LIST_FIRST(&k->batches); b != NULL; b = LIST_NEXT(b, entry), batches++) {
+    for (const struct batch *b = LIST_FIRST(&controller->batches); b != NULL; b = LIST_NEXT(b, entry), batches++) {
         for (uint32_t i = 0; i < b->count; i++, changes++) {
-            const struct volume_note *v = id_table_find(&k->volumes, b->volume_ids[i]);
+            const struct volume_note *v = id_table_find(&controller->volumes, b->volume_ids[i]);
 
             CHECK(v != NULL && v->changing);
         }
         for (const struct move *m = b->moves; m < b->moves + b->move_count; m++) {
-            CHECK(m->from != ROLE_FULL || k->location_notes[m->location - 1].outs > 0);
+            CHECK(m->from != ROLE_FULL || controller->location_notes[m->location - 1].outs > 0);
             outs += m->from == ROLE_FULL;
         }
     }
-    for (const struct volume_note *v = id_table_next(&k->volumes, 0); v != NULL; v = id_table_next(&k->volumes, v->id))
+    for (const struct volume_note *v = id_table_next(&controller->volumes, 0); v != NULL;
+         v = id_table_next(&controller->volumes, v->id))
         changes -= v->changing;
-    for (uint32_t i = 0; i < k->location_count; i++)
-        outs -= k->location_notes[i].outs;
-    CHECK(batches == k->batch_count && batches <= CHANGES_BATCHES_MAX && changes == 0 && outs == 0);
+    for (uint32_t i = 0; i < controller->location_count; i++)
+        outs -= controller->location_notes[i].outs;
+    CHECK(batches == controller->batch_count && batches <= CHANGES_BATCHES_MAX && changes == 0 && outs == 0);
 }
 
 /* Makes sure that the open batch of that kind has room for any one change. */
-static int make_room(struct controller *k, enum entry_op op)
+static int make_room(struct controller *controller, enum entry_op op)
 {
     size_t most = op == ENTRY_SETS ? SET_CHANGE_BYTES(FSM_MEMBERS_MAX) + SET_CODING_BYTES : SHARD_CHANGE_BYTES(FSM_HOLDERS_MAX);
-    struct batch *b = *open_batch(k, op);
+    struct batch *b = *open_batch(controller, op);
 
     if (b != NULL && b->changes.n + most <= SET_CHANGES_BYTES_MAX && b->move_count + 2 * FSM_MEMBERS_MAX <= BATCH_MOVES_MAX)
         return 0;
-    close_batch(open_batch(k, op));
-    if (k->batch_count >= CHANGES_BATCHES_MAX)
+    close_batch(open_batch(controller, op));
+    if (controller->batch_count >= CHANGES_BATCHES_MAX)
         return DFS_EBUSY;
     b = calloc(1, sizeof *b);
     if (b == NULL || (b->changes.out = malloc(SET_CHANGES_BYTES_MAX)) == NULL) {
@@ -201,24 +202,26 @@ static int make_room(struct controller *k, enum entry_op op)
         return DFS_ENOMEM;
     }
     b->changes.cap = SET_CHANGES_BYTES_MAX;
-    b->controller = k;
-    LIST_INSERT_HEAD(&k->batches, b, entry);
-    k->batch_count++;
+    b->controller = controller;
+    LIST_INSERT_HEAD(&controller->batches, b, entry);
+    controller->batch_count++;
     b->op = op;
-    *open_batch(k, op) = b;
+    *open_batch(controller, op) = b;
     return 0;
 }
 
-static void add_move(struct batch *b, const struct set_view *s, const struct decision *v, uint32_t location)
+static void add_move(struct batch *b, const struct set_view *s, const struct decision *decision, uint32_t location)
 {
-    const struct replica_view *c = set_view_replica(s, location);
+    const struct replica_view *replica = set_view_replica(s, location);
     struct move m = {s->set.volume_id, location, (uint8_t)set_record_role(&s->set, location),
-                     (uint8_t)set_record_role(&v->set, location), CAUSE_DISCOVERED};
+                     (uint8_t)set_record_role(&decision->set, location), CAUSE_DISCOVERED};
 
     if (m.from == m.to)
         return;
-    m.cause = c != NULL ? v->causes[c - s->replicas] : m.to == ROLE_BACKFILLING ? CAUSE_PLANNED : CAUSE_DISCOVERED;
-    if (v->follows_move)
+    m.cause = replica != NULL            ? decision->causes[replica - s->replicas]
+              : m.to == ROLE_BACKFILLING ? CAUSE_PLANNED
+                                         : CAUSE_DISCOVERED;
+    if (decision->follows_move)
         m.cause = CAUSE_MOVED;
     soft_state_location(b->controller, location)->outs += m.from == ROLE_FULL;
     b->moves[b->move_count++] = m;
@@ -235,55 +238,55 @@ static int reject_for_room(uint32_t volume_id, const char *kind, uint32_t limit_
 }
 
 /* Enters the volume in the open batch of that kind, to which the caller then appends the change. */
-static int begin_change(struct controller *k, enum entry_op op, uint32_t volume_id, struct batch **out)
+static int begin_change(struct controller *controller, enum entry_op op, uint32_t volume_id, struct batch **out)
 {
-    int rc = make_room(k, op);
-    struct volume_note *note = rc == 0 ? soft_state_volume(k, volume_id) : NULL;
+    int rc = make_room(controller, op);
+    struct volume_note *note = rc == 0 ? soft_state_volume(controller, volume_id) : NULL;
 
     if (note == NULL)
         return rc != 0 ? rc : DFS_ENOMEM;
-    CHECK(k->rules && !note->changing);
+    CHECK(controller->rules && !note->changing);
     note->changing = true;
-    *out = *open_batch(k, op);
+    *out = *open_batch(controller, op);
     (*out)->volume_ids[(*out)->count++] = volume_id;
-    soft_state_wake(k);
+    soft_state_wake(controller);
     return 0;
 }
 
-int changes_add(struct controller *k, const struct set_view *s, const struct decision *v)
+int changes_add(struct controller *controller, const struct set_view *s, const struct decision *decision)
 {
-    struct set_record set = v->set;
+    struct set_record set = decision->set;
     struct batch *b;
 
-    CHECK(v->changes);
-    if (!fsm_admits_set(&k->fsm->sets, &s->set, &set))
+    CHECK(decision->changes);
+    if (!fsm_admits_set(&controller->fsm->sets, &s->set, &set))
         return reject_for_room(set.volume_id, "replica", FSM_SETS_BYTES_MAX);
-    int rc = begin_change(k, ENTRY_SETS, set.volume_id, &b);
+    int rc = begin_change(controller, ENTRY_SETS, set.volume_id, &b);
 
     if (rc != 0)
         return rc;
     set_change_code(&b->changes, &(uint32_t){s->set.generation}, &set);
     for (uint32_t i = 0; i < s->set.count; i++)
-        add_move(b, s, v, s->set.members[i].location);
+        add_move(b, s, decision, s->set.members[i].location);
     for (uint32_t i = 0; i < set.count; i++)
         if (set_record_role(&s->set, set.members[i].location) == ROLE_OUTSIDE)
-            add_move(b, s, v, set.members[i].location);
+            add_move(b, s, decision, set.members[i].location);
     return 0;
 }
 
-int changes_add_shard_set(struct controller *k, const struct shard_record *after)
+int changes_add_shard_set(struct controller *controller, const struct shard_record *after)
 {
     struct shard_record before, record = *after;
     struct set_record set;
     struct batch *b;
 
-    fsm_sets_find(&k->fsm->sets, record.volume_id, &set);
+    fsm_sets_find(&controller->fsm->sets, record.volume_id, &set);
     if (record.flags & SHARD_SET_IS_DELETED)
         CHECK((set.flags & SET_IS_DELETED) || set_coding_state(&set.coding, record.id) == SHARD_SET_UNLISTED);
-    fsm_shards_find(&k->fsm->shards, record.volume_id, record.id, &before);
-    if (!fsm_admits_shard_set(&k->fsm->shards, &before, &record))
+    fsm_shards_find(&controller->fsm->shards, record.volume_id, record.id, &before);
+    if (!fsm_admits_shard_set(&controller->fsm->shards, &before, &record))
         return reject_for_room(record.volume_id, "shard", FSM_SHARDS_BYTES_MAX);
-    int rc = begin_change(k, ENTRY_SHARD_SETS, record.volume_id, &b);
+    int rc = begin_change(controller, ENTRY_SHARD_SETS, record.volume_id, &b);
 
     if (rc == 0)
         shard_change_code(&b->changes, &before.generation, &record);

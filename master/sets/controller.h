@@ -56,25 +56,25 @@ struct controller_deps {
 /* Call after the Raft cluster and the topology are set up.  DFS_ENOMEM. */
 int controller_new(const struct controller_deps *deps, struct controller **out);
 /* After raft_cluster_stop(), when all calls have ended.  NULL is allowed. */
-void controller_free(struct controller *k);
+void controller_free(struct controller *controller);
 /* One watcher; w is copied. */
-void controller_watch(struct controller *k, const struct controller_watch *w);
+void controller_watch(struct controller *controller, const struct controller_watch *w);
 /* One watcher.  on_live(arg) is called when a data directory's server has become live, possibly from inside a function of this
  * header.  It must not change the controller. */
-void controller_watch_live(struct controller *k, void (*on_live)(void *arg), void *arg);
+void controller_watch_live(struct controller *controller, void (*on_live)(void *arg), void *arg);
 /* The Raft cluster's view or state has changed. */
-void controller_update(struct controller *k);
+void controller_update(struct controller *controller);
 /* The server has come up or gone down. */
-void controller_server_changed(struct controller *k, struct data_node *n);
+void controller_server_changed(struct controller *controller, struct data_node *n);
 
 /* Whether this master is the leader.  The functions below may be used only then. */
-bool controller_is_active(const struct controller *k);
+bool controller_is_active(const struct controller *controller);
 /* Copies the list, which the servers get with their leases for as long as this master leads. */
-void controller_note_unavailable(struct controller *k, const struct unavailable_volumes *list);
+void controller_note_unavailable(struct controller *controller, const struct unavailable_volumes *list);
 /* Whether it has reviewed all touched volumes, and no change is in flight. */
-bool controller_is_idle(const struct controller *k);
+bool controller_is_idle(const struct controller *controller);
 /* The location of a server's directory (an index into its uuids); 0 if it is not committed yet. */
-uint32_t controller_location(struct controller *k, const struct data_node *n, uint32_t dir);
+uint32_t controller_location(struct controller *controller, const struct data_node *n, uint32_t dir);
 /* Whether the server has a live Attend stream, so that it can receive a replica. */
 bool controller_sees_live(const struct data_node *n);
 /* Begins to load what controller_sees_live() and controller_location() read. */
@@ -87,27 +87,27 @@ uint64_t controller_background_bytes_per_s(const struct data_node *n);
 
 /* Starts a backfill, also of a replica outside the set.  Needs a confirmed set, a live full member, a live target, and not
  * rules_forbid_backfill().  An unmanaged set becomes managed, and unmanaged again when it has and wants a single replica. */
-int controller_backfill(struct controller *k, uint32_t volume_id, uint32_t location);
+int controller_backfill(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* The same, and the log marks the member at `from` as the one to retire afterwards (replica_view.leaving); 0 marks none. */
-int controller_replace(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t location);
+int controller_replace(struct controller *controller, uint32_t volume_id, uint32_t from, uint32_t location);
 /* The replica steps down, goes OUT, and is quarantined.  To retire a full member, as many others must remain as the replication
  * asks for, or one fewer if replica_view_is_unmovable(); for a backfilling one or one outside the set, one suffices.
  *  Not for a legacy replica. */
-int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location);
+int controller_retire(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* Has a member's server move it to another of its data directories, `to`.  The server then continues without a leader, and
  * replica_view.move shows its state.  Returns 0 also if that move is running, and DFS_EBUSY if another one is.  DFS_EDENIED:
  * rules_why_no_move() has a reason.  DFS_EINVAL: `to` is not another directory of it. */
-int controller_move(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t to);
+int controller_move(struct controller *controller, uint32_t volume_id, uint32_t from, uint32_t to);
 /* Cancels the member's move, unless its server has already switched to the target, and clears MOVE_FAILED. */
-int controller_cancel_move(struct controller *k, uint32_t volume_id, uint32_t location);
+int controller_cancel_move(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* Forgets an expected or backfilling replica, or an offline member of an unmanaged set that is not its last.  The files stay. */
-int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t location);
+int controller_abandon(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* Makes that replica, whose server must be live, a full member, and takes all offline members OUT.  DFS_EBUSY while they may
  * hold a lease; DFS_EDENIED if it is not a full member and a full member is up. */
-int controller_accept(struct controller *k, uint32_t volume_id, uint32_t location);
+int controller_accept(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* Has the replica's server drop its open loss, if it has one; its report then shows that.  controller_accept() includes this. */
-void controller_accept_loss(struct controller *k, uint32_t volume_id, uint32_t location);
+void controller_accept_loss(struct controller *controller, uint32_t volume_id, uint32_t location);
 /* Marks a volume as deleted when none of its replicas is available. */
-int controller_write_off(struct controller *k, uint32_t volume_id);
+int controller_write_off(struct controller *controller, uint32_t volume_id);
 
 #endif

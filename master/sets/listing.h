@@ -16,6 +16,6 @@ bool listing_replication(void *arg, const struct topo_volume *v, struct replica_
 /* topology.judge; arg: the controller. */
 void listing_judge(void *arg, struct topo_volume *v);
 /* The document of /vol/sets, for the ids from `first` to `last`. */
-void listing_json(struct controller *k, uint32_t first, uint32_t last, struct jsonw *w);
+void listing_json(struct controller *controller, uint32_t first, uint32_t last, struct jsonw *w);
 
 #endif

@@ -10,6 +10,6 @@
  */
 const struct replica_view *lost_writes_holder(const struct set_view *s);
 /* Adds the orders for replicas with a loss to a decision that is otherwise complete. */
-void lost_writes_order(const struct set_view *s, struct decision *v);
+void lost_writes_order(const struct set_view *s, struct decision *decision);
 
 #endif

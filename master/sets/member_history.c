@@ -32,23 +32,23 @@ static void follow_watermarks(struct member_history *p, struct watermark now)
         p->last = now;
 }
 
-void member_history_note(struct replica_note *c)
+void member_history_note(struct replica_note *note)
 {
-    const struct session *a = c->session;
-    const struct replica_report *r = &c->report;
-    struct controller *k = a->controller;
+    const struct session *session = note->session;
+    const struct replica_report *r = &note->report;
+    struct controller *controller = session->controller;
     bool intact = r->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
     struct set_record set;
     struct member_history *p;
 
-    c->known_good &= intact || r->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT;
-    if (!k->rules || c->dir >= a->location_count || !fsm_sets_find(&k->fsm->sets, c->volume_id, &set))
+    note->known_good &= intact || r->state == DFS_PB__REPLICA_STATE__REPLICA_INCONSISTENT;
+    if (!controller->rules || note->dir >= session->location_count || !fsm_sets_find(&controller->fsm->sets, note->volume_id, &set))
         return;
-    if ((set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) || set_record_role(&set, a->locations[c->dir]) != ROLE_FULL) {
-        member_history_forget(k, c->volume_id, a->locations[c->dir]);
+    if ((set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) || set_record_role(&set, session->locations[note->dir]) != ROLE_FULL) {
+        member_history_forget(controller, note->volume_id, session->locations[note->dir]);
         return;
     }
-    p = id_table_get(&soft_state_location(k, a->locations[c->dir])->histories, c->volume_id, sizeof *p);
+    p = id_table_get(&soft_state_location(controller, session->locations[note->dir])->histories, note->volume_id, sizeof *p);
     if (p == NULL)
         return;
     p->regressed |= (r->generation != 0 && r->generation < p->generation) || (intact && r->agreed_ns < p->saved_ns);
@@ -58,47 +58,48 @@ void member_history_note(struct replica_note *c)
         p->regressed = false;
         p->saved_ns = min_u64(p->saved_ns, r->agreed_ns);
     }
-    follow_watermarks(p, (struct watermark){r->agreed_ns, a->heartbeat_ms});
+    follow_watermarks(p, (struct watermark){r->agreed_ns, session->heartbeat_ms});
 }
 
 void member_history_mark_known_good(struct set_view *s)
 {
     if (set_record_count(&s->set, ROLE_FULL) < s->set.count)
         return;
-    FOREACH_REPLICA (c, s) {
-        if (c->role == ROLE_FULL && c->reported && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY &&
-            c->report->generation == s->set.generation) {
-            soft_state_find(c->node->session, s->set.volume_id)->known_good = true;
+    FOREACH_REPLICA (replica, s) {
+        if (replica->role == ROLE_FULL && replica->reported && replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY &&
+            replica->report->generation == s->set.generation) {
+            soft_state_find(replica->node->session, s->set.volume_id)->known_good = true;
             s->unverified = false;
         }
     }
 }
 
-bool member_history_regressed(struct controller *k, uint32_t volume_id, const struct replica_view *c)
+bool member_history_regressed(struct controller *controller, uint32_t volume_id, const struct replica_view *replica)
 {
-    const struct member_history *p = id_table_find(&soft_state_location(k, c->location)->histories, volume_id);
+    const struct member_history *p = id_table_find(&soft_state_location(controller, replica->location)->histories, volume_id);
 
-    return p != NULL && c->reported && (p->regressed || (c->replica != NULL && c->report->agreed_ns < p->saved_ns));
+    return p != NULL && replica->reported &&
+           (p->regressed || (replica->replica != NULL && replica->report->agreed_ns < p->saved_ns));
 }
 
-void member_history_note_stop(struct controller *k, uint32_t volume_id, uint32_t location)
+void member_history_note_stop(struct controller *controller, uint32_t volume_id, uint32_t location)
 {
-    struct member_history *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+    struct member_history *p = id_table_find(&soft_state_location(controller, location)->histories, volume_id);
 
     if (p != NULL)
         p->was_stopped = true;
 }
 
-bool member_history_was_stopped(struct controller *k, uint32_t volume_id, uint32_t location)
+bool member_history_was_stopped(struct controller *controller, uint32_t volume_id, uint32_t location)
 {
-    const struct member_history *p = id_table_find(&soft_state_location(k, location)->histories, volume_id);
+    const struct member_history *p = id_table_find(&soft_state_location(controller, location)->histories, volume_id);
 
     return p != NULL && p->was_stopped;
 }
 
-void member_history_forget(struct controller *k, uint32_t volume_id, uint32_t location)
+void member_history_forget(struct controller *controller, uint32_t volume_id, uint32_t location)
 {
-    struct id_table *histories = &soft_state_location(k, location)->histories;
+    struct id_table *histories = &soft_state_location(controller, location)->histories;
 
     if (id_table_find(histories, volume_id) != NULL)
         id_table_remove(histories, volume_id);

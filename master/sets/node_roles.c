@@ -28,36 +28,37 @@ uint64_t node_roles_master_incarnation(const struct raft_view *view, const struc
     return 0;
 }
 
-bool node_roles_is_running(const struct session *a)
+bool node_roles_is_running(const struct session *session)
 {
-    const struct controller *k = a->controller;
-    const struct node_health *h = a->node->health;
+    const struct controller *controller = session->controller;
+    const struct node_health *h = session->node->health;
 
-    if (a->stream != NULL && k->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS)
+    if (session->stream != NULL && controller->ticked_ms < session->heartbeat_ms + SESSION_SUSPECT_MS)
         return true;
     if (h == NULL || h->has_left)
         return false;
-    if (node_health_passes_probes(a->node))
+    if (node_health_passes_probes(session->node))
         return true;
-    return h->master_incarnation != 0 && h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
+    return h->master_incarnation != 0 &&
+           h->master_incarnation == node_roles_master_incarnation(raft_view(controller->raft), session->node);
 }
 
-const struct session *node_roles_find(const struct controller *k, enum own_daemon daemon, const char *address)
+const struct session *node_roles_find(const struct controller *controller, enum own_daemon daemon, const char *address)
 {
     if (address[0] == '\0')
         return NULL;
-    TOPOLOGY_FOREACH_NODE (n, k->topology)
+    TOPOLOGY_FOREACH_NODE (n, controller->topology)
         if (n->session != NULL && strcmp(address_of(n, daemon), address) == 0 && node_roles_is_running(n->session))
             return n->session;
     return NULL;
 }
 
-const struct linked_gateway *node_roles_faulty_gateway(const struct session *a)
+const struct linked_gateway *node_roles_faulty_gateway(const struct session *session)
 {
-    const struct gateway_links *all = &a->controller->gateways;
+    const struct gateway_links *all = &session->controller->gateways;
 
-    for (enum gateway_service service = 0; a->controller->has_faulty_gateway && service < GATEWAY_SERVICES; service++) {
-        const struct linked_gateway *g = gateway_links_find(all, address_of(a->node, daemon_of_service(service)));
+    for (enum gateway_service service = 0; session->controller->has_faulty_gateway && service < GATEWAY_SERVICES; service++) {
+        const struct linked_gateway *g = gateway_links_find(all, address_of(session->node, daemon_of_service(service)));
 
         if (g != NULL && g->is_faulty)
             return g;
@@ -77,14 +78,14 @@ bool faulty_gateways_has(const struct faulty_gateways *f, const char *address)
     return false;
 }
 
-bool node_roles_excludes_gateway(const struct controller *k, enum gateway_service service, const char *address)
+bool node_roles_excludes_gateway(const struct controller *controller, enum gateway_service service, const char *address)
 {
-    return k->faulty_gateways[service].are_excluded && faulty_gateways_has(&k->faulty_gateways[service], address);
+    return controller->faulty_gateways[service].are_excluded && faulty_gateways_has(&controller->faulty_gateways[service], address);
 }
 
-bool node_roles_was_faulty_lately(const struct session *a)
+bool node_roles_was_faulty_lately(const struct session *session)
 {
-    return a->links.faulty_ms != 0 && a->controller->ticked_ms < a->links.faulty_ms + UNHEARD_MAX_MS;
+    return session->links.faulty_ms != 0 && session->controller->ticked_ms < session->links.faulty_ms + UNHEARD_MAX_MS;
 }
 
 /* Returns whether it has fitted. */
@@ -106,17 +107,17 @@ static bool add_faulty(struct faulty_gateways *f, const char *address)
 
 /* Only servers that no assign names, or their ids would be replaced again and again.  Those that have ended must not fill the list.
  */
-static void list_excluded_servers(struct controller *k)
+static void list_excluded_servers(struct controller *controller)
 {
-    k->excluded_servers[0] = '\0';
-    TOPOLOGY_FOREACH_NODE (n, k->topology) {
-        const struct session *a = n->session;
+    controller->excluded_servers[0] = '\0';
+    TOPOLOGY_FOREACH_NODE (n, controller->topology) {
+        const struct session *session = n->session;
 
-        if (a == NULL || k->is_cut_off || a->links.cause == VERDICT_NONE || a->links.cause == VERDICT_SLOW ||
-            a->links.cause == VERDICT_CLOCK)
+        if (session == NULL || controller->is_cut_off || session->links.cause == VERDICT_NONE ||
+            session->links.cause == VERDICT_SLOW || session->links.cause == VERDICT_CLOCK)
             continue;
-        if (node_roles_was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || a->silent || !n->up))
-            (void)append(k->excluded_servers, n->url);
+        if (node_roles_was_faulty_lately(session) && (session->exclusion > EXCLUSION_TENTATIVE || session->silent || !n->up))
+            (void)append(controller->excluded_servers, n->url);
     }
 }
 
@@ -134,14 +135,14 @@ static void keep_excluded(struct faulty_gateways *f, const struct faulty_gateway
 
 /* If most gateways look faulty, the leader is the likelier cause, and the few others might be overloaded.  No further one is
  * excluded then. */
-static void list_faulty(struct controller *k, enum gateway_service service)
+static void list_faulty(struct controller *controller, enum gateway_service service)
 {
-    struct faulty_gateways *f = &k->faulty_gateways[service];
+    struct faulty_gateways *f = &controller->faulty_gateways[service];
     const struct faulty_gateways before = *f;
     uint32_t faulty = 0, healthy = 0;
 
     f->addresses[0] = '\0';
-    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+    TOPOLOGY_FOREACH_NODE (n, controller->topology) {
         const char *address = address_of(n, daemon_of_service(service));
 
         if (address[0] == '\0' || n->session == NULL)
@@ -153,25 +154,26 @@ static void list_faulty(struct controller *k, enum gateway_service service)
     }
     bool has_healthy = healthy > 0;
 
-    FOREACH_GATEWAY (g, &k->gateways) {
+    FOREACH_GATEWAY (g, &controller->gateways) {
         if (g->service == service && g->is_faulty)
             (void)add_faulty(f, g->address);
-        has_healthy |= g->service == service && linked_gateway_is_healthy(g, k->ticked_ms);
+        has_healthy |= g->service == service && linked_gateway_is_healthy(g, controller->ticked_ms);
     }
-    has_healthy |= f->called_ms != 0 && k->ticked_ms < f->called_ms + CALLED_LATELY_MS && !faulty_gateways_has(f, f->last_caller);
+    has_healthy |=
+        f->called_ms != 0 && controller->ticked_ms < f->called_ms + CALLED_LATELY_MS && !faulty_gateways_has(f, f->last_caller);
     bool are_too_many = faulty > max_u64(healthy, 1);
 
-    f->are_excluded = has_healthy && (!are_too_many || before.are_excluded) && !k->is_cut_off;
+    f->are_excluded = has_healthy && (!are_too_many || before.are_excluded) && !controller->is_cut_off;
     if (f->are_excluded && are_too_many)
         keep_excluded(f, &before);
 }
 
-static void count_gateways_of_nodes(struct controller *k, enum gateway_service service)
+static void count_gateways_of_nodes(struct controller *controller, enum gateway_service service)
 {
-    struct gateway_census *census = &k->gateways.census[service];
+    struct gateway_census *census = &controller->gateways.census[service];
 
     census->running = census->ended = 0;
-    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+    TOPOLOGY_FOREACH_NODE (n, controller->topology) {
         if (n->session == NULL || address_of(n, daemon_of_service(service))[0] == '\0')
             continue;
         if (node_roles_is_running(n->session))
@@ -181,30 +183,31 @@ static void count_gateways_of_nodes(struct controller *k, enum gateway_service s
     }
 }
 
-void node_roles_review_gateways(struct controller *k)
+void node_roles_review_gateways(struct controller *controller)
 {
-    FOREACH_GATEWAY (g, &k->gateways) {
-        const struct session *a = node_roles_find(k, daemon_of_service(g->service), g->address);
-        bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
+    FOREACH_GATEWAY (g, &controller->gateways) {
+        const struct session *session = node_roles_find(controller, daemon_of_service(g->service), g->address);
+        bool is_blamed_for_gateway =
+            session != NULL && session->links.cause == VERDICT_FAILED_WORK && session->links.blamed_ms == 0;
 
-        g->is_on_faulty_node = a != NULL && links_takes_all_roles(a) && !is_blamed_for_gateway;
-        g->is_excused = a != NULL && links_excuses(a);
-        if (a == NULL && g->shares_process) /* it has ended with its node, unless it calls again */
+        g->is_on_faulty_node = session != NULL && links_takes_all_roles(session) && !is_blamed_for_gateway;
+        g->is_excused = session != NULL && links_excuses(session);
+        if (session == NULL && g->shares_process) /* it has ended with its node, unless it calls again */
             gateway_links_forget_verdict(g);
-        g->shares_process = a != NULL;
-        if (a == NULL)
+        g->shares_process = session != NULL;
+        if (session == NULL)
             continue;
-        gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);
-        if (a->node->started_ms > g->hold_down.failed_ms)
+        gateway_links_note_call(&controller->gateways, g->service, g->address, 0, controller->ticked_ms);
+        if (session->node->started_ms > g->hold_down.failed_ms)
             g->hold_down = (struct hold_down){0};
     }
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
-        count_gateways_of_nodes(k, service);
-    gateway_links_review(&k->gateways, k->ticked_ms);
-    k->has_faulty_gateway = false;
-    FOREACH_GATEWAY (g, &k->gateways)
-        k->has_faulty_gateway |= g->is_faulty;
+        count_gateways_of_nodes(controller, service);
+    gateway_links_review(&controller->gateways, controller->ticked_ms);
+    controller->has_faulty_gateway = false;
+    FOREACH_GATEWAY (g, &controller->gateways)
+        controller->has_faulty_gateway |= g->is_faulty;
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
-        list_faulty(k, service);
-    list_excluded_servers(k);
+        list_faulty(controller, service);
+    list_excluded_servers(controller);
 }

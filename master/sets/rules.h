@@ -24,7 +24,7 @@ void rules_judge(const struct set_view *s, struct decision *out);
 /* Whether this full member of a managed set stays one although its server has stopped.  No write is acknowledged without every
  * member, so it misses none, and is still valid if the others fail before it returns.  It goes OUT when another member needs
  * that, which a put does only if it can then succeed. */
-bool rules_defer_out(const struct set_view *s, const struct replica_view *c);
+bool rules_defer_out(const struct set_view *s, const struct replica_view *replica);
 /* Whether a replica that reports this generation knows a newer set than the log. */
 bool rules_is_ahead(const struct set_view *s, uint32_t generation);
 /* A backfill makes a set managed.  A managed set accepts deletes without its offline members, and a legacy replica can never

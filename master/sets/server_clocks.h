@@ -10,7 +10,7 @@ struct controller;
 struct data_node;
 
 /* Lets the volume servers confirm the time of a master that has no peers.  Call it about every MASTER_SWEEP_MS. */
-void server_clocks_vote(const struct controller *k);
+void server_clocks_vote(const struct controller *controller);
 /* The server's system clock at present, in Unix time; 0 if it has not reported it. */
 uint64_t server_clock_system_s(const struct data_node *n);
 /* A server whose clock is wrong is excluded from writes (links.h). */

@@ -134,16 +134,16 @@ static inline bool replica_report_is_for(const struct replica_report *r, const s
 }
 
 /* Whether it is a full member that can be coded, and reports no fault in the present generation. */
-static inline bool replica_view_is_healthy(const struct set_view *s, const struct replica_view *c)
+static inline bool replica_view_is_healthy(const struct set_view *s, const struct replica_view *replica)
 {
-    return c->role == ROLE_FULL && c->heard && c->replica != NULL && c->reported && !c->restored &&
-           replica_report_is_for(c->report, &s->set) && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
+    return replica->role == ROLE_FULL && replica->heard && replica->replica != NULL && replica->reported && !replica->restored &&
+           replica_report_is_for(replica->report, &s->set) && replica->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
 }
 
 /* Whether it has to leave its directory, and its server has failed to read it. */
-static inline bool replica_view_is_unmovable(const struct replica_view *c)
+static inline bool replica_view_is_unmovable(const struct replica_view *replica)
 {
-    return c->disk_draining && c->move == MOVE_FAILED && c->report->move_unreadable;
+    return replica->disk_draining && replica->move == MOVE_FAILED && replica->report->move_unreadable;
 }
 
 /* The replica at that location, or NULL. */
@@ -152,6 +152,6 @@ const struct replica_view *set_view_replica(const struct set_view *s, uint32_t l
 bool set_view_has_expired(const struct set_view *s);
 /* Only while controller_is_active().  Returns false if the volume has no set or was deleted; *out is filled in anyway.  To visit
  * all volumes, iterate with fsm_sets_next(). */
-bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out);
+bool set_view_get(struct controller *controller, uint32_t volume_id, struct set_view *out);
 
 #endif

@@ -44,22 +44,22 @@ struct shard_volume {
 };
 
 /* Finds or creates the entry; valid until another one is created or dropped.  NULL if out of memory. */
-struct shard_volume *shard_notes_volume(struct controller *k, uint32_t volume_id);
+struct shard_volume *shard_notes_volume(struct controller *controller, uint32_t volume_id);
 /* The first note of the volume, or NULL. */
-struct shard_note *shard_notes_first(const struct controller *k, uint32_t volume_id);
+struct shard_note *shard_notes_first(const struct controller *controller, uint32_t volume_id);
 /* 0 while its server's directories are not committed. */
 uint32_t shard_note_location(const struct shard_note *n);
 /* Whether it is a file of a shard set that has no record in the log, not even a deleted one. */
-bool shard_note_is_unknown(struct controller *k, const struct shard_note *n);
+bool shard_note_is_unknown(struct controller *controller, const struct shard_note *n);
 /* Stores what the heartbeat says about shards, and touches their volumes.  Returns false if there is no room. */
-bool shard_notes_take(struct session *a, const DfsPb__SetHeartbeat *b);
+bool shard_notes_take(struct session *session, const DfsPb__SetHeartbeat *b);
 /* Forgets the server's reports. */
-void shard_notes_forget(struct session *a);
+void shard_notes_forget(struct session *session);
 /* Drops the volume's entry if it has neither notes nor a failure. */
-void shard_notes_drop_if_blank(struct controller *k, uint32_t volume_id);
+void shard_notes_drop_if_blank(struct controller *controller, uint32_t volume_id);
 /* Checks the notes against their counts.  Linear in their number. */
-void shard_notes_verify(const struct controller *k);
+void shard_notes_verify(const struct controller *controller);
 /* No stream may be open. */
-void shard_notes_clear(struct controller *k);
+void shard_notes_clear(struct controller *controller);
 
 #endif

@@ -8,54 +8,55 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-static int get_volume(struct controller *k, uint32_t volume_id, struct set_view *s)
+static int get_volume(struct controller *controller, uint32_t volume_id, struct set_view *s)
 {
-    const struct shard_volume *note = id_table_find(&k->shard_volumes, volume_id);
+    const struct shard_volume *note = id_table_find(&controller->shard_volumes, volume_id);
 
-    CHECK(k->rules);
-    if (!set_view_get(k, volume_id, s))
+    CHECK(controller->rules);
+    if (!set_view_get(controller, volume_id, s))
         return DFS_ENOTFOUND;
     return s->changing || (note != NULL && note->begun != 0) ? DFS_EBUSY : 0;
 }
 
-static int get_shard_set(struct controller *k, uint32_t volume_id, uint64_t id, struct shard_set_view *v)
+static int get_shard_set(struct controller *controller, uint32_t volume_id, uint64_t id, struct shard_set_view *v)
 {
-    CHECK(k->rules);
-    return !shard_set_view_get(k, volume_id, id, v) ? DFS_ENOTFOUND : v->changing ? DFS_EBUSY : 0;
+    CHECK(controller->rules);
+    return !shard_set_view_get(controller, volume_id, id, v) ? DFS_ENOTFOUND : v->changing ? DFS_EBUSY : 0;
 }
 
-static int recode(struct controller *k, const struct set_view *s, const struct set_coding *coding)
+static int recode(struct controller *controller, const struct set_view *s, const struct set_coding *coding)
 {
-    struct decision v;
-    int rc = rules_recode(s, coding, &v);
+    struct decision decision;
+    int rc = rules_recode(s, coding, &decision);
 
-    return rc == 0 && v.changes ? changes_add(k, s, &v) : rc;
+    return rc == 0 && decision.changes ? changes_add(controller, s, &decision) : rc;
 }
 
-static int commit(struct controller *k, struct shard_record *r)
+static int commit(struct controller *controller, struct shard_record *r)
 {
     r->generation++;
-    return r->generation != 0 && shard_record_is_valid(r) ? changes_add_shard_set(k, r) : DFS_EINVAL;
+    return r->generation != 0 && shard_record_is_valid(r) ? changes_add_shard_set(controller, r) : DFS_EINVAL;
 }
 
-static bool can_hold(struct controller *k, uint32_t location)
+static bool can_hold(struct controller *controller, uint32_t location)
 {
-    const struct session *a = location != 0 && location <= k->fsm->location_count ? soft_state_location(k, location)->owner : NULL;
+    const struct session *session =
+        location != 0 && location <= controller->fsm->location_count ? soft_state_location(controller, location)->owner : NULL;
 
-    return a != NULL && controller_sees_live(a->node);
+    return session != NULL && controller_sees_live(session->node);
 }
 
-int shard_sets_want_replicas(struct controller *k, uint32_t volume_id, uint32_t replicas)
+int shard_sets_want_replicas(struct controller *controller, uint32_t volume_id, uint32_t replicas)
 {
     struct set_view s;
-    int rc = replicas <= FSM_REPLICAS_MAX ? get_volume(k, volume_id, &s) : DFS_EINVAL;
+    int rc = replicas <= FSM_REPLICAS_MAX ? get_volume(controller, volume_id, &s) : DFS_EINVAL;
 
     if (rc != 0 || s.set.coding.replicas == replicas)
         return rc;
     struct set_coding coding = s.set.coding;
 
     coding.replicas = (uint8_t)replicas;
-    return recode(k, &s, &coding);
+    return recode(controller, &s, &coding);
 }
 
 const char *shard_sets_why_no_encode(const struct set_view *s)
@@ -66,10 +67,10 @@ const char *shard_sets_why_no_encode(const struct set_view *s)
         return "its previous shard set is not retired yet";
     if (s->set.flags & SET_IS_UNCONFIRMED)
         return "its replica set is unconfirmed";
-    FOREACH_REPLICA (c, s) {
-        if (c->role == ROLE_OUTSIDE)
+    FOREACH_REPLICA (replica, s) {
+        if (replica->role == ROLE_OUTSIDE)
             continue;
-        if (c->retiring || (!(s->set.flags & SET_IS_UNMANAGED) && !replica_view_is_healthy(s, c)))
+        if (replica->retiring || (!(s->set.flags & SET_IS_UNMANAGED) && !replica_view_is_healthy(s, replica)))
             return "a replica is offline or not in sync";
     }
     if (s->set.count < 2 || (s->set.flags & SET_IS_UNMANAGED))
@@ -77,10 +78,10 @@ const char *shard_sets_why_no_encode(const struct set_view *s)
     return s->undecodable ? "too few of its present shards are available" : NULL;
 }
 
-static int place(struct controller *k, struct shard_record *r, const uint32_t *locations)
+static int place(struct controller *controller, struct shard_record *r, const uint32_t *locations)
 {
     for (uint32_t shard = 0; shard < (uint32_t)r->data_shards + r->parity_shards; shard++) {
-        if (!can_hold(k, locations[shard]))
+        if (!can_hold(controller, locations[shard]))
             return DFS_EDENIED;
         for (uint32_t other = 0; other < shard; other++)
             if (locations[other] == locations[shard])
@@ -91,25 +92,25 @@ static int place(struct controller *k, struct shard_record *r, const uint32_t *l
 }
 
 /* The record comes first.  The review that follows lists it as next; a later leader would delete it as unused. */
-int shard_sets_encode(struct controller *k, uint32_t volume_id, uint32_t data_shards, uint32_t parity_shards,
+int shard_sets_encode(struct controller *controller, uint32_t volume_id, uint32_t data_shards, uint32_t parity_shards,
                       const uint32_t *locations)
 {
     struct shard_record r = {.volume_id = volume_id, .data_shards = (uint8_t)data_shards, .parity_shards = (uint8_t)parity_shards};
     struct set_view s;
-    int rc = (uint64_t)data_shards + parity_shards <= FSM_SHARDS_MAX ? get_volume(k, volume_id, &s) : DFS_EINVAL;
+    int rc = (uint64_t)data_shards + parity_shards <= FSM_SHARDS_MAX ? get_volume(controller, volume_id, &s) : DFS_EINVAL;
 
     if (rc == 0)
-        rc = shard_sets_why_no_encode(&s) == NULL ? place(k, &r, locations) : DFS_EDENIED;
+        rc = shard_sets_why_no_encode(&s) == NULL ? place(controller, &r, locations) : DFS_EDENIED;
     if (rc != 0)
         return rc;
     while (r.id == 0) /* a counter could repeat after a lost log */
         r.id = rand_u64();
     r.encoder = shard_rules_worker(&s, r.id, 0);
-    if (soft_state_location(k, r.encoder)->owner->acked_heartbeat == 0) /* it would take the record for an old one */
+    if (soft_state_location(controller, r.encoder)->owner->acked_heartbeat == 0) /* it would take the record for an old one */
         return DFS_EBUSY;
-    struct shard_volume *note = shard_notes_volume(k, volume_id);
+    struct shard_volume *note = shard_notes_volume(controller, volume_id);
 
-    rc = note != NULL ? commit(k, &r) : DFS_ENOMEM;
+    rc = note != NULL ? commit(controller, &r) : DFS_ENOMEM;
     if (rc != 0)
         return rc;
     note->begun = r.id;
@@ -118,10 +119,10 @@ int shard_sets_encode(struct controller *k, uint32_t volume_id, uint32_t data_sh
     return 0;
 }
 
-static int change_state(struct controller *k, uint32_t volume_id, enum shard_set_state from, enum shard_set_state to)
+static int change_state(struct controller *controller, uint32_t volume_id, enum shard_set_state from, enum shard_set_state to)
 {
     struct set_view s;
-    int rc = get_volume(k, volume_id, &s);
+    int rc = get_volume(controller, volume_id, &s);
 
     if (rc != 0)
         return rc;
@@ -131,23 +132,23 @@ static int change_state(struct controller *k, uint32_t volume_id, enum shard_set
     if (id == 0)
         return DFS_ENOTFOUND;
     set_coding_put(&coding, id, to);
-    return recode(k, &s, &coding);
+    return recode(controller, &s, &coding);
 }
 
-int shard_sets_cancel_encode(struct controller *k, uint32_t volume_id)
+int shard_sets_cancel_encode(struct controller *controller, uint32_t volume_id)
 {
-    return change_state(k, volume_id, SHARD_SET_NEXT, SHARD_SET_UNLISTED);
+    return change_state(controller, volume_id, SHARD_SET_NEXT, SHARD_SET_UNLISTED);
 }
 
-int shard_sets_decode(struct controller *k, uint32_t volume_id)
+int shard_sets_decode(struct controller *controller, uint32_t volume_id)
 {
-    return change_state(k, volume_id, SHARD_SET_CURRENT, SHARD_SET_OLD);
+    return change_state(controller, volume_id, SHARD_SET_CURRENT, SHARD_SET_OLD);
 }
 
-int shard_sets_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard, uint32_t location)
+int shard_sets_rebuild(struct controller *controller, uint32_t volume_id, uint64_t id, uint32_t shard, uint32_t location)
 {
     struct shard_set_view v;
-    int rc = get_shard_set(k, volume_id, id, &v);
+    int rc = get_shard_set(controller, volume_id, id, &v);
 
     if (rc != 0)
         return rc;
@@ -156,45 +157,45 @@ int shard_sets_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, ui
     uint32_t incoming = shard_record_holder(&v.record, shard, HOLDER_INCOMING);
     const struct holder_view *admitted = shard_set_view_holder(&v, shard, HOLDER_ADMITTED);
 
-    if (v.state < SHARD_SET_CURRENT || !can_hold(k, location) ||
+    if (v.state < SHARD_SET_CURRENT || !can_hold(controller, location) ||
         (admitted != NULL && admitted->location == location && (!admitted->heard || holder_view_is_usable(admitted))))
         return DFS_EDENIED;
     if (incoming == location)
         return 0;
     if (incoming != 0)
         shard_record_put(&v.record, shard, incoming, HOLDER_RELEASED);
-    return shard_record_put(&v.record, shard, location, HOLDER_INCOMING) ? commit(k, &v.record) : DFS_ENOSPC;
+    return shard_record_put(&v.record, shard, location, HOLDER_INCOMING) ? commit(controller, &v.record) : DFS_ENOSPC;
 }
 
-int shard_sets_cancel_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard)
+int shard_sets_cancel_rebuild(struct controller *controller, uint32_t volume_id, uint64_t id, uint32_t shard)
 {
     struct shard_set_view v;
-    int rc = get_shard_set(k, volume_id, id, &v);
+    int rc = get_shard_set(controller, volume_id, id, &v);
     uint32_t incoming = rc == 0 ? shard_record_holder(&v.record, shard, HOLDER_INCOMING) : 0;
 
     if (incoming == 0)
         return rc != 0 ? rc : DFS_ENOTFOUND;
     shard_record_put(&v.record, shard, incoming, HOLDER_RELEASED);
-    return commit(k, &v.record);
+    return commit(controller, &v.record);
 }
 
 /* Without a replica set, only the absence of every replica shows that nobody uses the shards. */
-static bool may_discard(struct controller *k, const struct shard_set_view *v)
+static bool may_discard(struct controller *controller, const struct shard_set_view *v)
 {
     struct set_view s;
 
-    set_view_get(k, v->record.volume_id, &s);
+    set_view_get(controller, v->record.volume_id, &s);
     if (s.set.generation == 0)
         return s.count == 0 && s.volume == NULL && !s.partial;
     return v->state == SHARD_SET_UNLISTED && shard_rules_is_unused(&s, v->record.id);
 }
 
-static int discard(struct controller *k, uint32_t volume_id, uint64_t id)
+static int discard(struct controller *controller, uint32_t volume_id, uint64_t id)
 {
-    struct shard_volume *note = id_table_find(&k->shard_volumes, volume_id);
+    struct shard_volume *note = id_table_find(&controller->shard_volumes, volume_id);
     struct shard_set_view v;
 
-    if (shard_set_view_get(k, volume_id, id, &v) || !may_discard(k, &v))
+    if (shard_set_view_get(controller, volume_id, id, &v) || !may_discard(controller, &v))
         return DFS_EDENIED;
     if (v.changing)
         return note->discarded == id ? 0 : DFS_EBUSY;
@@ -202,24 +203,25 @@ static int discard(struct controller *k, uint32_t volume_id, uint64_t id)
     FOREACH_HOLDER (h, &v)
         shard_record_put(&v.record, h->shard, h->location, HOLDER_RELEASED);
     shard_rules_delete(&v.record, 0);
-    return commit(k, &v.record);
+    return commit(controller, &v.record);
 }
 
-static bool has_unknown(struct controller *k, uint32_t volume_id, uint64_t id)
+static bool has_unknown(struct controller *controller, uint32_t volume_id, uint64_t id)
 {
-    for (const struct shard_note *n = shard_notes_first(k, volume_id); n != NULL; n = n->next)
-        if (n->id == id && shard_note_is_unknown(k, n))
+    for (const struct shard_note *n = shard_notes_first(controller, volume_id); n != NULL; n = n->next)
+        if (n->id == id && shard_note_is_unknown(controller, n))
             return true;
     return false;
 }
 
 /* Files without a manifest are filed apart from the others, and come last. */
-int shard_sets_discard(struct controller *k, uint64_t id)
+int shard_sets_discard(struct controller *controller, uint64_t id)
 {
     int rc = DFS_ENOTFOUND;
 
-    for (const uint32_t *at = id_table_next(&k->unknown_shards, 0); at != NULL; at = id_table_next(&k->unknown_shards, *at))
-        if (has_unknown(k, *at, id) && (rc = discard(k, *at, id)) != 0)
+    for (const uint32_t *at = id_table_next(&controller->unknown_shards, 0); at != NULL;
+         at = id_table_next(&controller->unknown_shards, *at))
+        if (has_unknown(controller, *at, id) && (rc = discard(controller, *at, id)) != 0)
             break;
     return rc;
 }

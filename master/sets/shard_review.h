@@ -6,10 +6,10 @@
 
 /* Call when rules_judge() has decided on no change.  Queues at most one change, orders the removal of released shards, and adds
  * orders for replicas to `orders`.  Returns whether it has queued a change. */
-bool shard_review(struct controller *k, const struct set_view *s, struct decision *orders);
+bool shard_review(struct controller *controller, const struct set_view *s, struct decision *orders);
 /* The shard_watch_fn of the Raft log; arg is the controller. */
 void shard_review_on_change(void *arg, const struct shard_record *before, const struct shard_record *after);
 /* Indexes and touches all shard sets, when the controller becomes active. */
-void shard_review_all(struct controller *k);
+void shard_review_all(struct controller *controller);
 
 #endif

@@ -21,8 +21,8 @@ static bool is_used(const struct set_view *s, uint64_t id, enum replica_role las
 {
     if (INJECTED(MASTER_BUG_RETIRES_USED_SET))
         return false;
-    FOREACH_REPLICA (c, s)
-        if (c->role <= last && replica_report_uses(c->report, id))
+    FOREACH_REPLICA (replica, s)
+        if (replica->role <= last && replica_report_uses(replica->report, id))
             return true;
     return false;
 }
@@ -30,16 +30,16 @@ static bool is_used(const struct set_view *s, uint64_t id, enum replica_role las
 /* Whether the members' reports are complete and of the present generation, and no other replica can return with newer data. */
 static bool all_have_reported(const struct set_view *s)
 {
-    FOREACH_REPLICA (c, s)
-        if (c->role != ROLE_OUTSIDE && !replica_view_is_healthy(s, c))
+    FOREACH_REPLICA (replica, s)
+        if (replica->role != ROLE_OUTSIDE && !replica_view_is_healthy(s, replica))
             return false;
     return s->set.count >= s->wanted && !(s->set.flags & SET_IS_UNCONFIRMED) && !s->unverified && !s->partial;
 }
 
 static bool all_have_compared(const struct set_view *s)
 {
-    FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_FULL && !c->report->compared && !INJECTED(MASTER_BUG_RETIRES_USED_SET))
+    FOREACH_REPLICA (replica, s)
+        if (replica->role == ROLE_FULL && !replica->report->compared && !INJECTED(MASTER_BUG_RETIRES_USED_SET))
             return false;
     return true;
 }
@@ -55,10 +55,10 @@ bool shard_rules_is_unused(const struct set_view *s, uint64_t id)
 uint32_t shard_rules_worker(const struct set_view *s, uint64_t id, uint32_t except)
 {
     for (uint32_t i = 0; i < s->set.count; i++) {
-        const struct replica_view *c = &s->replicas[(id % s->set.count + i) % s->set.count];
+        const struct replica_view *replica = &s->replicas[(id % s->set.count + i) % s->set.count];
 
-        if (c->location != except && replica_view_is_healthy(s, c))
-            return c->location;
+        if (replica->location != except && replica_view_is_healthy(s, replica))
+            return replica->location;
     }
     return 0;
 }

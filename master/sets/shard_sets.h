@@ -59,7 +59,7 @@ struct shard_set_view {
 
 /* The ids of a volume's shard sets are in set_view.set.coding.  Returns false if the log has no such shard set, or a deleted one;
  * *out is filled in anyway. */
-bool shard_set_view_get(struct controller *k, uint32_t volume_id, uint64_t id, struct shard_set_view *out);
+bool shard_set_view_get(struct controller *controller, uint32_t volume_id, uint64_t id, struct shard_set_view *out);
 /* The holder that has this role for the shard, or NULL. */
 const struct holder_view *shard_set_view_holder(const struct shard_set_view *v, uint32_t shard, enum holder_role role);
 
@@ -77,18 +77,19 @@ static inline bool shard_set_view_is_decodable(const struct shard_set_view *v)
 
 /* The conversion that the replica's server has reported for the volume, or NULL.  A replica is converted when report->uses names
  * only the current shard set, or nothing if there is none. */
-const struct shard_task_report *shard_sets_conversion(struct controller *k, uint32_t volume_id, const struct replica_view *c);
+const struct shard_task_report *shard_sets_conversion(struct controller *controller, uint32_t volume_id,
+                                                      const struct replica_view *replica);
 /* Why this leader last dropped a next shard set of the volume, as a clause; NULL if it has not, or another has begun since. */
-const char *shard_sets_failure(struct controller *k, uint32_t volume_id);
+const char *shard_sets_failure(struct controller *controller, uint32_t volume_id);
 
 /* The shard files that live servers report in a directory, whether or not the log lists them. */
 struct shard_usage {
     uint32_t shards;
     uint64_t bytes;
 };
-struct shard_usage shard_sets_usage(struct controller *k, uint32_t location);
+struct shard_usage shard_sets_usage(struct controller *controller, uint32_t location);
 /* The volumes with a shard set that names the location as a holder in any role.  An id may occur more than once. */
-const uint32_t *shard_sets_volumes_at(struct controller *k, uint32_t location, uint32_t *count);
+const uint32_t *shard_sets_volumes_at(struct controller *controller, uint32_t location, uint32_t *count);
 
 /* A shard file of a shard set that the log does not know.  Only shard_sets_discard() removes it. */
 struct unknown_shard {
@@ -97,7 +98,7 @@ struct unknown_shard {
     uint32_t shard, location;
 };
 /* Calls fn for each one; fn must not call into the controller.  Linear in the number of unknown shards. */
-void shard_sets_each_unknown(struct controller *k, void (*fn)(void *arg, const struct unknown_shard *u), void *arg);
+void shard_sets_each_unknown(struct controller *controller, void (*fn)(void *arg, const struct unknown_shard *u), void *arg);
 
 /* ---- changes ----
  * These return 0 when the change is queued.  DFS_ENOTFOUND: no such volume, shard set or holder; DFS_EBUSY: another change of the
@@ -105,22 +106,22 @@ void shard_sets_each_unknown(struct controller *k, void (*fn)(void *arg, const s
  * DFS_ENOSPC; DFS_ENOMEM. */
 
 /* Sets set_view.wanted, for which replica repair then adds or retires replicas.  0 returns to the volume's replication. */
-int shard_sets_want_replicas(struct controller *k, uint32_t volume_id, uint32_t replicas);
+int shard_sets_want_replicas(struct controller *controller, uint32_t volume_id, uint32_t replicas);
 /* Why the volume cannot get a next shard set now, as a clause; NULL if it can. */
 const char *shard_sets_why_no_encode(const struct set_view *s);
 /* Commits a next shard set, with shard i at locations[i]: different directories of servers that are controller_sees_live(). */
-int shard_sets_encode(struct controller *k, uint32_t volume_id, uint32_t data_shards, uint32_t parity_shards,
+int shard_sets_encode(struct controller *controller, uint32_t volume_id, uint32_t data_shards, uint32_t parity_shards,
                       const uint32_t *locations);
 /* Drops the next shard set.  The controller does so itself if a task fails, or if a server that it needs is lost. */
-int shard_sets_cancel_encode(struct controller *k, uint32_t volume_id);
+int shard_sets_cancel_encode(struct controller *controller, uint32_t volume_id);
 /* Makes the current shard set old without a successor, so that the replicas convert to whole records. */
-int shard_sets_decode(struct controller *k, uint32_t volume_id);
+int shard_sets_decode(struct controller *controller, uint32_t volume_id);
 /* Commits an incoming holder, which replaces any other incoming holder of that shard.  It copies or reconstructs the shard, and
  * retries until it succeeds or is cancelled.  The controller then admits it, and releases the former holder.  This also rebuilds a
  * missing or unusable shard in place, if `location` is its admitted holder. */
-int shard_sets_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard, uint32_t location);
-int shard_sets_cancel_rebuild(struct controller *k, uint32_t volume_id, uint64_t id, uint32_t shard);
+int shard_sets_rebuild(struct controller *controller, uint32_t volume_id, uint64_t id, uint32_t shard, uint32_t location);
+int shard_sets_cancel_rebuild(struct controller *controller, uint32_t volume_id, uint64_t id, uint32_t shard);
 /* Has the files of an unknown shard set moved to the retention area.  DFS_EDENIED while a replica may use it. */
-int shard_sets_discard(struct controller *k, uint64_t id);
+int shard_sets_discard(struct controller *controller, uint64_t id);
 
 #endif

@@ -221,44 +221,44 @@ uint32_t id_list_position(const struct id_list *l, uint32_t id);
 void id_list_release(struct id_list *l);
 
 /* Whether the server sends heartbeats, has failed no Ping, and is not stopping. */
-bool session_is_responsive(const struct session *a);
+bool session_is_responsive(const struct session *session);
 
-/* Schedules k->work for the next step. */
-void soft_state_wake(struct controller *k);
+/* Schedules controller->work for the next step. */
+void soft_state_wake(struct controller *controller);
 /* Schedules a review of the volume: in the next step, or deferred to the next tick. */
-void soft_state_touch(struct controller *k, uint32_t volume_id);
-void soft_state_defer(struct controller *k, uint32_t volume_id);
+void soft_state_touch(struct controller *controller, uint32_t volume_id);
+void soft_state_defer(struct controller *controller, uint32_t volume_id);
 /* The next volume that was touched; 0 = none. */
-uint32_t soft_state_take_touched(struct controller *k);
+uint32_t soft_state_take_touched(struct controller *controller);
 /* Touches the deferred volumes. */
-void soft_state_resume(struct controller *k);
+void soft_state_resume(struct controller *controller);
 /* Finds or creates the note; valid until another one is created or dropped.  NULL if out of memory. */
-struct volume_note *soft_state_volume(struct controller *k, uint32_t volume_id);
+struct volume_note *soft_state_volume(struct controller *controller, uint32_t volume_id);
 /* The first replica note of the volume, or NULL. */
-struct replica_note *soft_state_first(const struct controller *k, uint32_t volume_id);
+struct replica_note *soft_state_first(const struct controller *controller, uint32_t volume_id);
 /* What that server has reported of it, or NULL. */
-struct replica_note *soft_state_find(const struct session *a, uint32_t volume_id);
+struct replica_note *soft_state_find(const struct session *session, uint32_t volume_id);
 /* Stores the report, and touches the volume.  Returns false if there is no room. */
-bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r);
-void soft_state_forget(struct replica_note *c);
+bool soft_state_report(struct session *session, const DfsPb__ReplicaReport *r);
+void soft_state_forget(struct replica_note *note);
 
 /* For any location number in the log, while the controller is active. */
-struct location_note *soft_state_location(struct controller *k, uint32_t location);
+struct location_note *soft_state_location(struct controller *controller, uint32_t location);
 /* Bits of enum location_state, as it is now. */
-unsigned soft_state_location_state(struct controller *k, uint32_t location);
+unsigned soft_state_location_state(struct controller *controller, uint32_t location);
 /* The exclusion that applies to this directory of the server. */
-enum exclusion session_exclusion_at(const struct session *a, uint32_t location);
+enum exclusion session_exclusion_at(const struct session *session, uint32_t location);
 /* Touches the volumes of the location if its state has changed. */
-void soft_state_check_location(struct controller *k, uint32_t location);
-void soft_state_check_server(struct session *a);
+void soft_state_check_location(struct controller *controller, uint32_t location);
+void soft_state_check_server(struct session *session);
 /* Updates each location's list of volumes after a set change. */
-void soft_state_index(struct controller *k, const struct set_record *before, const struct set_record *after);
-void soft_state_index_shards(struct controller *k, const struct shard_record *before, const struct shard_record *after);
+void soft_state_index(struct controller *controller, const struct set_record *before, const struct set_record *after);
+void soft_state_index_shards(struct controller *controller, const struct shard_record *before, const struct shard_record *after);
 /* Touches the volumes that have shards at the location, or should have. */
-void soft_state_touch_shards(struct controller *k, uint32_t location);
+void soft_state_touch_shards(struct controller *controller, uint32_t location);
 /* Checks the tables against each other and against the log.  Linear in their size. */
-void soft_state_verify(const struct controller *k);
+void soft_state_verify(const struct controller *controller);
 /* Forgets all volumes and locations.  No stream may be open. */
-void soft_state_clear(struct controller *k);
+void soft_state_clear(struct controller *controller);
 
 #endif

@@ -40,27 +40,27 @@ static void describe_gateway(const struct linked_gateway *g, struct verdict *out
         describe_hold_down(&g->hold_down, &g->evidence, out);
 }
 
-static void describe_loss(const struct session *a, struct verdict *out)
+static void describe_loss(const struct session *session, struct verdict *out)
 {
-    if (a->links.evidence.is_current) {
-        describe_evidence(&a->links.evidence, out);
+    if (session->links.evidence.is_current) {
+        describe_evidence(&session->links.evidence, out);
         return;
     }
-    if (a->silent)
-        SAY(out->evidence, "the leader gets no response from its port %u", a->node->addr.grpc_port);
+    if (session->silent)
+        SAY(out->evidence, "the leader gets no response from its port %u", session->node->addr.grpc_port);
     else
         SAY(out->evidence, "the heartbeats of its volume server do not arrive at the leader's port %s",
-            strrchr(a->controller->self->grpc_address, '.') + 1);
+            strrchr(session->controller->self->grpc_address, '.') + 1);
     SAY(out->remedy, "Check the firewalls, the network link and the MTU of that node, and see its log.");
 }
 
 /* Names a shortage of CPU time that may explain the verdict.  Heartbeats tell only an acute one, and the health report any that
  * lasts.  The usual remedy stays for slow disks, and for a node that is long unheard. */
-static void blame_cpu(const struct session *a, struct verdict *out)
+static void blame_cpu(const struct session *session, struct verdict *out)
 {
-    const struct server_links *l = &a->links;
-    const struct node_health *h = a->node->health;
-    bool is_short = l->is_short_of_cpu, is_recent = h != NULL && a->controller->ticked_ms < h->report_ms + CPU_NOTE_MS;
+    const struct server_links *l = &session->links;
+    const struct node_health *h = session->node->health;
+    bool is_short = l->is_short_of_cpu, is_recent = h != NULL && session->controller->ticked_ms < h->report_ms + CPU_NOTE_MS;
     bool has_other_cause = l->evidence.is_current && !links_is_lateness(l->evidence.kind, l->evidence.detail);
 
     for (uint32_t i = 0; h != NULL && i < h->count; i++)
@@ -73,13 +73,13 @@ static void blame_cpu(const struct session *a, struct verdict *out)
                    "%sThat node is short of CPU time, which may be the cause. Give it more, or lower its load.", kept ? " " : "");
 }
 
-static void describe_server(const struct session *a, struct verdict *out)
+static void describe_server(const struct session *session, struct verdict *out)
 {
-    const struct server_links *l = &a->links;
-    const struct linked_gateway *g = node_roles_faulty_gateway(a);
+    const struct server_links *l = &session->links;
+    const struct linked_gateway *g = node_roles_faulty_gateway(session);
 
     if (l->cause == VERDICT_LOST) {
-        describe_loss(a, out);
+        describe_loss(session, out);
     } else if (l->cause == VERDICT_OWN_FAULT) {
         SAY(out->evidence, "%s", l->own_fault);
         SAY(out->remedy, l->says_expired ? CERTIFICATE_ADVICE : "See the log of that node. Fix that fault, or restart the node.");
@@ -99,110 +99,113 @@ static void describe_server(const struct session *a, struct verdict *out)
         SAY(out->evidence, "its work with other nodes fails");
         SAY(out->remedy, "See the log of that node.");
     }
-    blame_cpu(a, out);
+    blame_cpu(session, out);
 }
 
 /* Such a node is often not heard for some seconds, which then does not mean that it has stopped. */
-static bool is_unsteady(const struct session *a)
+static bool is_unsteady(const struct session *session)
 {
-    const struct server_links *l = &a->links;
+    const struct server_links *l = &session->links;
 
-    return hold_down_is_on(&l->hold_down, a->controller->ticked_ms) ||
+    return hold_down_is_on(&l->hold_down, session->controller->ticked_ms) ||
            (l->evidence.is_current && l->evidence.kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS);
 }
 
-bool verdict_on_server(const struct controller *k, const struct data_node *n, struct verdict *out)
+bool verdict_on_server(const struct controller *controller, const struct data_node *n, struct verdict *out)
 {
-    const struct session *a = n->session;
+    const struct session *session = n->session;
 
-    if (a == NULL || a->links.cause == VERDICT_NONE)
+    if (session == NULL || session->links.cause == VERDICT_NONE)
         return false;
     if (out == NULL)
         return true;
-    *out = (struct verdict){.cause = a->links.cause,
-                            .is_running = node_roles_is_running(a) || (is_unsteady(a) && node_roles_was_faulty_lately(a)),
-                            .is_excluded_from_writes = a->exclusion != EXCLUSION_NONE || !session_is_responsive(a)};
+    *out = (struct verdict){.cause = session->links.cause,
+                            .is_running =
+                                node_roles_is_running(session) || (is_unsteady(session) && node_roles_was_faulty_lately(session)),
+                            .is_excluded_from_writes = session->exclusion != EXCLUSION_NONE || !session_is_responsive(session)};
     SAY(out->node, "%s", n->url);
-    describe_server(a, out);
+    describe_server(session, out);
     for (enum gateway_service s = 0; n->health != NULL && s < GATEWAY_SERVICES; s++)
-        out->has_given_up_partitions |= node_roles_excludes_gateway(k, s, n->health->daemons.addresses[daemon_of_service(s)]);
+        out->has_given_up_partitions |=
+            node_roles_excludes_gateway(controller, s, n->health->daemons.addresses[daemon_of_service(s)]);
     return true;
 }
 
-bool node_is_faulty(const struct controller *k, const struct data_node *n, struct verdict *out)
+bool node_is_faulty(const struct controller *controller, const struct data_node *n, struct verdict *out)
 {
     struct verdict v;
 
-    if (!verdict_on_server(k, n, &v) || !v.is_running)
+    if (!verdict_on_server(controller, n, &v) || !v.is_running)
         return false;
     if (out != NULL)
         *out = v;
     return true;
 }
 
-bool verdict_on_master(const struct controller *k, const char *address, struct verdict *out)
+bool verdict_on_master(const struct controller *controller, const char *address, struct verdict *out)
 {
-    const struct session *a = node_roles_find(k, OWN_MASTER, address);
+    const struct session *session = node_roles_find(controller, OWN_MASTER, address);
 
-    return a != NULL && links_takes_all_roles(a) && verdict_on_server(k, a->node, out);
+    return session != NULL && links_takes_all_roles(session) && verdict_on_server(controller, session->node, out);
 }
 
-bool verdict_finds_master_unsteady(const struct controller *k, const char *address)
+bool verdict_finds_master_unsteady(const struct controller *controller, const char *address)
 {
-    const struct session *a = node_roles_find(k, OWN_MASTER, address);
+    const struct session *session = node_roles_find(controller, OWN_MASTER, address);
 
-    return a != NULL && a->links.cause != VERDICT_NONE && is_unsteady(a);
+    return session != NULL && session->links.cause != VERDICT_NONE && is_unsteady(session);
 }
 
-bool verdict_excuses_master(const struct controller *k, const char *address)
+bool verdict_excuses_master(const struct controller *controller, const char *address)
 {
-    const struct session *a = node_roles_find(k, OWN_MASTER, address);
+    const struct session *session = node_roles_find(controller, OWN_MASTER, address);
 
-    return a != NULL && links_excuses(a);
+    return session != NULL && links_excuses(session);
 }
 
-static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)
+static bool verdict_on_lone_gateway(const struct controller *controller, const struct linked_gateway *g, struct verdict *out)
 {
     if (g == NULL || !g->is_faulty)
         return false;
     if (out == NULL)
         return true;
-    *out = (struct verdict){.is_running = true, .has_given_up_partitions = node_roles_excludes_gateway(k, g->service, g->address)};
+    *out = (struct verdict){.is_running = true,
+                            .has_given_up_partitions = node_roles_excludes_gateway(controller, g->service, g->address)};
     SAY(out->node, "%s", g->address);
     describe_gateway(g, out);
     return true;
 }
 
-bool verdict_on_gateway(const struct controller *k, const char *address, struct verdict *out)
+bool verdict_on_gateway(const struct controller *controller, const char *address, struct verdict *out)
 {
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++) {
-        const struct session *a = node_roles_find(k, daemon_of_service(service), address);
+        const struct session *session = node_roles_find(controller, daemon_of_service(service), address);
 
-        if (a != NULL && verdict_on_server(k, a->node, out))
+        if (session != NULL && verdict_on_server(controller, session->node, out))
             return true;
     }
-    return verdict_on_lone_gateway(k, gateway_links_find(&k->gateways, address), out);
+    return verdict_on_lone_gateway(controller, gateway_links_find(&controller->gateways, address), out);
 }
 
-bool verdict_next_lone_gateway(const struct controller *k, uint32_t *cursor, struct verdict *out)
+bool verdict_next_lone_gateway(const struct controller *controller, uint32_t *cursor, struct verdict *out)
 {
-    while (*cursor < k->gateways.count) {
-        const struct linked_gateway *g = &k->gateways.gateways[(*cursor)++];
+    while (*cursor < controller->gateways.count) {
+        const struct linked_gateway *g = &controller->gateways.gateways[(*cursor)++];
 
-        if (g->is_faulty && node_roles_find(k, daemon_of_service(g->service), g->address) == NULL)
-            return verdict_on_lone_gateway(k, g, out);
+        if (g->is_faulty && node_roles_find(controller, daemon_of_service(g->service), g->address) == NULL)
+            return verdict_on_lone_gateway(controller, g, out);
     }
     return false;
 }
 
-void verdict_list_excluded_servers(const struct controller *k, char urls[REGISTER_EXCLUDED_MAX])
+void verdict_list_excluded_servers(const struct controller *controller, char urls[REGISTER_EXCLUDED_MAX])
 {
-    (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", k->excluded_servers);
+    (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", controller->excluded_servers);
 }
 
-uint64_t verdict_id_recall(const struct controller *k)
+uint64_t verdict_id_recall(const struct controller *controller)
 {
-    return k->topology->nodes_slow > 0 ? k->id_recall : 0;
+    return controller->topology->nodes_slow > 0 ? controller->id_recall : 0;
 }
 
 bool verdict_hears_of_blocked_master(const struct topology *t)
@@ -213,9 +216,9 @@ bool verdict_hears_of_blocked_master(const struct topology *t)
     return false;
 }
 
-bool verdict_leader_is_cut_off(const struct controller *k)
+bool verdict_leader_is_cut_off(const struct controller *controller)
 {
-    return k->is_cut_off;
+    return controller->is_cut_off;
 }
 
 /* ---- evidence from outside this directory ---- */
@@ -235,24 +238,24 @@ void verdict_note_leave(struct data_node *n)
         n->health->has_left = true;
 }
 
-int verdict_take_gateway_report(struct controller *k, const struct http_params *params)
+int verdict_take_gateway_report(struct controller *controller, const struct http_params *params)
 {
-    return k->rules ? gateway_links_take_report(&k->gateways, params, loop_now_ms(k->loop)) : 0;
+    return controller->rules ? gateway_links_take_report(&controller->gateways, params, loop_now_ms(controller->loop)) : 0;
 }
 
-bool verdict_admits_holder(struct controller *k, enum journal_kind kind, const char *address, uint32_t known,
+bool verdict_admits_holder(struct controller *controller, enum journal_kind kind, const char *address, uint32_t known,
                            char excluded[REGISTER_EXCLUDED_MAX])
 {
     enum gateway_service service = kind == JOURNAL_KIND_FS ? SERVICE_FS : SERVICE_S3;
-    struct faulty_gateways *f = &k->faulty_gateways[service];
+    struct faulty_gateways *f = &controller->faulty_gateways[service];
 
     if (!journal_kind_is_map(kind) || strncmp(address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0)
         return true;
-    gateway_links_note_call(&k->gateways, service, address, known, loop_now_ms(k->loop));
+    gateway_links_note_call(&controller->gateways, service, address, known, loop_now_ms(controller->loop));
     (void)snprintf(excluded, REGISTER_EXCLUDED_MAX, "%s", f->are_excluded ? f->addresses : "");
     if (faulty_gateways_has(f, address))
         return !f->are_excluded;
     SAY(f->last_caller, "%s", address);
-    f->called_ms = loop_now_ms(k->loop);
+    f->called_ms = loop_now_ms(controller->loop);
     return true;
 }

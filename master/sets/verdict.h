@@ -41,37 +41,37 @@ struct verdict {
 /* Each returns whether the node is faulty, and then fills in *out, which may be NULL.  The last two find the node by the address of
  * its master ("host:port"), or by the peer address of its gateway.  Slow disks count against a master only once they have
  * proved not to be merely busy. */
-bool verdict_on_server(const struct controller *k, const struct data_node *n, struct verdict *out);
-bool verdict_on_master(const struct controller *k, const char *address, struct verdict *out);
-bool verdict_on_gateway(const struct controller *k, const char *address, struct verdict *out);
+bool verdict_on_server(const struct controller *controller, const struct data_node *n, struct verdict *out);
+bool verdict_on_master(const struct controller *controller, const char *address, struct verdict *out);
+bool verdict_on_gateway(const struct controller *controller, const char *address, struct verdict *out);
 /* Whether the leader finds the server's node faulty, and knows that it runs.  `out` may be NULL. */
-bool node_is_faulty(const struct controller *k, const struct data_node *n, struct verdict *out);
+bool node_is_faulty(const struct controller *controller, const struct data_node *n, struct verdict *out);
 /* Whether the node of that master is held down or loses packets, so that requests to it succeed, but may each take seconds. */
-bool verdict_finds_master_unsteady(const struct controller *k, const char *address);
+bool verdict_finds_master_unsteady(const struct controller *controller, const char *address);
 /* Whether the node of that master is short of CPU time like most others, which explains why it fails their checks. */
-bool verdict_excuses_master(const struct controller *k, const char *address);
+bool verdict_excuses_master(const struct controller *controller, const char *address);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
-bool verdict_next_lone_gateway(const struct controller *k, uint32_t *cursor, struct verdict *out);
+bool verdict_next_lone_gateway(const struct controller *controller, uint32_t *cursor, struct verdict *out);
 /* Copies the URLs of the running servers that get no new data because their work fails, separated by commas, as far as they fit. */
-void verdict_list_excluded_servers(const struct controller *k, char urls[REGISTER_EXCLUDED_MAX]);
+void verdict_list_excluded_servers(const struct controller *controller, char urls[REGISTER_EXCLUDED_MAX]);
 /* A number that changes whenever this master begins to avoid a slow server, and differs from those of other masters; or 0.  Writers
  * then replace all their ids (net/client/excluded_servers.h). */
-uint64_t verdict_id_recall(const struct controller *k);
+uint64_t verdict_id_recall(const struct controller *controller);
 /* Whether a server's own fault begins with OWN_FAULT_BLOCKED. */
 bool verdict_hears_of_blocked_master(const struct topology *t);
 /* Whether this leader has lost more than half of the volume servers that are known to run, or several of which no other host
  * complains, so that its own node is the likely cause. */
-bool verdict_leader_is_cut_off(const struct controller *k);
+bool verdict_leader_is_cut_off(const struct controller *controller);
 
 /* Call it on every master after a server's health report, which names the other daemons of its process. */
 void verdict_note_health_report(const struct raft_cluster *raft, struct data_node *n);
 /* Call it when a server has ended its heartbeats on purpose.  That its process goes on running then shows no fault. */
 void verdict_note_leave(struct data_node *n);
 /* Takes the faults in the parameters of /gateway/report.  DFS_EINVAL. */
-int verdict_take_gateway_report(struct controller *k, const struct http_params *params);
+int verdict_take_gateway_report(struct controller *controller, const struct http_params *params);
 /* Call it for each RENEW and TAKE of a journal of that kind.  `known` is the number of gateways in the caller's report, or 0.
  * Copies the list of the service's excluded gateways, and returns whether the caller is not among them. */
-bool verdict_admits_holder(struct controller *k, enum journal_kind kind, const char *address, uint32_t known,
+bool verdict_admits_holder(struct controller *controller, enum journal_kind kind, const char *address, uint32_t known,
                            char excluded[REGISTER_EXCLUDED_MAX]);
 
 #endif

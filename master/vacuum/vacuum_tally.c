@@ -34,45 +34,47 @@ void vacuum_tally_failure(struct vacuum_tally *t, uint32_t volume_id, const char
     (void)snprintf(t->why, sizeof t->why, "%s", why);
 }
 
-static void describe_result(const struct vacuum_tally *t, const struct reporter *s)
+static void describe_result(const struct vacuum_tally *t, const struct reporter *reporter)
 {
     struct phrase checked = phrase_count(t->checked, "volume", "volumes"), garbage = phrase_bytes(t->garbage_bytes);
 
     if (t->vacuumed > 0 && t->is_dry_run)
-        reportf(s, "Would vacuum %s of %s, and remove about %s of garbage from their replicas.", phrase_number(t->vacuumed).text,
-                checked.text, garbage.text);
+        reportf(reporter, "Would vacuum %s of %s, and remove about %s of garbage from their replicas.",
+                phrase_number(t->vacuumed).text, checked.text, garbage.text);
     else if (t->vacuumed > 0)
-        reportf(s, "Vacuumed %s of %s, and removed %s of garbage from their replicas. Files that can still be undone stay in the "
-                   "trash until they expire or are purged.", phrase_number(t->vacuumed).text, checked.text, garbage.text);
+        reportf(reporter,
+                "Vacuumed %s of %s, and removed %s of garbage from their replicas. Files that can still be undone stay in the "
+                "trash until they expire or are purged.",
+                phrase_number(t->vacuumed).text, checked.text, garbage.text);
     else if (t->skipped + t->coded > 0) /* those may have garbage */
-        reportf(s, "%s no volume.", t->is_dry_run ? "Would vacuum" : "Vacuumed");
+        reportf(reporter, "%s no volume.", t->is_dry_run ? "Would vacuum" : "Vacuumed");
     else if (t->failed == 0 && t->threshold > 0)
-        reportf(s, "Checked %s: none has %.3g%% of garbage or more; -garbageThreshold lowers that limit.", checked.text,
+        reportf(reporter, "Checked %s: none has %.3g%% of garbage or more; -garbageThreshold lowers that limit.", checked.text,
                 100 * t->threshold);
     else if (t->failed == 0)
-        reportf(s, "Checked %s: none has garbage.", checked.text);
+        reportf(reporter, "Checked %s: none has garbage.", checked.text);
     if (t->skipped > 0)
-        reportf(s, "Skipped %s under-replicated, stale or busy with another job.",
+        reportf(reporter, "Skipped %s under-replicated, stale or busy with another job.",
                 phrase_count(t->skipped, "volume that is", "volumes that are").text);
     if (t->coded > 0)
-        reportf(s, "%s garbage that only `dfs ec encode ID` removes at once.",
+        reportf(reporter, "%s garbage that only `dfs ec encode ID` removes at once.",
                 phrase_count(t->coded, "erasure-coded volume has", "erasure-coded volumes have").text);
     if (t->failed > 0)
-        reportf(s, "The vacuum failed for %s. Volume %u: %s.", phrase_count(t->failed, "volume", "volumes").text, t->failed_id,
-                t->why);
+        reportf(reporter, "The vacuum failed for %s. Volume %u: %s.", phrase_count(t->failed, "volume", "volumes").text,
+                t->failed_id, t->why);
 }
 
 void vacuum_tally_json(const struct vacuum_tally *t, struct jsonw *w)
 {
-    struct reporter s = {0, report_to_json, w};
+    struct reporter reporter = {0, report_to_json, w};
 
     jsonw_put_array(w, "Story");
     if (t->is_done)
-        describe_result(t, &s);
+        describe_result(t, &reporter);
     else if (!t->has_started)
-        reportf(&s, "Waiting for another vacuum to end.");
+        reportf(&reporter, "Waiting for another vacuum to end.");
     else
-        reportf(&s, "Checked %s of %s; %s of garbage so far.", phrase_number(t->checked).text,
+        reportf(&reporter, "Checked %s of %s; %s of garbage so far.", phrase_number(t->checked).text,
                 phrase_count(t->volumes, "volume", "volumes").text, phrase_bytes(t->garbage_bytes).text);
     jsonw_array_end(w);
     jsonw_put_bool(w, "Done", t->is_done);

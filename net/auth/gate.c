@@ -112,102 +112,105 @@ struct access_check {
     char why[256];
 };
 
-__attribute__((format(printf, 3, 4))) static bool reject(struct access_check *v, enum gate_rejection rejection, const char *fmt,
+__attribute__((format(printf, 3, 4))) static bool reject(struct access_check *check, enum gate_rejection rejection, const char *fmt,
                                                          ...)
 {
     va_list ap;
 
     va_start(ap, fmt);
-    vsnprintf(v->why, sizeof v->why, fmt, ap);
+    vsnprintf(check->why, sizeof check->why, fmt, ap);
     va_end(ap);
-    v->rejection = rejection;
+    check->rejection = rejection;
     return false;
 }
 
-static bool reject_for_key(struct access_check *v)
+static bool reject_for_key(struct access_check *check)
 {
-    if (v->proof == PROOF_STALE)
-        return reject(v, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart", PROOF_GOOD_S);
-    if (v->proof == PROOF_UNENCRYPTED)
-        return reject(v, REJECTED_KEY, "from another machine, a proof of the cluster key counts only with TLS");
-    if (v->proof == PROOF_WRONG)
-        return reject(v, REJECTED_KEY, "the caller's key is not this cluster's key%s",
+    if (check->proof == PROOF_STALE)
+        return reject(check, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart",
+                      PROOF_GOOD_S);
+    if (check->proof == PROOF_UNENCRYPTED)
+        return reject(check, REJECTED_KEY, "from another machine, a proof of the cluster key counts only with TLS");
+    if (check->proof == PROOF_WRONG)
+        return reject(check, REJECTED_KEY, "the caller's key is not this cluster's key%s",
                       keyring_is_generated() ? "" : " (cluster.key_file)");
     if (keyring_is_generated())
-        return reject(v, REJECTED_KEY, "this request requires the cluster key: run the command on a node, as the server's user or "
-                                       "as root, or join this machine with `dfs token new`");
-    return reject(v, REJECTED_KEY, "this request requires the cluster key (cluster.key_file) or a client certificate");
+        return reject(check, REJECTED_KEY,
+                      "this request requires the cluster key: run the command on a node, as the server's user or "
+                      "as root, or join this machine with `dfs token new`");
+    return reject(check, REJECTED_KEY, "this request requires the cluster key (cluster.key_file) or a client certificate");
 }
 
-static bool reject_address(struct access_check *v, const char *address)
+static bool reject_address(struct access_check *check, const char *address)
 {
     char step[GATE_STEP_MAX];
 
-    if (allowlist_source(daemon_of(v->gate)) == ALLOWLIST_AWAITED)
-        return reject(v, REJECTED_ALLOWLIST, "this server has not yet learned the cluster's allowlist from the leader: try again");
-    const char *whose = !gate_has_own_list(v->gate) ? "cluster" : v->gate->o.of_master ? "master" : "server";
+    if (allowlist_source(daemon_of(check->gate)) == ALLOWLIST_AWAITED)
+        return reject(check, REJECTED_ALLOWLIST,
+                      "this server has not yet learned the cluster's allowlist from the leader: try again");
+    const char *whose = !gate_has_own_list(check->gate) ? "cluster" : check->gate->o.of_master ? "master" : "server";
 
     if (strpbrk(address, ".:") == NULL)
-        return reject(v, REJECTED_ALLOWLIST, "a client without an address is not on the -whiteList of this %s: let each proxy "
+        return reject(check, REJECTED_ALLOWLIST, "a client without an address is not on the -whiteList of this %s: let each proxy "
                       "send its client's in X-Forwarded-For, and use at most %u proxies", whose, FORWARDED_HOPS);
-    return reject(v, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s: %s", address, whose,
-                  gate_allowlist_step(v->gate, address, step));
+    return reject(check, REJECTED_ALLOWLIST, "%s is not on the -whiteList of this %s: %s", address, whose,
+                  gate_allowlist_step(check->gate, address, step));
 }
 
 /* Whether the rejection ends by itself, so that the caller should try again. */
-static bool is_temporary(const struct access_check *v)
+static bool is_temporary(const struct access_check *check)
 {
-    return v->rejection == REJECTED_ALLOWLIST && allowlist_source(daemon_of(v->gate)) == ALLOWLIST_AWAITED;
+    return check->rejection == REJECTED_ALLOWLIST && allowlist_source(daemon_of(check->gate)) == ALLOWLIST_AWAITED;
 }
 
-static bool reject_unset(struct access_check *v)
+static bool reject_unset(struct access_check *check)
 {
-    return reject(v, REJECTED_CLOSED, "this route has no permission defined");
+    return reject(check, REJECTED_CLOSED, "this route has no permission defined");
 }
 
 /* A server whose key was rejected is told about its key, not about what a client would need. */
-static void count_rejection(struct access_check *v, const char *peer)
+static void count_rejection(struct access_check *check, const char *peer)
 {
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->proof == PROOF_ABANDONED) /* such as a command on this machine that has just exited */
+    if (check->proof == PROOF_ABANDONED) /* such as a command on this machine that has just exited */
         return;
-    if (v->proof != PROOF_GOOD && v->proof != PROOF_MISSING)
-        reject_for_key(v);
-    atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
-    if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
-        log_warning("rejected %s: %s (%llu more since the last such message)", peer, v->why, (unsigned long long)before);
+    if (check->proof != PROOF_GOOD && check->proof != PROOF_MISSING)
+        reject_for_key(check);
+    atomic_fetch_add_explicit(&check->gate->rejected[check->rejection], 1, memory_order_relaxed);
+    if (check->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
+        log_warning("rejected %s: %s (%llu more since the last such message)", peer, check->why, (unsigned long long)before);
 }
 
-static bool address_is_listed(struct access_check *v, struct bytes address)
+static bool address_is_listed(struct access_check *check, struct bytes address)
 {
     char text[INET6_ADDRSTRLEN];
 
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, sizeof text - 1));
-    return gate_lists_host(v->gate, text) || reject_address(v, text);
+    return gate_lists_host(check->gate, text) || reject_address(check, text);
 }
 
-static bool passes(const struct access_check *v, const struct sockaddr *address)
+static bool passes(const struct access_check *check, const struct sockaddr *address)
 {
-    return allowlist_match(daemon_of(v->gate), address) >= (v->is_for_status ? ALLOWLIST_WATCHES : ALLOWLIST_ADMITS);
+    return allowlist_match(daemon_of(check->gate), address) >= (check->is_for_status ? ALLOWLIST_WATCHES : ALLOWLIST_ADMITS);
 }
 
 /* `private` includes the machine itself, also before the cluster knows its public address. */
-static bool peer_passes(const struct access_check *v, const struct sockaddr_storage *peer, int fd)
+static bool peer_passes(const struct access_check *check, const struct sockaddr_storage *peer, int fd)
 {
-    return passes(v, (const struct sockaddr *)peer) ||
-           (allowlist_reach(daemon_of(v->gate)) != ALLOWLIST_ONLY_NAMED && peer_is_local(fd, peer));
+    return passes(check, (const struct sockaddr *)peer) ||
+           (allowlist_reach(daemon_of(check->gate)) != ALLOWLIST_ONLY_NAMED && peer_is_local(fd, peer));
 }
 
 /* A request through proxies has only the rights that they and all clients that they name have. */
-static bool forwarded_are_listed(struct access_check *v, const struct forwarded *f)
+static bool forwarded_are_listed(struct access_check *check, const struct forwarded *f)
 {
     char text[INET6_ADDRSTRLEN];
 
     for (const union addr_socket *client = f->clients; client < f->clients + f->count; client++)
-        if (!passes(v, &client->any))
-            return reject_address(v, forwarded_format(client, text));
+        if (!passes(check, &client->any))
+            return reject_address(check, forwarded_format(client, text));
     return true;
 }
 
@@ -221,31 +224,31 @@ static bool has_any_key(void)
     return has_key_file() || tokens_needed(TOKEN_WRITE) || tokens_needed(TOKEN_READ);
 }
 
-static bool demands_key(const struct access_check *v)
+static bool demands_key(const struct access_check *check)
 {
     if (INJECTED(GATE_BUG_ADMITS_STRANGERS) && keyring_is_generated())
         return false;
-    return v->lenient ? keyring_enforced() : has_key_file();
+    return check->lenient ? keyring_enforced() : has_key_file();
 }
 
-static bool demands_configured_key(const struct access_check *v)
+static bool demands_configured_key(const struct access_check *check)
 {
-    return demands_key(v) && !keyring_is_generated();
+    return demands_key(check) && !keyring_is_generated();
 }
 
-static bool demands_generated_key(const struct access_check *v)
+static bool demands_generated_key(const struct access_check *check)
 {
-    return demands_key(v) && keyring_is_generated();
+    return demands_key(check) && keyring_is_generated();
 }
 
-static bool demands_token(const struct access_check *v, enum token_use use)
+static bool demands_token(const struct access_check *check, enum token_use use)
 {
-    return v->lenient ? tokens_enforced(use) : tokens_needed(use);
+    return check->lenient ? tokens_enforced(use) : tokens_needed(use);
 }
 
-static bool demands_any_configured_key(const struct access_check *v)
+static bool demands_any_configured_key(const struct access_check *check)
 {
-    return demands_configured_key(v) || demands_token(v, TOKEN_WRITE) || demands_token(v, TOKEN_READ);
+    return demands_configured_key(check) || demands_token(check, TOKEN_WRITE) || demands_token(check, TOKEN_READ);
 }
 
 bool gate_has_optional_key(void)
@@ -265,16 +268,16 @@ bool gate_enforces_all_keys(void)
 }
 
 /* The counter shows when the keys can be made mandatory, and the log shows which callers are not ready. */
-static bool tolerate(struct access_check *v, const char *peer)
+static bool tolerate(struct access_check *check, const char *peer)
 {
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->gate->o.of_master)
+    if (check->gate->o.of_master)
         tolerated_callers_note(peer);
-    atomic_fetch_add_explicit(&v->gate->tolerated, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&check->gate->tolerated, 1, memory_order_relaxed);
     if (log_every(&rate, LOG_EVERY_MS, &before))
-        log_info("admitted %s only because a key is optional: %s (%llu more since the last such message)", peer, v->why,
+        log_info("admitted %s only because a key is optional: %s (%llu more since the last such message)", peer, check->why,
                  (unsigned long long)before);
     return true;
 }
@@ -292,28 +295,28 @@ static enum proof_verdict on_connection(enum proof_verdict proof, const struct s
 }
 
 /* fd: the request's socket. */
-static bool proves_key(struct access_check *v, enum proof_verdict proof, const struct proof_destination *to, int fd)
+static bool proves_key(struct access_check *check, enum proof_verdict proof, const struct proof_destination *to, int fd)
 {
-    v->proof = proof;
-    v->misdirected = v->proof == PROOF_GOOD && !node_identity_matches(&v->gate->o.identity, fd, to);
-    return v->proof == PROOF_GOOD && !v->misdirected;
+    check->proof = proof;
+    check->misdirected = check->proof == PROOF_GOOD && !node_identity_matches(&check->gate->o.identity, fd, to);
+    return check->proof == PROOF_GOOD && !check->misdirected;
 }
 
 /* It travels in plain text with the replicas of blobs, so an enforced key of either kind replaces it. */
-static bool issued_key_counts(const struct access_check *v, bool is_shown)
+static bool issued_key_counts(const struct access_check *check, bool is_shown)
 {
-    return is_shown && !demands_configured_key(v) && !gate_admits_keyless();
+    return is_shown && !demands_configured_key(check) && !gate_admits_keyless();
 }
 
 /* ---- HTTP ---- */
 
 /* For a request that another master has forwarded, the client's address is checked, not that master's.  Only that master has seen
  * a watcher's token. */
-static bool client_is_listed(struct access_check *v, const struct gate_request *q)
+static bool client_is_listed(struct access_check *check, const struct gate_request *q)
 {
     if (q->client.p == NULL || (q->permission == PERM_STATUS && bytes_eq(q->client, BYTES_LIT(CLIENT_WATCHER))))
         return true;
-    return address_is_listed(v, q->client);
+    return address_is_listed(check, q->client);
 }
 
 /* The clients behind the sender.  A proxy that reports only the scheme or the host has one that may be anywhere. */
@@ -328,13 +331,13 @@ static struct forwarded clients_of(const struct http_req *r)
     return f;
 }
 
-static bool is_listed(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool is_listed(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
     const struct forwarded forwarded = clients_of(r);
 
-    if (!issued_key_counts(v, q->has_issued_key) && !peer_passes(v, http_req_peer_addr(r), http_req_fd(r)))
-        return reject_address(v, http_req_peer(r));
-    return forwarded_are_listed(v, &forwarded) && client_is_listed(v, q);
+    if (!issued_key_counts(check, q->has_issued_key) && !peer_passes(check, http_req_peer_addr(r), http_req_fd(r)))
+        return reject_address(check, http_req_peer(r));
+    return forwarded_are_listed(check, &forwarded) && client_is_listed(check, q);
 }
 
 bool gate_lists_sender(struct gate *g, struct http_req *r)
@@ -344,37 +347,37 @@ bool gate_lists_sender(struct gate *g, struct http_req *r)
 
 /* Whether the daemon's own list names the sender and each of its clients.  An inherited list gives no right that its absence
  * would not give, or an upgrade would open the daemon. */
-static bool is_named_here(const struct access_check *v, struct http_req *r)
+static bool is_named_here(const struct access_check *check, struct http_req *r)
 {
     const struct forwarded forwarded = clients_of(r);
-    enum allowlist_daemon d = daemon_of(v->gate);
-    bool is_named = gate_has_own_list(v->gate) && gate_names_host(v->gate, http_req_peer(r));
+    enum allowlist_daemon d = daemon_of(check->gate);
+    bool is_named = gate_has_own_list(check->gate) && gate_names_host(check->gate, http_req_peer(r));
 
     for (uint32_t i = 0; i < forwarded.count; i++)
         is_named = is_named && allowlist_match(d, &forwarded.clients[i].any) == ALLOWLIST_NAMES;
     return is_named;
 }
 
-static bool has_token(struct access_check *v, struct http_req *r, const struct gate_request *q, enum token_use use)
+static bool has_token(struct access_check *check, struct http_req *r, const struct gate_request *q, enum token_use use)
 {
     char why[TOKEN_WHY_MAX];
 
-    if (!demands_token(v, use))
+    if (!demands_token(check, use))
         return true;
     struct bytes token = token_of_request(&r->head);
     enum jwt_verdict verdict = q->as_manifest ? token_check_manifest(token, q->file, why) : token_check(use, token, q->file, why);
     if (verdict == JWT_GOOD && q->last_file.n > 0)
         verdict = token_check(use, token, q->last_file, why);
-    return verdict == JWT_GOOD || reject(v, REJECTED_TOKEN, "wrong jwt: %s", why);
+    return verdict == JWT_GOOD || reject(check, REJECTED_TOKEN, "wrong jwt: %s", why);
 }
 
 /* A master serves only its own pages.  On a volume server any uploaded file is a page of the same origin. */
-static bool is_not_from_page(struct access_check *v, struct http_req *r)
+static bool is_not_from_page(struct access_check *check, struct http_req *r)
 {
     enum initiator by = initiator_of(&r->head);
 
-    return by == INITIATOR_USER || (by == INITIATOR_SAME_ORIGIN && v->gate->o.of_master) ||
-           reject(v, REJECTED_BROWSER, "a web page may have caused this request: send it with a program such as curl");
+    return by == INITIATOR_USER || (by == INITIATOR_SAME_ORIGIN && check->gate->o.of_master) ||
+           reject(check, REJECTED_BROWSER, "a web page may have caused this request: send it with a program such as curl");
 }
 
 bool gate_gives_tokens(const struct http_head *head)
@@ -382,16 +385,17 @@ bool gate_gives_tokens(const struct http_head *head)
     return initiator_of(head) != INITIATOR_ANY_PAGE;
 }
 
-static bool may_write(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool may_write(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
+    return is_listed(check, r, q) && has_token(check, r, q, TOKEN_WRITE);
 }
 
 /* Whoever has a token was given it by a client of the masters, so the cluster's list has been applied.  This does not hold for a
  * replica write, which would change only one replica. */
-static bool may_write_as_visitor(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool may_write_as_visitor(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    return demands_token(v, TOKEN_WRITE) && !gate_has_own_list(v->gate) ? has_token(v, r, q, TOKEN_WRITE) : may_write(v, r, q);
+    return demands_token(check, TOKEN_WRITE) && !gate_has_own_list(check->gate) ? has_token(check, r, q, TOKEN_WRITE)
+                                                                                : may_write(check, r, q);
 }
 
 static bool is_for_watchers(const struct gate_request *q)
@@ -400,125 +404,127 @@ static bool is_for_watchers(const struct gate_request *q)
 }
 
 /* A token is the client's own, whereas an address may be that of a proxy, whose clients must then be allowed too. */
-static bool is_watcher(const struct access_check *v, struct http_req *r)
+static bool is_watcher(const struct access_check *check, struct http_req *r)
 {
     const struct forwarded forwarded = clients_of(r);
     struct bytes authorization = http_header_get(&r->head, "Authorization");
     const struct sockaddr *peer = (const struct sockaddr *)http_req_peer_addr(r);
-    bool are_allowed = watchers_admit(peer, authorization) || passes(v, peer);
+    bool are_allowed = watchers_admit(peer, authorization) || passes(check, peer);
 
     for (const union addr_socket *client = forwarded.clients; client < forwarded.clients + forwarded.count; client++)
-        are_allowed = are_allowed && (watchers_admit(&client->any, authorization) || passes(v, &client->any));
+        are_allowed = are_allowed && (watchers_admit(&client->any, authorization) || passes(check, &client->any));
     return are_allowed;
 }
 
-static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool may_read_status(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    if (!demands_any_configured_key(v) && (!demands_generated_key(v) || allowlist_reach(daemon_of(v->gate)) == ALLOWLIST_EVERYBODY))
+    if (!demands_any_configured_key(check) &&
+        (!demands_generated_key(check) || allowlist_reach(daemon_of(check->gate)) == ALLOWLIST_EVERYBODY))
         return true;
     if (q->port == PORT_PUBLIC)
-        return reject(v, REJECTED_CLOSED, "this port is read-only: ask the server's main port");
-    v->is_for_status = true;
+        return reject(check, REJECTED_CLOSED, "this port is read-only: ask the server's main port");
+    check->is_for_status = true;
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
-    return (is_listed(v, r, q) || (is_for_watchers(q) && is_watcher(v, r))) &&
-           (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
+    return (is_listed(check, r, q) || (is_for_watchers(q) && is_watcher(check, r))) &&
+           (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(check, r));
 }
 
 /* In a cluster with configured keys, only an address that the operator has named is an administrator.  A proxy's
  * certificate, or its use of the admin port, says nothing of its client. */
-static bool may_administrate(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool may_administrate(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    if (!is_listed(v, r, q) || !is_not_from_page(v, r))
+    if (!is_listed(check, r, q) || !is_not_from_page(check, r))
         return false;
-    if (issued_key_counts(v, q->has_issued_key))
+    if (issued_key_counts(check, q->has_issued_key))
         return true;
-    if (v->gate->o.has_admin_port && q->port != PORT_ADMIN)
-        return reject(v, REJECTED_ADMIN, "this request is served only on -master.port.admin");
-    if (!demands_any_configured_key(v))
+    if (check->gate->o.has_admin_port && q->port != PORT_ADMIN)
+        return reject(check, REJECTED_ADMIN, "this request is served only on -master.port.admin");
+    if (!demands_any_configured_key(check))
         return true;
     bool is_trusted = http_req_certified(r) || (q->port == PORT_ADMIN && addr_text_is_loopback(http_req_peer(r)));
 
-    return is_named_here(v, r) || (is_trusted && clients_of(r).count == 0) ||
-           reject(v, REJECTED_ADMIN,
-                  v->gate->o.of_master
+    return is_named_here(check, r) || (is_trusted && clients_of(r).count == 0) ||
+           reject(check, REJECTED_ADMIN,
+                  check->gate->o.of_master
                       ? "this request requires an entry in -whiteList, a client certificate, or -master.port.admin on loopback"
                       : "this request requires the cluster key, an entry in -whiteList, or a client certificate");
 }
 
 /* A page can let its own name resolve to loopback, and then looks like a program.  So a listener there serves the daemon's own
  * routes only under names that no such page has.  Blobs need their ids, and TLS has checked the name. */
-static bool is_under_own_name(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool is_under_own_name(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    const struct gate_options *o = &v->gate->o;
+    const struct gate_options *o = &check->gate->o;
     const char *const names[] = {o->identity.host, o->public_url};
 
     if (q->permission == PERM_PUBLIC || q->permission == PERM_READ || q->permission == PERM_WRITE || q->permission == PERM_REPLICA)
         return true;
-    return !v->gate->is_on_loopback[q->port] || !host_may_be_rebound(&r->head, names, ARRAY_LEN(names)) || http_req_is_tls(r) ||
-           reject(v, REJECTED_BROWSER, "this port listens on loopback, and serves this route under no other name: send 127.0.0.1 "
-                                       "or localhost in the header Host");
+    return !check->gate->is_on_loopback[q->port] || !host_may_be_rebound(&r->head, names, ARRAY_LEN(names)) || http_req_is_tls(r) ||
+           reject(check, REJECTED_BROWSER,
+                  "this port listens on loopback, and serves this route under no other name: send 127.0.0.1 "
+                  "or localhost in the header Host");
 }
 
-static bool request_meets(struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool request_meets(struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    if (!is_under_own_name(v, r, q))
+    if (!is_under_own_name(check, r, q))
         return false;
-    if (q->is_for_gateway && demands_key(v))
-        return reject(v, REJECTED_KEY, GATE_GATEWAYS_NEED_KEY);
+    if (q->is_for_gateway && demands_key(check))
+        return reject(check, REJECTED_KEY, GATE_GATEWAYS_NEED_KEY);
     switch (q->permission) {
     case PERM_PUBLIC:
         return true;
     case PERM_STATUS:
     case PERM_PROBE:
-        return may_read_status(v, r, q);
+        return may_read_status(check, r, q);
     case PERM_UI:
-        if (demands_token(v, TOKEN_WRITE) && !settings.ui)
-            return reject(v, REJECTED_CLOSED, "this page requires access.ui when jwt.signing is set");
-        return may_read_status(v, r, q);
+        if (demands_token(check, TOKEN_WRITE) && !settings.ui)
+            return reject(check, REJECTED_CLOSED, "this page requires access.ui when jwt.signing is set");
+        return may_read_status(check, r, q);
     case PERM_CLIENT:
-        return is_listed(v, r, q);
+        return is_listed(check, r, q);
     case PERM_UPLOAD:
-        return is_listed(v, r, q) && (!demands_token(v, TOKEN_WRITE) || is_not_from_page(v, r));
+        return is_listed(check, r, q) && (!demands_token(check, TOKEN_WRITE) || is_not_from_page(check, r));
     case PERM_DELETE:
-        return is_listed(v, r, q) && is_not_from_page(v, r);
+        return is_listed(check, r, q) && is_not_from_page(check, r);
     case PERM_READ:
-        return has_token(v, r, q, TOKEN_READ);
+        return has_token(check, r, q, TOKEN_READ);
     case PERM_WRITE:
-        return may_write_as_visitor(v, r, q);
+        return may_write_as_visitor(check, r, q);
     case PERM_BATCH:
-        if (demands_token(v, TOKEN_WRITE))
-            return reject(v, REJECTED_TOKEN, "wrong jwt: a token covers only one file; use DELETE, or /delete on a master");
-        return is_listed(v, r, q) && is_not_from_page(v, r);
+        if (demands_token(check, TOKEN_WRITE))
+            return reject(check, REJECTED_TOKEN, "wrong jwt: a token covers only one file; use DELETE, or /delete on a master");
+        return is_listed(check, r, q) && is_not_from_page(check, r);
     case PERM_REPLICA:
-        if (demands_key(v) && q->has_dfs_terms)
-            return reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
-        if (demands_configured_key(v) && !settings.replicate_by_token && !http_req_certified(r))
-            return reject(v, REJECTED_KEY,
+        if (demands_key(check) && q->has_dfs_terms)
+            return reject(check, REJECTED_KEY, "only a server of this cluster may make this request");
+        if (demands_configured_key(check) && !settings.replicate_by_token && !http_req_certified(r))
+            return reject(check, REJECTED_KEY,
                           "type=replicate requires the cluster key, a client certificate or cluster.replicate_by_token");
-        return may_write(v, r, q) && is_not_from_page(v, r);
+        return may_write(check, r, q) && is_not_from_page(check, r);
     case PERM_LEGACY:
-        return may_administrate(v, r, q);
+        return may_administrate(check, r, q);
     case PERM_ADMIN:
-        return demands_generated_key(v) ? reject_for_key(v) : may_administrate(v, r, q);
+        return demands_generated_key(check) ? reject_for_key(check) : may_administrate(check, r, q);
     case PERM_SERVER:
-        return (q->has_issued_key && !demands_key(v)) ||
-               reject(v, REJECTED_KEY, "only a server of this cluster may make this request");
+        return (q->has_issued_key && !demands_key(check)) ||
+               reject(check, REJECTED_KEY, "only a server of this cluster may make this request");
     case PERM_UNSET:
         break;
     }
-    return reject_unset(v);
+    return reject_unset(check);
 }
 
 /* A probe comes from the orchestrator's address and needs only the status code.  A caller that sent a key is not a probe. */
-static bool respond_to_probe(const struct access_check *v, struct http_req *r, const struct gate_request *q)
+static bool respond_to_probe(const struct access_check *check, struct http_req *r, const struct gate_request *q)
 {
-    bool is_for_address = v->rejection == REJECTED_ALLOWLIST || (v->rejection == REJECTED_CLOSED && keyring_is_generated());
+    bool is_for_address = check->rejection == REJECTED_ALLOWLIST || (check->rejection == REJECTED_CLOSED && keyring_is_generated());
 
-    if (q->permission != PERM_PROBE || !is_for_address || v->proof != PROOF_MISSING)
+    if (q->permission != PERM_PROBE || !is_for_address || check->proof != PROOF_MISSING)
         return false;
     http_reply_begin(r, 200);
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
-    http_reply_error_body(r, 200, bytes_str(v->why));
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[check->rejection]));
+    http_reply_error_body(r, 200, bytes_str(check->why));
     return true;
 }
 
@@ -533,11 +539,11 @@ static enum proof_verdict proof_of_request(const struct http_req *r, struct proo
     return is_for_needle && proof == PROOF_GOOD ? proof : on_connection(proof, http_req_sock(r));
 }
 
-static bool request_proves_key(struct access_check *v, struct http_req *r)
+static bool request_proves_key(struct access_check *check, struct http_req *r)
 {
     struct proof_destination to;
 
-    return proves_key(v, proof_of_request(r, &to), &to, http_req_fd(r));
+    return proves_key(check, proof_of_request(r, &to), &to, http_req_fd(r));
 }
 
 static bool is_for_client(const struct http_head *h)
@@ -567,25 +573,25 @@ bool gate_is_keyless(const struct http_req *r, struct bytes client)
 /* A listed filer has a write token only for its writes.  The destination of the proof is not checked, as in gate_lacks_key(). */
 bool gate_knows_writer(struct gate *g, struct http_req *r, struct bytes file)
 {
-    struct access_check v = {.gate = g, .lenient = true};
+    struct access_check check = {.gate = g, .lenient = true};
     struct gate_request q = {.file = file};
     struct proof_destination to;
 
-    if (gate_is_restricted(g) ? is_listed(&v, r, &q) : may_write(&v, r, &q))
+    if (gate_is_restricted(g) ? is_listed(&check, r, &q) : may_write(&check, r, &q))
         return true;
     return has_key_file() && proof_of_request(r, &to) == PROOF_GOOD;
 }
 
-static bool reject_request(struct access_check *v, struct http_req *r)
+static bool reject_request(struct access_check *check, struct http_req *r)
 {
-    count_rejection(v, http_req_peer(r));
-    int status = is_temporary(v) ? 503 : 401;
+    count_rejection(check, http_req_peer(r));
+    int status = is_temporary(check) ? 503 : 401;
 
     http_reply_begin(r, status);
-    if (v->asks_for_watch_token) /* a browser then shows its dialog */
+    if (check->asks_for_watch_token) /* a browser then shows its dialog */
         http_reply_header(r, "WWW-Authenticate", BYTES_LIT("Basic realm=\"dfs status\""));
-    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
-    http_reply_error_body(r, status, bytes_str(v->why));
+    http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[check->rejection]));
+    http_reply_error_body(r, status, bytes_str(check->why));
     return false;
 }
 
@@ -612,72 +618,73 @@ static void note_stale_proof(const char *host, struct bytes shown)
 /* The proof is checked last, so that it adds no cost for clients. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q)
 {
-    struct access_check v;
+    struct access_check check;
 
-    v.gate = g;
-    v.lenient = v.misdirected = v.is_for_status = false;
-    v.proof = PROOF_MISSING;
-    if (request_meets(&v, r, q))
+    check.gate = g;
+    check.lenient = check.misdirected = check.is_for_status = false;
+    check.proof = PROOF_MISSING;
+    if (request_meets(&check, r, q))
         return true;
-    if (q->permission != PERM_UNSET && !(q->is_for_gateway && is_for_client(&r->head)) && request_proves_key(&v, r) &&
-        (bytes_eq(q->client, BYTES_LIT(CLIENT_WITH_KEY)) || client_is_listed(&v, q)))
+    if (q->permission != PERM_UNSET && !(q->is_for_gateway && is_for_client(&r->head)) && request_proves_key(&check, r) &&
+        (bytes_eq(q->client, BYTES_LIT(CLIENT_WITH_KEY)) || client_is_listed(&check, q)))
         return true;
-    if (v.misdirected)
+    if (check.misdirected)
         return challenge_request(g, r);
-    v.lenient = true;
-    if (gate_has_optional_key() && request_meets(&v, r, q))
-        return tolerate(&v, http_req_peer(r));
-    if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_gateway)
+    check.lenient = true;
+    if (gate_has_optional_key() && request_meets(&check, r, q))
+        return tolerate(&check, http_req_peer(r));
+    if (check.proof == PROOF_STALE && g->o.of_master && q->is_for_gateway)
         note_stale_proof(http_req_peer(r), http_header_get(&r->head, PROOF_HEADER));
-    v.asks_for_watch_token = v.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
-    return !respond_to_probe(&v, r, q) && reject_request(&v, r);
+    check.asks_for_watch_token = check.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
+    return !respond_to_probe(&check, r, q) && reject_request(&check, r);
 }
 
 /* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A listed client keeps its address,
  * unless the leader would then take its request for a keyless one. */
 const char *gate_client_name(struct gate *g, struct http_req *r, enum permission permission)
 {
-    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check check = {.gate = g, .proof = PROOF_MISSING};
 
     if (g->o.of_master && gate_admits_keyless() && permission != PERM_ADMIN && !gate_lacks_key(r))
         return CLIENT_WITH_KEY;
     if (gate_lists_sender(g, r))
         return http_req_peer(r);
-    if (request_proves_key(&v, r))
+    if (request_proves_key(&check, r))
         return CLIENT_WITH_KEY;
     if (permission == PERM_WRITE)
         return CLIENT_WITH_TOKEN;
-    return is_watcher(&v, r) ? CLIENT_WATCHER : http_req_peer(r);
+    return is_watcher(&check, r) ? CLIENT_WATCHER : http_req_peer(r);
 }
 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)
 {
     if (proof_fits_body(http_header_get(&r->head, PROOF_HEADER), form))
         return true;
-    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
-    reject(&v, REJECTED_KEY, "the proof of the cluster key was made for another request");
-    return reject_request(&v, r);
+    struct access_check check = {.gate = g, .proof = PROOF_MISSING};
+    reject(&check, REJECTED_KEY, "the proof of the cluster key was made for another request");
+    return reject_request(&check, r);
 }
 
 /* ---- gRPC ---- */
 
-static bool caller_is_listed(struct access_check *v, struct grpc_call *call)
+static bool caller_is_listed(struct access_check *check, struct grpc_call *call)
 {
     struct sockaddr_storage address = {0};
     struct addr peer = {0};
 
     if (addr_parse(bytes_str(grpc_call_peer(call)), &peer) == 0)
         (void)addr_numeric(peer.host, 1, &address, &(socklen_t){0});
-    return peer_passes(v, &address, grpc_call_fd(call)) || reject_address(v, peer.host);
+    return peer_passes(check, &address, grpc_call_fd(call)) || reject_address(check, peer.host);
 }
 
-static bool call_proves_key(struct access_check *v, struct grpc_call *call)
+static bool call_proves_key(struct access_check *check, struct grpc_call *call)
 {
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(grpc_call_method(call)->path)};
     struct proof_destination to;
 
     return grpc_call_certified(call) ||
-           proves_key(v, on_connection(proof_check(grpc_call_proof(call), &q, &to), grpc_call_sock(call)), &to, grpc_call_fd(call));
+           proves_key(check, on_connection(proof_check(grpc_call_proof(call), &q, &to), grpc_call_sock(call)), &to,
+                      grpc_call_fd(call));
 }
 
 bool gate_call_has_key(struct gate *g, struct grpc_call *call)
@@ -686,84 +693,86 @@ bool gate_call_has_key(struct gate *g, struct grpc_call *call)
 }
 
 /* Whether a key leaves the method to the allowlist.  A node whose proof has failed must learn why, and not go on without it. */
-static bool is_left_open(const struct access_check *v, enum permission permission)
+static bool is_left_open(const struct access_check *check, enum permission permission)
 {
     if (keyring_is_generated())
-        return v->proof == PROOF_MISSING && (permission == PERM_CLIENT || permission == PERM_BATCH || permission == PERM_LEGACY);
+        return check->proof == PROOF_MISSING &&
+               (permission == PERM_CLIENT || permission == PERM_BATCH || permission == PERM_LEGACY);
     /* A client that needs a certificate to get tokens over HTTP needs one here too. */
     return permission == PERM_CLIENT && !settings.master_http_certified;
 }
 
-static bool call_meets(struct access_check *v, struct grpc_call *call, bool from_server, bool (*is_member)(struct grpc_call *call))
+static bool call_meets(struct access_check *check, struct grpc_call *call, bool from_server,
+                       bool (*is_member)(struct grpc_call *call))
 {
     enum permission permission = grpc_call_method(call)->permission;
 
     if (permission == PERM_UNSET)
-        return reject_unset(v);
-    if (demands_key(v) ? call_proves_key(v, call) : permission == PERM_STATUS)
+        return reject_unset(check);
+    if (demands_key(check) ? call_proves_key(check, call) : permission == PERM_STATUS)
         return true;
-    if (demands_key(v) && !is_left_open(v, permission))
-        return reject_for_key(v);
-    if (!forwarded_are_listed(v, grpc_call_forwarded(call)))
+    if (demands_key(check) && !is_left_open(check, permission))
+        return reject_for_key(check);
+    if (!forwarded_are_listed(check, grpc_call_forwarded(call)))
         return false;
-    if (caller_is_listed(v, call) || issued_key_counts(v, from_server))
+    if (caller_is_listed(check, call) || issued_key_counts(check, from_server))
         return true;
-    return !demands_configured_key(v) && permission != PERM_ADMIN && is_member != NULL && is_member(call);
+    return !demands_configured_key(check) && permission != PERM_ADMIN && is_member != NULL && is_member(call);
 }
 
-static bool reject_call(struct access_check *v, struct grpc_call *call)
+static bool reject_call(struct access_check *check, struct grpc_call *call)
 {
     bool is_heartbeat = strcmp(grpc_call_path(call), "/master_pb.Seaweed/SendHeartbeat") == 0;
-    bool is_of_server = v->gate->o.of_master && (is_heartbeat || grpc_call_method(call)->permission == PERM_SERVER);
+    bool is_of_server = check->gate->o.of_master && (is_heartbeat || grpc_call_method(call)->permission == PERM_SERVER);
     struct addr from;
 
-    if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
+    if (check->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
         note_stale_proof(from.host, grpc_call_proof(call));
-    count_rejection(v, grpc_call_peer(call));
-    enum grpc_status denied = v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED;
+    count_rejection(check, grpc_call_peer(call));
+    enum grpc_status denied = check->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED;
 
-    grpc_call_finish(call, is_temporary(v) ? GRPC_UNAVAILABLE : denied, "%s", v->why);
+    grpc_call_finish(call, is_temporary(check) ? GRPC_UNAVAILABLE : denied, "%s", check->why);
     return false;
 }
 
 bool gate_admits_call(struct gate *g, struct grpc_call *call, bool from_server, bool (*is_member)(struct grpc_call *call))
 {
-    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check check = {.gate = g, .proof = PROOF_MISSING};
 
-    if (call_meets(&v, call, from_server, is_member))
+    if (call_meets(&check, call, from_server, is_member))
         return true;
-    if (v.misdirected) {
+    if (check.misdirected) {
         grpc_call_challenge(call, g->o.identity.node_id, CHALLENGE_TEXT);
         return false;
     }
-    v.lenient = true;
-    if (!keyring_enforced() && call_meets(&v, call, from_server, is_member))
-        return tolerate(&v, grpc_call_peer(call));
-    return reject_call(&v, call);
+    check.lenient = true;
+    if (!keyring_enforced() && call_meets(&check, call, from_server, is_member))
+        return tolerate(&check, grpc_call_peer(call));
+    return reject_call(&check, call);
 }
 
 /* With a key file, the caller has already authenticated itself, and is trusted to have checked its clients. */
 bool gate_admits_forwarded(struct gate *g, struct grpc_call *call, const char *client)
 {
-    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check check = {.gate = g, .proof = PROOF_MISSING};
 
-    return client[0] == '\0' || keyring_enforced() || address_is_listed(&v, bytes_str(client)) || reject_call(&v, call);
+    return client[0] == '\0' || keyring_enforced() || address_is_listed(&check, bytes_str(client)) || reject_call(&check, call);
 }
 
 /* The volume server knows neither this master's own allowlist nor whether this master would accept the client's certificate.  It is
  * believed about a token, and about a key if it has the key itself. */
 bool gate_admits_uploader(struct gate *g, struct grpc_call *call, const char *client, bool serves_http)
 {
-    struct access_check v = {.gate = g, .proof = PROOF_MISSING};
+    struct access_check check = {.gate = g, .proof = PROOF_MISSING};
 
     if (!serves_http)
-        reject(&v, REJECTED_CLOSED, "the masters run with -disableHttp: get an id by gRPC");
+        reject(&check, REJECTED_CLOSED, "the masters run with -disableHttp: get an id by gRPC");
     else if (settings.master_http_certified)
-        reject(&v, REJECTED_CLOSED, "the masters require a client certificate: get an id from /dir/assign");
+        reject(&check, REJECTED_CLOSED, "the masters require a client certificate: get an id from /dir/assign");
     else if ((strcmp(client, CLIENT_WITH_TOKEN) == 0 && tokens_needed(TOKEN_WRITE)) ||
-             (strcmp(client, CLIENT_WITH_KEY) == 0 && gate_call_has_key(g, call)) || address_is_listed(&v, bytes_str(client)))
+             (strcmp(client, CLIENT_WITH_KEY) == 0 && gate_call_has_key(g, call)) || address_is_listed(&check, bytes_str(client)))
         return true;
-    return reject_call(&v, call);
+    return reject_call(&check, call);
 }
 
 /* ---- what stays open ---- */

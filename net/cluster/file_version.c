@@ -11,17 +11,17 @@
 
 #define CRC_AT (VERSION_ENTRY_BYTES - 4)
 
-void file_version_encode(const struct file_version *p, uint8_t out[VERSION_ENTRY_BYTES])
+void file_version_encode(const struct file_version *file, uint8_t out[VERSION_ENTRY_BYTES])
 {
-    be64_put(out, p->key);
-    be64_put(out + 8, p->written_ns);
-    be64_put(out + 16, p->died_ns);
-    be64_put(out + 24, p->file);
-    be64_put(out + 32, p->pos);
-    be32_put(out + 40, p->cookie);
-    be32_put(out + 44, p->size);
-    be32_put(out + 48, p->checksum);
-    be32_put(out + 52, p->kind);
+    be64_put(out, file->key);
+    be64_put(out + 8, file->written_ns);
+    be64_put(out + 16, file->died_ns);
+    be64_put(out + 24, file->file);
+    be64_put(out + 32, file->pos);
+    be32_put(out + 40, file->cookie);
+    be32_put(out + 44, file->size);
+    be32_put(out + 48, file->checksum);
+    be32_put(out + 52, file->kind);
     be32_put(out + CRC_AT, crc32c(0, out, CRC_AT));
 }
 
@@ -39,19 +39,19 @@ int file_version_decode(const uint8_t in[VERSION_ENTRY_BYTES], struct file_versi
 int file_version_each(struct bytes rows, file_version_fn *fn, void *arg)
 {
     int rc = rows.n % VERSION_ENTRY_BYTES == 0 ? 0 : DFS_EPROTO;
-    struct file_version p;
+    struct file_version file;
 
     for (size_t at = 0; at < rows.n && rc == 0; at += VERSION_ENTRY_BYTES)
-        rc = file_version_decode((const uint8_t *)rows.p + at, &p) == 0 ? fn(arg, &p) : DFS_EPROTO;
+        rc = file_version_decode((const uint8_t *)rows.p + at, &file) == 0 ? fn(arg, &file) : DFS_EPROTO;
     return rc;
 }
 
-uint64_t file_version_bytes(const struct file_version *p)
+uint64_t file_version_bytes(const struct file_version *file)
 {
-    return needle_record_bytes(NEEDLE_V3, p->size);
+    return needle_record_bytes(NEEDLE_V3, file->size);
 }
 
-int version_list_add(void *list, const struct file_version *p)
+int version_list_add(void *list, const struct file_version *file)
 {
     struct version_list *l = list;
 
@@ -59,7 +59,7 @@ int version_list_add(void *list, const struct file_version *p)
         return DFS_ETOOBIG;
     if (!ARRAY_RESERVE(l->v, l->cap, l->count + 1))
         return DFS_ENOMEM;
-    l->v[l->count++] = *p;
+    l->v[l->count++] = *file;
     return 0;
 }
 

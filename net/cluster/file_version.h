@@ -26,17 +26,17 @@ struct file_version {
     enum version_kind kind;
 };
 /* A nonzero result ends the iteration, and is returned. */
-typedef int file_version_fn(void *arg, const struct file_version *p);
+typedef int file_version_fn(void *arg, const struct file_version *file);
 
 /* The fields in their order, big endian, then a CRC-32C of them. */
 #define VERSION_ENTRY_BYTES ((size_t)60)
-void file_version_encode(const struct file_version *p, uint8_t out[VERSION_ENTRY_BYTES]);
+void file_version_encode(const struct file_version *file, uint8_t out[VERSION_ENTRY_BYTES]);
 /* DFS_ECORRUPT. */
 int file_version_decode(const uint8_t in[VERSION_ENTRY_BYTES], struct file_version *out);
 /* Calls fn for each entry of a message.  DFS_EPROTO. */
 int file_version_each(struct bytes rows, file_version_fn *fn, void *arg);
 /* The size of its whole record. */
-uint64_t file_version_bytes(const struct file_version *p);
+uint64_t file_version_bytes(const struct file_version *file);
 
 /* Zeroed, it is empty.  Its owner frees v. */
 struct version_list {
@@ -45,7 +45,7 @@ struct version_list {
 };
 #define VERSION_LIST_MAX ((size_t)1 << 24)
 /* A file_version_fn.  DFS_ENOMEM, DFS_ETOOBIG. */
-int version_list_add(void *list, const struct file_version *p);
+int version_list_add(void *list, const struct file_version *file);
 /* Sorts by key, write time, kind and deletion time, and drops VERSION_NONE. */
 void version_list_sort(struct version_list *l);
 /* In a sorted list: the index of the first that is not before that key and time. */

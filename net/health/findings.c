@@ -199,20 +199,20 @@ void findings_summarize(struct findings *all, const char *overview)
     snprintf(all->summary, sizeof all->summary, "%s%s%s", worst, worst[0] != '\0' && overview[0] != '\0' ? " " : "", overview);
 }
 
-static void report_lines(const char *text, const struct reporter *s)
+static void report_lines(const char *text, const struct reporter *reporter)
 {
     for (size_t n; *text != '\0'; text += n + (text[n] != '\0')) {
         n = strcspn(text, "\n");
-        reportf(s, "%.*s", (int)n, text);
+        reportf(reporter, "%.*s", (int)n, text);
     }
 }
 
-void findings_report(const struct findings *all, const struct reporter *s)
+void findings_report(const struct findings *all, const struct reporter *reporter)
 {
     for (const struct finding *f = all->list; f < all->list + all->count; f++) {
-        report_lines(f->what, s);
-        report_lines(f->doing, s);
-        report_lines(f->advice, s);
+        report_lines(f->what, reporter);
+        report_lines(f->doing, reporter);
+        report_lines(f->advice, reporter);
     }
 }
 

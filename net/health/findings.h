@@ -201,7 +201,7 @@ void findings_date(struct findings *all, const struct findings *before, uint64_t
 /* Sets the summary to the first finding that is no consequence, if it is a problem or affects clients, followed by `overview`. */
 void findings_summarize(struct findings *all, const char *overview);
 /* Reports the texts of all findings, one line per call. */
-void findings_report(const struct findings *all, const struct reporter *s);
+void findings_report(const struct findings *all, const struct reporter *reporter);
 /* Whether a finding has appeared or disappeared; changes in the texts do not count. */
 bool findings_differ(const struct findings *a, const struct findings *b);
 /* Seconds since made_s. */

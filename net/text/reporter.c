@@ -47,7 +47,7 @@ void sentence_trim(char *text, size_t cap)
         text[n] = '\n';
 }
 
-void reportf(const struct reporter *s, const char *fmt, ...)
+void reportf(const struct reporter *reporter, const char *fmt, ...)
 {
     char text[SENTENCE_MAX];
     va_list ap;
@@ -56,7 +56,7 @@ void reportf(const struct reporter *s, const char *fmt, ...)
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
     sentence_trim(text, sizeof text);
-    s->say(s->arg, text);
+    reporter->say(reporter->arg, text);
 }
 
 void report_to_json(void *jsonw, const char *text)
@@ -88,12 +88,12 @@ struct phrase phrase_span(uint64_t seconds)
     return phrase_count(seconds / units[unit].s, units[unit].name, units[unit].name);
 }
 
-struct phrase phrase_since(const struct reporter *s, uint64_t then_s)
+struct phrase phrase_since(const struct reporter *reporter, uint64_t then_s)
 {
     struct phrase out;
 
     snprintf(out.text, sizeof out.text, "since %.32s (%.32s)", phrase_time(then_s).text,
-             phrase_span(s->now_s > then_s ? s->now_s - then_s : 0).text);
+             phrase_span(reporter->now_s > then_s ? reporter->now_s - then_s : 0).text);
     return out;
 }
 

@@ -18,7 +18,7 @@ struct phrase {
 };
 
 /* Shortens the text to SENTENCE_MAX, as sentence_trim() does. */
-void reportf(const struct reporter *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void reportf(const struct reporter *reporter, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Call it after writing sentences into a buffer of `cap` bytes.  If they fill it, and so were probably truncated, it removes the
  * incomplete sentence, clause or command at the end, and writes "[...]" instead. */
 void sentence_trim(char *text, size_t cap);
@@ -28,7 +28,7 @@ void report_to_json(void *jsonw, const char *text);
 /* "2026-12-25 00:12:17 UTC"; "3 min"; "since 2026-12-25 00:12:17 UTC (3 min)"; "48.0 MiB". */
 struct phrase phrase_time(uint64_t wall_s);
 struct phrase phrase_span(uint64_t seconds);
-struct phrase phrase_since(const struct reporter *s, uint64_t then_s);
+struct phrase phrase_since(const struct reporter *reporter, uint64_t then_s);
 struct phrase phrase_bytes(uint64_t bytes);
 /* The number with its singular or plural: "1 replica is", "2 replicas are". */
 struct phrase phrase_count(uint64_t n, const char *one, const char *many);

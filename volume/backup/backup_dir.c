@@ -172,15 +172,17 @@ static int write_fields(const char *path, unsigned format, const struct field *f
     return rc;
 }
 
-static const char *path_of(const struct backup_dir *s, const char *name, char out[PATH_MAX])
+static const char *path_of(const struct backup_dir *backup, const char *name, char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, "%s/%s", s->dir, name);
+    snprintf(out, PATH_MAX, "%s/%s", backup->dir, name);
     return out;
 }
 
-const char *backup_dir_path(const struct backup_dir *s, const struct backup_volume *n, const char *suffix, char out[PATH_MAX])
+const char *backup_dir_path(const struct backup_dir *backup, const struct backup_volume *volume, const char *suffix,
+                            char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, "%s/%s%s%u%s", s->dir, n->collection, n->collection[0] != '\0' ? "_" : "", n->id, suffix);
+    snprintf(out, PATH_MAX, "%s/%s%s%u%s", backup->dir, volume->collection, volume->collection[0] != '\0' ? "_" : "", volume->id,
+             suffix);
     return out;
 }
 
@@ -193,11 +195,11 @@ int backup_dir_read_info(const char *dir, struct backup_info *out)
     return rc == 0 && (!uuid_is_text(bytes_str(out->restored_id)) || out->max_volume_id > UINT32_MAX) ? DFS_ECORRUPT : rc;
 }
 
-int backup_dir_write_info(const struct backup_dir *s)
+int backup_dir_write_info(const struct backup_dir *backup)
 {
     char path[PATH_MAX];
 
-    return write_fields(path_of(s, BACKUP_INFO_NAME, path), INFO_FORMAT, info_fields, &s->info);
+    return write_fields(path_of(backup, BACKUP_INFO_NAME, path), INFO_FORMAT, info_fields, &backup->info);
 }
 
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c)
@@ -218,31 +220,31 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     return 0;
 }
 
-int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, struct bytes *out)
+int backup_dir_read_saved(const struct backup_dir *backup, enum saved_part part, struct bytes *out)
 {
     char path[PATH_MAX], *content = NULL;
-    size_t n = s->point.saved[part].n;
+    size_t n = backup->point.saved[part].n;
     int rc = 0;
 
-    if (s->point.number == 0)
-        rc = disk_read_file(path_of(s, backup_saved_names[part], path), SAVED_BYTES_MAX, &content, &n);
+    if (backup->point.number == 0)
+        rc = disk_read_file(path_of(backup, backup_saved_names[part], path), SAVED_BYTES_MAX, &content, &n);
     else if (n == 0 || (content = malloc(n)) == NULL)
         rc = n == 0 ? DFS_ENOTFOUND : DFS_ENOMEM;
     else
-        memcpy(content, s->point.saved[part].p, n);
+        memcpy(content, backup->point.saved[part].p, n);
     if (rc == 0)
         *out = bytes_of(content, n);
     return rc;
 }
 
-int backup_dir_read_meta(const struct backup_dir *s, struct backup_volume *n)
+int backup_dir_read_meta(const struct backup_dir *backup, struct backup_volume *volume)
 {
     char path[PATH_MAX];
-    int rc = read_fields(backup_dir_path(s, n, META_SUFFIX, path), volume_fields, n);
+    int rc = read_fields(backup_dir_path(backup, volume, META_SUFFIX, path), volume_fields, volume);
 
     if (rc != 0)
-        n->bytes[ARRIVAL_DAT] = n->bytes[ARRIVAL_IDX] = n->swapping = 0;
-    memcpy(n->stored_bytes, n->bytes, sizeof n->bytes);
+        volume->bytes[ARRIVAL_DAT] = volume->bytes[ARRIVAL_IDX] = volume->swapping = 0;
+    memcpy(volume->stored_bytes, volume->bytes, sizeof volume->bytes);
     return rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT ? 0 : rc;
 }
 
@@ -257,21 +259,21 @@ int backup_volume_compare(const void *a, const void *b)
 
 static int take_name(const char *name, void *arg)
 {
-    struct backup_dir *s = arg;
-    struct backup_volume n = {0};
+    struct backup_dir *backup = arg;
+    struct backup_volume volume = {0};
     struct bytes base, collection;
 
     if (strcmp(name, LOCATION_UUID_NAME) == 0 || volume_name_id(bytes_str(name), &base) != 0)
-        return s->info.restored_id[0] == '\0' ? DFS_EEXIST : 0;
-    if (!name_strip_suffix(bytes_str(name), META_SUFFIX, &base) || volume_base_parse(base, &collection, &n.id) != 0 ||
-        collection_name_text(collection, n.collection) != 0)
+        return backup->info.restored_id[0] == '\0' ? DFS_EEXIST : 0;
+    if (!name_strip_suffix(bytes_str(name), META_SUFFIX, &base) || volume_base_parse(base, &collection, &volume.id) != 0 ||
+        collection_name_text(collection, volume.collection) != 0)
         return 0;
-    struct backup_volume *more = reallocarray(s->volumes, s->count + 1, sizeof *more);
+    struct backup_volume *more = reallocarray(backup->volumes, backup->count + 1, sizeof *more);
     if (more == NULL)
         return DFS_ENOMEM;
-    (void)backup_dir_read_meta(s, &n);
-    s->volumes = more;
-    s->volumes[s->count++] = n;
+    (void)backup_dir_read_meta(backup, &volume);
+    backup->volumes = more;
+    backup->volumes[backup->count++] = volume;
     return 0;
 }
 
@@ -284,23 +286,23 @@ static int find_unrelated_file(const char *name, void *arg)
 }
 
 /* Keeps a mirror from removing points and compacting volumes. */
-static int lock_points(struct backup_dir *s, bool waits, struct console *c)
+static int lock_points(struct backup_dir *backup, bool waits, struct console *c)
 {
     char path[PATH_MAX];
     int rc;
 
-    s->points_lock_fd = -1;
-    s->locks_points = true;
-    points_path(s->dir, POINTS_LOCK_NAME, path);
-    for (unsigned i = 0; (rc = disk_lock(path, &s->points_lock_fd)) != 0; i++) {
+    backup->points_lock_fd = -1;
+    backup->locks_points = true;
+    points_path(backup->dir, POINTS_LOCK_NAME, path);
+    for (unsigned i = 0; (rc = disk_lock(path, &backup->points_lock_fd)) != 0; i++) {
         if (rc != DFS_EBUSY) /* the directory may be read-only */
-            rc = disk_lock_existing(path, &s->points_lock_fd);
+            rc = disk_lock_existing(path, &backup->points_lock_fd);
         if (rc != DFS_EBUSY)
             break;
         if (!waits)
-            return console_error(c, "cannot use '%s': a restore is reading it", s->dir);
+            return console_error(c, "cannot use '%s': a restore is reading it", backup->dir);
         if (i == 5)
-            console_say(c, "Waiting for a compaction or another restore in '%s'.", s->dir);
+            console_say(c, "Waiting for a compaction or another restore in '%s'.", backup->dir);
         clock_sleep_ms(LOCK_POLL_MS);
     }
     return 0;
@@ -308,97 +310,97 @@ static int lock_points(struct backup_dir *s, bool waits, struct console *c)
 
 enum use { TO_READ, TO_WRITE, TO_PROMOTE };
 
-static int open_for(struct backup_dir *s, const char *dir, enum use use, struct console *c)
+static int open_for(struct backup_dir *backup, const char *dir, enum use use, struct console *c)
 {
     char path[PATH_MAX];
     bool to_write = use == TO_WRITE;
 
-    *s = (struct backup_dir){.dir = dir, .lock_fd = -1};
+    *backup = (struct backup_dir){.dir = dir, .lock_fd = -1};
     if (dir[0] == '\0' || strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
         return console_error(c, "the directory name is empty or too long");
-    bool has_points = !to_write && backup_dir_read_info(dir, &s->info) == 0 && s->info.has_points != 0;
-    path_of(s, LOCATION_LOCK_NAME, path);
+    bool has_points = !to_write && backup_dir_read_info(dir, &backup->info) == 0 && backup->info.has_points != 0;
+    path_of(backup, LOCATION_LOCK_NAME, path);
     int rc = to_write ? disk_mkdir(dir) : 0;
     if (rc == DFS_ENOTFOUND)
         return console_error(c, "cannot create '%s': its parent directory does not exist", dir);
     if (rc == 0 && !(has_points && use == TO_READ))
-        rc = (to_write ? disk_lock : disk_lock_existing)(path, &s->lock_fd);
+        rc = (to_write ? disk_lock : disk_lock_existing)(path, &backup->lock_fd);
     if (rc == DFS_EBUSY || (rc != 0 && to_write))
         return console_error(c, "cannot use '%s': %s", dir,
                              rc == DFS_EBUSY ? "another process has locked it" : phrase_file_errno(dir, path, errno).text);
-    if (has_points && lock_points(s, use == TO_READ, c) != 0)
+    if (has_points && lock_points(backup, use == TO_READ, c) != 0)
         return 1;
-    rc = backup_dir_read_info(dir, &s->info);
-    if (rc == DFS_ENOTFOUND && use == TO_PROMOTE && disk_stat(path_of(s, LOCATION_UUID_NAME, path), &(struct stat){0}) == 0)
+    rc = backup_dir_read_info(dir, &backup->info);
+    if (rc == DFS_ENOTFOUND && use == TO_PROMOTE && disk_stat(path_of(backup, LOCATION_UUID_NAME, path), &(struct stat){0}) == 0)
         return console_error(c, "'%s' is a data directory, not a backup: if it was a backup, its promotion is complete", dir);
-    path_of(s, BACKUP_INFO_NAME, path);
+    path_of(backup, BACKUP_INFO_NAME, path);
     if (rc == DFS_EACCES)
         return console_error(c, "there is no permission to read '%s': %s", path, phrase_file_error(dir, path, rc).text);
     if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
         return console_error(c, "cannot read '%s', which every backup has: %s", path, dfs_err_text(rc));
-    if (s->info.promotion != PROMOTION_NONE && use != TO_PROMOTE)
+    if (backup->info.promotion != PROMOTION_NONE && use != TO_PROMOTE)
         return console_error(c, "the promotion of '%s' has begun: run `dfs restore -inPlace` again to finish it", dir);
     return 0;
 }
 
 /* Such a volume would otherwise look damaged. */
-static void explain_denied_volume(const struct backup_dir *s, struct console *c)
+static void explain_denied_volume(const struct backup_dir *backup, struct console *c)
 {
     char path[PATH_MAX];
 
-    for (size_t i = 0; i < s->count; i++) {
-        struct backup_volume n = s->volumes[i];
+    for (size_t i = 0; i < backup->count; i++) {
+        struct backup_volume volume = backup->volumes[i];
 
-        if (n.bytes[ARRIVAL_DAT] != 0 || backup_dir_read_meta(s, &n) != DFS_EACCES)
+        if (volume.bytes[ARRIVAL_DAT] != 0 || backup_dir_read_meta(backup, &volume) != DFS_EACCES)
             continue;
         int status = c->status; /* the command may not need this volume */
 
-        backup_dir_path(s, &n, META_SUFFIX, path);
-        console_error(c, "cannot read '%s': %s", path, phrase_file_error(s->dir, path, DFS_EACCES).text);
+        backup_dir_path(backup, &volume, META_SUFFIX, path);
+        console_error(c, "cannot read '%s': %s", path, phrase_file_error(backup->dir, path, DFS_EACCES).text);
         c->status = status;
         return;
     }
 }
 
-static int list_volumes(struct backup_dir *s, struct console *c)
+static int list_volumes(struct backup_dir *backup, struct console *c)
 {
     char path[PATH_MAX];
-    int rc = disk_list(s->dir, take_name, s);
+    int rc = disk_list(backup->dir, take_name, backup);
 
-    if (s->count > 0)
-        qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
+    if (backup->count > 0)
+        qsort(backup->volumes, backup->count, sizeof *backup->volumes, backup_volume_compare);
     if (rc != 0)
-        return console_error(c, "cannot use '%s': %s", s->dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
-    if (s->info.restored_id[0] == '\0' && disk_list(s->dir, find_unrelated_file, NULL) == DFS_EEXIST)
-        console_say(c, "'%s' is not empty and is not a backup. A new backup is created next to the existing files.", s->dir);
-    if (s->info.restored_id[0] == '\0') /* the name of a new directory must be durable; the parent may not be readable */
-        (void)disk_sync_folder(path_of(s, "..", path));
-    explain_denied_volume(s, c);
+        return console_error(c, "cannot use '%s': %s", backup->dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
+    if (backup->info.restored_id[0] == '\0' && disk_list(backup->dir, find_unrelated_file, NULL) == DFS_EEXIST)
+        console_say(c, "'%s' is not empty and is not a backup. A new backup is created next to the existing files.", backup->dir);
+    if (backup->info.restored_id[0] == '\0') /* the name of a new directory must be durable; the parent may not be readable */
+        (void)disk_sync_folder(path_of(backup, "..", path));
+    explain_denied_volume(backup, c);
     return 0;
 }
 
 /* A volume whose metadata is unreadable stays listed, without bytes. */
-static void apply_point(struct backup_dir *s)
+static void apply_point(struct backup_dir *backup)
 {
-    const struct point *p = &s->point;
+    const struct point *p = &backup->point;
     size_t kept = 0;
 
-    for (size_t i = 0; i < s->count; i++) {
-        struct backup_volume n = s->volumes[i];
-        const struct point_volume *entry = bsearch(&n.id, p->volumes, p->count, sizeof *p->volumes, order_by_u32);
+    for (size_t i = 0; i < backup->count; i++) {
+        struct backup_volume volume = backup->volumes[i];
+        const struct point_volume *entry = bsearch(&volume.id, p->volumes, p->count, sizeof *p->volumes, order_by_u32);
         uint64_t bytes[ARRIVAL_VIF] = {0};
 
-        if (entry == NULL || (n.bytes[ARRIVAL_DAT] != 0 && !backup_volume_prefix(s, &n, entry, bytes)))
+        if (entry == NULL || (volume.bytes[ARRIVAL_DAT] != 0 && !backup_volume_prefix(backup, &volume, entry, bytes)))
             continue;
-        memcpy(n.bytes, bytes, sizeof bytes);
-        s->volumes[i] = s->volumes[kept];
-        s->volumes[kept++] = n;
+        memcpy(volume.bytes, bytes, sizeof bytes);
+        backup->volumes[i] = backup->volumes[kept];
+        backup->volumes[kept++] = volume;
     }
-    s->unused_count = s->count - kept;
-    s->count = kept;
-    s->info.volumes = p->count;
-    s->info.complete_s = p->time_s;
-    s->info.key_ceiling = p->key_ceiling;
+    backup->unused_count = backup->count - kept;
+    backup->count = kept;
+    backup->info.volumes = p->count;
+    backup->info.complete_s = p->time_s;
+    backup->info.key_ceiling = p->key_ceiling;
 }
 
 bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c)
@@ -419,142 +421,144 @@ bool backup_dir_report_missing_point(const char *dir, const struct backup_info *
     return true;
 }
 
-static int choose_point(struct backup_dir *s, uint64_t at_s, struct console *c)
+static int choose_point(struct backup_dir *backup, uint64_t at_s, struct console *c)
 {
-    if (at_s == 0 || at_s >= s->info.last_point_s)
-        (void)backup_dir_report_missing_point(s->dir, &s->info, c);
-    return point_choose(s->dir, at_s, &s->point, c);
+    if (at_s == 0 || at_s >= backup->info.last_point_s)
+        (void)backup_dir_report_missing_point(backup->dir, &backup->info, c);
+    return point_choose(backup->dir, at_s, &backup->point, c);
 }
 
-int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c)
+int backup_dir_select(struct backup_dir *backup, uint64_t at_s, struct console *c)
 {
-    if (choose_point(s, at_s, c) != 0)
+    if (choose_point(backup, at_s, c) != 0)
         return 1;
-    apply_point(s);
+    apply_point(backup);
     return 0;
 }
 
-int backup_dir_open_other(const struct backup_dir *s, uint64_t at_s, struct backup_dir *out, struct console *c)
+int backup_dir_open_other(const struct backup_dir *backup, uint64_t at_s, struct backup_dir *out, struct console *c)
 {
-    *out = (struct backup_dir){.dir = s->dir, .info = s->info, .lock_fd = -1};
-    if (point_choose(s->dir, at_s, &out->point, c) != 0 || list_volumes(out, c) != 0)
+    *out = (struct backup_dir){.dir = backup->dir, .info = backup->info, .lock_fd = -1};
+    if (point_choose(backup->dir, at_s, &out->point, c) != 0 || list_volumes(out, c) != 0)
         return 1;
     apply_point(out);
     return 0;
 }
 
-int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c)
+int backup_dir_open_earlier(const struct backup_dir *backup, uint64_t number, struct backup_dir *out, struct console *c)
 {
     struct point_list list;
     size_t at = 0;
-    int rc = point_list_read(s->dir, &list);
+    int rc = point_list_read(backup->dir, &list);
 
-    *out = (struct backup_dir){.dir = s->dir, .info = s->info, .lock_fd = -1, .volumes = calloc(s->count + 1, sizeof *s->volumes)};
+    *out = (struct backup_dir){
+        .dir = backup->dir, .info = backup->info, .lock_fd = -1, .volumes = calloc(backup->count + 1, sizeof *backup->volumes)};
     while (rc == 0 && at < list.count && list.v[at].number != number)
         at++;
     if (rc == 0)
-        rc = at < list.count ? point_read(s->dir, &list.v[at], &out->point, c) : DFS_ENOTFOUND;
+        rc = at < list.count ? point_read(backup->dir, &list.v[at], &out->point, c) : DFS_ENOTFOUND;
     free(list.v);
     if (rc != 0 || out->volumes == NULL)
         return rc != 0 ? rc : DFS_ENOMEM;
-    for (; out->count < s->count; out->count++)
-        out->volumes[out->count] = s->volumes[out->count];
+    for (; out->count < backup->count; out->count++)
+        out->volumes[out->count] = backup->volumes[out->count];
     apply_point(out);
     return 0;
 }
 
 /* The point is read first, so that the metadata of the volumes is at least as new. */
-int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c)
+int backup_dir_open_at(struct backup_dir *backup, const char *dir, uint64_t at_s, struct console *c)
 {
-    if (open_for(s, dir, TO_READ, c) != 0)
+    if (open_for(backup, dir, TO_READ, c) != 0)
         return 1;
-    if (s->info.has_points == 0)
-        return at_s == 0 ? list_volumes(s, c) : console_error(c, "'%s' has no recovery points, because no run has had -keep", dir);
-    int status = c->status, rc = choose_point(s, at_s, c);
+    if (backup->info.has_points == 0)
+        return at_s == 0 ? list_volumes(backup, c)
+                         : console_error(c, "'%s' has no recovery points, because no run has had -keep", dir);
+    int status = c->status, rc = choose_point(backup, at_s, c);
 
     if (rc == DFS_ENOTFOUND && at_s == 0) { /* the blobs must not be lost with one small file; a restore asks for consent */
         c->status = status;
-        s->info.complete_s = s->info.volumes = 0;
-        return list_volumes(s, c);
+        backup->info.complete_s = backup->info.volumes = 0;
+        return list_volumes(backup, c);
     }
-    if (rc != 0 || list_volumes(s, c) != 0)
+    if (rc != 0 || list_volumes(backup, c) != 0)
         return 1;
-    apply_point(s);
+    apply_point(backup);
     return 0;
 }
 
-int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c)
+int backup_dir_open(struct backup_dir *backup, const char *dir, bool to_write, struct console *c)
 {
     if (!to_write)
-        return backup_dir_open_at(s, dir, 0, c);
-    return open_for(s, dir, TO_WRITE, c) != 0 ? 1 : list_volumes(s, c);
+        return backup_dir_open_at(backup, dir, 0, c);
+    return open_for(backup, dir, TO_WRITE, c) != 0 ? 1 : list_volumes(backup, c);
 }
 
-int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console *c)
+int backup_dir_open_beside(struct backup_dir *backup, const char *dir, struct console *c)
 {
-    return open_for(s, dir, TO_READ, c) != 0 ? 1 : list_volumes(s, c);
+    return open_for(backup, dir, TO_READ, c) != 0 ? 1 : list_volumes(backup, c);
 }
 
-int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c)
+int backup_dir_open_to_promote(struct backup_dir *backup, const char *dir, struct console *c)
 {
-    return open_for(s, dir, TO_PROMOTE, c) != 0 ? 1 : list_volumes(s, c);
+    return open_for(backup, dir, TO_PROMOTE, c) != 0 ? 1 : list_volumes(backup, c);
 }
 
-void backup_dir_close(struct backup_dir *s)
+void backup_dir_close(struct backup_dir *backup)
 {
-    free(s->volumes);
-    point_release(&s->point);
-    disk_close(&s->lock_fd);
-    if (s->locks_points)
-        disk_close(&s->points_lock_fd);
+    free(backup->volumes);
+    point_release(&backup->point);
+    disk_close(&backup->lock_fd);
+    if (backup->locks_points)
+        disk_close(&backup->points_lock_fd);
 }
 
-int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *listed, size_t count)
+int backup_dir_add_missing(struct backup_dir *backup, const struct backup_volume *listed, size_t count)
 {
-    struct backup_volume *more = reallocarray(s->volumes, s->count + count + 1, sizeof *more);
-    size_t had = s->count;
+    struct backup_volume *more = reallocarray(backup->volumes, backup->count + count + 1, sizeof *more);
+    size_t had = backup->count;
 
     if (more == NULL)
         return DFS_ENOMEM;
-    s->volumes = more;
+    backup->volumes = more;
     for (size_t i = 0; i < count; i++) {
         if (bsearch(&listed[i], more, had, sizeof *more, backup_volume_compare) != NULL)
             continue;
-        more[s->count] = (struct backup_volume){.id = listed[i].id};
-        memcpy(more[s->count++].collection, listed[i].collection, sizeof listed[i].collection);
+        more[backup->count] = (struct backup_volume){.id = listed[i].id};
+        memcpy(more[backup->count++].collection, listed[i].collection, sizeof listed[i].collection);
     }
-    if (s->count > had)
-        qsort(more, s->count, sizeof *more, backup_volume_compare);
+    if (backup->count > had)
+        qsort(more, backup->count, sizeof *more, backup_volume_compare);
     return 0;
 }
 
-struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct point_volume *entry)
+struct backup_volume *backup_dir_find(const struct backup_dir *backup, const struct point_volume *entry)
 {
     struct backup_volume *found = NULL;
 
-    for (size_t i = lower_bound_u32(s->volumes, sizeof *s->volumes, (uint32_t)s->count, entry->id);
-         i < s->count && s->volumes[i].id == entry->id; i++)
-        if (s->volumes[i].history.file_id == entry->file_id || (found == NULL && s->volumes[i].bytes[ARRIVAL_DAT] == 0))
-            found = &s->volumes[i];
+    for (size_t i = lower_bound_u32(backup->volumes, sizeof *backup->volumes, (uint32_t)backup->count, entry->id);
+         i < backup->count && backup->volumes[i].id == entry->id; i++)
+        if (backup->volumes[i].history.file_id == entry->file_id || (found == NULL && backup->volumes[i].bytes[ARRIVAL_DAT] == 0))
+            found = &backup->volumes[i];
     return found;
 }
 
 /* ---- a volume ---- */
 
-bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume *n, const struct point_volume *entry,
+bool backup_volume_prefix(const struct backup_dir *backup, const struct backup_volume *volume, const struct point_volume *entry,
                           uint64_t bytes[ARRIVAL_VIF])
 {
-    const struct volume_history *h = &n->history;
+    const struct volume_history *h = &volume->history;
     /* A difference that wraps around is longer than the files. */
     struct point_length length = {
         .point_rows = entry->rows, .rows = entry->rows - h->dropped_rows, .dat_bytes = entry->dat_bytes - h->dropped_bytes};
 
     if (entry->file_id != h->file_id)
         return false;
-    if (entry->rows < h->compacted_rows && point_lengths_find(s->dir, n, &length) != 0)
+    if (entry->rows < h->compacted_rows && point_lengths_find(backup->dir, volume, &length) != 0)
         return false;
-    if (length.rows > n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES || length.dat_bytes < SUPERBLOCK_BYTES ||
-        length.dat_bytes > n->bytes[ARRIVAL_DAT])
+    if (length.rows > volume->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES || length.dat_bytes < SUPERBLOCK_BYTES ||
+        length.dat_bytes > volume->bytes[ARRIVAL_DAT])
         return false;
     bytes[ARRIVAL_DAT] = length.dat_bytes;
     bytes[ARRIVAL_IDX] = length.rows * POINT_ROW_BYTES;
@@ -605,66 +609,68 @@ int backup_file_salvage(int fd, void *buf, size_t n, uint64_t pos)
     return rc == DFS_EIO ? salvage_pages(read_fd, &fd, buf, n, pos, 0) : rc;
 }
 
-bool backup_dir_is_marked(const struct backup_dir *s, const struct backup_volume *n)
+bool backup_dir_is_marked(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
     struct stat st;
 
-    return disk_stat(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path), &st) == 0;
+    return disk_stat(backup_dir_path(backup, volume, DAMAGE_MARK_SUFFIX, path), &st) == 0;
 }
 
-int backup_dir_mark(const struct backup_dir *s, const struct backup_volume *n)
+int backup_dir_mark(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
     int fd = -1;
-    int rc = disk_open(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path), O_RDONLY | O_CREAT, &fd);
+    int rc = disk_open(backup_dir_path(backup, volume, DAMAGE_MARK_SUFFIX, path), O_RDONLY | O_CREAT, &fd);
 
     disk_close(&fd);
-    return rc != 0 ? rc : disk_sync_folder(s->dir);
+    return rc != 0 ? rc : disk_sync_folder(backup->dir);
 }
 
-int backup_dir_unmark(const struct backup_dir *s, const struct backup_volume *n)
+int backup_dir_unmark(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
 
-    return backup_dir_is_marked(s, n) ? disk_unlink(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path)) : 0;
+    return backup_dir_is_marked(backup, volume) ? disk_unlink(backup_dir_path(backup, volume, DAMAGE_MARK_SUFFIX, path)) : 0;
 }
 
-int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd)
+int backup_dir_read_file(const struct backup_dir *backup, const struct backup_volume *volume, enum arrival_file file, int *fd)
 {
     char path[PATH_MAX];
-    int rc = n->swapping != 0 ? disk_open(backup_dir_path(s, n, backup_next_suffixes[file], path), O_RDONLY, fd) : DFS_ENOTFOUND;
+    int rc = volume->swapping != 0 ? disk_open(backup_dir_path(backup, volume, backup_next_suffixes[file], path), O_RDONLY, fd)
+                                   : DFS_ENOTFOUND;
 
-    return rc != DFS_ENOTFOUND ? rc : disk_open(backup_dir_path(s, n, backup_suffixes[file], path), O_RDONLY, fd);
+    return rc != DFS_ENOTFOUND ? rc : disk_open(backup_dir_path(backup, volume, backup_suffixes[file], path), O_RDONLY, fd);
 }
 
 /* The files that the metadata refers to must have durable names first. */
-static int write_volume_meta(const struct backup_dir *s, struct backup_volume *n, bool swapping)
+static int write_volume_meta(const struct backup_dir *backup, struct backup_volume *volume, bool swapping)
 {
     char path[PATH_MAX];
-    int rc = disk_sync_folder(s->dir);
+    int rc = disk_sync_folder(backup->dir);
 
-    n->swapping = swapping;
-    return rc != 0 ? rc : write_fields(backup_dir_path(s, n, META_SUFFIX, path), META_FORMAT, volume_fields, n);
+    volume->swapping = swapping;
+    return rc != 0 ? rc : write_fields(backup_dir_path(backup, volume, META_SUFFIX, path), META_FORMAT, volume_fields, volume);
 }
 
-int backup_dir_commit_appended(const struct backup_dir *s, struct backup_volume *n)
+int backup_dir_commit_appended(const struct backup_dir *backup, struct backup_volume *volume)
 {
     char path[PATH_MAX];
 
-    return write_fields(backup_dir_path(s, n, META_SUFFIX, path), META_FORMAT, volume_fields, n);
+    return write_fields(backup_dir_path(backup, volume, META_SUFFIX, path), META_FORMAT, volume_fields, volume);
 }
 
-int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n)
+int backup_dir_commit(const struct backup_dir *backup, struct backup_volume *volume)
 {
     char from[PATH_MAX], to[PATH_MAX];
-    int rc = write_volume_meta(s, n, true);
+    int rc = write_volume_meta(backup, volume, true);
 
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
-        rc = disk_rename(backup_dir_path(s, n, backup_next_suffixes[i], from), backup_dir_path(s, n, backup_suffixes[i], to));
+        rc = disk_rename(backup_dir_path(backup, volume, backup_next_suffixes[i], from),
+                         backup_dir_path(backup, volume, backup_suffixes[i], to));
         rc = rc == DFS_ENOTFOUND ? 0 : rc;
     }
-    return rc != 0 ? rc : write_volume_meta(s, n, false);
+    return rc != 0 ? rc : write_volume_meta(backup, volume, false);
 }
 
 static int truncate_to(const char *path, uint64_t bytes)
@@ -681,28 +687,28 @@ static int truncate_to(const char *path, uint64_t bytes)
     return rc;
 }
 
-int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n)
+int backup_dir_recover(const struct backup_dir *backup, struct backup_volume *volume)
 {
     char path[PATH_MAX];
-    int rc = backup_dir_read_meta(s, n);
+    int rc = backup_dir_read_meta(backup, volume);
 
-    if (n->swapping != 0)
-        return backup_dir_commit(s, n);
+    if (volume->swapping != 0)
+        return backup_dir_commit(backup, volume);
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++) {
-        rc = disk_unlink(backup_dir_path(s, n, backup_next_suffixes[i], path));
-        if (rc == 0 && i != ARRIVAL_VIF && n->bytes[ARRIVAL_DAT] != 0)
-            rc = truncate_to(backup_dir_path(s, n, backup_suffixes[i], path), n->bytes[i]);
+        rc = disk_unlink(backup_dir_path(backup, volume, backup_next_suffixes[i], path));
+        if (rc == 0 && i != ARRIVAL_VIF && volume->bytes[ARRIVAL_DAT] != 0)
+            rc = truncate_to(backup_dir_path(backup, volume, backup_suffixes[i], path), volume->bytes[i]);
     }
     return rc;
 }
 
 /* The metadata is removed last, so that the next run finds any remaining files. */
-int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n)
+int backup_dir_remove(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
-    int rc = backup_dir_unmark(s, n);
+    int rc = backup_dir_unmark(backup, volume);
 
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++)
-        rc = disk_unlink(backup_dir_path(s, n, backup_suffixes[i], path));
-    return rc != 0 ? rc : disk_unlink(backup_dir_path(s, n, META_SUFFIX, path));
+        rc = disk_unlink(backup_dir_path(backup, volume, backup_suffixes[i], path));
+    return rc != 0 ? rc : disk_unlink(backup_dir_path(backup, volume, META_SUFFIX, path));
 }

@@ -114,41 +114,41 @@ extern const char *const backup_suffixes[ARRIVAL_FILES], *const backup_next_suff
 extern const char *const backup_saved_names[SAVED_PARTS];
 
 /* Locks and reads the directory, which to_write creates if needed. Returns 1 after printing an error. Always close it. */
-int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c);
+int backup_dir_open(struct backup_dir *backup, const char *dir, bool to_write, struct console *c);
 /* The same to read. A directory with points appears as it was at the last one up to at_s, or at the newest if that is 0. A mirror
  * may go on appending meanwhile.  Without at_s and without an intact point, it has the volumes as they are, and no complete run. */
-int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c);
+int backup_dir_open_at(struct backup_dir *backup, const char *dir, uint64_t at_s, struct console *c);
 /* The same for the volumes as they are, beside a mirror that has the lock.  It keeps that from compacting them. */
-int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console *c);
+int backup_dir_open_beside(struct backup_dir *backup, const char *dir, struct console *c);
 /* The same with both locks, also if a promotion has begun. No point is selected. */
-int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c);
+int backup_dir_open_to_promote(struct backup_dir *backup, const char *dir, struct console *c);
 /* Makes an open directory appear as it was at a point, which it chooses as above. Returns 1 after printing an error. */
-int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c);
-/* Makes *out appear as `s` was at a point before the one that it has selected.  It relies on the locks of `s`; close it in any
- * case.  The errors are those of point_read(), and are not printed unless the point is damaged. */
-int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c);
+int backup_dir_select(struct backup_dir *backup, uint64_t at_s, struct console *c);
+/* Makes *out appear as `backup` was at a point before the one that it has selected.  It relies on the locks of `backup`; close it
+ * in any case.  The errors are those of point_read(), and are not printed unless the point is damaged. */
+int backup_dir_open_earlier(const struct backup_dir *backup, uint64_t number, struct backup_dir *out, struct console *c);
 /* The same for the last intact point up to at_s, or the newest if that is 0, which may be later than the selected one.  Returns 1
  * after printing an error. */
-int backup_dir_open_other(const struct backup_dir *s, uint64_t at_s, struct backup_dir *out, struct console *c);
+int backup_dir_open_other(const struct backup_dir *backup, uint64_t at_s, struct backup_dir *out, struct console *c);
 /* Whether the last point that was added is missing, with no later one in its place.  It prints that, and leaves the exit status as
  * it is.  `info` must have been read before this call, because a mirror may be running. */
 bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c);
-void backup_dir_close(struct backup_dir *s);
+void backup_dir_close(struct backup_dir *backup);
 
 /* Reads or writes dfs.backup. Reading takes no lock. DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EVERSION. */
 int backup_dir_read_info(const char *dir, struct backup_info *out);
-int backup_dir_write_info(const struct backup_dir *s);
+int backup_dir_write_info(const struct backup_dir *backup);
 /* Takes over the id and the highest ids of the cluster. Returns 1 after printing an error if the backup is of another cluster. */
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c);
 /* As restore_source_saved(). */
-int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, struct bytes *out);
+int backup_dir_read_saved(const struct backup_dir *backup, enum saved_part part, struct bytes *out);
 
 /* Adds the volumes of a sorted list that the directory lacks, without files. DFS_ENOMEM. */
-int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *listed, size_t count);
+int backup_dir_add_missing(struct backup_dir *backup, const struct backup_volume *listed, size_t count);
 /* The volume of a point's entry, or NULL. */
-struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct point_volume *entry);
+struct backup_volume *backup_dir_find(const struct backup_dir *backup, const struct point_volume *entry);
 /* Sets the lengths that the volume's files have in that entry. Returns false if they do not have that prefix. */
-bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume *n, const struct point_volume *entry,
+bool backup_volume_prefix(const struct backup_dir *backup, const struct backup_volume *volume, const struct point_volume *entry,
                           uint64_t bytes[ARRIVAL_VIF]);
 /* Computes the CRC-32C of the start of a file, from the disk. */
 int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc);
@@ -160,21 +160,22 @@ int backup_file_salvaged_crc(int fd, uint64_t bytes, uint64_t *crc);
 int backup_volume_compare(const void *a, const void *b);
 
 /* Formats the path of one of the volume's files into out, and returns out. */
-const char *backup_dir_path(const struct backup_dir *s, const struct backup_volume *n, const char *suffix, char out[PATH_MAX]);
+const char *backup_dir_path(const struct backup_dir *backup, const struct backup_volume *volume, const char *suffix,
+                            char out[PATH_MAX]);
 /* Opens the valid version of the file for reading. */
-int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd);
+int backup_dir_read_file(const struct backup_dir *backup, const struct backup_volume *volume, enum arrival_file file, int *fd);
 /* Commits the metadata and any replacement files, which must have been flushed. */
-int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n);
+int backup_dir_commit(const struct backup_dir *backup, struct backup_volume *volume);
 /* The same if the files have only been appended to. */
-int backup_dir_commit_appended(const struct backup_dir *s, struct backup_volume *n);
+int backup_dir_commit_appended(const struct backup_dir *backup, struct backup_volume *volume);
 /* Rereads the metadata of n, and changes nothing on disk. */
-int backup_dir_read_meta(const struct backup_dir *s, struct backup_volume *n);
+int backup_dir_read_meta(const struct backup_dir *backup, struct backup_volume *volume);
 /* Whether the volume has its B.damaged.  Any process may create that, and the holder of the lock removes it. */
-bool backup_dir_is_marked(const struct backup_dir *s, const struct backup_volume *n);
-int backup_dir_mark(const struct backup_dir *s, const struct backup_volume *n);
-int backup_dir_unmark(const struct backup_dir *s, const struct backup_volume *n);
+bool backup_dir_is_marked(const struct backup_dir *backup, const struct backup_volume *volume);
+int backup_dir_mark(const struct backup_dir *backup, const struct backup_volume *volume);
+int backup_dir_unmark(const struct backup_dir *backup, const struct backup_volume *volume);
 /* Rereads the metadata of n. Finishes an interrupted commit, or discards what was written after the last one. */
-int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n);
-int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n);
+int backup_dir_recover(const struct backup_dir *backup, struct backup_volume *volume);
+int backup_dir_remove(const struct backup_dir *backup, const struct backup_volume *volume);
 
 #endif

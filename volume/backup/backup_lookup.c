@@ -33,12 +33,12 @@ static int take_keys(struct live_records *r, struct live_keys *keys)
     return 0;
 }
 
-static uint64_t start_of_tail(const struct backup_volume *n, uint64_t tail_rows)
+static uint64_t start_of_tail(const struct backup_volume *volume, uint64_t tail_rows)
 {
-    if (n->offset_width != 4 && n->offset_width != 5)
+    if (volume->offset_width != 4 && volume->offset_width != 5)
         return 0;
-    uint64_t row_bytes = idx_row_bytes((unsigned)n->offset_width);
-    uint64_t rows = n->bytes[ARRIVAL_IDX] / row_bytes;
+    uint64_t row_bytes = idx_row_bytes((unsigned)volume->offset_width);
+    uint64_t rows = volume->bytes[ARRIVAL_IDX] / row_bytes;
 
     return (rows - min_u64(rows, tail_rows)) * row_bytes;
 }
@@ -46,15 +46,15 @@ static uint64_t start_of_tail(const struct backup_volume *n, uint64_t tail_rows)
 /* A volume that cannot be read has no needles. */
 static int load_more_keys(struct backup_lookup *l, size_t index)
 {
-    const struct backup_volume *n = &l->dir->volumes[index];
+    const struct backup_volume *volume = &l->dir->volumes[index];
     struct live_keys *keys = &l->keys[index];
     uint64_t tail_rows = max_u64(FIRST_TAIL_ROWS, keys->tail_rows * TAIL_GROWTH);
-    uint64_t start = start_of_tail(n, tail_rows);
+    uint64_t start = start_of_tail(volume, tail_rows);
     struct live_records r;
 
     free(keys->v);
     *keys = (struct live_keys){.is_used = keys->is_used};
-    int rc = live_records_open_tail(&r, l->dir, n, start, 0);
+    int rc = live_records_open_tail(&r, l->dir, volume, start, 0);
     if (rc == 0)
         rc = take_keys(&r, keys);
     live_records_close(&r);
@@ -79,64 +79,65 @@ static int find_in_volume(struct backup_lookup *l, size_t index, uint64_t key)
     return l->dir->volumes[index].state == VOLUME_GONE ? DFS_ENOVOLUME : 0;
 }
 
-static size_t first_with_id(const struct backup_dir *s, uint32_t volume_id)
+static size_t first_with_id(const struct backup_dir *backup, uint32_t volume_id)
 {
-    return lower_bound_u32(s->volumes, sizeof *s->volumes, (uint32_t)s->count, volume_id);
+    return lower_bound_u32(backup->volumes, sizeof *backup->volumes, (uint32_t)backup->count, volume_id);
 }
 
-static bool has_id_at(const struct backup_dir *s, size_t index, uint32_t volume_id)
+static bool has_id_at(const struct backup_dir *backup, size_t index, uint32_t volume_id)
 {
-    return index < s->count && s->volumes[index].id == volume_id;
+    return index < backup->count && backup->volumes[index].id == volume_id;
 }
 
 int backup_lookup_find(struct backup_lookup *l, const struct fid *fid)
 {
-    const struct backup_dir *s = l->dir;
+    const struct backup_dir *backup = l->dir;
     int rc = DFS_ENOTFOUND;
 
     if (l->keys == NULL)
-        l->keys = calloc(s->count + 1, sizeof *l->keys);
+        l->keys = calloc(backup->count + 1, sizeof *l->keys);
     if (l->keys == NULL)
         return DFS_ENOMEM;
-    for (size_t i = first_with_id(s, fid->volume_id); has_id_at(s, i, fid->volume_id) && rc == DFS_ENOTFOUND; i++)
+    for (size_t i = first_with_id(backup, fid->volume_id); has_id_at(backup, i, fid->volume_id) && rc == DFS_ENOTFOUND; i++)
         rc = find_in_volume(l, i, fid->key);
     return rc;
 }
 
-static const struct backup_volume *find_markable(const struct backup_dir *s, uint32_t volume_id)
+static const struct backup_volume *find_markable(const struct backup_dir *backup, uint32_t volume_id)
 {
-    size_t at = first_with_id(s, volume_id);
+    size_t at = first_with_id(backup, volume_id);
 
-    if (!has_id_at(s, at, volume_id) || has_id_at(s, at + 1, volume_id))
+    if (!has_id_at(backup, at, volume_id) || has_id_at(backup, at + 1, volume_id))
         return NULL;
-    const struct backup_volume *n = &s->volumes[at];
-    return n->state == VOLUME_CURRENT && n->has_crc != 0 && n->bytes[ARRIVAL_DAT] != 0 ? n : NULL;
+    const struct backup_volume *volume = &backup->volumes[at];
+    return volume->state == VOLUME_CURRENT && volume->has_crc != 0 && volume->bytes[ARRIVAL_DAT] != 0 ? volume : NULL;
 }
 
 bool backup_lookup_mark(const struct backup_lookup *l, uint32_t volume_id, struct index_mark *out)
 {
-    const struct backup_volume *n = find_markable(l->dir, volume_id);
+    const struct backup_volume *volume = find_markable(l->dir, volume_id);
 
-    if (n == NULL)
+    if (volume == NULL)
         return false;
-    *out = (struct index_mark){.volume_id = volume_id, .crc = (uint32_t)n->crc[ARRIVAL_IDX], .bytes = n->bytes[ARRIVAL_IDX]};
+    *out =
+        (struct index_mark){.volume_id = volume_id, .crc = (uint32_t)volume->crc[ARRIVAL_IDX], .bytes = volume->bytes[ARRIVAL_IDX]};
     return true;
 }
 
 /* The mark's CRC, continued over the later entries, gives that of the whole index only if that begins with the marked entries. */
 int backup_lookup_list_deleted(const struct backup_lookup *l, const struct index_mark *mark, struct key_runs *out)
 {
-    const struct backup_volume *n = find_markable(l->dir, mark->volume_id);
+    const struct backup_volume *volume = find_markable(l->dir, mark->volume_id);
     struct live_records r;
 
-    if (n == NULL)
+    if (volume == NULL)
         return DFS_ESTALE;
-    int rc = live_records_open_tail(&r, l->dir, n, mark->bytes, mark->crc);
+    int rc = live_records_open_tail(&r, l->dir, volume, mark->bytes, mark->crc);
     if (rc == 0 && r.is_index_changed)
         rc = DFS_ESTALE;
     for (size_t i = 0; i < r.count && rc == 0; i++)
         if (idx_row_deletes(&r.rows[i]))
-            rc = key_runs_add(out, &(struct fid){.volume_id = n->id, .key = r.rows[i].key}, 1);
+            rc = key_runs_add(out, &(struct fid){.volume_id = volume->id, .key = r.rows[i].key}, 1);
     live_records_close(&r);
     return rc;
 }

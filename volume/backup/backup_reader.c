@@ -422,11 +422,12 @@ static int append_piece(void *arg, enum arrival_file file, struct bytes piece)
 }
 
 /* A volume opens without its .vif, but may then have an earlier replication. */
-static int copy_vif(const struct backup_reader *r, const struct backup_volume *n, struct backup_copy *copy)
+static int copy_vif(const struct backup_reader *r, const struct backup_volume *volume, struct backup_copy *copy)
 {
     char path[PATH_MAX], *text = NULL;
     size_t bytes = 0;
-    int rc = disk_read_file(backup_dir_path(&r->dir, n, backup_suffixes[ARRIVAL_VIF], path), VOLUME_VIF_BYTES_MAX, &text, &bytes);
+    int rc =
+        disk_read_file(backup_dir_path(&r->dir, volume, backup_suffixes[ARRIVAL_VIF], path), VOLUME_VIF_BYTES_MAX, &text, &bytes);
 
     copy->is_damaged |= rc != 0;
     rc = rc == 0 ? append_piece(copy, ARRIVAL_VIF, bytes_of(text, bytes)) : 0;
@@ -436,12 +437,12 @@ static int copy_vif(const struct backup_reader *r, const struct backup_volume *n
 
 int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id, struct backup_copy *copy)
 {
-    const struct backup_volume *n = bsearch(&volume_id, r->dir.volumes, r->dir.count, sizeof *n, order_by_u32);
+    const struct backup_volume *volume = bsearch(&volume_id, r->dir.volumes, r->dir.count, sizeof *volume, order_by_u32);
     struct live_records live;
 
-    if (n == NULL)
+    if (volume == NULL)
         return DFS_ENOVOLUME;
-    int rc = live_records_open(&live, &r->dir, n);
+    int rc = live_records_open(&live, &r->dir, volume);
     if (rc == 0)
         rc = live_records_mark(&live, &(struct volume_state){.rows = live.count}, 1);
     if (rc == 0 && copy->begin != NULL)
@@ -449,6 +450,6 @@ int backup_reader_copy_volume(const struct backup_reader *r, uint32_t volume_id,
     if (rc == 0)
         rc = live_records_copy(&live, append_piece, copy, &copy->is_damaged);
     live_records_close(&live);
-    copy->is_damaged |= n->corrupt != 0;
-    return rc == 0 ? copy_vif(r, n, copy) : rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
+    copy->is_damaged |= volume->corrupt != 0;
+    return rc == 0 ? copy_vif(r, volume, copy) : rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }

@@ -22,91 +22,91 @@
 #define VERSION_OF_JOURNALS 4
 #define VERSION_OF_POLICIES 5
 
-static int find_leader(struct catalog *k)
+static int find_leader(struct catalog *catalog)
 {
     struct sync_client *client;
-    int rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
+    int rc = survey_find_master(catalog->masters, TIMEOUT_MS, true, &catalog->leader);
 
-    snprintf(k->why, sizeof k->why, "%s", k->leader.why);
+    snprintf(catalog->why, sizeof catalog->why, "%s", catalog->leader.why);
     if (rc == 0)
-        rc = sync_client_new(k->leader.name, TIMEOUT_MS, false, &client, k->why);
+        rc = sync_client_new(catalog->leader.name, TIMEOUT_MS, false, &client, catalog->why);
     if (rc == 0) {
-        sync_client_free(k->client);
-        k->client = client;
+        sync_client_free(catalog->client);
+        catalog->client = client;
     }
     return rc;
 }
 
 /* ---- the volumes ---- */
 
-static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
+static int take_disk(struct catalog *catalog, const MasterPb__DiskInfo *disk)
 {
-    struct backup_volume *more = reallocarray(k->volumes, k->count + disk->n_volume_infos + 1, sizeof *more);
+    struct backup_volume *more = reallocarray(catalog->volumes, catalog->count + disk->n_volume_infos + 1, sizeof *more);
 
     if (more == NULL)
         return DFS_ENOMEM;
-    k->volumes = more;
-    k->has_shards |= disk->n_ec_shard_infos > 0;
+    catalog->volumes = more;
+    catalog->has_shards |= disk->n_ec_shard_infos > 0;
     for (size_t i = 0; i < disk->n_volume_infos; i++) {
         const MasterPb__VolumeInformationMessage *v = disk->volume_infos[i];
 
-        more[k->count] = (struct backup_volume){.id = v->id, .bytes[ARRIVAL_DAT] = v->size};
-        if (v->id == 0 || collection_name_text(bytes_str(v->collection), more[k->count++].collection) != 0)
+        more[catalog->count] = (struct backup_volume){.id = v->id, .bytes[ARRIVAL_DAT] = v->size};
+        if (v->id == 0 || collection_name_text(bytes_str(v->collection), more[catalog->count++].collection) != 0)
             return DFS_EPROTO;
-        if (v->id > k->ids.max_volume_id)
-            k->ids.max_volume_id = v->id;
+        if (v->id > catalog->ids.max_volume_id)
+            catalog->ids.max_volume_id = v->id;
     }
     return 0;
 }
 
 static int take_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
 {
-    struct catalog *k = arg;
+    struct catalog *catalog = arg;
     struct addr at;
     int rc = 0;
 
-    k->servers++;
-    if (!ARRAY_RESERVE(k->listed_servers, k->server_cap, k->server_count + 1))
+    catalog->servers++;
+    if (!ARRAY_RESERVE(catalog->listed_servers, catalog->server_cap, catalog->server_count + 1))
         return DFS_ENOMEM;
     if (addr_parse(bytes_str(node->address[0] != '\0' ? node->address : node->id), &at) == 0) {
         at.grpc_port = node->grpc_port != 0 ? (uint16_t)node->grpc_port : at.grpc_port;
-        k->listed_servers[k->server_count++] = (struct catalog_server){at, is_near};
+        catalog->listed_servers[catalog->server_count++] = (struct catalog_server){at, is_near};
     }
     for (size_t d = 0; d < node->n_disk_infos && rc == 0; d++)
-        rc = node->disk_infos[d]->info != NULL ? take_disk(k, node->disk_infos[d]->info) : 0;
+        rc = node->disk_infos[d]->info != NULL ? take_disk(catalog, node->disk_infos[d]->info) : 0;
     return rc;
 }
 
-static void merge_replicas(struct catalog *k)
+static void merge_replicas(struct catalog *catalog)
 {
-    size_t replicas = k->count;
+    size_t replicas = catalog->count;
 
-    qsort(k->volumes, replicas, sizeof *k->volumes, backup_volume_compare);
-    k->count = 1;
+    qsort(catalog->volumes, replicas, sizeof *catalog->volumes, backup_volume_compare);
+    catalog->count = 1;
     for (size_t i = 1; i < replicas; i++)
-        if (k->volumes[i].id != k->volumes[k->count - 1].id)
-            k->volumes[k->count++] = k->volumes[i];
+        if (catalog->volumes[i].id != catalog->volumes[catalog->count - 1].id)
+            catalog->volumes[catalog->count++] = catalog->volumes[i];
 }
 
-static int list_volumes(struct catalog *k)
+static int list_volumes(struct catalog *catalog)
 {
-    int rc = survey_each_server(&k->leader, k->caller, 0, take_server, k);
+    int rc = survey_each_server(&catalog->leader, catalog->caller, 0, take_server, catalog);
 
-    if (rc != 0 && k->servers == 0 && find_leader(k) == 0)
-        rc = survey_each_server(&k->leader, k->caller, 0, take_server, k);
-    snprintf(k->why, sizeof k->why, "%s", k->leader.why);
-    if (k->count > 0)
-        merge_replicas(k);
+    if (rc != 0 && catalog->servers == 0 && find_leader(catalog) == 0)
+        rc = survey_each_server(&catalog->leader, catalog->caller, 0, take_server, catalog);
+    snprintf(catalog->why, sizeof catalog->why, "%s", catalog->leader.why);
+    if (catalog->count > 0)
+        merge_replicas(catalog);
     return rc;
 }
 
 /* A leader reports a volume as unknown only after every server has sent it a complete list. */
-static bool has_heard_all(struct catalog *k)
+static bool has_heard_all(struct catalog *catalog)
 {
     for (int i = 0; i < STARTING_TRIES; i++) {
         struct addr replicas[CATALOG_REPLICAS_MAX];
         size_t count;
-        int rc = catalog_locate(k, UINT32_MAX, replicas, &count);
+        int rc = catalog_locate(catalog, UINT32_MAX, replicas, &count);
 
         if (!dfs_err_retryable(rc))
             return true;
@@ -143,31 +143,32 @@ static bool is_about_known_volumes(const json_t *finding)
     return strcmp(kind, finding_kind_name(FINDING_DIRECTORY_MISSING)) == 0 && survey_text(finding, "Server")[0] != '\0';
 }
 
-static void query_health(struct catalog *k)
+static void query_health(struct catalog *catalog)
 {
-    json_t *health = sync_get_json(k->client, &k->leader.addr, "/cluster/health", NULL);
+    json_t *health = sync_get_json(catalog->client, &catalog->leader.addr, "/cluster/health", NULL);
     const json_t *findings = json_object_get(health, "Findings");
 
     for (size_t i = 0; i < json_array_size(findings); i++) {
         const json_t *finding = json_array_get(findings, i);
 
-        if (!hides_volumes(finding, k->has_sets))
+        if (!hides_volumes(finding, catalog->has_sets))
             continue;
-        k->has_loss = true;
-        k->has_other_loss |= !k->has_sets || !is_about_known_volumes(finding);
-        k->lacks_volumes |= strcmp(survey_text(finding, "Kind"), finding_kind_name(FINDING_FS_LOST)) != 0;
+        catalog->has_loss = true;
+        catalog->has_other_loss |= !catalog->has_sets || !is_about_known_volumes(finding);
+        catalog->lacks_volumes |= strcmp(survey_text(finding, "Kind"), finding_kind_name(FINDING_FS_LOST)) != 0;
     }
     json_decref(health);
 }
 
-const struct backup_volume *catalog_find(const struct catalog *k, uint32_t volume_id)
+const struct backup_volume *catalog_find(const struct catalog *catalog, uint32_t volume_id)
 {
-    return k->count > 0 ? bsearch(&volume_id, k->volumes, k->count, sizeof *k->volumes, order_by_u32) : NULL;
+    return catalog->count > 0 ? bsearch(&volume_id, catalog->volumes, catalog->count, sizeof *catalog->volumes, order_by_u32)
+                              : NULL;
 }
 
-static void note_offline_collection(struct catalog *k, const char *name)
+static void note_offline_collection(struct catalog *catalog, const char *name)
 {
-    size_t used = strlen(k->offline_collections);
+    size_t used = strlen(catalog->offline_collections);
     char collection[COLLECTION_NAME_MAX + 1], quoted[COLLECTION_NAME_MAX + sizeof ", ''"];
 
     if (name[0] == '\0' || collection_name_text(bytes_str(name), collection) != 0)
@@ -176,19 +177,19 @@ static void note_offline_collection(struct catalog *k, const char *name)
     const char *alone = quoted + strlen(", ");
     const char *added = used > 0 ? quoted : alone;
 
-    if (strstr(k->offline_collections, alone) == NULL && used + strlen(added) < sizeof k->offline_collections)
-        memcpy(k->offline_collections + used, added, strlen(added) + 1);
+    if (strstr(catalog->offline_collections, alone) == NULL && used + strlen(added) < sizeof catalog->offline_collections)
+        memcpy(catalog->offline_collections + used, added, strlen(added) + 1);
 }
 
-void catalog_report_collections(const struct catalog *k, struct console *c)
+void catalog_report_collections(const struct catalog *catalog, struct console *c)
 {
-    if (k->offline_collections[0] != '\0')
-        console_error(c, "these collections have volumes that cannot be saved now: %s", k->offline_collections);
+    if (catalog->offline_collections[0] != '\0')
+        console_error(c, "these collections have volumes that cannot be saved now: %s", catalog->offline_collections);
 }
 
 /* Looks for volumes that the Raft log has and the list lacks.  The leader's counts and findings do not show these at once after a
  * start, an election or the loss of a server. */
-static void find_unlisted(struct catalog *k)
+static void find_unlisted(struct catalog *catalog)
 {
     uint32_t after = 0;
 
@@ -196,18 +197,18 @@ static void find_unlisted(struct catalog *k)
         char target[sizeof "/vol/ls?state=unavailable&after=4294967295"];
 
         snprintf(target, sizeof target, "/vol/ls?state=unavailable&after=%u", after);
-        json_t *page = sync_get_json(k->client, &k->leader.addr, target, NULL);
+        json_t *page = sync_get_json(catalog->client, &catalog->leader.addr, target, NULL);
         const json_t *volumes = json_object_get(page, "Volumes");
 
         for (size_t i = 0; i < json_array_size(volumes); i++) {
             uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
 
-            note_offline_collection(k, survey_text(json_array_get(volumes, i), "Collection"));
-            if (catalog_find(k, id) != NULL)
+            note_offline_collection(catalog, survey_text(json_array_get(volumes, i), "Collection"));
+            if (catalog_find(catalog, id) != NULL)
                 continue;
-            k->has_loss = k->lacks_volumes = true;
-            if (ARRAY_RESERVE(k->unlisted, k->unlisted_cap, k->unlisted_count + 1))
-                k->unlisted[k->unlisted_count++] = id;
+            catalog->has_loss = catalog->lacks_volumes = true;
+            if (ARRAY_RESERVE(catalog->unlisted, catalog->unlisted_cap, catalog->unlisted_count + 1))
+                catalog->unlisted[catalog->unlisted_count++] = id;
         }
         uint32_t next = (uint32_t)strtoul(survey_text(page, "Next"), NULL, 10);
         json_decref(page);
@@ -215,18 +216,19 @@ static void find_unlisted(struct catalog *k)
     } while (after != 0);
 }
 
-bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id)
+bool catalog_is_unavailable(const struct catalog *catalog, uint32_t volume_id)
 {
-    return k->unlisted_count > 0 && bsearch(&volume_id, k->unlisted, k->unlisted_count, sizeof *k->unlisted, order_by_u32) != NULL;
+    return catalog->unlisted_count > 0 &&
+           bsearch(&volume_id, catalog->unlisted, catalog->unlisted_count, sizeof *catalog->unlisted, order_by_u32) != NULL;
 }
 
-void catalog_recheck_loss(struct catalog *k)
+void catalog_recheck_loss(struct catalog *catalog)
 {
-    if (k->rechecked || k->has_sets)
+    if (catalog->rechecked || catalog->has_sets)
         return;
-    k->rechecked = true;
+    catalog->rechecked = true;
     clock_sleep_ms(FINDINGS_LAG_MS);
-    query_health(k);
+    query_health(catalog);
 }
 
 /* The masters of SeaweedFS report none of these settings. */
@@ -242,87 +244,87 @@ static void take_settings(const json_t *group, struct backup_info *out)
     out->has_auto_replication = json_is_true(json_object_get(group, "AutoReplication"));
 }
 
-int catalog_open(struct catalog *k, const char *masters)
+int catalog_open(struct catalog *catalog, const char *masters)
 {
-    *k = (struct catalog){.masters = masters};
+    *catalog = (struct catalog){.masters = masters};
     masters_await_port(masters, 0);
-    int rc = grpc_caller_new(TLS_GRPC_CLIENT, &k->caller);
+    int rc = grpc_caller_new(TLS_GRPC_CLIENT, &catalog->caller);
     if (rc == 0)
-        rc = find_leader(k);
+        rc = find_leader(catalog);
     if (rc != 0)
         return rc;
-    const json_t *status = k->leader.status;
-    snprintf(k->ids.cluster_id, sizeof k->ids.cluster_id, "%s", survey_text(status, "TopologyId"));
-    k->ids.key_ceiling = strtoull(survey_text(json_object_get(status, "Group"), "KeyCeiling"), NULL, 10);
-    k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
-    take_settings(json_object_get(status, "Group"), &k->ids);
-    k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
+    const json_t *status = catalog->leader.status;
+    snprintf(catalog->ids.cluster_id, sizeof catalog->ids.cluster_id, "%s", survey_text(status, "TopologyId"));
+    catalog->ids.key_ceiling = strtoull(survey_text(json_object_get(status, "Group"), "KeyCeiling"), NULL, 10);
+    catalog->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
+    take_settings(json_object_get(status, "Group"), &catalog->ids);
+    catalog->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
     json_int_t feature_version = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level"));
-    k->has_sets = feature_version >= VERSION_OF_SETS;
-    k->has_journals = feature_version >= VERSION_OF_JOURNALS;
-    k->has_policies = feature_version >= VERSION_OF_POLICIES;
-    k->starting = !has_heard_all(k);
-    query_health(k);
-    rc = list_volumes(k);
-    if (rc == 0 && k->has_sets)
-        find_unlisted(k);
+    catalog->has_sets = feature_version >= VERSION_OF_SETS;
+    catalog->has_journals = feature_version >= VERSION_OF_JOURNALS;
+    catalog->has_policies = feature_version >= VERSION_OF_POLICIES;
+    catalog->starting = !has_heard_all(catalog);
+    query_health(catalog);
+    rc = list_volumes(catalog);
+    if (rc == 0 && catalog->has_sets)
+        find_unlisted(catalog);
     return rc;
 }
 
-void catalog_close(struct catalog *k)
+void catalog_close(struct catalog *catalog)
 {
-    grpc_caller_stop(k->caller);
-    grpc_caller_free(k->caller);
-    sync_client_free(k->client);
-    json_decref(k->leader.status);
-    json_decref(k->emptied);
-    free(k->volumes);
-    free(k->listed_servers);
-    free(k->unlisted);
+    grpc_caller_stop(catalog->caller);
+    grpc_caller_free(catalog->caller);
+    sync_client_free(catalog->client);
+    json_decref(catalog->leader.status);
+    json_decref(catalog->emptied);
+    free(catalog->volumes);
+    free(catalog->listed_servers);
+    free(catalog->unlisted);
 }
 
-int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count)
+int catalog_locate(struct catalog *catalog, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count)
 {
     struct master_lookup l = {.volume_id = volume_id, .no_wait = true};
-    int rc = sync_lookup(k->client, &l);
+    int rc = sync_lookup(catalog->client, &l);
 
-    if (rc != 0 && rc != DFS_ENOTFOUND && find_leader(k) == 0)
-        rc = sync_lookup(k->client, &l);
-    snprintf(k->why, sizeof k->why, "%s", rc != 0 && rc != DFS_ENOTFOUND ? l.error : "");
+    if (rc != 0 && rc != DFS_ENOTFOUND && find_leader(catalog) == 0)
+        rc = sync_lookup(catalog->client, &l);
+    snprintf(catalog->why, sizeof catalog->why, "%s", rc != 0 && rc != DFS_ENOTFOUND ? l.error : "");
     for (*count = 0; rc == 0 && *count < l.count; ++*count)
         out[*count] = *l.places[l.count - 1 - *count]; /* the best one first */
     return rc == DFS_ENOTFOUND && !l.is_unknown ? DFS_EUNAVAILABLE : rc;
 }
 
 /* The masters of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */
-static int fetch_emptied(struct catalog *k)
+static int fetch_emptied(struct catalog *catalog)
 {
-    struct addr leader = k->leader.addr;
+    struct addr leader = catalog->leader.addr;
     struct sync_request request = {.addr = &leader, .method = HTTP_GET, .target = "/vol/emptied"};
     struct sync_answer answer;
     int rc = addr_look_up(&leader);
 
     if (rc == 0)
-        rc = sync_call(k->client, &request, &answer);
+        rc = sync_call(catalog->client, &request, &answer);
     if (rc != 0)
         return rc;
     bool is_denied = answer.status == 401 || answer.status == 403;
     bool is_busy = answer.status == 408 || answer.status == 429 || answer.status >= 500;
 
     if (answer.status == 200)
-        k->emptied = json_loadb(answer.body, answer.body_n, 0, NULL);
+        catalog->emptied = json_loadb(answer.body, answer.body_n, 0, NULL);
     else if (!is_denied && !is_busy)
-        k->emptied = json_null();
+        catalog->emptied = json_null();
     sync_answer_release(&answer);
-    if (k->emptied != NULL)
+    if (catalog->emptied != NULL)
         return 0;
     return is_denied ? DFS_EDENIED : DFS_EUNAVAILABLE;
 }
 
-int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out)
+int catalog_was_emptied(struct catalog *catalog, uint32_t volume_id, bool *out)
 {
-    int rc = k->emptied == NULL ? fetch_emptied(k) : 0;
-    const json_t *ids = json_object_get(k->emptied, "Volumes");
+    int rc = catalog->emptied == NULL ? fetch_emptied(catalog) : 0;
+    const json_t *ids = json_object_get(catalog->emptied, "Volumes");
 
     *out = false;
     for (size_t i = 0; i < json_array_size(ids) && !*out; i++)

@@ -39,20 +39,20 @@ struct catalog {
 
 /* Call this before treating a volume as deleted.  It refreshes has_loss once, after a wait: a new server reports its volumes
  * before the master has its findings. */
-void catalog_recheck_loss(struct catalog *k);
+void catalog_recheck_loss(struct catalog *catalog);
 /* `masters` is borrowed.  Call catalog_close() in any case. */
-int catalog_open(struct catalog *k, const char *masters);
-void catalog_close(struct catalog *k);
+int catalog_open(struct catalog *catalog, const char *masters);
+void catalog_close(struct catalog *catalog);
 /* Names the collections that have unavailable volumes, as an error. */
-void catalog_report_collections(const struct catalog *k, struct console *c);
+void catalog_report_collections(const struct catalog *catalog, struct console *c);
 /* The listed volume with that id, or NULL. */
-const struct backup_volume *catalog_find(const struct catalog *k, uint32_t volume_id);
+const struct backup_volume *catalog_find(const struct catalog *catalog, uint32_t volume_id);
 /* Whether the volume is among the unlisted ones. */
-bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
+bool catalog_is_unavailable(const struct catalog *catalog, uint32_t volume_id);
 /* Looks up the servers that have an up-to-date replica now.  DFS_EUNAVAILABLE: all are offline; DFS_ENOTFOUND: no such volume. */
-int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count);
+int catalog_locate(struct catalog *catalog, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count);
 /* Sets *out to whether the masters have recorded that the volume had no live file when it left the cluster.  The first
  * call fetches all such records; masters that keep none have none.  The errors are those of the call. */
-int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out);
+int catalog_was_emptied(struct catalog *catalog, uint32_t volume_id, bool *out);
 
 #endif

@@ -8,6 +8,6 @@
 
 /* Prints which files differ from their fingerprints, and leaves the exit status as it is.  Volumes that are missing or unreadable
  * are left to the caller. */
-void fingerprints_compare(const struct backup_dir *s, struct console *c);
+void fingerprints_compare(const struct backup_dir *backup, struct console *c);
 
 #endif

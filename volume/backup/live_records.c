@@ -19,15 +19,15 @@
 
 static int decode_index(struct live_records *r, const uint8_t *raw, size_t raw_bytes)
 {
-    const struct backup_volume *n = r->volume;
+    const struct backup_volume *volume = r->volume;
 
     r->index_crc = crc32c(r->index_crc, raw, raw_bytes);
-    r->is_index_changed = n->has_crc != 0 && r->index_crc != n->crc[ARRIVAL_IDX];
-    r->offset_width = (unsigned)n->offset_width;
+    r->is_index_changed = volume->has_crc != 0 && r->index_crc != volume->crc[ARRIVAL_IDX];
+    r->offset_width = (unsigned)volume->offset_width;
     if (r->offset_width != 4 && r->offset_width != 5) /* SeaweedFS has not reported it */
-        r->offset_width = idx_guess_width(bytes_of(raw, raw_bytes), r->sb.version, n->bytes[ARRIVAL_DAT]) == 5 ? 5 : 4;
+        r->offset_width = idx_guess_width(bytes_of(raw, raw_bytes), r->sb.version, volume->bytes[ARRIVAL_DAT]) == 5 ? 5 : 4;
     size_t row_bytes = idx_row_bytes(r->offset_width);
-    r->count = (size_t)(n->bytes[ARRIVAL_IDX] - r->skipped_bytes) / row_bytes;
+    r->count = (size_t)(volume->bytes[ARRIVAL_IDX] - r->skipped_bytes) / row_bytes;
     r->rows = calloc(r->count + 1, sizeof *r->rows);
     if (r->rows == NULL)
         return DFS_ENOMEM;
@@ -58,31 +58,31 @@ static int read_index(struct live_records *r, int fd)
     return rc;
 }
 
-static bool begins_entry(const struct backup_volume *n, uint64_t pos)
+static bool begins_entry(const struct backup_volume *volume, uint64_t pos)
 {
-    if (n->offset_width != 4 && n->offset_width != 5)
+    if (volume->offset_width != 4 && volume->offset_width != 5)
         return pos == 0;
-    return pos <= n->bytes[ARRIVAL_IDX] && pos % idx_row_bytes((unsigned)n->offset_width) == 0;
+    return pos <= volume->bytes[ARRIVAL_IDX] && pos % idx_row_bytes((unsigned)volume->offset_width) == 0;
 }
 
-int live_records_open(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n)
+int live_records_open(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume)
 {
-    return live_records_open_tail(r, s, n, 0, 0);
+    return live_records_open_tail(r, backup, volume, 0, 0);
 }
 
-int live_records_open_tail(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+int live_records_open_tail(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume,
                            uint64_t skipped_bytes, uint32_t skipped_crc)
 {
     int idx_fd = -1;
 
-    *r = (struct live_records){.volume = n, .dat_fd = -1, .skipped_bytes = skipped_bytes, .index_crc = skipped_crc};
-    if (!begins_entry(n, skipped_bytes))
+    *r = (struct live_records){.volume = volume, .dat_fd = -1, .skipped_bytes = skipped_bytes, .index_crc = skipped_crc};
+    if (!begins_entry(volume, skipped_bytes))
         return DFS_EINVAL;
-    int rc = backup_dir_read_file(s, n, ARRIVAL_DAT, &r->dat_fd);
+    int rc = backup_dir_read_file(backup, volume, ARRIVAL_DAT, &r->dat_fd);
     if (rc == 0)
         rc = superblock_read(r->dat_fd, &r->sb);
     if (rc == 0)
-        rc = backup_dir_read_file(s, n, ARRIVAL_IDX, &idx_fd);
+        rc = backup_dir_read_file(backup, volume, ARRIVAL_IDX, &idx_fd);
     if (rc == 0)
         rc = read_index(r, idx_fd);
     disk_close(&idx_fd);
@@ -196,12 +196,12 @@ int live_records_list(const struct live_records *r, struct idx_row **out)
     return end <= r->volume->bytes[ARRIVAL_DAT] ? 0 : DFS_ECORRUPT;
 }
 
-bool live_records_select(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+bool live_records_select(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume,
                          const struct key_runs *garbage)
 {
     struct idx_row *rows;
 
-    if (live_records_open(r, s, n) != 0 || r->is_index_changed || r->sb.table_bytes != 0)
+    if (live_records_open(r, backup, volume) != 0 || r->is_index_changed || r->sb.table_bytes != 0)
         return false;
     if (live_records_mark(r, &(struct volume_state){.rows = r->count, .garbage = garbage}, 1) != 0)
         return false;
@@ -209,8 +209,8 @@ bool live_records_select(struct live_records *r, const struct backup_dir *s, con
     free(rows);
     if (rc != 0)
         return false;
-    uint64_t dead_bytes = n->bytes[ARRIVAL_DAT] - r->needed_bytes;
-    return n->history.has_holes != 0 || dead_bytes > max_u64(DEAD_BYTES_MAX, r->needed_bytes / 100 * DEAD_PERCENT_MAX);
+    uint64_t dead_bytes = volume->bytes[ARRIVAL_DAT] - r->needed_bytes;
+    return volume->history.has_holes != 0 || dead_bytes > max_u64(DEAD_BYTES_MAX, r->needed_bytes / 100 * DEAD_PERCENT_MAX);
 }
 
 bool live_records_have_newest(const struct live_records *r, uint64_t time_ns)

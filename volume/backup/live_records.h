@@ -32,15 +32,15 @@ struct live_records {
 typedef int live_records_append_fn(void *arg, enum arrival_file file, struct bytes piece);
 
 /* Reads the superblock and the index.  The volume is borrowed.  DFS_ESHORT, DFS_ENOMEM, or an error of the disk.  Always close. */
-int live_records_open(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n);
+int live_records_open(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume);
 /* The same without the first bytes of the index, whose CRC counts as `skipped_crc`.  DFS_EINVAL: they are no whole number of its
  * entries, or the width of these is not known. */
-int live_records_open_tail(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+int live_records_open_tail(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume,
                            uint64_t skipped_bytes, uint32_t skipped_crc);
 void live_records_close(struct live_records *r);
 /* Opens and marks a volume for a restore.  Returns false if its files should be copied as they are, because they are damaged or
  * have little that is dead.  Always close. */
-bool live_records_select(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+bool live_records_select(struct live_records *r, const struct backup_dir *backup, const struct backup_volume *volume,
                          const struct key_runs *garbage);
 /* Marks, once, the records that one of the states needs, and the tombstones that delete such a record.  The states are in the order
  * of their rows.  DFS_ENOMEM. */

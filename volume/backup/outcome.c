@@ -17,9 +17,9 @@ void outcome_print_backup(const struct backup_outcome *o)
     json_print(&w);
 }
 
-void outcome_print_restore(const struct backup_dir *s, uint64_t volumes)
+void outcome_print_restore(const struct backup_dir *backup, uint64_t volumes)
 {
-    uint64_t time_s = s->point.number != 0 ? s->point.time_s : s->info.complete_s;
+    uint64_t time_s = backup->point.number != 0 ? backup->point.time_s : backup->info.complete_s;
     struct jsonw w;
 
     jsonw_init(&w, false);

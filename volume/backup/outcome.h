@@ -13,7 +13,7 @@ struct backup_outcome {
 
 /* Prints with json_print(), as does the next. */
 void outcome_print_backup(const struct backup_outcome *o);
-/* `volumes` were restored from the state that is selected in `s`. */
-void outcome_print_restore(const struct backup_dir *s, uint64_t volumes);
+/* `volumes` were restored from the state that is selected in `backup`. */
+void outcome_print_restore(const struct backup_dir *backup, uint64_t volumes);
 
 #endif

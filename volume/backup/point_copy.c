@@ -127,16 +127,16 @@ static uint64_t etag_at(const struct copy *c, const char *server, uint32_t volum
 
 /* The server of the last run if it is still current, because that is cheapest.  Other volumes are spread over the near
  * servers, or else over all. */
-static const struct server *choose_server(const struct copy *c, const struct backup_volume *n)
+static const struct server *choose_server(const struct copy *c, const struct backup_volume *volume)
 {
     const struct server *found = NULL;
 
     for (size_t i = 0; i < c->server_count; i++) {
-        const struct server *s = &c->servers[(n->id + i) % c->server_count];
+        const struct server *s = &c->servers[(volume->id + i) % c->server_count];
 
-        if (etag_of(s, n->id) == 0)
+        if (etag_of(s, volume->id) == 0)
             continue;
-        if (strcmp(s->name, n->server) == 0)
+        if (strcmp(s->name, volume->server) == 0)
             return s;
         if (found == NULL || (s->is_near && !found->is_near))
             found = s;
@@ -147,20 +147,20 @@ static const struct server *choose_server(const struct copy *c, const struct bac
 /* ---- jobs ---- */
 
 /* DFS_ENOTFOUND; DFS_ESHORT: the file is shorter than the metadata says. */
-static int check_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file)
+static int check_file(const struct backup_dir *backup, const struct backup_volume *volume, enum arrival_file file)
 {
     char path[PATH_MAX];
     struct stat st;
-    int rc = disk_stat(backup_dir_path(s, n, backup_suffixes[file], path), &st);
+    int rc = disk_stat(backup_dir_path(backup, volume, backup_suffixes[file], path), &st);
 
-    return rc == 0 && file != ARRIVAL_VIF && (uint64_t)st.st_size < n->bytes[file] ? DFS_ESHORT : rc;
+    return rc == 0 && file != ARRIVAL_VIF && (uint64_t)st.st_size < volume->bytes[file] ? DFS_ESHORT : rc;
 }
 
-static int check_lengths(const struct backup_dir *s, const struct backup_volume *n)
+static int check_lengths(const struct backup_dir *backup, const struct backup_volume *volume)
 {
-    int rc = check_file(s, n, ARRIVAL_DAT);
+    int rc = check_file(backup, volume, ARRIVAL_DAT);
 
-    return rc != 0 ? rc : check_file(s, n, ARRIVAL_IDX);
+    return rc != 0 ? rc : check_file(backup, volume, ARRIVAL_IDX);
 }
 
 /* Without its metadata, the files of a volume fit no point any more.  They are not overwritten.  An append to a truncated file
@@ -179,13 +179,13 @@ static int prepare_volume(const struct follow *f)
 static void run_job(struct copy *c, size_t index)
 {
     struct job *j = &c->jobs[index];
-    struct backup_volume *n = j->follow.volume;
+    struct backup_volume *volume = j->follow.volume;
 
     for (size_t i = 0; i < j->count && j->rc != 0 && !atomic_load(&c->is_full); i++) {
         addr_format(&j->replicas[i], j->asked);
         j->follow.why[0] = '\0';
         if ((j->rc = prepare_volume(&j->follow)) == 0)
-            j->rc = follow_replica(&j->follow, &j->replicas[i], etag_at(c, j->asked, n->id));
+            j->rc = follow_replica(&j->follow, &j->replicas[i], etag_at(c, j->asked, volume->id));
         j->has_met_corrupt |= j->rc == DFS_ECORRUPT;
         if (j->rc == DFS_ENOSPC && j->follow.why[0] == '\0')
             atomic_store(&c->is_full, true);
@@ -212,12 +212,12 @@ static int set_replicas(struct job *j, const struct addr *replicas, size_t count
     return 0;
 }
 
-static bool seems_whole(const struct point_copy *k, const struct backup_volume *n)
+static bool seems_whole(const struct point_copy *k, const struct backup_volume *volume)
 {
-    const struct backup_dir *s = &k->dir->backup_dir;
+    const struct backup_dir *backup = &k->dir->backup_dir;
 
-    return n->bytes[ARRIVAL_DAT] != 0 && n->state != VOLUME_OUTDATED && n->swapping == 0 &&
-           (!k->retries_corrupt || (check_lengths(s, n) == 0 && check_file(s, n, ARRIVAL_VIF) == 0));
+    return volume->bytes[ARRIVAL_DAT] != 0 && volume->state != VOLUME_OUTDATED && volume->swapping == 0 &&
+           (!k->retries_corrupt || (check_lengths(backup, volume) == 0 && check_file(backup, volume, ARRIVAL_VIF) == 0));
 }
 
 static void show_progress(void *copy, size_t bytes)
@@ -231,22 +231,23 @@ static void show_progress(void *copy, size_t bytes)
 }
 
 /* `listed` is the catalog's entry, or NULL. */
-static int plan_volume(struct copy *c, struct backup_volume *n, const struct backup_volume *listed)
+static int plan_volume(struct copy *c, struct backup_volume *volume, const struct backup_volume *listed)
 {
     const struct point_copy *k = c->result;
-    const struct server *s = listed != NULL ? choose_server(c, n) : NULL;
-    bool compares = n->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, n);
-    bool lacks_crc = n->bytes[ARRIVAL_DAT] != 0 && n->has_crc == 0; /* without one it would never be verified */
-    bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, n);
+    const struct server *s = listed != NULL ? choose_server(c, volume) : NULL;
+    bool compares = volume->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, volume);
+    bool lacks_crc = volume->bytes[ARRIVAL_DAT] != 0 && volume->has_crc == 0; /* without one it would never be verified */
+    bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, volume);
 
-    n->state = VOLUME_CURRENT;
-    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && etag_of(s, n->id) == n->history.etag && !compares && !verifies)
+    volume->state = VOLUME_CURRENT;
+    if (s != NULL && is_whole && strcmp(s->name, volume->server) == 0 && etag_of(s, volume->id) == volume->history.etag &&
+        !compares && !verifies)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;
     if (listed != NULL)
         k->dir->console->total_bytes +=
-            listed->bytes[ARRIVAL_DAT] - min_u64(listed->bytes[ARRIVAL_DAT], n->history.source_bytes[ARRIVAL_DAT]);
+            listed->bytes[ARRIVAL_DAT] - min_u64(listed->bytes[ARRIVAL_DAT], volume->history.source_bytes[ARRIVAL_DAT]);
     struct job *j = &c->jobs[c->job_count++];
     *j = (struct job){.follow = {.backup_dir = &k->dir->backup_dir,
                                  .seeds = k->seeds,
@@ -255,7 +256,7 @@ static int plan_volume(struct copy *c, struct backup_volume *n, const struct bac
                                  .verifies = verifies,
                                  .on_fetched = show_progress,
                                  .arg = c,
-                                 .volume = n},
+                                 .volume = volume},
                       .rc = DFS_EAGAIN};
     return s != NULL ? set_replicas(j, &s->addr, 1) : 0;
 }
@@ -269,17 +270,18 @@ static const struct backup_volume *find_by_id(const struct backup_volume *volume
 static int plan_all(struct copy *c)
 {
     const struct point_dir *d = c->result->dir;
-    const struct catalog *k = c->result->catalog;
+    const struct catalog *catalog = c->result->catalog;
     int rc = 0;
 
-    for (struct backup_volume *n = d->backup_dir.volumes; n < d->backup_dir.volumes + d->backup_dir.count && rc == 0; n++) {
-        const struct backup_volume *listed = catalog_find(k, n->id);
-        bool was_gone = n->last_point != d->newest.number && !catalog_is_unavailable(k, n->id);
+    for (struct backup_volume *volume = d->backup_dir.volumes; volume < d->backup_dir.volumes + d->backup_dir.count && rc == 0;
+         volume++) {
+        const struct backup_volume *listed = catalog_find(catalog, volume->id);
+        bool was_gone = volume->last_point != d->newest.number && !catalog_is_unavailable(catalog, volume->id);
 
-        if (listed != NULL ? strcmp(listed->collection, n->collection) != 0 : was_gone)
-            n->state = VOLUME_GONE;
+        if (listed != NULL ? strcmp(listed->collection, volume->collection) != 0 : was_gone)
+            volume->state = VOLUME_GONE;
         else
-            rc = plan_volume(c, n, listed);
+            rc = plan_volume(c, volume, listed);
     }
     return rc;
 }
@@ -287,15 +289,15 @@ static int plan_all(struct copy *c)
 /* Without replica sets, a lookup cannot distinguish a lost volume from a deleted one. */
 static int look_up(struct copy *c, struct job *j, bool is_last_try)
 {
-    struct catalog *k = c->result->catalog;
+    struct catalog *catalog = c->result->catalog;
     struct addr replicas[CATALOG_REPLICAS_MAX];
     uint32_t id = j->follow.volume->id;
     size_t count = 0;
-    int rc = catalog_is_unavailable(k, id) ? DFS_EUNAVAILABLE : catalog_locate(k, id, replicas, &count);
+    int rc = catalog_is_unavailable(catalog, id) ? DFS_EUNAVAILABLE : catalog_locate(catalog, id, replicas, &count);
 
     if (rc == DFS_ENOTFOUND)
-        catalog_recheck_loss(k);
-    if (rc == DFS_ENOTFOUND && (k->has_sets || !k->has_loss)) {
+        catalog_recheck_loss(catalog);
+    if (rc == DFS_ENOTFOUND && (catalog->has_sets || !catalog->has_loss)) {
         j->follow.volume->state = VOLUME_GONE;
         j->rc = 0;
     } else if (rc != 0) {
@@ -333,41 +335,43 @@ static int run_jobs(struct copy *c)
 static void report_job(struct point_copy *k, const struct job *j)
 {
     struct console *c = k->dir->console;
-    struct backup_volume *n = j->follow.volume;
+    struct backup_volume *volume = j->follow.volume;
 
     if (j->follow.was_changed)
-        console_error(c, "volume %u has changed in the backup, so its earlier points may be damaged: check the backup disk", n->id);
+        console_error(c, "volume %u has changed in the backup, so its earlier points may be damaged: check the backup disk",
+                      volume->id);
     if (j->follow.was_repaired && k->verifies)
-        console_error(c, "volume %u had changed in the backup, and has been repaired: check the backup disk", n->id);
+        console_error(c, "volume %u had changed in the backup, and has been repaired: check the backup disk", volume->id);
     else if (j->follow.was_repaired)
-        console_say(c, "Volume %u had changed in the backup, and has been repaired. Check the backup disk.", n->id);
-    if (n->state == VOLUME_GONE && catalog_find(k->catalog, n->id) != NULL)
-        console_say(c, "Volume %u was deleted from the cluster during this run.", n->id);
+        console_say(c, "Volume %u had changed in the backup, and has been repaired. Check the backup disk.", volume->id);
+    if (volume->state == VOLUME_GONE && catalog_find(k->catalog, volume->id) != NULL)
+        console_say(c, "Volume %u was deleted from the cluster during this run.", volume->id);
     if (j->rc == 0 && j->follow.verifies)
-        n->cannot_compact = false;
+        volume->cannot_compact = false;
     if (j->rc == 0)
         return;
-    n->state = VOLUME_OUTDATED;
+    volume->state = VOLUME_OUTDATED;
     if (++k->outdated > ERRORS_SHOWN_MAX)
         return;
     if (j->follow.why[0] != '\0')
-        console_error(c, "volume %u is not up to date: %s%s%s", n->id, j->asked, j->asked[0] != '\0' ? ": " : "", j->follow.why);
+        console_error(c, "volume %u is not up to date: %s%s%s", volume->id, j->asked, j->asked[0] != '\0' ? ": " : "",
+                      j->follow.why);
     else if (j->rc == DFS_ESHORT && !j->follow.verifies)
-        console_error(c, "volume %u is truncated in the backup: check the backup disk, and run once with -verify", n->id);
+        console_error(c, "volume %u is truncated in the backup: check the backup disk, and run once with -verify", volume->id);
     else if (j->rc != DFS_EEXIST && j->rc != DFS_ENOTFOUND && j->rc != DFS_ECORRUPT && j->rc != DFS_ESHORT)
-        console_error(c, "volume %u is not up to date, because of an error on this machine: %s", n->id, dfs_err_text(j->rc));
+        console_error(c, "volume %u is not up to date, because of an error on this machine: %s", volume->id, dfs_err_text(j->rc));
     else
         console_error(c,
                       "volume %u is not up to date, because its files in the backup cannot be used (%s). If you move them away, "
                       "it is fetched again, but the earlier points lose it",
-                      n->id, j->rc == DFS_EEXIST ? "its .backup cannot be read" : dfs_err_text(j->rc));
+                      volume->id, j->rc == DFS_EEXIST ? "its .backup cannot be read" : dfs_err_text(j->rc));
 }
 
 static void report_all(struct copy *c)
 {
     struct point_copy *k = c->result;
     const struct catalog *catalog = k->catalog;
-    const struct backup_dir *s = &k->dir->backup_dir;
+    const struct backup_dir *backup = &k->dir->backup_dir;
     struct console *console = k->dir->console;
 
     for (size_t i = 0; i < c->job_count; i++)
@@ -375,16 +379,16 @@ static void report_all(struct copy *c)
     if (k->outdated > ERRORS_SHOWN_MAX)
         console_error(console, "%s not up to date",
                       phrase_count(k->outdated - ERRORS_SHOWN_MAX, "more volume is", "more volumes are").text);
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        k->volumes += n->state == VOLUME_CURRENT;
-        k->bytes += n->state == VOLUME_CURRENT ? n->bytes[ARRIVAL_DAT] : 0;
-        if (n->state == VOLUME_CURRENT && n->corrupt != 0 && ++k->corrupt <= ERRORS_SHOWN_MAX)
-            console_error(console, "volume %u has no intact replica of %s, so the backup has an earlier version or none", n->id,
-                          phrase_files(n->corrupt).text);
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        k->volumes += volume->state == VOLUME_CURRENT;
+        k->bytes += volume->state == VOLUME_CURRENT ? volume->bytes[ARRIVAL_DAT] : 0;
+        if (volume->state == VOLUME_CURRENT && volume->corrupt != 0 && ++k->corrupt <= ERRORS_SHOWN_MAX)
+            console_error(console, "volume %u has no intact replica of %s, so the backup has an earlier version or none",
+                          volume->id, phrase_files(volume->corrupt).text);
     }
     k->may_lack_volumes = catalog->has_loss && (!catalog->has_sets || catalog->unlisted_count == 0);
     for (size_t i = 0; i < catalog->unlisted_count; i++)
-        k->may_lack_volumes |= find_by_id(s->volumes, s->count, catalog->unlisted[i]) == NULL;
+        k->may_lack_volumes |= find_by_id(backup->volumes, backup->count, catalog->unlisted[i]) == NULL;
     if (catalog->unavailable > 0 && (k->outdated > 0 || k->may_lack_volumes))
         console_error(console, "%s no up-to-date replica online",
                       phrase_count(catalog->unavailable, "volume has", "volumes have").text);

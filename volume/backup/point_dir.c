@@ -197,10 +197,10 @@ static void note_listed(struct point_dir *d, const struct point *p)
 {
     note_losses(&d->points, p);
     for (uint32_t i = 0; i < p->count; i++) {
-        struct backup_volume *n = backup_dir_find(&d->backup_dir, &p->volumes[i]);
+        struct backup_volume *volume = backup_dir_find(&d->backup_dir, &p->volumes[i]);
 
-        if (n != NULL)
-            n->last_point = p->number;
+        if (volume != NULL)
+            volume->last_point = p->number;
     }
 }
 
@@ -241,16 +241,16 @@ static int load_points(struct point_dir *d)
 
 int point_dir_open(struct point_dir *d, const char *dir)
 {
-    struct backup_dir *s = &d->backup_dir;
+    struct backup_dir *backup = &d->backup_dir;
 
-    if (backup_dir_open(s, dir, true, d->console) != 0)
+    if (backup_dir_open(backup, dir, true, d->console) != 0)
         return 1;
     if (!d->has_keep)
-        d->keep_s = s->info.restored_id[0] != '\0' ? s->info.keep_s : DEFAULT_KEEP_S;
-    if (d->keep_s < s->info.keep_s && !d->accepts)
+        d->keep_s = backup->info.restored_id[0] != '\0' ? backup->info.keep_s : DEFAULT_KEEP_S;
+    if (d->keep_s < backup->info.keep_s && !d->accepts)
         return console_error(d->console, "the last run kept the recovery points for %s: to remove them earlier, add -accept",
-                             phrase_span(s->info.keep_s).text);
-    return s->info.has_points != 0 ? load_points(d) : 0;
+                             phrase_span(backup->info.keep_s).text);
+    return backup->info.has_points != 0 ? load_points(d) : 0;
 }
 
 void point_dir_close(struct point_dir *d)
@@ -278,10 +278,10 @@ uint64_t point_dir_time(struct point_dir *d)
 }
 
 /* Such a volume does not count as live data, because much in it is about to die. */
-static bool holds_journals(const struct backup_volume *n, const struct point *p)
+static bool holds_journals(const struct backup_volume *volume, const struct point *p)
 {
     return p->saved[SAVED_JOURNALS].n > 0 &&
-           (strncmp(n->collection, "dfs-log", 7) == 0 || strncmp(n->collection, "dfs-data", 8) == 0);
+           (strncmp(volume->collection, "dfs-log", 7) == 0 || strncmp(volume->collection, "dfs-data", 8) == 0);
 }
 
 static const struct point_volume *find_entry(const struct point *p, uint32_t volume_id)
@@ -291,23 +291,24 @@ static const struct point_volume *find_entry(const struct point *p, uint32_t vol
 
 static int list_volumes(const struct point_dir *d, struct point *p)
 {
-    const struct backup_dir *s = &d->backup_dir;
+    const struct backup_dir *backup = &d->backup_dir;
 
-    p->volumes = calloc(s->count + 1, sizeof *p->volumes);
+    p->volumes = calloc(backup->count + 1, sizeof *p->volumes);
     if (p->volumes == NULL)
         return DFS_ENOMEM;
     p->live_bytes = d->hooks->disk_bytes(p->saved[SAVED_JOURNALS]);
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        const struct volume_history *h = &n->history;
-        const struct point_volume stored = {n->id, (uint32_t)h->file_id, h->dropped_rows + n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES,
-                                            h->dropped_bytes + n->bytes[ARRIVAL_DAT], h->live_bytes};
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        const struct volume_history *h = &volume->history;
+        const struct point_volume stored = {volume->id, (uint32_t)h->file_id,
+                                            h->dropped_rows + volume->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES,
+                                            h->dropped_bytes + volume->bytes[ARRIVAL_DAT], h->live_bytes};
         /* A volume that has lost its metadata stays listed, so that a restore reports it. */
-        const struct point_volume *entry = n->bytes[ARRIVAL_DAT] != 0 ? &stored : find_entry(&d->newest, n->id);
+        const struct point_volume *entry = volume->bytes[ARRIVAL_DAT] != 0 ? &stored : find_entry(&d->newest, volume->id);
 
-        if (n->state == VOLUME_GONE || entry == NULL || (p->count > 0 && p->volumes[p->count - 1].id == n->id))
+        if (volume->state == VOLUME_GONE || entry == NULL || (p->count > 0 && p->volumes[p->count - 1].id == volume->id))
             continue;
         p->volumes[p->count++] = *entry;
-        p->live_bytes += holds_journals(n, p) ? 0 : entry->live_bytes;
+        p->live_bytes += holds_journals(volume, p) ? 0 : entry->live_bytes;
     }
     return 0;
 }
@@ -346,15 +347,15 @@ static int prepare_point(struct point_dir *d, struct point *p)
 /* A conversion stores dfs.backup itself.  After a failure the point is valid all the same, and save_claim() tries again. */
 static void record_last_point(struct point_dir *d, const struct point *p, const char *outdated_volumes)
 {
-    struct backup_dir *s = &d->backup_dir;
+    struct backup_dir *backup = &d->backup_dir;
 
-    s->info.last_point = p->number;
-    s->info.last_point_s = p->time_s;
-    s->info.complete_s = p->complete_s;
-    s->info.key_ceiling = p->key_ceiling;
-    snprintf(s->info.outdated_volumes, sizeof s->info.outdated_volumes, "%s", outdated_volumes);
-    if (s->info.has_points != 0)
-        d->is_info_unsaved = backup_dir_write_info(s) != 0;
+    backup->info.last_point = p->number;
+    backup->info.last_point_s = p->time_s;
+    backup->info.complete_s = p->complete_s;
+    backup->info.key_ceiling = p->key_ceiling;
+    snprintf(backup->info.outdated_volumes, sizeof backup->info.outdated_volumes, "%s", outdated_volumes);
+    if (backup->info.has_points != 0)
+        d->is_info_unsaved = backup_dir_write_info(backup) != 0;
 }
 
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete, const char *outdated_volumes)
@@ -387,48 +388,48 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete, const 
 /* ---- conversion ---- */
 
 /* The state after a failed run is later than the last complete run.  Only dfs.backup's own time tells how much. */
-static uint64_t time_of_failed_run(const struct backup_dir *s, uint64_t run_s)
+static uint64_t time_of_failed_run(const struct backup_dir *backup, uint64_t run_s)
 {
     char path[PATH_MAX];
     struct stat st = {0};
 
-    snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, s->dir);
+    snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, backup->dir);
     (void)disk_stat(path, &st);
-    return max_u64(min_u64((uint64_t)st.st_mtime, run_s - 1), s->info.complete_s + 1);
+    return max_u64(min_u64((uint64_t)st.st_mtime, run_s - 1), backup->info.complete_s + 1);
 }
 
 /* A run without points has never waited for a volume, so the outage of a failed one counts as overdue, and a restore checks it. */
 static int add_first_point(struct point_dir *d, uint64_t time_s)
 {
-    const struct backup_dir *s = &d->backup_dir;
-    const struct backup_info info = s->info;
+    const struct backup_dir *backup = &d->backup_dir;
+    const struct backup_info info = backup->info;
     struct point p = {.time_s = time_s, .key_ceiling = info.key_ceiling};
 
     if (info.failed_run != 0)
         p.outage_s = max_u64(time_s, POINT_OUTAGE_S + 1) - POINT_OUTAGE_S;
     d->newest.complete_s = info.complete_s;
     for (enum saved_part part = 0; part < SAVED_PARTS; part++) {
-        int rc = backup_dir_read_saved(s, part, &p.saved[part]);
+        int rc = backup_dir_read_saved(backup, part, &p.saved[part]);
 
         if (rc != 0 && rc != DFS_ENOTFOUND) {
             point_release(&p);
-            return console_error(d->console, "cannot read '%s/%s': %s", s->dir, backup_saved_names[part], dfs_err_text(rc));
+            return console_error(d->console, "cannot read '%s/%s': %s", backup->dir, backup_saved_names[part], dfs_err_text(rc));
         }
     }
     return point_dir_add(d, &p, time_s == info.complete_s, info.outdated_volumes);
 }
 
 /* The conversion changes the files, so a restore after an interrupted one would take them for those of another run. */
-static int drop_fingerprints(struct backup_dir *s)
+static int drop_fingerprints(struct backup_dir *backup)
 {
-    s->info.volumes_fingerprint = 0;
-    memset(s->info.saved_fingerprints, 0, sizeof s->info.saved_fingerprints);
-    return s->count > 0 ? backup_dir_write_info(s) : 0;
+    backup->info.volumes_fingerprint = 0;
+    memset(backup->info.saved_fingerprints, 0, sizeof backup->info.saved_fingerprints);
+    return backup->count > 0 ? backup_dir_write_info(backup) : 0;
 }
 
 /* The files may have the last copy of some blobs, so they are not deleted.  The metadata goes last, so that the next run finds any
  * remaining files. */
-static int move_unusable(const struct backup_dir *s, const struct backup_volume *n, const char *to_dir)
+static int move_unusable(const struct backup_dir *backup, const struct backup_volume *volume, const char *to_dir)
 {
     const char *const suffixes[] = {backup_suffixes[ARRIVAL_DAT], backup_suffixes[ARRIVAL_IDX], backup_suffixes[ARRIVAL_VIF],
                                     BACKUP_META_SUFFIX};
@@ -437,44 +438,44 @@ static int move_unusable(const struct backup_dir *s, const struct backup_volume 
     int rc = disk_mkdir(to_dir);
 
     for (size_t i = 0; i < ARRAY_LEN(suffixes) && (rc == 0 || rc == DFS_ENOTFOUND); i++)
-        rc = disk_rename(backup_dir_path(s, n, suffixes[i], from), backup_dir_path(&target, n, suffixes[i], to));
+        rc = disk_rename(backup_dir_path(backup, volume, suffixes[i], from), backup_dir_path(&target, volume, suffixes[i], to));
     return rc != 0 ? rc : disk_sync_folder(to_dir);
 }
 
 /* A damaged volume leaves the directory, so that it does not stop the backup of the others. */
-static int convert_volume(const struct point_dir *d, struct backup_volume *n, bool *is_kept)
+static int convert_volume(const struct point_dir *d, struct backup_volume *volume, bool *is_kept)
 {
-    const struct backup_dir *s = &d->backup_dir;
+    const struct backup_dir *backup = &d->backup_dir;
     char path[PATH_MAX];
-    int rc = backup_dir_recover(s, n);
+    int rc = backup_dir_recover(backup, volume);
 
     if (rc == 0)
-        rc = n->bytes[ARRIVAL_DAT] != 0 ? point_volume_adopt(s, n) : DFS_ECORRUPT;
+        rc = volume->bytes[ARRIVAL_DAT] != 0 ? point_volume_adopt(backup, volume) : DFS_ECORRUPT;
     *is_kept = rc != DFS_ECORRUPT && rc != DFS_ESHORT && rc != DFS_ENOTFOUND;
     if (*is_kept)
         return rc;
-    snprintf(path, sizeof path, "%s/" UNUSABLE_NAME, s->dir);
+    snprintf(path, sizeof path, "%s/" UNUSABLE_NAME, backup->dir);
     console_say(d->console,
                 "Volume %u is damaged in the backup (%s): check the backup disk. Its files are moved to '%s', and it is fetched "
                 "again if the cluster has it.",
-                n->id, dfs_err_text(rc), path);
-    return move_unusable(s, n, path);
+                volume->id, dfs_err_text(rc), path);
+    return move_unusable(backup, volume, path);
 }
 
 static int convert_volumes(struct point_dir *d)
 {
-    struct backup_dir *s = &d->backup_dir;
+    struct backup_dir *backup = &d->backup_dir;
 
-    for (size_t i = 0; i < s->count;) {
+    for (size_t i = 0; i < backup->count;) {
         bool is_kept;
-        int rc = convert_volume(d, &s->volumes[i], &is_kept);
+        int rc = convert_volume(d, &backup->volumes[i], &is_kept);
 
         if (rc != 0)
-            return console_error(d->console, "cannot convert volume %u of the backup: %s", s->volumes[i].id, dfs_err_text(rc));
+            return console_error(d->console, "cannot convert volume %u of the backup: %s", backup->volumes[i].id, dfs_err_text(rc));
         if (is_kept)
             i++;
         else
-            ARRAY_REMOVE(s->volumes, s->count, i);
+            ARRAY_REMOVE(backup->volumes, backup->count, i);
     }
     return 0;
 }
@@ -483,54 +484,55 @@ static int convert_volumes(struct point_dir *d)
  * are removed. */
 static int convert(struct point_dir *d, uint64_t run_s)
 {
-    struct backup_dir *s = &d->backup_dir;
-    bool is_complete = s->info.complete_s != 0 && s->info.failed_run == 0;
-    uint64_t time_s = is_complete ? s->info.complete_s : time_of_failed_run(s, run_s);
+    struct backup_dir *backup = &d->backup_dir;
+    bool is_complete = backup->info.complete_s != 0 && backup->info.failed_run == 0;
+    uint64_t time_s = is_complete ? backup->info.complete_s : time_of_failed_run(backup, run_s);
     char path[PATH_MAX];
-    int rc = points_remove_all(s->dir);
+    int rc = points_remove_all(backup->dir);
 
     d->points.count = 0;
     if (rc == 0)
-        rc = disk_mkdir(points_path(s->dir, "", path));
+        rc = disk_mkdir(points_path(backup->dir, "", path));
     if (rc == 0)
-        rc = drop_fingerprints(s);
+        rc = drop_fingerprints(backup);
     if (rc != 0)
         return cannot_write(d, rc);
     if (convert_volumes(d) != 0)
         return 1;
-    if (s->count < s->info.volumes) /* a restore of the first point must ask for consent */
-        s->info.complete_s = 0;
-    if ((s->count > 0 || is_complete) && add_first_point(d, time_s) != 0)
+    if (backup->count < backup->info.volumes) /* a restore of the first point must ask for consent */
+        backup->info.complete_s = 0;
+    if ((backup->count > 0 || is_complete) && add_first_point(d, time_s) != 0)
         return 1;
-    if (s->info.failed_run != 0)
-        s->info.failed_run = d->newest.number + 1;
-    return (rc = disk_sync_folder(s->dir)) == 0 ? 0 : cannot_write(d, rc);
+    if (backup->info.failed_run != 0)
+        backup->info.failed_run = d->newest.number + 1;
+    return (rc = disk_sync_folder(backup->dir)) == 0 ? 0 : cannot_write(d, rc);
 }
 
 int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, uint64_t run_s, bool *is_foreign)
 {
-    struct backup_dir *s = &d->backup_dir;
-    const struct backup_info before = s->info;
+    struct backup_dir *backup = &d->backup_dir;
+    const struct backup_info before = backup->info;
     char path[PATH_MAX];
 
-    *is_foreign = backup_info_claim(&s->info, cluster, s->dir, d->console) != 0;
+    *is_foreign = backup_info_claim(&backup->info, cluster, backup->dir, d->console) != 0;
     if (*is_foreign || (before.has_points == 0 && convert(d, run_s) != 0)) {
-        s->info = before;
+        backup->info = before;
         return 1;
     }
-    s->info.has_points = 1;
-    s->info.keep_s = d->keep_s;
-    d->is_info_unsaved |= before.has_points == 0 || before.keep_s != d->keep_s || before.max_volume_id != s->info.max_volume_id ||
-                          before.min_replicas != s->info.min_replicas || before.balance_mode != s->info.balance_mode ||
-                          before.has_auto_replication != s->info.has_auto_replication ||
-                          strcmp(before.allowlist, s->info.allowlist) != 0 || strcmp(before.cluster_id, s->info.cluster_id) != 0;
+    backup->info.has_points = 1;
+    backup->info.keep_s = d->keep_s;
+    d->is_info_unsaved |=
+        before.has_points == 0 || before.keep_s != d->keep_s || before.max_volume_id != backup->info.max_volume_id ||
+        before.min_replicas != backup->info.min_replicas || before.balance_mode != backup->info.balance_mode ||
+        before.has_auto_replication != backup->info.has_auto_replication || strcmp(before.allowlist, backup->info.allowlist) != 0 ||
+        strcmp(before.cluster_id, backup->info.cluster_id) != 0;
     int rc = save_claim(d);
     if (rc != 0 && (rc != DFS_ENOSPC || before.has_points == 0)) {
-        s->info = before;
+        backup->info = before;
         return cannot_write(d, rc);
     }
     for (enum saved_part part = 0; part < SAVED_PARTS; part++) {
-        snprintf(path, sizeof path, "%s/%s", s->dir, backup_saved_names[part]);
+        snprintf(path, sizeof path, "%s/%s", backup->dir, backup_saved_names[part]);
         (void)disk_unlink(path);
     }
     return 0;

@@ -13,11 +13,11 @@
 #define CRC_BYTES      4u
 #define FILE_BYTES_MAX (64u << 20)
 
-static const char *path_of(const char *dir, const struct backup_volume *n, uint64_t compactions, char out[PATH_MAX])
+static const char *path_of(const char *dir, const struct backup_volume *volume, uint64_t compactions, char out[PATH_MAX])
 {
     char name[64];
 
-    snprintf(name, sizeof name, "%" PRIu32 ".%08" PRIx64 ".lengths%" PRIu64, n->id, n->history.file_id, compactions % 2);
+    snprintf(name, sizeof name, "%" PRIu32 ".%08" PRIx64 ".lengths%" PRIu64, volume->id, volume->history.file_id, compactions % 2);
     return points_path(dir, name, out);
 }
 
@@ -62,24 +62,24 @@ static int search(struct bytes table, uint64_t compactions, struct point_length 
     return DFS_ENOTFOUND;
 }
 
-int point_lengths_find(const char *dir, const struct backup_volume *n, struct point_length *length)
+int point_lengths_find(const char *dir, const struct backup_volume *volume, struct point_length *length)
 {
     char path[PATH_MAX], *table = NULL;
     size_t bytes = 0;
-    int rc = disk_read_file(path_of(dir, n, n->history.compactions, path), FILE_BYTES_MAX, &table, &bytes);
+    int rc = disk_read_file(path_of(dir, volume, volume->history.compactions, path), FILE_BYTES_MAX, &table, &bytes);
 
     if (rc == 0)
-        rc = search(bytes_of(table, bytes), n->history.compactions, length);
+        rc = search(bytes_of(table, bytes), volume->history.compactions, length);
     free(table);
     return rc;
 }
 
-int point_lengths_remove(const char *dir, const struct backup_volume *n)
+int point_lengths_remove(const char *dir, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
-    int rc = disk_unlink(path_of(dir, n, 0, path));
+    int rc = disk_unlink(path_of(dir, volume, 0, path));
 
     if (rc != 0)
         return rc;
-    return disk_unlink(path_of(dir, n, 1, path));
+    return disk_unlink(path_of(dir, volume, 1, path));
 }

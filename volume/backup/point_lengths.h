@@ -23,8 +23,8 @@ struct point_length {
 /* Stores the table durably, for metadata that is about to be committed. */
 int point_lengths_write(const char *dir, const struct backup_volume *next, const struct point_length *lengths, size_t count);
 /* Fills in the rest of *length from its point_rows.  DFS_ENOTFOUND, DFS_ECORRUPT, or an error of disk_read_file(). */
-int point_lengths_find(const char *dir, const struct backup_volume *n, struct point_length *length);
+int point_lengths_find(const char *dir, const struct backup_volume *volume, struct point_length *length);
 /* Removes the tables of a volume, if it has any. */
-int point_lengths_remove(const char *dir, const struct backup_volume *n);
+int point_lengths_remove(const char *dir, const struct backup_volume *volume);
 
 #endif

@@ -80,7 +80,7 @@ static int find_holes(const struct live_records *r, const struct idx_row *needed
 }
 
 /* Also after a failure the CRC is that of what the file has. */
-static int punch_and_commit(const struct backup_dir *s, struct backup_volume next, int fd, const struct holes *holes)
+static int punch_and_commit(const struct backup_dir *backup, struct backup_volume next, int fd, const struct holes *holes)
 {
     int punched = 0;
 
@@ -88,7 +88,7 @@ static int punch_and_commit(const struct backup_dir *s, struct backup_volume nex
         next.verified_s = clock_wall_s();
     next.has_crc = 0;
     next.history.has_holes = 1;
-    int rc = backup_dir_commit_appended(s, &next);
+    int rc = backup_dir_commit_appended(backup, &next);
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < holes->count && punched == 0; i++)
@@ -98,12 +98,12 @@ static int punch_and_commit(const struct backup_dir *s, struct backup_volume nex
         rc = backup_file_crc(fd, next.bytes[ARRIVAL_DAT], &next.crc[ARRIVAL_DAT]);
     next.has_crc = 1;
     if (rc == 0)
-        rc = backup_dir_commit_appended(s, &next);
+        rc = backup_dir_commit_appended(backup, &next);
     return punched != 0 ? punched : rc;
 }
 
 /* The new CRC must not cover up an earlier change. */
-static int punch_if_intact(const struct backup_dir *s, const struct live_records *r, const struct holes *holes)
+static int punch_if_intact(const struct backup_dir *backup, const struct live_records *r, const struct holes *holes)
 {
     struct backup_volume next = *r->volume;
     char path[PATH_MAX];
@@ -111,7 +111,7 @@ static int punch_if_intact(const struct backup_dir *s, const struct live_records
     int fd = -1;
 
     next.crc[ARRIVAL_IDX] = r->index_crc;
-    int rc = disk_open(backup_dir_path(s, &next, backup_suffixes[ARRIVAL_DAT], path), O_RDWR, &fd);
+    int rc = disk_open(backup_dir_path(backup, &next, backup_suffixes[ARRIVAL_DAT], path), O_RDWR, &fd);
     if (rc == 0) /* beyond the end, this only shows whether the file system has holes */
         rc = disk_punch_hole(fd, next.bytes[ARRIVAL_DAT], BLOCK_BYTES);
     if (rc == 0)
@@ -119,24 +119,24 @@ static int punch_if_intact(const struct backup_dir *s, const struct live_records
     if (rc == 0 && next.has_crc != 0 && crc != next.crc[ARRIVAL_DAT])
         rc = DFS_ECORRUPT;
     if (rc == 0)
-        rc = punch_and_commit(s, next, fd, holes);
+        rc = punch_and_commit(backup, next, fd, holes);
     disk_close(&fd);
     return rc;
 }
 
-int point_volume_punch(const struct backup_dir *s, struct backup_volume *n, const struct live_records *r)
+int point_volume_punch(const struct backup_dir *backup, struct backup_volume *volume, const struct live_records *r)
 {
     struct holes holes = {0};
     struct idx_row *needed;
 
-    CHECK(r->volume == n && !r->is_index_changed && n->swapping == 0);
+    CHECK(r->volume == volume && !r->is_index_changed && volume->swapping == 0);
     int rc = live_records_list(r, &needed);
     if (rc == 0)
         rc = find_holes(r, needed, &holes);
     if (rc == 0 && holes.count > 0)
-        rc = punch_if_intact(s, r, &holes);
+        rc = punch_if_intact(backup, r, &holes);
     free(needed);
     free(holes.v);
-    int recovered = backup_dir_recover(s, n);
+    int recovered = backup_dir_recover(backup, volume);
     return rc != 0 ? rc : recovered;
 }

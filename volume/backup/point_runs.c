@@ -55,19 +55,20 @@ static void publish_figures(struct point_runs *m)
 
 static int open_catalog(struct point_runs *m, struct run *r)
 {
-    struct catalog *k = &r->catalog;
+    struct catalog *catalog = &r->catalog;
 
-    catalog_close(k);
-    int rc = catalog_open(k, m->options->masters);
+    catalog_close(catalog);
+    int rc = catalog_open(catalog, m->options->masters);
     if (rc != 0)
-        return console_error(&m->console, "cannot query the masters: %s", k->why[0] != '\0' ? k->why : dfs_err_text(rc));
-    if (k->servers == 0)
+        return console_error(&m->console, "cannot query the masters: %s",
+                             catalog->why[0] != '\0' ? catalog->why : dfs_err_text(rc));
+    if (catalog->servers == 0)
         return console_error(&m->console, "no volume server is up");
-    if (point_dir_claim(&m->dir, &k->ids, r->point.time_s, &m->is_foreign) != 0)
+    if (point_dir_claim(&m->dir, &catalog->ids, r->point.time_s, &m->is_foreign) != 0)
         return 1;
     snprintf(m->figures.id, sizeof m->figures.id, "%.*s", (int)BACKUP_ID_CHARS, m->dir.backup_dir.info.restored_id);
     publish_figures(m);
-    return k->starting ? console_error(&m->console, "servers are still starting, so there is no new recovery point") : 0;
+    return catalog->starting ? console_error(&m->console, "servers are still starting, so there is no new recovery point") : 0;
 }
 
 /* Masters without policies may have lost their state, so the point keeps those of the last one then. */
@@ -123,11 +124,12 @@ static int pin_and_copy(struct point_runs *m, struct run *r)
 /* The most that the journals may need of the volumes that are not up to date. */
 static enum journal_need find_lacking(const struct point_runs *m, const struct run *r)
 {
-    const struct backup_dir *s = &m->dir.backup_dir;
+    const struct backup_dir *backup = &m->dir.backup_dir;
     enum journal_need lacking = r->copy.may_lack_volumes && r->catalog.has_journals ? NEED_CONTENT : NEED_NOTHING;
 
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        enum journal_need need = n->state == VOLUME_OUTDATED ? m->hooks->needs(m->hooks->arg, n->collection) : NEED_NOTHING;
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        enum journal_need need =
+            volume->state == VOLUME_OUTDATED ? m->hooks->needs(m->hooks->arg, volume->collection) : NEED_NOTHING;
 
         if (need > lacking)
             lacking = need;
@@ -151,12 +153,12 @@ static void correct_time(const struct point_runs *m, struct run *r)
 /* It is stored because each run may be a process of its own.  If that fails, the wait only takes longer. */
 static void set_refused(struct point_runs *m, uint64_t time_s)
 {
-    struct backup_dir *s = &m->dir.backup_dir;
+    struct backup_dir *backup = &m->dir.backup_dir;
 
-    if (s->info.refused_s == time_s)
+    if (backup->info.refused_s == time_s)
         return;
-    s->info.refused_s = time_s;
-    (void)backup_dir_write_info(s);
+    backup->info.refused_s = time_s;
+    (void)backup_dir_write_info(backup);
 }
 
 /* Since when the journals have prevented points, if they prevent the one at now_s.  A kill may have left the stored time from
@@ -171,17 +173,17 @@ static uint64_t refused_since(struct point_runs *m, uint64_t now_s)
     return info->refused_s != 0 ? min_u64(info->refused_s, now_s) : now_s;
 }
 
-static bool is_gone_journal_volume(const struct point_runs *m, const struct backup_volume *n)
+static bool is_gone_journal_volume(const struct point_runs *m, const struct backup_volume *volume)
 {
-    return n->state == VOLUME_GONE && n->last_point == m->dir.newest.number &&
-           m->hooks->needs(m->hooks->arg, n->collection) != NEED_NOTHING;
+    return volume->state == VOLUME_GONE && volume->last_point == m->dir.newest.number &&
+           m->hooks->needs(m->hooks->arg, volume->collection) != NEED_NOTHING;
 }
 
 /* A volume that the cluster has lost stays in the points for as long as a journal may need it. */
 static int save_journals(struct point_runs *m, struct point *p, enum journal_need lacking, uint64_t refused_s)
 {
-    struct backup_dir *s = &m->dir.backup_dir;
-    struct backup_lookup lookup = {.dir = s};
+    struct backup_dir *backup = &m->dir.backup_dir;
+    struct backup_lookup lookup = {.dir = backup};
     struct pin_result result;
     bool waits = p->outage_s != 0 && (m->every_s == 0 || p->time_s - p->outage_s < POINT_OUTAGE_S);
     struct pin_terms terms = {.holds_back = waits && lacking == NEED_METADATA,
@@ -193,17 +195,17 @@ static int save_journals(struct point_runs *m, struct point *p, enum journal_nee
                               .next_point = point_dir_next_number(&m->dir),
                               .previous_holds = m->dir.newest.holds};
 
-    for (size_t i = 0; i < s->count; i++)
-        terms.has_gone_volume |= is_gone_journal_volume(m, &s->volumes[i]);
+    for (size_t i = 0; i < backup->count; i++)
+        terms.has_gone_volume |= is_gone_journal_volume(m, &backup->volumes[i]);
     int status = m->hooks->save(m->hooks->arg, &terms, &result);
     p->saved[SAVED_JOURNALS] = result.journals;
     p->holds = result.holds;
-    for (size_t i = 0; i < s->count; i++) {
-        struct backup_volume *n = &s->volumes[i];
-        bool is_needed = backup_lookup_has_used(&lookup, i) || (result.may_need_gone_volumes && is_gone_journal_volume(m, n));
+    for (size_t i = 0; i < backup->count; i++) {
+        struct backup_volume *volume = &backup->volumes[i];
+        bool is_needed = backup_lookup_has_used(&lookup, i) || (result.may_need_gone_volumes && is_gone_journal_volume(m, volume));
 
-        if (n->state == VOLUME_GONE && is_needed)
-            n->state = VOLUME_OUTDATED;
+        if (volume->state == VOLUME_GONE && is_needed)
+            volume->state = VOLUME_OUTDATED;
     }
     backup_lookup_release(&lookup);
     return status;
@@ -212,16 +214,16 @@ static int save_journals(struct point_runs *m, struct point *p, enum journal_nee
 /* By this list a restore tells the data that was only offline from what the cluster had lost.  Without memory, it is "". */
 static void list_outdated(const struct point_runs *m, const struct run *r, char out[OUTDATED_VOLUMES_BYTES])
 {
-    const struct backup_dir *s = &m->dir.backup_dir;
-    uint32_t *ids = calloc(s->count + r->catalog.unlisted_count + 1, sizeof *ids);
+    const struct backup_dir *backup = &m->dir.backup_dir;
+    uint32_t *ids = calloc(backup->count + r->catalog.unlisted_count + 1, sizeof *ids);
     size_t count = 0;
 
     out[0] = '\0';
     if (ids == NULL)
         return;
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++)
-        if (n->state == VOLUME_OUTDATED)
-            ids[count++] = n->id;
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++)
+        if (volume->state == VOLUME_OUTDATED)
+            ids[count++] = volume->id;
     for (size_t i = 0; i < r->catalog.unlisted_count; i++)
         ids[count++] = r->catalog.unlisted[i];
     qsort(ids, count, sizeof *ids, order_by_u32);
@@ -242,20 +244,22 @@ static bool may_prune(struct point_runs *m, struct run *r, uint32_t volume_id)
 /* A lost volume can look like a deleted one, and its only copy would expire with the earlier points. */
 static void keep_gone_volumes(struct point_runs *m, struct run *r)
 {
-    struct backup_dir *s = &m->dir.backup_dir;
+    struct backup_dir *backup = &m->dir.backup_dir;
 
-    for (struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        const struct backup_volume *listed = catalog_find(&r->catalog, n->id);
-        bool is_replaced = listed != NULL && strcmp(listed->collection, n->collection) != 0; /* a point has each id once */
+    for (struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        const struct backup_volume *listed = catalog_find(&r->catalog, volume->id);
+        bool is_replaced = listed != NULL && strcmp(listed->collection, volume->collection) != 0; /* a point has each id once */
 
-        if (n->state != VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || n->last_point != m->dir.newest.number || is_replaced)
+        if (volume->state != VOLUME_GONE || volume->bytes[ARRIVAL_DAT] == 0 || volume->last_point != m->dir.newest.number ||
+            is_replaced)
             continue;
-        if (may_prune(m, r, n->id)) {
-            console_say(&m->console, "The cluster no longer has volume %u. It is removed%s.", n->id,
+        if (may_prune(m, r, volume->id)) {
+            console_say(&m->console, "The cluster no longer has volume %u. It is removed%s.", volume->id,
                         m->dir.keep_s != 0 ? " with the last recovery point that has it" : "");
         } else {
-            console_say(&m->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
-            n->state = VOLUME_OUTDATED;
+            console_say(&m->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.",
+                        volume->id);
+            volume->state = VOLUME_OUTDATED;
         }
     }
 }
@@ -296,13 +300,13 @@ static int add_point(struct point_runs *m, struct run *r)
 /* A promotion then asks for consent.  The run has already failed, so a full disk adds no error. */
 static void note_failed_run(struct point_runs *m, const struct run *r)
 {
-    struct backup_dir *s = &m->dir.backup_dir;
+    struct backup_dir *backup = &m->dir.backup_dir;
     bool has_reached_cluster = m->figures.id[0] != '\0';
 
     if (m->every_s != 0 || !has_reached_cluster || (r->has_point && m->dir.newest.complete_s == m->dir.newest.time_s))
         return;
-    s->info.failed_run = m->dir.newest.number + 1;
-    (void)backup_dir_write_info(s);
+    backup->info.failed_run = m->dir.newest.number + 1;
+    (void)backup_dir_write_info(backup);
 }
 
 /* A mirror says little while all goes well. */

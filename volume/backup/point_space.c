@@ -45,29 +45,29 @@ uint64_t point_space_free_bytes(const struct point_dir *d)
     return space.free_bytes;
 }
 
-static uint64_t allocated_bytes(const struct backup_dir *s, const struct backup_volume *n)
+static uint64_t allocated_bytes(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
     struct stat st;
 
-    if (disk_stat(backup_dir_path(s, n, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
+    if (disk_stat(backup_dir_path(backup, volume, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
         return 0;
     return (uint64_t)st.st_blocks * S_BLKSIZE;
 }
 
 bool point_space_is_low(const struct point_dir *d)
 {
-    const struct backup_dir *s = &d->backup_dir;
+    const struct backup_dir *backup = &d->backup_dir;
     uint64_t free_bytes = point_space_free_bytes(d), lengths = 0, allocated = 0;
 
     if (d->is_full || free_bytes / 2 < d->growth_bytes)
         return true;
-    for (size_t i = 0; i < s->count; i++)
-        lengths += s->volumes[i].bytes[ARRIVAL_DAT];
+    for (size_t i = 0; i < backup->count; i++)
+        lengths += backup->volumes[i].bytes[ARRIVAL_DAT];
     if (free_bytes >= lengths / 4)
         return false;
-    for (size_t i = 0; i < s->count; i++) /* the files may be sparse */
-        allocated += allocated_bytes(s, &s->volumes[i]);
+    for (size_t i = 0; i < backup->count; i++) /* the files may be sparse */
+        allocated += allocated_bytes(backup, &backup->volumes[i]);
     return free_bytes < allocated / 4;
 }
 
@@ -106,14 +106,14 @@ static int load_points(struct reclaim *r)
     return 0;
 }
 
-static const struct point_volume *entry_of(const struct kept_point *kept, const struct backup_volume *n)
+static const struct point_volume *entry_of(const struct kept_point *kept, const struct backup_volume *volume)
 {
     const struct point *p = &kept->point;
 
     if (p->count == 0)
         return NULL;
-    const struct point_volume *entry = bsearch(&n->id, p->volumes, p->count, sizeof *p->volumes, order_by_u32);
-    return entry != NULL && entry->file_id == n->history.file_id ? entry : NULL;
+    const struct point_volume *entry = bsearch(&volume->id, p->volumes, p->count, sizeof *p->volumes, order_by_u32);
+    return entry != NULL && entry->file_id == volume->history.file_id ? entry : NULL;
 }
 
 static int add_state(struct reclaim *r, uint64_t point_rows, const uint64_t bytes[ARRIVAL_VIF], const struct key_runs *garbage)
@@ -129,69 +129,69 @@ static int add_state(struct reclaim *r, uint64_t point_rows, const uint64_t byte
 }
 
 /* The end counts too, because a run without a point may have appended records that the next one does not fetch again. */
-static int list_states(struct reclaim *r, const struct backup_volume *n)
+static int list_states(struct reclaim *r, const struct backup_volume *volume)
 {
     r->state_count = 0;
     for (const struct kept_point *p = r->points; p < r->points + r->count; p++) {
-        const struct point_volume *entry = entry_of(p, n);
+        const struct point_volume *entry = entry_of(p, volume);
         uint64_t bytes[ARRIVAL_VIF];
 
         if (entry == NULL)
             continue;
-        if (!backup_volume_prefix(&r->dir->backup_dir, n, entry, bytes) || add_state(r, entry->rows, bytes, &p->garbage) != 0)
+        if (!backup_volume_prefix(&r->dir->backup_dir, volume, entry, bytes) || add_state(r, entry->rows, bytes, &p->garbage) != 0)
             return DFS_ECORRUPT;
     }
-    return add_state(r, n->history.dropped_rows + n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES, n->bytes, NULL);
+    return add_state(r, volume->history.dropped_rows + volume->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES, volume->bytes, NULL);
 }
 
 /* ---- freeing ---- */
 
 /* A point that returned after a power cut would lack what is dropped next. */
-static int sync_points(const struct backup_dir *s)
+static int sync_points(const struct backup_dir *backup)
 {
     char path[PATH_MAX];
 
-    return disk_sync_folder(points_path(s->dir, "", path));
+    return disk_sync_folder(points_path(backup->dir, "", path));
 }
 
-static bool is_unlisted(const struct reclaim *r, const struct backup_volume *n)
+static bool is_unlisted(const struct reclaim *r, const struct backup_volume *volume)
 {
-    if (n->state != VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || n->last_point == r->dir->newest.number)
+    if (volume->state != VOLUME_GONE || volume->bytes[ARRIVAL_DAT] == 0 || volume->last_point == r->dir->newest.number)
         return false;
     for (size_t i = 0; i < r->count; i++)
-        if (entry_of(&r->points[i], n) != NULL)
+        if (entry_of(&r->points[i], volume) != NULL)
             return false;
     return true;
 }
 
-static bool remove_volume(const struct reclaim *r, struct backup_volume *n)
+static bool remove_volume(const struct reclaim *r, struct backup_volume *volume)
 {
-    const struct backup_dir *s = &r->dir->backup_dir;
-    int rc = sync_points(s);
+    const struct backup_dir *backup = &r->dir->backup_dir;
+    int rc = sync_points(backup);
 
     CHECK(r->count == r->dir->points.count);
     if (rc == 0)
-        rc = backup_dir_recover(s, n);
+        rc = backup_dir_recover(backup, volume);
     if (rc == 0)
-        rc = point_lengths_remove(s->dir, n);
+        rc = point_lengths_remove(backup->dir, volume);
     if (rc == 0)
-        rc = backup_dir_remove(s, n);
+        rc = backup_dir_remove(backup, volume);
     if (rc != 0)
-        console_error(r->dir->console, "cannot remove volume %u: %s", n->id, dfs_err_text(rc));
+        console_error(r->dir->console, "cannot remove volume %u: %s", volume->id, dfs_err_text(rc));
     return rc == 0;
 }
 
 static void remove_unlisted(struct reclaim *r)
 {
-    struct backup_dir *s = &r->dir->backup_dir;
+    struct backup_dir *backup = &r->dir->backup_dir;
     size_t kept = 0;
 
-    for (size_t i = 0; i < s->count; i++) {
-        if (is_unlisted(r, &s->volumes[i]) && remove_volume(r, &s->volumes[i]))
+    for (size_t i = 0; i < backup->count; i++) {
+        if (is_unlisted(r, &backup->volumes[i]) && remove_volume(r, &backup->volumes[i]))
             continue;
-        s->volumes[kept++] = s->volumes[i];
+        backup->volumes[kept++] = backup->volumes[i];
     }
-    s->count = kept;
+    backup->count = kept;
 }
 
 static bool has_room(const struct reclaim *r, const struct live_records *records)
@@ -199,79 +199,80 @@ static bool has_room(const struct reclaim *r, const struct live_records *records
     return point_space_free_bytes(r->dir) >= records->needed_bytes + records->needed_rows * POINT_ROW_BYTES + METADATA_BYTES;
 }
 
-static int rewrite(struct reclaim *r, struct backup_volume *n, const struct live_records *records)
+static int rewrite(struct reclaim *r, struct backup_volume *volume, const struct live_records *records)
 {
-    struct backup_dir *s = &r->dir->backup_dir;
-    int rc = sync_points(s);
+    struct backup_dir *backup = &r->dir->backup_dir;
+    int rc = sync_points(backup);
 
     if (rc != 0)
         return rc;
     if (has_room(r, records)) {
-        rc = point_volume_compact(s, n, records, r->lengths, r->state_count);
+        rc = point_volume_compact(backup, volume, records, r->lengths, r->state_count);
         r->has_freed |= rc == 0;
         if (rc != DFS_ENOSPC) /* a quota does not show in the free space */
             return rc;
-        return point_volume_punch(s, n, records);
+        return point_volume_punch(backup, volume, records);
     }
-    uint64_t allocated = allocated_bytes(s, n);
-    if (allocated < records->needed_bytes + allocated * r->dead_percent / 100 && n->history.has_holes != 0 && !r->dir->is_full)
+    uint64_t allocated = allocated_bytes(backup, volume);
+    if (allocated < records->needed_bytes + allocated * r->dead_percent / 100 && volume->history.has_holes != 0 && !r->dir->is_full)
         return 0; /* little has died since it was last punched */
-    rc = point_volume_punch(s, n, records);
+    rc = point_volume_punch(backup, volume, records);
     if (rc == 0 && has_room(r, records))
-        rc = point_volume_compact(s, n, records, r->lengths, r->state_count);
+        rc = point_volume_compact(backup, volume, records, r->lengths, r->state_count);
     return rc;
 }
 
-static bool is_worth_rewriting(const struct reclaim *r, const struct backup_volume *n, uint64_t needed_bytes)
+static bool is_worth_rewriting(const struct reclaim *r, const struct backup_volume *volume, uint64_t needed_bytes)
 {
-    uint64_t bytes = n->bytes[ARRIVAL_DAT];
+    uint64_t bytes = volume->bytes[ARRIVAL_DAT];
 
-    if (n->cannot_compact || needed_bytes >= bytes)
+    if (volume->cannot_compact || needed_bytes >= bytes)
         return false;
-    if (r->dir->keep_s == 0 && n->history.source_revision != n->history.clean_revision) /* what a vacuum or a purge has erased */
+    if (r->dir->keep_s == 0 &&
+        volume->history.source_revision != volume->history.clean_revision) /* what a vacuum or a purge has erased */
         return true;
-    return n->history.has_holes != 0 || (bytes - needed_bytes) * 100 >= bytes * r->dead_percent;
+    return volume->history.has_holes != 0 || (bytes - needed_bytes) * 100 >= bytes * r->dead_percent;
 }
 
 /* The points need at least what is live now. */
-static bool is_candidate(const struct reclaim *r, const struct backup_volume *n)
+static bool is_candidate(const struct reclaim *r, const struct backup_volume *volume)
 {
-    return is_worth_rewriting(r, n, n->history.live_bytes + SUPERBLOCK_BYTES);
+    return is_worth_rewriting(r, volume, volume->history.live_bytes + SUPERBLOCK_BYTES);
 }
 
-static int compact_if_worthwhile(struct reclaim *r, struct backup_volume *n)
+static int compact_if_worthwhile(struct reclaim *r, struct backup_volume *volume)
 {
     struct live_records records;
-    int rc = backup_dir_recover(&r->dir->backup_dir, n);
+    int rc = backup_dir_recover(&r->dir->backup_dir, volume);
 
     if (rc == 0)
-        rc = list_states(r, n);
+        rc = list_states(r, volume);
     if (rc != 0)
         return rc;
     size_t first = INJECTED(POINT_BUG_COMPACT_TO_NEWEST) ? r->state_count - 1 : 0;
-    rc = live_records_open(&records, &r->dir->backup_dir, n);
+    rc = live_records_open(&records, &r->dir->backup_dir, volume);
     if (rc == 0 && (records.is_index_changed || records.offset_width != POINT_OFFSET_WIDTH))
         rc = DFS_ECORRUPT;
     if (rc == 0)
         rc = live_records_mark(&records, r->states + first, r->state_count - first);
-    if (rc == 0 && is_worth_rewriting(r, n, records.needed_bytes))
-        rc = rewrite(r, n, &records);
+    if (rc == 0 && is_worth_rewriting(r, volume, records.needed_bytes))
+        rc = rewrite(r, volume, &records);
     live_records_close(&records);
     return rc;
 }
 
-static void compact_volume(struct reclaim *r, struct backup_volume *n)
+static void compact_volume(struct reclaim *r, struct backup_volume *volume)
 {
-    int rc = compact_if_worthwhile(r, n);
+    int rc = compact_if_worthwhile(r, volume);
     const char *why = dfs_err_text(rc);
 
-    n->cannot_compact = rc == DFS_ECORRUPT || rc == DFS_ESHORT;
-    if (n->cannot_compact)
+    volume->cannot_compact = rc == DFS_ECORRUPT || rc == DFS_ESHORT;
+    if (volume->cannot_compact)
         why = "it has changed in the backup; check the disk, and run -verify";
     if (rc == DFS_EUNSUPPORTED)
         why = "there is no space for a copy, and the file system cannot punch holes";
     if (rc != 0)
-        console_error(r->dir->console, "cannot compact volume %u: %s", n->id, why);
+        console_error(r->dir->console, "cannot compact volume %u: %s", volume->id, why);
 }
 
 /* Goes on where the last call has run out of time. */
@@ -280,11 +281,11 @@ static void compact_volumes(struct reclaim *r, uint64_t until_ms)
     struct point_dir *d = r->dir;
 
     for (size_t i = 0; i < d->backup_dir.count; i++) {
-        struct backup_volume *n = &d->backup_dir.volumes[d->next_compacted++ % d->backup_dir.count];
+        struct backup_volume *volume = &d->backup_dir.volumes[d->next_compacted++ % d->backup_dir.count];
 
-        if (!is_candidate(r, n))
+        if (!is_candidate(r, volume))
             continue;
-        compact_volume(r, n);
+        compact_volume(r, volume);
         if (!d->is_full && clock_mono_ms() >= until_ms)
             return;
     }
@@ -292,10 +293,10 @@ static void compact_volumes(struct reclaim *r, uint64_t until_ms)
 
 static bool may_find_space(const struct reclaim *r)
 {
-    const struct backup_dir *s = &r->dir->backup_dir;
+    const struct backup_dir *backup = &r->dir->backup_dir;
 
-    for (size_t i = 0; i < s->count; i++)
-        if (s->volumes[i].state == VOLUME_GONE || is_candidate(r, &s->volumes[i]))
+    for (size_t i = 0; i < backup->count; i++)
+        if (backup->volumes[i].state == VOLUME_GONE || is_candidate(r, &backup->volumes[i]))
             return true;
     return false;
 }

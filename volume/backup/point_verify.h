@@ -15,7 +15,7 @@ struct point_verifier {
 };
 
 /* Goes on with the volumes that are due, at a bounded rate.  Returns at until_ms of the monotonic clock, or when none is due. */
-void point_verify_until(struct point_verifier *v, struct backup_dir *s, uint64_t until_ms, struct console *c);
+void point_verify_until(struct point_verifier *v, struct backup_dir *backup, uint64_t until_ms, struct console *c);
 /* Whether another process has the lock of the directory. */
 bool point_verify_is_beside(const char *dir);
 /* Verifies all volumes at full speed, without that lock.  Returns the exit status. */

@@ -20,17 +20,17 @@ uint32_t point_volume_new_file_id(void)
 }
 
 /* Commits the replacement files if rc is 0, and otherwise removes them. */
-static int finish(const struct backup_dir *s, struct backup_volume *n, struct backup_volume *next, int rc)
+static int finish(const struct backup_dir *backup, struct backup_volume *volume, struct backup_volume *next, int rc)
 {
     if (rc == 0)
-        rc = backup_dir_commit(s, next);
-    int recovered = backup_dir_recover(s, n);
+        rc = backup_dir_commit(backup, next);
+    int recovered = backup_dir_recover(backup, volume);
     return rc != 0 ? rc : recovered;
 }
 
 /* ---- adoption ---- */
 
-static int write_wide_index(const struct backup_dir *s, struct backup_volume *next, const struct live_records *r)
+static int write_wide_index(const struct backup_dir *backup, struct backup_volume *next, const struct live_records *r)
 {
     char path[PATH_MAX];
     size_t n = r->count * POINT_ROW_BYTES;
@@ -43,44 +43,44 @@ static int write_wide_index(const struct backup_dir *s, struct backup_volume *ne
     next->offset_width = POINT_OFFSET_WIDTH;
     next->bytes[ARRIVAL_IDX] = n;
     next->crc[ARRIVAL_IDX] = crc32c(0, bytes, n);
-    int rc = disk_replace_file(backup_dir_path(s, next, backup_next_suffixes[ARRIVAL_IDX], path), bytes, n);
+    int rc = disk_replace_file(backup_dir_path(backup, next, backup_next_suffixes[ARRIVAL_IDX], path), bytes, n);
     free(bytes);
     return rc;
 }
 
-static int widen(const struct backup_dir *s, struct backup_volume *next, const struct live_records *r)
+static int widen(const struct backup_dir *backup, struct backup_volume *next, const struct live_records *r)
 {
     char path[PATH_MAX];
     struct volume_vif vif;
 
-    if (volume_vif_read(backup_dir_path(s, next, backup_suffixes[ARRIVAL_VIF], path), &vif) != 0)
+    if (volume_vif_read(backup_dir_path(backup, next, backup_suffixes[ARRIVAL_VIF], path), &vif) != 0)
         volume_vif_init(&vif);
     vif.version = r->sb.version;
     vif.offset_width = POINT_OFFSET_WIDTH;
-    int rc = volume_vif_write(backup_dir_path(s, next, backup_next_suffixes[ARRIVAL_VIF], path), &vif);
+    int rc = volume_vif_write(backup_dir_path(backup, next, backup_next_suffixes[ARRIVAL_VIF], path), &vif);
     if (rc != 0)
         return rc;
-    return write_wide_index(s, next, r);
+    return write_wide_index(backup, next, r);
 }
 
-int point_volume_adopt(const struct backup_dir *s, struct backup_volume *n)
+int point_volume_adopt(const struct backup_dir *backup, struct backup_volume *volume)
 {
-    struct backup_volume next = *n;
+    struct backup_volume next = *volume;
     struct live_records r;
-    int rc = live_records_open(&r, s, n);
+    int rc = live_records_open(&r, backup, volume);
 
     if (rc == 0 && r.is_index_changed)
         rc = DFS_ECORRUPT;
-    if (rc == 0 && n->offset_width != POINT_OFFSET_WIDTH)
-        rc = widen(s, &next, &r);
+    if (rc == 0 && volume->offset_width != POINT_OFFSET_WIDTH)
+        rc = widen(backup, &next, &r);
     if (rc == 0)
         rc = live_records_mark(&r, &(struct volume_state){.rows = r.count}, 1);
     if (rc == 0)
         next.history = (struct volume_history){.file_id = point_volume_new_file_id(),
-                                               .clean_revision = n->revision,
+                                               .clean_revision = volume->revision,
                                                .live_bytes = r.needed_bytes - superblock_end(&r.sb)};
     live_records_close(&r);
-    return finish(s, n, &next, rc);
+    return finish(backup, volume, &next, rc);
 }
 
 /* ---- compaction ---- */
@@ -110,7 +110,7 @@ static int flush_and_verify(const struct new_files *f, enum arrival_file file)
     return rc == 0 && crc != f->next.crc[file] ? DFS_EIO : rc;
 }
 
-static int write_files(const struct backup_dir *s, struct new_files *f, const struct live_records *r)
+static int write_files(const struct backup_dir *backup, struct new_files *f, const struct live_records *r)
 {
     char path[PATH_MAX];
     bool is_changed = false;
@@ -120,7 +120,7 @@ static int write_files(const struct backup_dir *s, struct new_files *f, const st
     for (enum arrival_file i = ARRIVAL_DAT; i <= ARRIVAL_IDX && rc == 0; i++) {
         f->next.bytes[i] = 0;
         f->next.crc[i] = 0;
-        rc = disk_open(backup_dir_path(s, &f->next, backup_next_suffixes[i], path), O_RDWR | O_CREAT | O_TRUNC, &f->fd[i]);
+        rc = disk_open(backup_dir_path(backup, &f->next, backup_next_suffixes[i], path), O_RDWR | O_CREAT | O_TRUNC, &f->fd[i]);
     }
     if (rc == 0)
         rc = live_records_copy(r, append, f, &is_changed);
@@ -159,24 +159,24 @@ static int shorten_points(const struct live_records *r, struct point_length *len
     return 0;
 }
 
-int point_volume_compact(const struct backup_dir *s, struct backup_volume *n, const struct live_records *r,
+int point_volume_compact(const struct backup_dir *backup, struct backup_volume *volume, const struct live_records *r,
                          struct point_length *lengths, size_t count)
 {
-    struct new_files f = {.next = *n, .fd = {-1, -1}};
+    struct new_files f = {.next = *volume, .fd = {-1, -1}};
     struct volume_history *h = &f.next.history;
 
-    CHECK(r->volume == n && n->swapping == 0);
-    CHECK(memcmp(n->bytes, n->stored_bytes, sizeof n->bytes) == 0);
+    CHECK(r->volume == volume && volume->swapping == 0);
+    CHECK(memcmp(volume->bytes, volume->stored_bytes, sizeof volume->bytes) == 0);
     h->compactions++;
     h->compacted_rows = h->dropped_rows + r->count;
     h->dropped_rows += r->count - r->needed_rows;
-    h->dropped_bytes += n->bytes[ARRIVAL_DAT] - r->needed_bytes;
+    h->dropped_bytes += volume->bytes[ARRIVAL_DAT] - r->needed_bytes;
     h->has_holes = 0;
     h->clean_revision = h->source_revision;
     int rc = shorten_points(r, lengths, count);
     if (rc == 0)
-        rc = write_files(s, &f, r);
+        rc = write_files(backup, &f, r);
     if (rc == 0)
-        rc = point_lengths_write(s->dir, &f.next, lengths, count);
-    return finish(s, n, &f.next, rc);
+        rc = point_lengths_write(backup->dir, &f.next, lengths, count);
+    return finish(backup, volume, &f.next, rc);
 }

@@ -48,33 +48,33 @@ static int append_to_file(void *arg, enum arrival_file file, struct bytes piece)
 }
 
 /* A .dat stays as it is, because the server may still find files in it. */
-static int give_up_volume(const struct backup_dir *s, const struct backup_volume *n)
+static int give_up_volume(const struct backup_dir *backup, const struct backup_volume *volume)
 {
     char path[PATH_MAX];
     struct stat st;
 
-    if (disk_stat(backup_dir_path(s, n, backup_suffixes[ARRIVAL_DAT], path), &st) != DFS_ENOTFOUND)
+    if (disk_stat(backup_dir_path(backup, volume, backup_suffixes[ARRIVAL_DAT], path), &st) != DFS_ENOTFOUND)
         return 0;
-    return backup_dir_remove(s, n);
+    return backup_dir_remove(backup, volume);
 }
 
 static int promote_volume(struct promotion *p, size_t index)
 {
-    const struct backup_volume *n = &p->backup_dir.volumes[index];
-    struct open_volume v = {.fd = {-1, -1}, .bytes = {n->bytes[ARRIVAL_DAT], n->bytes[ARRIVAL_IDX]}};
+    const struct backup_volume *volume = &p->backup_dir.volumes[index];
+    struct open_volume v = {.fd = {-1, -1}, .bytes = {volume->bytes[ARRIVAL_DAT], volume->bytes[ARRIVAL_IDX]}};
     char path[PATH_MAX];
     int rc = 0;
 
     if (p->plan.source.volumes[index].is_lost)
-        return give_up_volume(&p->backup_dir, n);
+        return give_up_volume(&p->backup_dir, volume);
     for (int i = ARRIVAL_IDX; i >= ARRIVAL_DAT && rc == 0; i--) {
         uint64_t bytes = 0;
 
-        if ((rc = disk_open(backup_dir_path(&p->backup_dir, n, backup_suffixes[i], path), O_RDWR, &v.fd[i])) == 0)
+        if ((rc = disk_open(backup_dir_path(&p->backup_dir, volume, backup_suffixes[i], path), O_RDWR, &v.fd[i])) == 0)
             rc = disk_size(v.fd[i], &bytes);
         if (rc == 0 && bytes != v.bytes[i])
             rc = bytes > v.bytes[i] ? disk_truncate(v.fd[i], v.bytes[i]) : DFS_ESHORT;
-        v.is_changed |= bytes != v.bytes[i] || n->stored_bytes[i] != v.bytes[i];
+        v.is_changed |= bytes != v.bytes[i] || volume->stored_bytes[i] != v.bytes[i];
     }
     if (rc == 0)
         rc = restore_source_change(&p->plan.source, index, v.bytes[ARRIVAL_DAT], &p->plan.changes, append_to_file, &v);
@@ -110,7 +110,7 @@ static int join_new_cluster(struct promotion *p)
 static int promote_volumes(struct promotion *p)
 {
     const struct restore_hooks *hooks = p->plan.hooks;
-    struct backup_dir *s = &p->backup_dir;
+    struct backup_dir *backup = &p->backup_dir;
 
     if (restore_plan_make(&p->plan) != 0 || restore_plan_reject_losses(&p->plan) != 0)
         return 1;
@@ -119,10 +119,10 @@ static int promote_volumes(struct promotion *p)
     int rc = hooks->seed(hooks->arg, &p->plan.source, p->target.master_dir);
     if (rc == 0)
         rc = set_stage(p, PROMOTION_CUTTING);
-    for (size_t i = 0; i < s->count && rc == 0; i++)
+    for (size_t i = 0; i < backup->count && rc == 0; i++)
         rc = promote_volume(p, i);
-    for (size_t i = s->count; i < s->count + s->unused_count && rc == 0; i++)
-        rc = backup_dir_remove(s, &s->volumes[i]);
+    for (size_t i = backup->count; i < backup->count + backup->unused_count && rc == 0; i++)
+        rc = backup_dir_remove(backup, &backup->volumes[i]);
     if (rc == 0)
         rc = join_new_cluster(p);
     if (rc == 0)
@@ -165,46 +165,46 @@ static int clean_up(struct promotion *p)
 }
 
 /* The journals of an incomplete point are whole unless they had to stop waiting for a volume. */
-static bool may_lose_better_point(const struct backup_dir *s)
+static bool may_lose_better_point(const struct backup_dir *backup)
 {
-    const struct point *p = &s->point;
+    const struct point *p = &backup->point;
 
     if (p->complete_s == p->time_s || p->number == 1)
         return false;
     if (point_has_loss(p))
         return true;
     /* There may be no complete point, or its clock may have been ahead. */
-    return point_is_overdue(p, p->complete_s) || point_ends_wait(p, s->info.refused_s);
+    return point_is_overdue(p, p->complete_s) || point_ends_wait(p, backup->info.refused_s);
 }
 
 /* Returns 1 after printing why an earlier point may be the one that is wanted. */
-static int protect_earlier_points(const struct backup_dir *s, struct console *c)
+static int protect_earlier_points(const struct backup_dir *backup, struct console *c)
 {
     static const char advice[] =
         "and a promotion removes all others: add -accept, or restore an earlier one of `dfs backup -list` with -dir and -at";
     uint64_t halved_s;
 
-    if (may_lose_better_point(s))
+    if (may_lose_better_point(backup))
         return console_error(c, "the newest point is incomplete and may have damaged disks or buckets, %s", advice);
-    if (point_dir_find_halved(s->dir, &halved_s, c) != 0)
+    if (point_dir_find_halved(backup->dir, &halved_s, c) != 0)
         return 1;
     return halved_s == 0 ? 0
                          : console_error(c, "the newest point follows the loss of more than half of the data by %s, %s",
                                          phrase_time(halved_s).text, advice);
 }
 
-static void say_unverified(const struct backup_dir *s, struct console *c)
+static void say_unverified(const struct backup_dir *backup, struct console *c)
 {
     uint64_t bytes = 0, oldest_s = UINT64_MAX;
 
-    if (s->count == 0)
+    if (backup->count == 0)
         return;
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        bytes += n->bytes[ARRIVAL_DAT];
-        oldest_s = min_u64(oldest_s, n->verified_s);
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        bytes += volume->bytes[ARRIVAL_DAT];
+        oldest_s = min_u64(oldest_s, volume->verified_s);
     }
     console_say(c, "The promotion has not verified the contents of its %s, with %s.",
-                phrase_count(s->count, "volume", "volumes").text, phrase_bytes(bytes).text);
+                phrase_count(backup->count, "volume", "volumes").text, phrase_bytes(bytes).text);
     if (oldest_s != 0)
         console_say(c, "The backup has verified each of them since %s.", phrase_time(oldest_s).text);
     console_say(c, "The new server scrubs them in the background. To wait for that, start it and run: %s",
@@ -213,24 +213,24 @@ static void say_unverified(const struct backup_dir *s, struct console *c)
 
 static int promote(struct promotion *p)
 {
-    struct backup_dir *s = &p->backup_dir;
+    struct backup_dir *backup = &p->backup_dir;
     int rc = 0;
 
-    p->stored_info = s->info;
-    if (s->info.promotion == PROMOTION_CLEANING)
+    p->stored_info = backup->info;
+    if (backup->info.promotion == PROMOTION_CLEANING)
         return clean_up(p);
-    if (s->info.has_points == 0 && s->info.complete_s == 0)
+    if (backup->info.has_points == 0 && backup->info.complete_s == 0)
         return console_error(&p->console, "no run of this backup was complete: restore it with -dir instead");
-    for (size_t i = 0; i < s->count && rc == 0; i++)
-        rc = backup_dir_recover(s, &s->volumes[i]);
-    if (rc == 0 && s->info.has_points != 0 && backup_dir_select(s, 0, &p->console) != 0)
+    for (size_t i = 0; i < backup->count && rc == 0; i++)
+        rc = backup_dir_recover(backup, &backup->volumes[i]);
+    if (rc == 0 && backup->info.has_points != 0 && backup_dir_select(backup, 0, &p->console) != 0)
         return 1;
-    if (rc == 0 && s->info.has_points != 0 && s->info.promotion == PROMOTION_NONE && !p->plan.options->accept &&
-        protect_earlier_points(s, &p->console) != 0)
+    if (rc == 0 && backup->info.has_points != 0 && backup->info.promotion == PROMOTION_NONE && !p->plan.options->accept &&
+        protect_earlier_points(backup, &p->console) != 0)
         return 1;
     if (rc == 0 && (rc = promote_volumes(p)) == 0) {
-        restore_say_time(s, &p->console);
-        say_unverified(s, &p->console);
+        restore_say_time(backup, &p->console);
+        say_unverified(backup, &p->console);
     }
     return rc != 0 ? rc : clean_up(p);
 }

@@ -52,14 +52,16 @@ static uint64_t time_to_restore(struct restore *r, const char *backup)
 /* ---- volumes ---- */
 
 /* Sets *changed if the file differs from what the backup wrote.  Its CRC also covers what follows the recovery point. */
-static int copy_file(struct restore *r, const struct backup_volume *n, struct arrival *a, enum arrival_file file, bool *changed)
+static int copy_file(struct restore *r, const struct backup_volume *volume, struct arrival *a, enum arrival_file file,
+                     bool *changed)
 {
     uint32_t crc = 0;
-    uint64_t end = file != ARRIVAL_VIF ? n->bytes[file] : 0;
-    int fd = -1, rc = backup_dir_read_file(&r->backup_dir, n, file, &fd);
+    uint64_t end = file != ARRIVAL_VIF ? volume->bytes[file] : 0;
+    int fd = -1, rc = backup_dir_read_file(&r->backup_dir, volume, file, &fd);
 
     if (rc == DFS_ENOTFOUND && file == ARRIVAL_VIF) { /* a volume opens without one */
-        console_error(&r->console, "the .vif of volume %u is missing from the backup: the volume is restored without it", n->id);
+        console_error(&r->console, "the .vif of volume %u is missing from the backup: the volume is restored without it",
+                      volume->id);
         return 0;
     }
     if (rc == 0 && file == ARRIVAL_VIF)
@@ -74,22 +76,24 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
         rc = arrival_append(a, file, bytes_of(r->piece, bytes));
         console_progress(&r->console, a->bytes[ARRIVAL_DAT]);
     }
-    for (uint64_t at = end; rc == 0 && file != ARRIVAL_VIF && at < n->stored_bytes[file]; at += RAW_PIECE_BYTES) {
-        size_t bytes = (size_t)min_u64(n->stored_bytes[file] - at, RAW_PIECE_BYTES);
+    for (uint64_t at = end; rc == 0 && file != ARRIVAL_VIF && at < volume->stored_bytes[file]; at += RAW_PIECE_BYTES) {
+        size_t bytes = (size_t)min_u64(volume->stored_bytes[file] - at, RAW_PIECE_BYTES);
 
         if (disk_read(fd, r->piece, bytes, at, NULL) == 0)
             crc = crc32c(crc, r->piece, bytes);
     }
     disk_close(&fd);
-    *changed |= file != ARRIVAL_VIF && n->has_crc != 0 && crc != n->crc[file];
+    *changed |= file != ARRIVAL_VIF && volume->has_crc != 0 && crc != volume->crc[file];
     if (rc != 0)
         snprintf(a->why, sizeof a->why, "its %s: %s", backup_suffixes[file], rc == DFS_ESHORT ? "truncated" : dfs_err_text(rc));
     return rc;
 }
 
-static int change_volume(struct restore *r, const struct backup_volume *n, uint64_t dat_bytes, restore_append_fn *append, void *arg)
+static int change_volume(struct restore *r, const struct backup_volume *volume, uint64_t dat_bytes, restore_append_fn *append,
+                         void *arg)
 {
-    return restore_source_change(&r->plan.source, (size_t)(n - r->backup_dir.volumes), dat_bytes, &r->plan.changes, append, arg);
+    return restore_source_change(&r->plan.source, (size_t)(volume - r->backup_dir.volumes), dat_bytes, &r->plan.changes, append,
+                                 arg);
 }
 
 static int append_to_arrival(void *arrival, enum arrival_file file, struct bytes piece)
@@ -103,32 +107,32 @@ static int count_dat_bytes(void *bytes, enum arrival_file file, struct bytes pie
     return 0;
 }
 
-static bool select_records(const struct restore *r, const struct backup_volume *n, struct live_records *out)
+static bool select_records(const struct restore *r, const struct backup_volume *volume, struct live_records *out)
 {
-    return live_records_select(out, &r->backup_dir, n, r->plan.changes.garbage);
+    return live_records_select(out, &r->backup_dir, volume, r->plan.changes.garbage);
 }
 
 /* Whether that is the length of a copy of dat_bytes with its changes. */
-static bool has_length(struct restore *r, const struct backup_volume *n, const struct volume_info *info, uint64_t dat_bytes)
+static bool has_length(struct restore *r, const struct backup_volume *volume, const struct volume_info *info, uint64_t dat_bytes)
 {
     uint64_t added_bytes = 0;
 
-    return change_volume(r, n, dat_bytes, count_dat_bytes, &added_bytes) == 0 && info->dat_bytes == dat_bytes + added_bytes;
+    return change_volume(r, volume, dat_bytes, count_dat_bytes, &added_bytes) == 0 && info->dat_bytes == dat_bytes + added_bytes;
 }
 
 /* Two states may have live records of the same length, but one of them then has a newer record. */
-static bool is_restored(struct restore *r, const struct backup_volume *n, const struct volume_info *info)
+static bool is_restored(struct restore *r, const struct backup_volume *volume, const struct volume_info *info)
 {
     struct live_records live;
     bool is_same;
 
-    if (select_records(r, n, &live))
-        is_same = has_length(r, n, info, live.needed_bytes) &&
+    if (select_records(r, volume, &live))
+        is_same = has_length(r, volume, info, live.needed_bytes) &&
                   (info->dat_bytes > live.needed_bytes || live_records_have_newest(&live, info->last_append_ns));
     else
-        is_same = has_length(r, n, info, n->bytes[ARRIVAL_DAT]);
+        is_same = has_length(r, volume, info, volume->bytes[ARRIVAL_DAT]);
     live_records_close(&live);
-    return is_same && info->compact_revision == n->revision;
+    return is_same && info->compact_revision == volume->revision;
 }
 
 static bool never(void *arg)
@@ -138,25 +142,25 @@ static bool never(void *arg)
 }
 
 /* A volume of virtual disks may be longer than any disk, because most of it is holes. */
-static int begin_arrival(const struct restore *r, const struct backup_volume *n, struct arrival *a)
+static int begin_arrival(const struct restore *r, const struct backup_volume *volume, struct arrival *a)
 {
     char path[PATH_MAX];
     struct stat st;
     int rc = arrival_begin(a);
 
-    if (rc != DFS_ENOSPC || disk_stat(backup_dir_path(&r->backup_dir, n, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
+    if (rc != DFS_ENOSPC || disk_stat(backup_dir_path(&r->backup_dir, volume, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
         return rc;
-    a->expected_bytes = (uint64_t)st.st_blocks * S_BLKSIZE + n->bytes[ARRIVAL_IDX];
+    a->expected_bytes = (uint64_t)st.st_blocks * S_BLKSIZE + volume->bytes[ARRIVAL_IDX];
     a->why[0] = '\0';
     return arrival_begin(a);
 }
 
-static int copy_whole(struct restore *r, const struct backup_volume *n, struct arrival *a, bool *changed)
+static int copy_whole(struct restore *r, const struct backup_volume *volume, struct arrival *a, bool *changed)
 {
-    int rc = begin_arrival(r, n, a);
+    int rc = begin_arrival(r, volume, a);
 
     for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX && rc == 0; f++)
-        rc = copy_file(r, n, a, f, changed);
+        rc = copy_file(r, volume, a, f, changed);
     return rc;
 }
 
@@ -169,19 +173,19 @@ static int copy_live(const struct live_records *live, struct arrival *a, bool *c
     return live_records_copy(live, append_to_arrival, a, changed);
 }
 
-static int copy_volume(struct restore *r, const struct backup_volume *n, struct arrival *a, bool *changed)
+static int copy_volume(struct restore *r, const struct backup_volume *volume, struct arrival *a, bool *changed)
 {
     struct live_records live;
     int rc;
 
-    if (select_records(r, n, &live))
+    if (select_records(r, volume, &live))
         rc = copy_live(&live, a, changed);
     else
-        rc = copy_whole(r, n, a, changed);
+        rc = copy_whole(r, volume, a, changed);
     live_records_close(&live);
     if (rc != 0)
         return rc;
-    return copy_file(r, n, a, ARRIVAL_VIF, changed);
+    return copy_file(r, volume, a, ARRIVAL_VIF, changed);
 }
 
 /* The backup may have the last copy of the volume's other files.  But a damaged volume is not mounted unless the operator accepts
@@ -212,67 +216,67 @@ static void report_failure(struct restore *r, const struct arrival *a, int rc)
     }
 }
 
-static void bring(struct restore *r, const struct backup_volume *n)
+static void bring(struct restore *r, const struct backup_volume *volume)
 {
     struct arrival a = {.store = r->store,
-                        .volume_id = n->id,
-                        .collection = n->collection,
+                        .volume_id = volume->id,
+                        .collection = volume->collection,
                         .cancelled = never,
-                        .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
+                        .expected_bytes = volume->bytes[ARRIVAL_DAT] + volume->bytes[ARRIVAL_IDX]};
     bool changed = false;
-    int rc = copy_volume(r, n, &a, &changed);
+    int rc = copy_volume(r, volume, &a, &changed);
 
     if (rc == 0)
-        rc = change_volume(r, n, a.bytes[ARRIVAL_DAT], append_to_arrival, &a);
+        rc = change_volume(r, volume, a.bytes[ARRIVAL_DAT], append_to_arrival, &a);
     if (rc == 0)
         rc = arrival_verify(&a);
     bool is_corrupt = rc == DFS_ECORRUPT;
     if (is_corrupt)
         rc = 0;
-    if (rc == 0 && may_mount(r, n->id, is_corrupt, changed))
+    if (rc == 0 && may_mount(r, volume->id, is_corrupt, changed))
         rc = arrival_mount(&a);
     if (rc != 0)
         report_failure(r, &a, rc);
     arrival_release(&a);
 }
 
-static void restore_volume(struct restore *r, const struct backup_volume *n)
+static void restore_volume(struct restore *r, const struct backup_volume *volume)
 {
     struct volume_info info;
 
-    if (r->plan.source.volumes[n - r->backup_dir.volumes].is_lost)
+    if (r->plan.source.volumes[volume - r->backup_dir.volumes].is_lost)
         return;
-    if (store_volume_info(r->store, n->id, &info) && !is_restored(r, n, &info) &&
-        (!r->target.was_unfinished || store_delete_volume(r->store, n->id, false) != 0)) {
-        console_error(&r->console, "volume %u of an earlier restore differs from the backup", n->id);
+    if (store_volume_info(r->store, volume->id, &info) && !is_restored(r, volume, &info) &&
+        (!r->target.was_unfinished || store_delete_volume(r->store, volume->id, false) != 0)) {
+        console_error(&r->console, "volume %u of an earlier restore differs from the backup", volume->id);
         r->left_out = true;
     }
-    if (!store_volume_info(r->store, n->id, &info))
-        bring(r, n);
-    if (store_volume_info(r->store, n->id, &info)) {
+    if (!store_volume_info(r->store, volume->id, &info))
+        bring(r, volume);
+    if (store_volume_info(r->store, volume->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
     }
-    r->console.done_bytes += n->bytes[ARRIVAL_DAT];
+    r->console.done_bytes += volume->bytes[ARRIVAL_DAT];
 }
 
 static void restore_all(struct restore *r)
 {
-    const struct backup_dir *s = &r->backup_dir;
+    const struct backup_dir *backup = &r->backup_dir;
     struct console *c = &r->console;
 
-    for (size_t i = 0; i < s->count; i++)
-        c->total_bytes += volume_choice_has(r->options->volumes, s->volumes[i].id) ? s->volumes[i].bytes[ARRIVAL_DAT] : 0;
-    for (size_t i = 0; i < s->count; i++)
-        if (volume_choice_has(r->options->volumes, s->volumes[i].id))
-            restore_volume(r, &s->volumes[i]);
-    if (c->total_bytes == 0 && (r->options->volumes[0] != '\0' || (s->point.number == 0 && s->info.volumes == 0))) {
+    for (size_t i = 0; i < backup->count; i++)
+        c->total_bytes += volume_choice_has(r->options->volumes, backup->volumes[i].id) ? backup->volumes[i].bytes[ARRIVAL_DAT] : 0;
+    for (size_t i = 0; i < backup->count; i++)
+        if (volume_choice_has(r->options->volumes, backup->volumes[i].id))
+            restore_volume(r, &backup->volumes[i]);
+    if (c->total_bytes == 0 && (r->options->volumes[0] != '\0' || (backup->point.number == 0 && backup->info.volumes == 0))) {
         console_error(c, "the backup has none of the requested volumes");
         r->left_out = true;
     }
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
                 phrase_count(r->files, "file", "files").text);
-    restore_say_time(s, c);
+    restore_say_time(backup, c);
 }
 
 /* ---- directories ---- */

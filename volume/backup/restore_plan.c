@@ -82,34 +82,34 @@ int restore_plan_reject_losses(const struct restore_plan *p)
 
 /* ---- volumes ---- */
 
-static int check_length(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file)
+static int check_length(const struct backup_dir *backup, const struct backup_volume *volume, enum arrival_file file)
 {
     uint64_t bytes = 0;
     int fd = -1;
-    int rc = backup_dir_read_file(s, n, file, &fd);
+    int rc = backup_dir_read_file(backup, volume, file, &fd);
 
     if (rc == 0)
         rc = disk_size(fd, &bytes);
     disk_close(&fd);
-    return rc == 0 && bytes < n->bytes[file] ? DFS_ESHORT : rc;
+    return rc == 0 && bytes < volume->bytes[file] ? DFS_ESHORT : rc;
 }
 
-static void check_volume(struct restore_plan *p, const struct backup_volume *n, struct restore_volume *v)
+static void check_volume(struct restore_plan *p, const struct backup_volume *volume, struct restore_volume *v)
 {
     char what[FIRST_ERROR_MAX] = "";
 
-    if (n->bytes[ARRIVAL_DAT] == 0)
+    if (volume->bytes[ARRIVAL_DAT] == 0)
         snprintf(what, sizeof what, "is not restored: its " BACKUP_META_SUFFIX " cannot be read");
     for (enum arrival_file file = ARRIVAL_DAT; file <= ARRIVAL_IDX && what[0] == '\0'; file++) {
-        int rc = check_length(p->backup, n, file);
+        int rc = check_length(p->backup, volume, file);
 
         if (rc != 0)
             snprintf(what, sizeof what, "is not restored: its %s: %s", backup_suffixes[file],
                      rc == DFS_ESHORT ? "truncated" : dfs_err_text(rc));
     }
     v->is_lost = what[0] != '\0';
-    if (v->is_lost && volume_choice_has(p->options->volumes, n->id))
-        v->is_written_off = restore_plan_lose_volume(p, n->id, what);
+    if (v->is_lost && volume_choice_has(p->options->volumes, volume->id))
+        v->is_written_off = restore_plan_lose_volume(p, volume->id, what);
 }
 
 static void check_is_present(struct restore_plan *p, uint32_t id)
@@ -126,34 +126,34 @@ static void check_is_present(struct restore_plan *p, uint32_t id)
 /* A backup without points records only how many volumes it has.  That names them if the cluster has skipped no id. */
 static int find_missing(struct restore_plan *p)
 {
-    const struct backup_dir *s = p->backup;
-    bool has_point = s->point.number != 0;
+    const struct backup_dir *backup = p->backup;
+    bool has_point = backup->point.number != 0;
 
-    if (s->count >= s->info.volumes)
+    if (backup->count >= backup->info.volumes)
         return 0;
-    if (!has_point && (s->info.volumes != s->info.max_volume_id || s->info.volumes > NAMED_MAX)) {
+    if (!has_point && (backup->info.volumes != backup->info.max_volume_id || backup->info.volumes > NAMED_MAX)) {
         restore_note_loss(&p->source, LOSS_VOLUMES, "%s missing from the backup",
-                          phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
+                          phrase_count(backup->info.volumes - backup->count, "volume is", "volumes are").text);
         return 0;
     }
-    p->source.missing = calloc(s->info.volumes, sizeof *p->source.missing);
+    p->source.missing = calloc(backup->info.volumes, sizeof *p->source.missing);
     if (p->source.missing == NULL)
         return DFS_ENOMEM;
-    for (uint32_t i = 0; i < s->info.volumes; i++)
-        check_is_present(p, has_point ? s->point.volumes[i].id : i + 1);
+    for (uint32_t i = 0; i < backup->info.volumes; i++)
+        check_is_present(p, has_point ? backup->point.volumes[i].id : i + 1);
     return 0;
 }
 
 /* ---- the run that has made this state ---- */
 
-static bool is_at_newest_point(const struct backup_dir *s)
+static bool is_at_newest_point(const struct backup_dir *backup)
 {
     struct point_list list;
-    int rc = point_list_read(s->dir, &list);
-    bool is_newest = rc == 0 && list.count > 0 && list.v[list.count - 1].number == s->point.number;
+    int rc = point_list_read(backup->dir, &list);
+    bool is_newest = rc == 0 && list.count > 0 && list.v[list.count - 1].number == backup->point.number;
 
     free(list.v);
-    return is_newest && s->point.number >= s->info.last_point;
+    return is_newest && backup->point.number >= backup->info.last_point;
 }
 
 /* Why the state may lack something that its operator expects, or NULL.  An incomplete point has all that the last complete one had,
@@ -162,27 +162,28 @@ static bool is_at_newest_point(const struct backup_dir *s)
  * last step of a planned move, which must lose nothing. */
 static const char *find_doubt(const struct restore_plan *p)
 {
-    const struct backup_dir *s = p->backup;
-    const struct point *point = &s->point;
-    uint64_t complete_s = point->number != 0 ? point->complete_s : s->info.complete_s;
+    const struct backup_dir *backup = p->backup;
+    const struct point *point = &backup->point;
+    uint64_t complete_s = point->number != 0 ? point->complete_s : backup->info.complete_s;
 
-    if (s->info.has_points != 0 && point->number == 0)
+    if (backup->info.has_points != 0 && point->number == 0)
         return "without a recovery point, the volumes can only be restored as they are, and without the policies";
     if (complete_s == 0)
         return "no run of this backup was complete: files, disks, buckets or file systems may be missing";
-    if (p->options->in_place && point->number != 0 && !is_at_newest_point(s))
+    if (p->options->in_place && point->number != 0 && !is_at_newest_point(backup))
         return "the newest recovery point cannot be read: the promotion of an earlier one removes all newer data";
-    if (p->options->in_place && s->info.failed_run == point->number + 1)
+    if (p->options->in_place && backup->info.failed_run == point->number + 1)
         return "the last run of this backup was incomplete: files, disks, buckets or file systems may be missing or outdated";
-    if (point_ends_wait(point, s->info.refused_s) && (p->options->in_place || point->outage_s == 0))
+    if (point_ends_wait(point, backup->info.refused_s) && (p->options->in_place || point->outage_s == 0))
         return "the recovery point is incomplete, and may have damaged disks, buckets or file systems";
     return NULL;
 }
 
 /* A single run does not record why it has failed. */
-static bool may_have_found_damage(const struct backup_dir *s)
+static bool may_have_found_damage(const struct backup_dir *backup)
 {
-    return s->info.failed_run == s->point.number + 1 || point_has_loss(&s->point) || point_ends_wait(&s->point, s->info.refused_s);
+    return backup->info.failed_run == backup->point.number + 1 || point_has_loss(&backup->point) ||
+           point_ends_wait(&backup->point, backup->info.refused_s);
 }
 
 /* ---- the plan ---- */
@@ -199,17 +200,17 @@ static uint32_t add_to_crc(uint32_t crc, uint64_t number)
 static void derive_cluster_id(struct restore_plan *p)
 {
     static const uint8_t places[] = {9, 10, 11, 12, 15, 16, 17, 20};
-    const struct backup_dir *s = p->backup;
-    uint32_t crc = add_to_crc(0, s->point.number);
+    const struct backup_dir *backup = p->backup;
+    uint32_t crc = add_to_crc(0, backup->point.number);
 
-    crc = add_to_crc(crc, s->info.complete_s);
+    crc = add_to_crc(crc, backup->info.complete_s);
     for (size_t i = 0; i < p->changes.added_count; i++) {
         const struct fid *root = &p->changes.added[i].fid;
 
         crc = add_to_crc(crc, root->key);
         crc = add_to_crc(crc, (uint64_t)root->volume_id << 32 | root->cookie);
     }
-    memcpy(p->cluster_id, s->info.restored_id, sizeof p->cluster_id);
+    memcpy(p->cluster_id, backup->info.restored_id, sizeof p->cluster_id);
     for (size_t i = 0; i < ARRAY_LEN(places); i++)
         p->cluster_id[places[i]] = "0123456789abcdef"[crc >> (4 * i) & 0xf];
     p->source.cluster_id = p->cluster_id;

@@ -28,9 +28,9 @@ struct backup_index {
     size_t count;
 };
 
-static unsigned offset_width_of(const struct backup_volume *n)
+static unsigned offset_width_of(const struct backup_volume *volume)
 {
-    return n->offset_width == 4 ? 4 : 5;
+    return volume->offset_width == 4 ? 4 : 5;
 }
 
 /* ---- indexes ---- */
@@ -65,7 +65,7 @@ static int read_entries(int fd, unsigned offset_width, struct index_entry *out, 
 
 static int load_index(struct restore_source *s, size_t index)
 {
-    const struct backup_volume *n = &s->backup_dir->volumes[index];
+    const struct backup_volume *volume = &s->backup_dir->volumes[index];
     struct backup_index *out = &s->indexes[index];
     struct index_entry *v = NULL;
     uint64_t file_bytes = 0;
@@ -73,12 +73,12 @@ static int load_index(struct restore_source *s, size_t index)
 
     if (out->v != NULL)
         return 0;
-    int rc = backup_dir_read_file(s->backup_dir, n, ARRIVAL_IDX, &fd);
+    int rc = backup_dir_read_file(s->backup_dir, volume, ARRIVAL_IDX, &fd);
     if (rc == 0)
         rc = disk_size(fd, &file_bytes);
-    size_t count = (size_t)(min_u64(file_bytes, n->bytes[ARRIVAL_IDX]) / idx_row_bytes(offset_width_of(n)));
+    size_t count = (size_t)(min_u64(file_bytes, volume->bytes[ARRIVAL_IDX]) / idx_row_bytes(offset_width_of(volume)));
     if (rc == 0)
-        rc = (v = calloc(count + 1, sizeof *v)) != NULL ? read_entries(fd, offset_width_of(n), v, count) : DFS_ENOMEM;
+        rc = (v = calloc(count + 1, sizeof *v)) != NULL ? read_entries(fd, offset_width_of(volume), v, count) : DFS_ENOMEM;
     disk_close(&fd);
     if (rc != 0) {
         free(v);
@@ -150,17 +150,17 @@ static uint64_t newest_record_s(struct restore_source *s, size_t index, int dat_
 
 static void describe_volume(struct restore_source *s, size_t index)
 {
-    const struct backup_volume *n = &s->backup_dir->volumes[index];
+    const struct backup_volume *volume = &s->backup_dir->volumes[index];
     struct restore_volume *out = &s->volumes[index];
     char start[SUPERBLOCK_BYTES], path[PATH_MAX];
     struct superblock sb;
     struct volume_vif vif;
     int fd = -1;
 
-    *out = (struct restore_volume){.id = n->id, .collection = n->collection};
-    if (backup_dir_read_file(s->backup_dir, n, ARRIVAL_DAT, &fd) == 0 && disk_read(fd, start, sizeof start, 0, NULL) == 0 &&
+    *out = (struct restore_volume){.id = volume->id, .collection = volume->collection};
+    if (backup_dir_read_file(s->backup_dir, volume, ARRIVAL_DAT, &fd) == 0 && disk_read(fd, start, sizeof start, 0, NULL) == 0 &&
         superblock_decode(bytes_of(start, sizeof start), &sb) == 0) {
-        bool has_vif = volume_vif_read(backup_dir_path(s->backup_dir, n, backup_suffixes[ARRIVAL_VIF], path), &vif) == 0;
+        bool has_vif = volume_vif_read(backup_dir_path(s->backup_dir, volume, backup_suffixes[ARRIVAL_VIF], path), &vif) == 0;
         uint64_t ttl_s = ttl_minutes(sb.ttl) * 60ull;
 
         out->placement = has_vif ? volume_vif_placement(&vif, sb.placement) : sb.placement;
@@ -203,28 +203,29 @@ int restore_source_saved(const struct restore_source *s, enum saved_part part, s
     return backup_dir_read_saved(s->backup_dir, part, out);
 }
 
-static void say_damaged(const struct backup_dir *s, struct console *c)
+static void say_damaged(const struct backup_dir *backup, struct console *c)
 {
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        if (backup_dir_is_marked(s, n))
-            console_say(c, "Volume %u was found damaged in the backup, and has not been repaired.", n->id);
-        else if (n->changed_s > s->point.time_s && s->point.number != 0 && n->bytes[ARRIVAL_DAT] < n->stored_bytes[ARRIVAL_DAT])
-            console_say(c, "Volume %u was found damaged in the backup at %s, and was repaired only for the later points.", n->id,
-                        phrase_time(n->changed_s).text);
+    for (const struct backup_volume *volume = backup->volumes; volume < backup->volumes + backup->count; volume++) {
+        if (backup_dir_is_marked(backup, volume))
+            console_say(c, "Volume %u was found damaged in the backup, and has not been repaired.", volume->id);
+        else if (volume->changed_s > backup->point.time_s && backup->point.number != 0 &&
+                 volume->bytes[ARRIVAL_DAT] < volume->stored_bytes[ARRIVAL_DAT])
+            console_say(c, "Volume %u was found damaged in the backup at %s, and was repaired only for the later points.",
+                        volume->id, phrase_time(volume->changed_s).text);
     }
 }
 
-void restore_say_time(const struct backup_dir *s, struct console *c)
+void restore_say_time(const struct backup_dir *backup, struct console *c)
 {
-    const struct point *p = &s->point;
+    const struct point *p = &backup->point;
 
-    say_damaged(s, c);
+    say_damaged(backup, c);
     if (p->number != 0)
         console_say(c, "This is the recovery point of %s.", phrase_time(p->time_s).text);
-    if (p->number != 0 ? p->complete_s == 0 : s->info.complete_s == 0)
+    if (p->number != 0 ? p->complete_s == 0 : backup->info.complete_s == 0)
         return;
     if (p->number == 0)
-        console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
+        console_say(c, "The last complete backup began at %s.", phrase_time(backup->info.complete_s).text);
     else if (p->complete_s != p->time_s)
         console_say(c, "It is incomplete: some volumes, disks or partitions may be damaged, or as old as %s.",
                     phrase_time(p->complete_s).text);
@@ -297,24 +298,24 @@ static void delete_if_obsolete(struct appender *a, int dat_fd, const struct idx_
 int restore_source_change(struct restore_source *s, size_t index, uint64_t dat_bytes, const struct restore_changes *changes,
                           restore_append_fn *append, void *arg)
 {
-    const struct backup_volume *n = &s->backup_dir->volumes[index];
+    const struct backup_volume *volume = &s->backup_dir->volumes[index];
     struct appender a = {.append = append,
                          .arg = arg,
-                         .offset_width = offset_width_of(n),
+                         .offset_width = offset_width_of(volume),
                          .dat_bytes = dat_bytes,
                          .time_ns = s->backup_dir->info.complete_s * NS_PER_S};
     struct backup_index *x = &s->indexes[index];
     int fd = -1;
 
-    if (changes->collection == NULL || strcmp(changes->collection, n->collection) != 0)
+    if (changes->collection == NULL || strcmp(changes->collection, volume->collection) != 0)
         return 0;
     a.rc = load_index(s, index);
     if (a.rc == 0)
-        a.rc = backup_dir_read_file(s->backup_dir, n, ARRIVAL_DAT, &fd);
+        a.rc = backup_dir_read_file(s->backup_dir, volume, ARRIVAL_DAT, &fd);
     for (size_t i = 0; i < x->count && a.rc == 0; i++)
         delete_if_obsolete(&a, fd, &x->v[i].row, changes);
     for (size_t i = 0; i < changes->added_count && a.rc == 0; i++)
-        if (changes->added[i].fid.volume_id == n->id)
+        if (changes->added[i].fid.volume_id == volume->id)
             add_needle(&a, &changes->added[i]);
     disk_close(&fd);
     unload_index(x);

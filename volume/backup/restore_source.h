@@ -11,7 +11,7 @@ int restore_source_init(struct restore_source *s, const struct backup_dir *backu
 void restore_source_release(struct restore_source *s);
 
 /* Prints when the backup or its selected point was made, and whether it is complete. */
-void restore_say_time(const struct backup_dir *s, struct console *c);
+void restore_say_time(const struct backup_dir *backup, struct console *c);
 
 /* Receives the next bytes for the end of the .dat or the .idx. */
 typedef int restore_append_fn(void *arg, enum arrival_file file, struct bytes piece);

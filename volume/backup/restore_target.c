@@ -279,7 +279,7 @@ static int discard_attempt(const char *dir)
 /* A point that is doubtful is not noted, so that the same command takes a better one as soon as there is one. */
 static int record_plan(const struct restore_target *t, const char *dir, const struct restore_plan *plan)
 {
-    const struct backup_dir *s = plan->backup;
+    const struct backup_dir *backup = plan->backup;
     struct dir_owner data = owner_of_data(dir);
     char marker[MARKER_BYTES_MAX];
     int rc = 0;
@@ -290,10 +290,10 @@ static int record_plan(const struct restore_target *t, const char *dir, const st
         rc = discard_attempt(dir);
     if (rc != 0)
         return report_write(t->console, dir, rc);
-    int n = snprintf(marker, sizeof marker, MARKER_TEXT "\nbackup=%.300s\nvolumes=%" PRIu64 "\ncluster=%s\n", s->dir,
-                     s->info.volumes, plan->cluster_id);
-    if (s->point.number != 0 && (!plan->is_doubtful || restore_plan_accepts(plan, LOSS_INCOMPLETE)))
-        snprintf(marker + n, sizeof marker - (size_t)n, POINT_FIELDS "%" PRIu64 "\n", plan->options->at, s->point.time_s);
+    int n = snprintf(marker, sizeof marker, MARKER_TEXT "\nbackup=%.300s\nvolumes=%" PRIu64 "\ncluster=%s\n", backup->dir,
+                     backup->info.volumes, plan->cluster_id);
+    if (backup->point.number != 0 && (!plan->is_doubtful || restore_plan_accepts(plan, LOSS_INCOMPLETE)))
+        snprintf(marker + n, sizeof marker - (size_t)n, POINT_FIELDS "%" PRIu64 "\n", plan->options->at, backup->point.time_s);
     return write_text(dir, RESTORE_MARKER_NAME, marker, t->console);
 }
 

@@ -55,14 +55,14 @@ static int note_record(void *records, const struct idx_row *row)
     return idx_row_deletes(row) ? 0 : needle_map_put(records, row->key, row->offset, row->size, NULL, NULL);
 }
 
-static int load_index(const struct backup_dir *seed, const struct backup_volume *n, struct needle_map **records)
+static int load_index(const struct backup_dir *seed, const struct backup_volume *volume, struct needle_map **records)
 {
     char path[PATH_MAX];
     struct volume_vif vif;
     uint64_t bytes = 0;
     bool is_wide =
-        volume_vif_read(backup_dir_path(seed, n, backup_suffixes[ARRIVAL_VIF], path), &vif) == 0 && vif.offset_width == 5;
-    int fd = -1, rc = disk_open(backup_dir_path(seed, n, backup_suffixes[ARRIVAL_IDX], path), O_RDONLY, &fd);
+        volume_vif_read(backup_dir_path(seed, volume, backup_suffixes[ARRIVAL_VIF], path), &vif) == 0 && vif.offset_width == 5;
+    int fd = -1, rc = disk_open(backup_dir_path(seed, volume, backup_suffixes[ARRIVAL_IDX], path), O_RDONLY, &fd);
 
     if (rc == 0)
         rc = disk_size(fd, &bytes);
@@ -74,7 +74,7 @@ static int load_index(const struct backup_dir *seed, const struct backup_volume 
     return rc;
 }
 
-int seed_dirs_find(const struct seed_dirs *s, const struct backup_volume *n, int *dat_fd, struct needle_map **records)
+int seed_dirs_find(const struct seed_dirs *s, const struct backup_volume *volume, int *dat_fd, struct needle_map **records)
 {
     char path[PATH_MAX];
     struct backup_dir best = {0};
@@ -84,12 +84,12 @@ int seed_dirs_find(const struct seed_dirs *s, const struct backup_volume *n, int
     for (uint32_t i = 0; i < s->count; i++) {
         const struct backup_dir seed = {.dir = s->dirs[i]};
 
-        if (disk_stat(backup_dir_path(&seed, n, backup_suffixes[ARRIVAL_DAT], path), &st) == 0 && st.st_size > most_bytes) {
+        if (disk_stat(backup_dir_path(&seed, volume, backup_suffixes[ARRIVAL_DAT], path), &st) == 0 && st.st_size > most_bytes) {
             best = seed;
             most_bytes = st.st_size;
         }
     }
-    int rc = best.dir != NULL ? disk_open(backup_dir_path(&best, n, backup_suffixes[ARRIVAL_DAT], path), O_RDONLY, dat_fd)
+    int rc = best.dir != NULL ? disk_open(backup_dir_path(&best, volume, backup_suffixes[ARRIVAL_DAT], path), O_RDONLY, dat_fd)
                               : DFS_ENOTFOUND;
-    return rc != 0 ? rc : load_index(&best, n, records);
+    return rc != 0 ? rc : load_index(&best, volume, records);
 }

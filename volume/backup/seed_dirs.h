@@ -20,6 +20,6 @@ int seed_dirs_open(struct seed_dirs *s, const char *list, struct console *c);
 void seed_dirs_close(struct seed_dirs *s);
 /* Opens the longest replica of the volume, and maps each key to its last record there, deleted or not.  The caller closes and frees
  * both, also after a failure.  DFS_ENOTFOUND, or the error of reading the index.  Any thread. */
-int seed_dirs_find(const struct seed_dirs *s, const struct backup_volume *n, int *dat_fd, struct needle_map **records);
+int seed_dirs_find(const struct seed_dirs *s, const struct backup_volume *volume, int *dat_fd, struct needle_map **records);
 
 #endif

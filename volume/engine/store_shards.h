@@ -71,24 +71,24 @@ int store_shard_get(struct store *s, struct shard_place place, struct stored_sha
 /* The same for a file that may be damaged, whose bytes the caller must verify.  It has no manifest. */
 int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out);
 /* Never closes a file, so a loop may call it.  NULL is allowed. */
-void stored_shard_unref(struct stored_shard *f);
+void stored_shard_unref(struct stored_shard *shard);
 /* The footer of its manifest, without the table.  Valid as long as the reference. */
-const struct shard_manifest *stored_shard_manifest(const struct stored_shard *f);
+const struct shard_manifest *stored_shard_manifest(const struct stored_shard *shard);
 
 /* Reads a range of the file.  With `verify`, the range must consist of whole blocks of the shard; they are checked against the
  * manifest.  A corrupt or unreadable block is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).
  * Blocks. */
-int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
+int stored_shard_read(struct stored_shard *shard, uint64_t offset, void *buf, size_t n, bool verify);
 /* The same from the page cache, for a loop.  DFS_EAGAIN: call stored_shard_read() on stored_shard_readers(). */
-int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
+int stored_shard_read_cached(struct stored_shard *shard, uint64_t offset, void *buf, size_t n, bool verify);
 /* The threads that read from the file's disk; valid as long as the store. */
-struct work_pool *stored_shard_readers(struct stored_shard *f);
+struct work_pool *stored_shard_readers(struct stored_shard *shard);
 /* The queue in which such a read takes its turn, and the counters for its cost.  Both live as long as the store. */
-struct disk_queue *stored_shard_queue(struct stored_shard *f);
-struct tenant_load *stored_shard_tenants(struct stored_shard *f);
+struct disk_queue *stored_shard_queue(struct stored_shard *shard);
+struct tenant_load *stored_shard_tenants(struct stored_shard *shard);
 /* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
  * DFS_ENOTFOUND (also if it is retired), DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE, DFS_ENOMEM.  Blocks. */
-int stored_shard_confirm(struct stored_shard *f);
+int stored_shard_confirm(struct stored_shard *shard);
 
 /* ---- writing: blocks, unless noted ---- */
 /* Receives the number of bytes that are about to be read; it may sleep, and cancels the work by returning an error. */
@@ -133,12 +133,12 @@ void store_shard_request_scrub(struct store *s, struct shard_place place, uint64
 void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
 /* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults,
  * and otherwise the error of `pace` or of opening the file.  Blocks. */
-int stored_shard_scrub(struct stored_shard *f, struct shard_pace pace);
+int stored_shard_scrub(struct stored_shard *shard, struct shard_pace pace);
 /* Finds the first bad block from *block on.  Any thread; does not block. */
-bool stored_shard_next_bad(struct stored_shard *f, uint64_t *block);
+bool stored_shard_next_bad(struct stored_shard *shard, uint64_t *block);
 /* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
  * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */
-[[nodiscard]] int stored_shard_repair(struct stored_shard *f, uint64_t block, const void *data);
+[[nodiscard]] int stored_shard_repair(struct stored_shard *shard, uint64_t block, const void *data);
 /* Gives a file that contains another shard of the same set the name of that shard.  DFS_ENOTFOUND: it contains no shard of the set.
  * DFS_EEXIST: the name is in use, perhaps by the file itself.  Blocks. */
 int store_shard_correct_name(struct store *s, struct shard_place place);

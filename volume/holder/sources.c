@@ -47,13 +47,14 @@ static struct shard_range range_of(const struct block_sources *s, uint64_t block
 /* A damaged file may still have most of its blocks. */
 static int read_local(const struct block_sources *s, uint32_t dir_index, uint64_t block, void *buf)
 {
-    struct stored_shard *f;
-    int rc = store_shard_get_remains(s->holder->deps.store, (struct shard_place){s->place.set_id, s->place.index, dir_index}, &f);
+    struct stored_shard *shard;
+    int rc =
+        store_shard_get_remains(s->holder->deps.store, (struct shard_place){s->place.set_id, s->place.index, dir_index}, &shard);
 
     if (rc != 0)
         return rc;
-    rc = stored_shard_read(f, block * SHARD_BLOCK_BYTES, buf, SHARD_BLOCK_BYTES, false);
-    stored_shard_unref(f);
+    rc = stored_shard_read(shard, block * SHARD_BLOCK_BYTES, buf, SHARD_BLOCK_BYTES, false);
+    stored_shard_unref(shard);
     return rc;
 }
 

@@ -14,11 +14,11 @@
 #include "volume/sets/sets.h"
 
 /* The masters hear of the change even if it has failed half way. */
-static int reload_locked(struct legacy_shards *t, uint32_t volume_id, int rc)
+static int reload_locked(struct legacy_shards *shards, uint32_t volume_id, int rc)
 {
-    int loaded = legacy_table_load_locked(t, volume_id);
+    int loaded = legacy_table_load_locked(shards, volume_id);
 
-    store_legacy_changed(t->deps.store);
+    store_legacy_changed(shards->deps.store);
     return rc != 0 ? rc : loaded;
 }
 
@@ -50,8 +50,8 @@ static int write_closed_mark(const struct legacy_volume *v, struct replica_place
  * beside shards that are in place, which is how the source of an encoding looks. */
 static int install_locked(struct legacy_decoding *d, struct arrival *a, struct replica_placement replication)
 {
-    struct legacy_shards *t = d->table;
-    struct legacy_volume *v = d->volume, *now = legacy_table_get(t, v->id);
+    struct legacy_shards *shards = d->table;
+    struct legacy_volume *v = d->volume, *now = legacy_table_get(shards, v->id);
     struct volume_info info;
     int rc = now != v || store_volume_info(v->store, v->id, &info) ? DFS_ESTALE : 0;
 
@@ -64,14 +64,14 @@ static int install_locked(struct legacy_decoding *d, struct arrival *a, struct r
         rc = store_legacy_hold(v->store, v->id);
     atomic_store(&v->superseded, true);
     pthread_mutex_unlock(&v->sync_lock);
-    rc = reload_locked(t, v->id, rc);
+    rc = reload_locked(shards, v->id, rc);
     if (rc == 0)
         rc = store_quarantine_leftovers(v->store, v->id);
     if (rc != 0)
         return rc;
-    sets_report_arriving(t->deps.sets, v->id);
+    sets_report_arriving(shards->deps.sets, v->id);
     rc = arrival_mount(a);
-    sets_report_brought(t->deps.sets, v->id, rc == 0);
+    sets_report_brought(shards->deps.sets, v->id, rc == 0);
     return rc;
 }
 
@@ -198,7 +198,7 @@ static int set_aside(struct rpc *c, const struct legacy_volume *v)
 }
 
 /* A replica beside shards that are in place is older than they are, and must not become writable when they go. */
-static int hold(struct legacy_shards *t, struct legacy_volume *v)
+static int hold(struct legacy_shards *shards, struct legacy_volume *v)
 {
     int rc = v->in_place ? store_quarantine(v->store, v->id) : 0;
 
@@ -210,7 +210,7 @@ static int hold(struct legacy_shards *t, struct legacy_volume *v)
     pthread_mutex_unlock(&v->sync_lock);
     if (rc == 0 && v->in_place)
         rc = store_quarantine_leftovers(v->store, v->id);
-    return reload_locked(t, v->id, rc);
+    return reload_locked(shards, v->id, rc);
 }
 
 static int open_replica(struct store *s, const DfsPb__AdoptionRequest *q)
@@ -223,20 +223,20 @@ static int open_replica(struct store *s, const DfsPb__AdoptionRequest *q)
     return rc != 0 ? rc : store_mark(s, q->volume_id, VOLUME_MARK_NONE, true);
 }
 
-static int remove_closed_mark(struct legacy_shards *t, const struct legacy_volume *v)
+static int remove_closed_mark(struct legacy_shards *shards, const struct legacy_volume *v)
 {
     char path[LEGACY_PATH_MAX];
     int rc = store_legacy_path(v->store, v->closed_at, v->base, LEGACY_CLOSED_SUFFIX, path);
 
-    return reload_locked(t, v->id, rc != 0 ? rc : disk_unlink(path));
+    return reload_locked(shards, v->id, rc != 0 ? rc : disk_unlink(path));
 }
 
-static int retire(struct legacy_shards *t, struct legacy_volume *v)
+static int retire(struct legacy_shards *shards, struct legacy_volume *v)
 {
-    int rc = v->in_place ? hold(t, v) : 0;
+    int rc = v->in_place ? hold(shards, v) : 0;
 
     if (rc == 0)
-        rc = reload_locked(t, v->id, store_legacy_retire(v->store, v->id));
+        rc = reload_locked(shards, v->id, store_legacy_retire(v->store, v->id));
     if (rc == 0)
         log_info("SeaweedFS's shards of volume %" PRIu32 " were moved to the trash", v->id);
     return rc;
@@ -245,35 +245,35 @@ static int retire(struct legacy_shards *t, struct legacy_volume *v)
 static int change_files(struct rpc *c)
 {
     const DfsPb__AdoptionRequest *q = c->request;
-    struct legacy_shards *t = c->arg;
+    struct legacy_shards *shards = c->arg;
     int rc = DFS_EUNSUPPORTED;
 
-    pthread_mutex_lock(&t->files_lock);
-    struct legacy_volume *v = legacy_table_get(t, q->volume_id);
+    pthread_mutex_lock(&shards->files_lock);
+    struct legacy_volume *v = legacy_table_get(shards, q->volume_id);
     if (q->step == DFS_PB__ADOPTION_STEP__ADOPTION_SET_ASIDE)
         rc = set_aside(c, v);
     else if (q->step == DFS_PB__ADOPTION_STEP__ADOPTION_HOLD)
-        rc = v != NULL ? hold(t, v) : 0;
+        rc = v != NULL ? hold(shards, v) : 0;
     else if (q->step == DFS_PB__ADOPTION_STEP__ADOPTION_OPEN)
-        rc = open_replica(t->deps.store, q);
+        rc = open_replica(shards->deps.store, q);
     else if (q->step == DFS_PB__ADOPTION_STEP__ADOPTION_OPENED)
-        rc = v != NULL && v->closed ? remove_closed_mark(t, v) : 0;
+        rc = v != NULL && v->closed ? remove_closed_mark(shards, v) : 0;
     else if (q->step == DFS_PB__ADOPTION_STEP__ADOPTION_RETIRE)
-        rc = v != NULL ? retire(t, v) : 0;
+        rc = v != NULL ? retire(shards, v) : 0;
     legacy_volume_unref(v);
-    pthread_mutex_unlock(&t->files_lock);
+    pthread_mutex_unlock(&shards->files_lock);
     return rc;
 }
 
 static int step(struct rpc *c)
 {
     const DfsPb__AdoptionRequest *q = c->request;
-    const struct legacy_shards *t = c->arg;
+    const struct legacy_shards *shards = c->arg;
     DfsPb__AdoptionResponse m = DFS_PB__ADOPTION_RESPONSE__INIT;
     DfsPb__EncodedVolume encoded = DFS_PB__ENCODED_VOLUME__INIT;
     bool decodes = q->step == DFS_PB__ADOPTION_STEP__ADOPTION_CHECK || q->step == DFS_PB__ADOPTION_STEP__ADOPTION_DECODE;
 
-    if (!atomic_load(&t->complete) || store_loading(t->deps.store))
+    if (!atomic_load(&shards->complete) || store_loading(shards->deps.store))
         return rpc_fail(c, DFS_ELOADING, "the server has not listed all its data directories");
     int rc = decodes ? decode(c, &encoded) : change_files(c);
     m.encoded = decodes ? &encoded : NULL;
@@ -285,22 +285,22 @@ const struct rpc_method adoption_calls[] = {
     {0},
 };
 
-int legacy_shards_delete_collection(struct legacy_shards *t, struct bytes collection)
+int legacy_shards_delete_collection(struct legacy_shards *shards, struct bytes collection)
 {
     struct legacy_volume *v;
     int rc = 0;
 
-    if (!atomic_load(&t->any) && atomic_load(&t->scanned))
+    if (!atomic_load(&shards->any) && atomic_load(&shards->scanned))
         return 0;
-    pthread_mutex_lock(&t->files_lock);
-    if (!atomic_load(&t->scanned))
-        rc = legacy_table_load_locked(t, 0);
-    for (uint32_t id = 0; (v = legacy_table_next(t, id)) != NULL; legacy_volume_unref(v)) {
-        int one = collection_name_is(collection, v->collection) ? retire(t, v) : 0;
+    pthread_mutex_lock(&shards->files_lock);
+    if (!atomic_load(&shards->scanned))
+        rc = legacy_table_load_locked(shards, 0);
+    for (uint32_t id = 0; (v = legacy_table_next(shards, id)) != NULL; legacy_volume_unref(v)) {
+        int one = collection_name_is(collection, v->collection) ? retire(shards, v) : 0;
 
         id = v->id;
         rc = rc != 0 ? rc : one;
     }
-    pthread_mutex_unlock(&t->files_lock);
+    pthread_mutex_unlock(&shards->files_lock);
     return rc;
 }

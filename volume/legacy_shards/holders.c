@@ -44,35 +44,35 @@ static struct legacy_holder *holder_of(struct legacy_holders *all, struct legacy
 
 struct lookup {
     struct loop_msg msg;
-    struct legacy_shards *t;
+    struct legacy_shards *shards;
     const struct legacy_volume *volume;
     uint64_t tried;
     struct legacy_holders holders;
     bool superseded;
-    int rc; /* DFS_EAGAIN until it has ended; under t->lock */
+    int rc; /* DFS_EAGAIN until it has ended; under shards->lock */
 };
 
 static void end_lookup(struct lookup *l, int rc)
 {
-    struct legacy_shards *t = l->t;
+    struct legacy_shards *shards = l->shards;
 
-    pthread_mutex_lock(&t->lock);
+    pthread_mutex_lock(&shards->lock);
     l->rc = rc;
-    t->lookups--;
-    pthread_cond_broadcast(&t->changed);
-    pthread_mutex_unlock(&t->lock);
+    shards->lookups--;
+    pthread_cond_broadcast(&shards->changed);
+    pthread_mutex_unlock(&shards->lock);
 }
 
 static void add_location(struct lookup *l, const MasterPb__Location *at, uint32_t shard)
 {
     struct addr addr;
 
-    if (shard >= ERASURE_SHARDS_MAX || at->grpc_port > UINT16_MAX || strcmp(at->url, l->t->deps.node->self_url) == 0 ||
+    if (shard >= ERASURE_SHARDS_MAX || at->grpc_port > UINT16_MAX || strcmp(at->url, l->shards->deps.node->self_url) == 0 ||
         addr_parse(bytes_str(at->url), &addr) != 0)
         return;
     if (at->grpc_port != 0)
         addr.grpc_port = (uint16_t)at->grpc_port;
-    struct legacy_holder *h = holder_of(&l->holders, legacy_table_peer(l->t, &addr));
+    struct legacy_holder *h = holder_of(&l->holders, legacy_table_peer(l->shards, &addr));
     if (h != NULL)
         h->shards |= 1u << shard;
 }
@@ -103,7 +103,7 @@ static void ask_next_master(struct loop_msg *msg)
     struct grpc_channel *channel;
 
     q.volume_id = l->volume->id;
-    while (!atomic_load(&l->t->stopping) && (channel = l->t->deps.master_channel(l->t->deps.arg, &l->tried)) != NULL)
+    while (!atomic_load(&l->shards->stopping) && (channel = l->shards->deps.master_channel(l->shards->deps.arg, &l->tried)) != NULL)
         if (grpc_unary(channel, "/master_pb.Seaweed/LookupEcVolume", &q.base, &master_pb__lookup_ec_volume_response__descriptor,
                        LOOKUP_DEADLINE_MS, on_looked_up, l) == 0)
             return;
@@ -112,18 +112,18 @@ static void ask_next_master(struct loop_msg *msg)
 
 static int look_up(struct lookup *l)
 {
-    struct legacy_shards *t = l->t;
+    struct legacy_shards *shards = l->shards;
 
-    pthread_mutex_lock(&t->lock);
-    l->rc = atomic_load(&t->stopping) ? DFS_ECANCELLED : DFS_EAGAIN;
+    pthread_mutex_lock(&shards->lock);
+    l->rc = atomic_load(&shards->stopping) ? DFS_ECANCELLED : DFS_EAGAIN;
     if (l->rc == DFS_EAGAIN) {
-        t->lookups++;
+        shards->lookups++;
         l->msg.run = ask_next_master;
-        loop_post(t->deps.control, &l->msg);
+        loop_post(shards->deps.control, &l->msg);
     }
     while (l->rc == DFS_EAGAIN)
-        pthread_cond_wait(&t->changed, &t->lock);
-    pthread_mutex_unlock(&t->lock);
+        pthread_cond_wait(&shards->changed, &shards->lock);
+    pthread_mutex_unlock(&shards->lock);
     return l->rc;
 }
 
@@ -165,7 +165,7 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
     return legacy_rows_feed(&c->rows, bytes_in(r->file_content));
 }
 
-static int copy_file(struct legacy_shards *t, struct collection *c, struct legacy_peer *from, const char *suffix)
+static int copy_file(struct legacy_shards *shards, struct collection *c, struct legacy_peer *from, const char *suffix)
 {
     VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
     struct grpc_sync_call call = {.to = &from->addr,
@@ -180,7 +180,7 @@ static int copy_file(struct legacy_shards *t, struct collection *c, struct legac
     q.compaction_revision = UINT32_MAX;
     q.stop_offset = INT64_MAX;
     q.is_ec_volume = q.ignore_source_file_not_found = true;
-    int rc = grpc_caller_each(t->deps.caller, &call, take_piece, c);
+    int rc = grpc_caller_each(shards->deps.caller, &call, take_piece, c);
     legacy_peer_note(from, rc);
     return rc;
 }
@@ -204,12 +204,12 @@ static int read_own_index(struct legacy_volume *v)
 }
 
 /* The deleted rows of an index that differs from ours do not count, because it may be corrupt. */
-static int collect_index(struct legacy_shards *t, struct collection *c, struct legacy_holder *h)
+static int collect_index(struct legacy_shards *shards, struct collection *c, struct legacy_holder *h)
 {
     expect_index(c);
     int rc = read_own_index(c->volume);
     if (rc == 0)
-        rc = copy_file(t, c, h->peer, ".ecx");
+        rc = copy_file(shards, c, h->peer, ".ecx");
     if (rc != 0)
         return rc;
     h->index_differs = c->has_index && c->index_crc != c->volume->index_crc;
@@ -219,16 +219,16 @@ static int collect_index(struct legacy_shards *t, struct collection *c, struct l
 }
 
 /* The journal comes first, because SeaweedFS moves deletes from there to the index. */
-static int collect(struct legacy_shards *t, struct legacy_volume *v, struct legacy_holder *h)
+static int collect(struct legacy_shards *shards, struct legacy_volume *v, struct legacy_holder *h)
 {
     struct collection c = {.volume = v};
 
     c.rows = (struct legacy_rows){.row_bytes = sizeof(uint64_t), .fn = take_key, .arg = &c};
-    int rc = copy_file(t, &c, h->peer, ".ecj");
+    int rc = copy_file(shards, &c, h->peer, ".ecj");
     if (rc == 0)
         rc = legacy_volume_delete(v, &c.fresh);
     if (rc == 0 && (!h->has_given_index || h->index_differs || (c.from_dfs && !h->is_final)))
-        rc = collect_index(t, &c, h);
+        rc = collect_index(shards, &c, h);
     h->has_given_index |= rc == 0;
     h->is_final = rc == 0 && c.from_dfs;
     free(c.fresh.v);
@@ -242,9 +242,9 @@ static void publish(struct legacy_volume *v, const struct legacy_holders *holder
     pthread_mutex_unlock(&v->lock);
 }
 
-static void update_locked(struct legacy_shards *t, struct legacy_volume *v)
+static void update_locked(struct legacy_shards *legacy, struct legacy_volume *v)
 {
-    struct lookup l = {.t = t, .volume = v};
+    struct lookup l = {.shards = legacy, .volume = v};
     struct legacy_holders before = v->holders;
     uint32_t shards = v->shards;
     bool settled = true;
@@ -261,11 +261,11 @@ static void update_locked(struct legacy_shards *t, struct legacy_volume *v)
         if (known != NULL)
             *h = (struct legacy_holder){h->peer, h->shards, known->has_given_index, known->index_differs, known->is_final};
         if (!legacy_peer_is_avoided(h->peer))
-            (void)collect(t, v, h);
+            (void)collect(legacy, v, h);
         shards |= h->shards;
         settled &= h->is_final;
     }
-    if (atomic_load(&t->stopping)) /* the calls were cancelled, so their holders are not unreachable */
+    if (atomic_load(&legacy->stopping)) /* the calls were cancelled, so their holders are not unreachable */
         return;
     publish(v, &l.holders);
     atomic_store(&v->settled, settled && (~shards & erasure_all_mask(v->layout.code)) == 0);
@@ -279,19 +279,19 @@ static bool is_due(const struct legacy_volume *v, uint64_t max_age_ms)
     return tried_ms == 0 || clock_mono_ms() - tried_ms >= max_age_ms;
 }
 
-void legacy_holders_update(struct legacy_shards *t, struct legacy_volume *v, uint64_t max_age_ms)
+void legacy_holders_update(struct legacy_shards *shards, struct legacy_volume *v, uint64_t max_age_ms)
 {
     if (!is_due(v, max_age_ms))
         return;
     pthread_mutex_lock(&v->sync_lock);
     if (is_due(v, max_age_ms) && !atomic_load(&v->superseded)) { /* else its files may have moved, and no journal must be created */
-        update_locked(t, v);
+        update_locked(shards, v);
         atomic_store(&v->tried_ms, clock_mono_ms());
     }
     pthread_mutex_unlock(&v->sync_lock);
 }
 
-int legacy_holders_collect_all(struct legacy_shards *t, struct legacy_volume *v, char *const *addresses, size_t count,
+int legacy_holders_collect_all(struct legacy_shards *shards, struct legacy_volume *v, char *const *addresses, size_t count,
                                char why[LEGACY_WHY_MAX])
 {
     int rc = 0;
@@ -303,7 +303,7 @@ int legacy_holders_collect_all(struct legacy_shards *t, struct legacy_volume *v,
 
         rc = addr_parse(bytes_str(addresses[i]), &addr);
         if (rc == 0)
-            rc = (h.peer = legacy_table_peer(t, &addr)) != NULL ? collect(t, v, &h) : DFS_ENOMEM;
+            rc = (h.peer = legacy_table_peer(shards, &addr)) != NULL ? collect(shards, v, &h) : DFS_ENOMEM;
         if (rc == 0 && (!h.is_final || h.index_differs))
             rc = h.is_final ? DFS_ECORRUPT : DFS_EUNSUPPORTED;
         if (rc != 0)

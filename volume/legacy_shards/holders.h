@@ -7,9 +7,9 @@
 #include "volume/legacy_shards/table.h"
 
 /* Updates a usable volume, unless that was tried within max_age_ms.  A holder that does not respond is left for the next time. */
-void legacy_holders_update(struct legacy_shards *t, struct legacy_volume *v, uint64_t max_age_ms);
+void legacy_holders_update(struct legacy_shards *shards, struct legacy_volume *v, uint64_t max_age_ms);
 /* Collects the deletes of these servers now.  Fails, with the reason, unless each has given them and has the same index. */
-int legacy_holders_collect_all(struct legacy_shards *t, struct legacy_volume *v, char *const *addresses, size_t count,
+int legacy_holders_collect_all(struct legacy_shards *shards, struct legacy_volume *v, char *const *addresses, size_t count,
                                char why[LEGACY_WHY_MAX]);
 /* Whether some holder has another index, so that ours may lack a key.  Does not block. */
 bool legacy_holders_dispute_index(struct legacy_volume *v);

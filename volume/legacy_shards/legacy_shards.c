@@ -22,22 +22,22 @@
 
 int legacy_shards_new(const struct legacy_shards_deps *deps, struct legacy_shards **out)
 {
-    struct legacy_shards *t = calloc(1, sizeof *t);
+    struct legacy_shards *shards = calloc(1, sizeof *shards);
 
-    if (t == NULL)
+    if (shards == NULL)
         return DFS_ENOMEM;
-    t->deps = *deps;
-    t->source = legacy_serve_source;
-    pthread_mutex_init(&t->files_lock, NULL);
-    pthread_mutex_init(&t->lock, NULL);
-    pthread_cond_init(&t->changed, NULL);
-    *out = t;
+    shards->deps = *deps;
+    shards->source = legacy_serve_source;
+    pthread_mutex_init(&shards->files_lock, NULL);
+    pthread_mutex_init(&shards->lock, NULL);
+    pthread_cond_init(&shards->changed, NULL);
+    *out = shards;
     return 0;
 }
 
-struct legacy_source *legacy_shards_source(struct legacy_shards *t)
+struct legacy_source *legacy_shards_source(struct legacy_shards *shards)
 {
-    return &t->source;
+    return &shards->source;
 }
 
 /* ---- the task ---- */
@@ -57,79 +57,79 @@ static uint32_t directories_digest(struct store *s)
     return digest;
 }
 
-static void list_directories(struct legacy_shards *t)
+static void list_directories(struct legacy_shards *shards)
 {
-    pthread_mutex_lock(&t->files_lock);
-    int rc = legacy_table_load_locked(t, 0);
-    pthread_mutex_unlock(&t->files_lock);
+    pthread_mutex_lock(&shards->files_lock);
+    int rc = legacy_table_load_locked(shards, 0);
+    pthread_mutex_unlock(&shards->files_lock);
     if (rc != 0)
         log_error("cannot list the erasure-coded shards of SeaweedFS: %s", dfs_err_text(rc));
-    atomic_store(&t->scanned, true);
-    store_legacy_changed(t->deps.store);
+    atomic_store(&shards->scanned, true);
+    store_legacy_changed(shards->deps.store);
 }
 
-static void update_volumes(struct legacy_shards *t)
+static void update_volumes(struct legacy_shards *shards)
 {
     struct legacy_volume *v;
 
-    for (uint32_t id = 0; !atomic_load(&t->stopping) && (v = legacy_table_next(t, id)) != NULL; legacy_volume_unref(v)) {
+    for (uint32_t id = 0; !atomic_load(&shards->stopping) && (v = legacy_table_next(shards, id)) != NULL; legacy_volume_unref(v)) {
         id = v->id;
         if (v->unusable == NULL && !v->held && !atomic_load(&v->superseded))
-            legacy_holders_update(t, v, atomic_load(&v->settled) ? SETTLED_MS : ROUND_MS);
+            legacy_holders_update(shards, v, atomic_load(&v->settled) ? SETTLED_MS : ROUND_MS);
     }
 }
 
 static uint32_t step(void *arg, uint32_t disk)
 {
-    struct legacy_shards *t = arg;
-    uint32_t digest = directories_digest(t->deps.store);
+    struct legacy_shards *shards = arg;
+    uint32_t digest = directories_digest(shards->deps.store);
 
     (void)disk;
-    if (t->listed_ms == 0 || digest != t->listed_digest ||
-        (!atomic_load(&t->complete) && clock_mono_ms() - t->listed_ms >= RELIST_MS)) {
-        list_directories(t);
-        t->listed_digest = digest;
-        t->listed_ms = clock_mono_ms();
+    if (shards->listed_ms == 0 || digest != shards->listed_digest ||
+        (!atomic_load(&shards->complete) && clock_mono_ms() - shards->listed_ms >= RELIST_MS)) {
+        list_directories(shards);
+        shards->listed_digest = digest;
+        shards->listed_ms = clock_mono_ms();
     }
-    update_volumes(t);
+    update_volumes(shards);
     return (uint32_t)ROUND_MS;
 }
 
-int legacy_shards_start(struct legacy_shards *t)
+int legacy_shards_start(struct legacy_shards *shards)
 {
-    return tasks_repeat(sets_tasks(t->deps.sets), TASK_LEGACY_SHARDS, NULL, step, t);
+    return tasks_repeat(sets_tasks(shards->deps.sets), TASK_LEGACY_SHARDS, NULL, step, shards);
 }
 
-void legacy_shards_stop(struct legacy_shards *t)
+void legacy_shards_stop(struct legacy_shards *shards)
 {
-    if (t == NULL)
+    if (shards == NULL)
         return;
-    pthread_mutex_lock(&t->lock);
-    atomic_store(&t->stopping, true);
-    pthread_cond_broadcast(&t->changed);
-    while (t->lookups > 0)
-        pthread_cond_wait(&t->changed, &t->lock);
-    pthread_mutex_unlock(&t->lock);
-    tasks_stop(sets_tasks(t->deps.sets), TASK_BIT(TASK_LEGACY_SHARDS));
+    pthread_mutex_lock(&shards->lock);
+    atomic_store(&shards->stopping, true);
+    pthread_cond_broadcast(&shards->changed);
+    while (shards->lookups > 0)
+        pthread_cond_wait(&shards->changed, &shards->lock);
+    pthread_mutex_unlock(&shards->lock);
+    tasks_stop(sets_tasks(shards->deps.sets), TASK_BIT(TASK_LEGACY_SHARDS));
 }
 
-void legacy_shards_end_reads(struct legacy_shards *t)
+void legacy_shards_end_reads(struct legacy_shards *shards)
 {
-    if (t == NULL || t->readers == NULL)
+    if (shards == NULL || shards->readers == NULL)
         return;
-    work_pool_free(t->readers);
-    t->readers = NULL;
+    work_pool_free(shards->readers);
+    shards->readers = NULL;
 }
 
-void legacy_shards_free(struct legacy_shards *t)
+void legacy_shards_free(struct legacy_shards *shards)
 {
-    if (t == NULL)
+    if (shards == NULL)
         return;
-    legacy_table_release(t);
-    pthread_cond_destroy(&t->changed);
-    pthread_mutex_destroy(&t->lock);
-    pthread_mutex_destroy(&t->files_lock);
-    free(t);
+    legacy_table_release(shards);
+    pthread_cond_destroy(&shards->changed);
+    pthread_mutex_destroy(&shards->lock);
+    pthread_mutex_destroy(&shards->files_lock);
+    free(shards);
 }
 
 /* ---- heartbeats ---- */
@@ -176,14 +176,14 @@ static bool expects_shards(struct store *s)
     return any;
 }
 
-int legacy_shards_report(struct legacy_shards *t, struct legacy_report *out)
+int legacy_shards_report(struct legacy_shards *shards, struct legacy_report *out)
 {
-    struct legacy_report r = {.loading = !atomic_load(&t->scanned) && expects_shards(t->deps.store)};
+    struct legacy_report r = {.loading = !atomic_load(&shards->scanned) && expects_shards(shards->deps.store)};
     struct legacy_volume *v;
     size_t cap = 0;
 
-    r.complete = atomic_load(&t->complete);
-    for (uint32_t id = 0; (v = legacy_table_next(t, id)) != NULL; legacy_volume_unref(v)) {
+    r.complete = atomic_load(&shards->complete);
+    for (uint32_t id = 0; (v = legacy_table_next(shards, id)) != NULL; legacy_volume_unref(v)) {
         struct report_row *row = ARRAY_RESERVE(r.v, cap, r.count + 1) ? malloc(sizeof *row) : NULL;
 
         if (row == NULL) {

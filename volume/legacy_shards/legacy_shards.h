@@ -25,15 +25,15 @@ struct legacy_shards_deps {
 /* DFS_ENOMEM. */
 int legacy_shards_new(const struct legacy_shards_deps *deps, struct legacy_shards **out);
 /* Adds the task that finds the shards and collects deletes.  DFS_ENOMEM. */
-int legacy_shards_start(struct legacy_shards *t);
+int legacy_shards_start(struct legacy_shards *shards);
 /* Shutdown has three steps, which all accept NULL.  The first follows grpc_caller_stop(), while the control loop still runs.  The
  * second waits for the reads in flight, after the loops have ended.  The third follows the end of all requests. */
-void legacy_shards_stop(struct legacy_shards *t);
-void legacy_shards_end_reads(struct legacy_shards *t);
-void legacy_shards_free(struct legacy_shards *t);
+void legacy_shards_stop(struct legacy_shards *shards);
+void legacy_shards_end_reads(struct legacy_shards *shards);
+void legacy_shards_free(struct legacy_shards *shards);
 
 /* For the read path; valid as long as t. */
-struct legacy_source *legacy_shards_source(struct legacy_shards *t);
+struct legacy_source *legacy_shards_source(struct legacy_shards *shards);
 
 /* The shards, as heartbeats list them. */
 struct legacy_report {
@@ -43,13 +43,13 @@ struct legacy_report {
     bool complete; /* all data directories have been listed */
 };
 /* DFS_ENOMEM.  Any thread; does not block. */
-int legacy_shards_report(struct legacy_shards *t, struct legacy_report *out);
+int legacy_shards_report(struct legacy_shards *shards, struct legacy_report *out);
 void legacy_report_release(struct legacy_report *r);
 
 /* Moves the shards of a collection to the trash.  Returns the first error of a disk.  Blocks. */
-int legacy_shards_delete_collection(struct legacy_shards *t, struct bytes collection);
+int legacy_shards_delete_collection(struct legacy_shards *shards, struct bytes collection);
 /* Serves a CopyFile request with is_ec_volume.  On the call's thread. */
-int legacy_shards_copy_file(struct legacy_shards *t, struct rpc *c);
+int legacy_shards_copy_file(struct legacy_shards *shards, struct rpc *c);
 /* VolumeEcShardRead, and dfs_pb.Adoption.  The argument of both services is the struct legacy_shards. */
 extern const struct rpc_method legacy_shard_calls[], adoption_calls[];
 

@@ -39,11 +39,11 @@ static bool is_served(const struct legacy_volume *v)
 
 static bool serves(struct legacy_source *s, uint32_t volume_id)
 {
-    struct legacy_shards *t = CONTAINER_OF(s, struct legacy_shards, source);
+    struct legacy_shards *shards = CONTAINER_OF(s, struct legacy_shards, source);
 
-    if (!atomic_load(&t->scanned))
-        return store_has_shards(t->deps.store, volume_id);
-    struct legacy_volume *v = legacy_table_get(t, volume_id);
+    if (!atomic_load(&shards->scanned))
+        return store_has_shards(shards->deps.store, volume_id);
+    struct legacy_volume *v = legacy_table_get(shards, volume_id);
     bool yes = is_served(v);
     legacy_volume_unref(v);
     return yes;
@@ -51,16 +51,16 @@ static bool serves(struct legacy_source *s, uint32_t volume_id)
 
 static int take_memory(struct legacy_read *r, uint64_t bytes)
 {
-    struct legacy_shards *t = r->table;
+    struct legacy_shards *shards = r->table;
     struct timespec deadline = thread_deadline(MEMORY_WAIT_MS);
     int rc = 0;
 
-    pthread_mutex_lock(&t->lock);
-    while (rc == 0 && t->record_bytes != 0 && t->record_bytes + bytes > t->deps.node->o.pool_bytes)
-        rc = atomic_load(&t->stopping) || thread_wait(&t->changed, &t->lock, &deadline) != 0 ? DFS_EBUSY : 0;
+    pthread_mutex_lock(&shards->lock);
+    while (rc == 0 && shards->record_bytes != 0 && shards->record_bytes + bytes > shards->deps.node->o.pool_bytes)
+        rc = atomic_load(&shards->stopping) || thread_wait(&shards->changed, &shards->lock, &deadline) != 0 ? DFS_EBUSY : 0;
     if (rc == 0)
-        t->record_bytes += r->record_bytes = bytes;
-    pthread_mutex_unlock(&t->lock);
+        shards->record_bytes += r->record_bytes = bytes;
+    pthread_mutex_unlock(&shards->lock);
     if (rc == 0 && (r->record = malloc((size_t)bytes)) == NULL)
         rc = DFS_ENOMEM;
     return rc;
@@ -143,33 +143,35 @@ static void done_read(struct work *w)
 
 static int start(struct legacy_source *s, struct needle_read *nr, struct legacy_read **out)
 {
-    struct legacy_shards *t = CONTAINER_OF(s, struct legacy_shards, source);
+    struct legacy_shards *shards = CONTAINER_OF(s, struct legacy_shards, source);
 
-    if (!atomic_load(&t->scanned) || atomic_load(&t->stopping))
+    if (!atomic_load(&shards->scanned) || atomic_load(&shards->stopping))
         return DFS_ELOADING;
-    struct legacy_volume *v = legacy_table_get(t, nr->fid.volume_id);
+    struct legacy_volume *v = legacy_table_get(shards, nr->fid.volume_id);
     bool is_here = is_served(v);
     struct legacy_read *r = is_here ? malloc(sizeof *r) : NULL;
     if (r == NULL) {
         legacy_volume_unref(v);
         return is_here ? DFS_ENOMEM : DFS_ENOVOLUME;
     }
-    *r = (struct legacy_read){
-        .work = {.loop = nr->loop, .adds_threads = true, .run = run_read, .done = done_read}, .table = t, .volume = v, .nr = nr};
+    *r = (struct legacy_read){.work = {.loop = nr->loop, .adds_threads = true, .run = run_read, .done = done_read},
+                              .table = shards,
+                              .volume = v,
+                              .nr = nr};
     *out = r;
-    work_submit(t->readers, &r->work);
+    work_submit(shards->readers, &r->work);
     return DFS_EAGAIN;
 }
 
 static void release(struct legacy_read *r)
 {
-    struct legacy_shards *t = r->table;
+    struct legacy_shards *shards = r->table;
 
     free(r->record);
-    pthread_mutex_lock(&t->lock);
-    t->record_bytes -= r->record_bytes;
-    pthread_cond_broadcast(&t->changed);
-    pthread_mutex_unlock(&t->lock);
+    pthread_mutex_lock(&shards->lock);
+    shards->record_bytes -= r->record_bytes;
+    pthread_cond_broadcast(&shards->changed);
+    pthread_mutex_unlock(&shards->lock);
     legacy_volume_unref(r->volume);
     free(r);
 }

@@ -110,15 +110,15 @@ static int send_journal(struct sending *s, struct legacy_volume *v)
     return rc;
 }
 
-int legacy_shards_copy_file(struct legacy_shards *t, struct rpc *c)
+int legacy_shards_copy_file(struct legacy_shards *shards, struct rpc *c)
 {
     const VolumeServerPb__CopyFileRequest *q = c->request;
     struct sending s = {c, q->stop_offset};
     bool is_journal = strcmp(q->ext, ".ecj") == 0;
 
-    if (!atomic_load(&t->scanned))
+    if (!atomic_load(&shards->scanned))
         return rpc_fail(c, DFS_ELOADING, "the shards are still being listed: try again");
-    struct legacy_volume *v = legacy_table_get(t, q->volume_id);
+    struct legacy_volume *v = legacy_table_get(shards, q->volume_id);
     int rc = DFS_ENOTFOUND;
     if (v != NULL && !is_journal && strcmp(q->ext, ".ecx") != 0 && strcmp(q->ext, ".vif") != 0)
         rc = rpc_fail(c, DFS_EUNSUPPORTED, "dfs sends only the .ecx, .ecj and .vif of an erasure-coded volume");

@@ -16,25 +16,25 @@ struct legacy_row {
     struct legacy_volume *volume;
 };
 
-static struct legacy_volume *reference(struct legacy_shards *t, void *(*find)(const struct id_table *, uint32_t), uint32_t id)
+static struct legacy_volume *reference(struct legacy_shards *shards, void *(*find)(const struct id_table *, uint32_t), uint32_t id)
 {
-    pthread_mutex_lock(&t->lock);
-    const struct legacy_row *row = find(&t->volumes, id);
+    pthread_mutex_lock(&shards->lock);
+    const struct legacy_row *row = find(&shards->volumes, id);
     struct legacy_volume *v = row != NULL ? row->volume : NULL;
     if (v != NULL)
         atomic_fetch_add(&v->refs, 1);
-    pthread_mutex_unlock(&t->lock);
+    pthread_mutex_unlock(&shards->lock);
     return v;
 }
 
-struct legacy_volume *legacy_table_get(struct legacy_shards *t, uint32_t volume_id)
+struct legacy_volume *legacy_table_get(struct legacy_shards *shards, uint32_t volume_id)
 {
-    return atomic_load(&t->any) ? reference(t, id_table_find, volume_id) : NULL;
+    return atomic_load(&shards->any) ? reference(shards, id_table_find, volume_id) : NULL;
 }
 
-struct legacy_volume *legacy_table_next(struct legacy_shards *t, uint32_t volume_id)
+struct legacy_volume *legacy_table_next(struct legacy_shards *shards, uint32_t volume_id)
 {
-    return reference(t, id_table_next, volume_id);
+    return reference(shards, id_table_next, volume_id);
 }
 
 static void release_rows(struct id_table *rows)
@@ -99,15 +99,15 @@ static int find_volumes(struct loading *l, bool *complete)
 }
 
 /* Exchanges the row with that of `found`. */
-static int swap_one_locked(struct legacy_shards *t, struct id_table *found, uint32_t id)
+static int swap_one_locked(struct legacy_shards *shards, struct id_table *found, uint32_t id)
 {
-    struct legacy_row *ours = id_table_get(&t->volumes, id, sizeof *ours), *theirs = id_table_find(found, id);
+    struct legacy_row *ours = id_table_get(&shards->volumes, id, sizeof *ours), *theirs = id_table_find(found, id);
 
     if (ours == NULL)
         return DFS_ENOMEM;
     legacy_volume_unref(ours->volume);
     if (theirs == NULL) {
-        id_table_remove(&t->volumes, id);
+        id_table_remove(&shards->volumes, id);
         return 0;
     }
     ours->volume = theirs->volume;
@@ -115,54 +115,54 @@ static int swap_one_locked(struct legacy_shards *t, struct id_table *found, uint
     return 0;
 }
 
-int legacy_table_load_locked(struct legacy_shards *t, uint32_t volume_id)
+int legacy_table_load_locked(struct legacy_shards *shards, uint32_t volume_id)
 {
-    struct loading l = {.store = t->deps.store, .only_id = volume_id};
+    struct loading l = {.store = shards->deps.store, .only_id = volume_id};
     bool complete;
     int rc = find_volumes(&l, &complete);
 
-    if (rc == 0 && l.found.count > 0 && t->readers == NULL)
-        rc = work_pool_new_elastic("vs-legacy-read", READERS_INITIAL, READERS_MAX, &t->readers);
-    pthread_mutex_lock(&t->lock);
+    if (rc == 0 && l.found.count > 0 && shards->readers == NULL)
+        rc = work_pool_new_elastic("vs-legacy-read", READERS_INITIAL, READERS_MAX, &shards->readers);
+    pthread_mutex_lock(&shards->lock);
     if (rc == 0 && volume_id != 0) {
-        rc = swap_one_locked(t, &l.found, volume_id);
+        rc = swap_one_locked(shards, &l.found, volume_id);
     } else if (rc == 0) {
-        struct id_table before = t->volumes;
+        struct id_table before = shards->volumes;
 
-        t->volumes = l.found;
+        shards->volumes = l.found;
         l.found = before;
     }
-    atomic_store(&t->any, t->volumes.count > 0);
+    atomic_store(&shards->any, shards->volumes.count > 0);
     if (volume_id == 0 || rc != 0 || !complete)
-        atomic_store(&t->complete, rc == 0 && complete);
-    pthread_mutex_unlock(&t->lock);
+        atomic_store(&shards->complete, rc == 0 && complete);
+    pthread_mutex_unlock(&shards->lock);
     release_rows(&l.found);
     return rc;
 }
 
 /* ---- peers ---- */
 
-struct legacy_peer *legacy_table_peer(struct legacy_shards *t, const struct addr *addr)
+struct legacy_peer *legacy_table_peer(struct legacy_shards *shards, const struct addr *addr)
 {
     struct legacy_peer *p = NULL;
 
-    pthread_mutex_lock(&t->lock);
-    for (uint32_t i = 0; p == NULL && i < t->peer_count; i++)
-        if (t->peers[i]->addr.grpc_port == addr->grpc_port && strcmp(t->peers[i]->addr.host, addr->host) == 0)
-            p = t->peers[i];
-    if (p == NULL && t->peer_count < PEERS_MAX && ARRAY_RESERVE(t->peers, t->peer_cap, t->peer_count + 1) &&
+    pthread_mutex_lock(&shards->lock);
+    for (uint32_t i = 0; p == NULL && i < shards->peer_count; i++)
+        if (shards->peers[i]->addr.grpc_port == addr->grpc_port && strcmp(shards->peers[i]->addr.host, addr->host) == 0)
+            p = shards->peers[i];
+    if (p == NULL && shards->peer_count < PEERS_MAX && ARRAY_RESERVE(shards->peers, shards->peer_cap, shards->peer_count + 1) &&
         (p = calloc(1, sizeof *p)) != NULL) {
         p->addr = *addr;
-        t->peers[t->peer_count++] = p;
+        shards->peers[shards->peer_count++] = p;
     }
-    pthread_mutex_unlock(&t->lock);
+    pthread_mutex_unlock(&shards->lock);
     return p;
 }
 
-void legacy_table_release(struct legacy_shards *t)
+void legacy_table_release(struct legacy_shards *shards)
 {
-    release_rows(&t->volumes);
-    for (uint32_t i = 0; i < t->peer_count; i++)
-        free(t->peers[i]);
-    free(t->peers);
+    release_rows(&shards->volumes);
+    for (uint32_t i = 0; i < shards->peer_count; i++)
+        free(shards->peers[i]);
+    free(shards->peers);
 }

@@ -29,14 +29,14 @@ struct legacy_shards {
 };
 
 /* Returns a reference, or NULL.  The second gives the volume with the next higher id.  Neither blocks. */
-struct legacy_volume *legacy_table_get(struct legacy_shards *t, uint32_t volume_id);
-struct legacy_volume *legacy_table_next(struct legacy_shards *t, uint32_t volume_id);
+struct legacy_volume *legacy_table_get(struct legacy_shards *shards, uint32_t volume_id);
+struct legacy_volume *legacy_table_next(struct legacy_shards *shards, uint32_t volume_id);
 /* Replaces one volume, or all with id 0, by what the directories have now.  The caller holds files_lock.  DFS_ENOMEM,
  * DFS_ENOTHREAD; the table is then unchanged.  Blocks. */
-int legacy_table_load_locked(struct legacy_shards *t, uint32_t volume_id);
+int legacy_table_load_locked(struct legacy_shards *shards, uint32_t volume_id);
 /* Finds or adds the peer.  Returns NULL if there is no room. */
-struct legacy_peer *legacy_table_peer(struct legacy_shards *t, const struct addr *addr);
+struct legacy_peer *legacy_table_peer(struct legacy_shards *shards, const struct addr *addr);
 /* Frees the volumes and the peers. */
-void legacy_table_release(struct legacy_shards *t);
+void legacy_table_release(struct legacy_shards *shards);
 
 #endif

@@ -24,11 +24,11 @@ uint32_t compare_peer_index(const struct set_view *view, const char *member)
     return i;
 }
 
-static bool both_are_members(struct repairer *m, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
+static bool both_are_members(struct repairer *repairer, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
 {
     struct set_view view;
 
-    sets_view(m->deps.sets, q->volume_id, &view);
+    sets_view(repairer->deps.sets, q->volume_id, &view);
     out->generation = view.generation;
     out->leased = view.leased;
     out->verified = view.checked;
@@ -106,15 +106,15 @@ static DfsPb__CompareOutcome outcome_of(const struct repair_deps *s, struct repa
     return rc == 0 ? OUTCOME(DONE) : OUTCOME(NOT_OPEN);
 }
 
-void compare_step_run(struct repairer *m, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
+void compare_step_run(struct repairer *repairer, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out)
 {
     dfs_pb__replica_status__init(out);
-    if (!both_are_members(m, member, q, out))
+    if (!both_are_members(repairer, member, q, out))
         return;
 
-    struct repair_volume *t = repair_volume_get(m, q->volume_id);
-    out->outcome = t != NULL ? outcome_of(&m->deps, t, q, out) : OUTCOME(NOT_OPEN);
+    struct repair_volume *t = repair_volume_get(repairer, q->volume_id);
+    out->outcome = t != NULL ? outcome_of(&repairer->deps, t, q, out) : OUTCOME(NOT_OPEN);
     /* The step may have taken a long time, and the lease must still be valid at its end. */
-    if (!both_are_members(m, member, q, out))
+    if (!both_are_members(repairer, member, q, out))
         out->outcome = OUTCOME(NO_MEMBER);
 }

@@ -11,7 +11,7 @@
 /* Builds the request for one step. */
 DfsPb__Comparison compare_step_request(uint32_t volume_id, uint32_t generation, DfsPb__CompareStep step, uint64_t watermark_ns);
 /* Runs the step and reports the resulting state of the replica. `member` is the calling peer, or NULL for this server. Blocks. */
-void compare_step_run(struct repairer *m, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out);
+void compare_step_run(struct repairer *repairer, const char *member, const DfsPb__Comparison *q, DfsPb__ReplicaStatus *out);
 /* Returns the index in the view of the peer at that "host:port", or view->count if it is not a member. */
 uint32_t compare_peer_index(const struct set_view *view, const char *member);
 

@@ -305,10 +305,11 @@ int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(v
     return search.used ? 0 : outcome;
 }
 
-int repair_fetch_record(struct repairer *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg)
+int repair_fetch_record(struct repairer *repairer, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record),
+                        void *arg)
 {
     struct pair p;
-    int rc = pair_open(m, volume_id, &p);
+    int rc = pair_open(repairer, volume_id, &p);
 
     return rc == 0 ? fetch_intact_record(&p, SET_MEMBERS_MAX, key, use, arg) : rc;
 }

@@ -16,7 +16,7 @@ bool fetch_is_intact(uint8_t version, const struct replica_entry *row, struct by
 /* Fetches the live record of a key from each in-sync peer in turn, until use() returns 0. use() gets each intact record exactly
  * as it is in the peer's .dat, which may be a different version from the local one. Blocks; any thread but a loop.
  * DFS_ENOTFOUND: all peers responded, and no record was used. Any other error says why a peer could not be asked. */
-int repair_fetch_record(struct repairer *m, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record),
+int repair_fetch_record(struct repairer *repairer, uint32_t volume_id, uint64_t key, int (*use)(void *arg, struct bytes record),
                         void *arg);
 /* The same, but skips the peer whose index in the view is `but`. */
 int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(void *arg, struct bytes record), void *arg);

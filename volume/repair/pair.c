@@ -19,20 +19,20 @@
 #define COMPARE_MS        15000u
 #define QUICK_RESPONSE_MS 4u
 
-int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
+int pair_open(struct repairer *repairer, uint32_t volume_id, struct pair *p)
 {
     struct replica_facts facts;
     struct volume_info info;
 
-    *p = (struct pair){.repairer = m, .store = m->deps.store, .id = volume_id};
-    sets_view(m->deps.sets, volume_id, &p->view);
+    *p = (struct pair){.repairer = repairer, .store = repairer->deps.store, .id = volume_id};
+    sets_view(repairer->deps.sets, volume_id, &p->view);
     if (store_replica_facts(p->store, volume_id, &facts) != 0 || !store_volume_info(p->store, volume_id, &info))
         return pair_fail(p, DFS_EAGAIN, "the volume is not open");
     p->opening = facts.opening;
     p->inherited_ns = facts.inherited_ns;
     p->dir_index = info.location_index;
     p->version = info.version;
-    p->repair_volume = repair_volume_get(m, volume_id);
+    p->repair_volume = repair_volume_get(repairer, volume_id);
     return p->repair_volume != NULL ? 0 : DFS_ENOMEM;
 }
 
@@ -221,34 +221,34 @@ static int compare_within(struct pair *p, DfsPb__Comparison *comparisons, uint32
 }
 
 /* Returns a free entry if peer is NULL. */
-static struct suspect *suspect_locked(struct repairer *m, const struct peer *peer)
+static struct suspect *suspect_locked(struct repairer *repairer, const struct peer *peer)
 {
     for (uint32_t i = 0; i < REPAIR_SUSPECTS_MAX; i++)
-        if (m->suspects[i].peer == peer)
-            return &m->suspects[i];
+        if (repairer->suspects[i].peer == peer)
+            return &repairer->suspects[i];
     return NULL;
 }
 
 /* Returns false if another task is already waiting for this slow peer. If this task becomes that one, *probe is the entry. */
-static bool may_call(struct repairer *m, const struct peer *peer, struct suspect **probe)
+static bool may_call(struct repairer *repairer, const struct peer *peer, struct suspect **probe)
 {
-    pthread_mutex_lock(&m->lock);
-    *probe = suspect_locked(m, peer);
+    pthread_mutex_lock(&repairer->lock);
+    *probe = suspect_locked(repairer, peer);
     bool may = *probe == NULL || !(*probe)->probed;
     if (*probe != NULL)
         (*probe)->probed = true;
-    pthread_mutex_unlock(&m->lock);
+    pthread_mutex_unlock(&repairer->lock);
     return may;
 }
 
-static void note_speed(struct repairer *m, const struct peer *peer, struct suspect *probe, bool slow)
+static void note_speed(struct repairer *repairer, const struct peer *peer, struct suspect *probe, bool slow)
 {
-    pthread_mutex_lock(&m->lock);
-    if (probe == NULL && slow && suspect_locked(m, peer) == NULL)
-        probe = suspect_locked(m, NULL);
+    pthread_mutex_lock(&repairer->lock);
+    if (probe == NULL && slow && suspect_locked(repairer, peer) == NULL)
+        probe = suspect_locked(repairer, NULL);
     if (probe != NULL)
         *probe = (struct suspect){.peer = slow ? peer : NULL};
-    pthread_mutex_unlock(&m->lock);
+    pthread_mutex_unlock(&repairer->lock);
 }
 
 int pair_compare(struct pair *p, DfsPb__Comparison *comparisons, uint32_t count, DfsPb__ReplicaStatus *out)

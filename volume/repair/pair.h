@@ -47,7 +47,7 @@ struct pair {
 };
 
 /* Takes a snapshot of the set and the volume. Nothing needs to be released. */
-int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p);
+int pair_open(struct repairer *repairer, uint32_t volume_id, struct pair *p);
 /* Selects the peer with that index in the view. */
 void pair_with(struct pair *p, uint32_t peer);
 /* Returns the peer's "host:port". */

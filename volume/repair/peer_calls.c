@@ -171,11 +171,11 @@ static int take_versions(struct visit *v)
     return rc;
 }
 
-static int admit(struct repairer *m, struct visit *v)
+static int admit(struct repairer *repairer, struct visit *v)
 {
     const DfsPb__PeerRequest *r = v->request;
     struct pair *p = &v->pair;
-    int rc = pair_open(m, r->volume_id, p);
+    int rc = pair_open(repairer, r->volume_id, p);
 
     if (rc != 0)
         return rc;

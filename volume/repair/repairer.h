@@ -22,12 +22,12 @@ struct repair_deps {
 /* Call it after sets_new() and before the loops run. DFS_ENOMEM. */
 int repairer_new(const struct repair_deps *deps, struct repairer **out);
 /* Ends its work and its threads, while the control loop still runs.  Blocks.  NULL is allowed. */
-void repairer_stop(struct repairer *m);
+void repairer_stop(struct repairer *repairer);
 /* After the loops have ended and the sets are freed.  NULL is allowed. */
-void repairer_free(struct repairer *m);
+void repairer_free(struct repairer *repairer);
 /* Adds its tasks to an open array, as tasks_status() does.  Any thread. */
-void repairer_status(struct repairer *m, struct jsonw *w);
+void repairer_status(struct repairer *repairer, struct jsonw *w);
 /* Appends the dfs_volume_mend_* metrics.  Any thread. */
-void repairer_metrics(const struct repairer *m, struct text_buffer *out);
+void repairer_metrics(const struct repairer *repairer, struct text_buffer *out);
 
 #endif

@@ -94,27 +94,27 @@ struct repairer {
 };
 
 /* Finds or creates the entry. Returns NULL if memory is exhausted. */
-struct repair_volume *repair_volume_get(struct repairer *m, uint32_t volume_id);
+struct repair_volume *repair_volume_get(struct repairer *repairer, uint32_t volume_id);
 /* Requests a newer generation of the set, which a peer has reported. Does not block. */
-void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t generation);
+void repair_ask_for_set(struct repairer *repairer, struct repair_volume *t, uint32_t generation);
 
 /* Whether the directory of the volume is low on space. Not under the lock. */
-bool repair_is_low_on_space(struct repairer *m, uint32_t volume_id);
+bool repair_is_low_on_space(struct repairer *repairer, uint32_t volume_id);
 
 /* Whether the task, which is not counted yet, may run in its queue. */
-bool repair_queue_free_locked(const struct repairer *m, const struct repair_volume *t);
+bool repair_queue_free_locked(const struct repairer *repairer, const struct repair_volume *t);
 /* Count the task as running in its queue, and end that. */
-void repair_queue_enter_locked(struct repairer *m, const struct repair_volume *t);
-void repair_queue_leave_locked(struct repairer *m, const struct repair_volume *t);
+void repair_queue_enter_locked(struct repairer *repairer, const struct repair_volume *t);
+void repair_queue_leave_locked(struct repairer *repairer, const struct repair_volume *t);
 /* Moves a running task to another queue. Returns false if that is full; the task must then end, and restarts in that queue. */
-bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue, uint32_t dir_index);
+bool repair_change_queue(struct repairer *repairer, struct repair_volume *t, enum work_queue work_queue, uint32_t dir_index);
 
 /* Charges bytes to the budget of that directory's disk, and may sleep. DFS_EUNAVAILABLE: the server is stopping. */
-int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes);
+int repair_pace(struct repairer *repairer, uint32_t dir_index, uint64_t bytes);
 /* Counts the bytes read for the page since the last call, and returns how many of them to charge to the budget. */
-uint64_t repair_count_read(struct repairer *m, struct entry_page *page);
+uint64_t repair_count_read(struct repairer *repairer, struct entry_page *page);
 /* Returns how many bytes of records one step may transfer on that directory's disk. */
-uint32_t repair_step_bytes(struct repairer *m, uint32_t dir_index);
+uint32_t repair_step_bytes(struct repairer *repairer, uint32_t dir_index);
 /* Whether the timestamp passes stamp_is_credible() and is not before 2017, when no software stored timestamps. */
 bool repair_time_likely(uint64_t time_ns);
 

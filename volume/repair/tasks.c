@@ -86,9 +86,9 @@ static int pace_sum(void *arg, uint64_t bytes)
 
 static bool server_stops(void *arg)
 {
-    struct repairer *m = arg;
+    struct repairer *repairer = arg;
 
-    return atomic_load(&m->stopping);
+    return atomic_load(&repairer->stopping);
 }
 
 /* The scrub comes first, because it needs the old digest to determine on which replica a record has changed. */

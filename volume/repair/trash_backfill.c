@@ -54,9 +54,9 @@ static int ask(struct trash_copy *h, const char *path, DfsPb__TrashRequest *q, i
     return passes ? pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call.why) : rc;
 }
 
-static int add_unless_live(void *list, const struct file_version *p)
+static int add_unless_live(void *list, const struct file_version *file)
 {
-    return p->kind == VERSION_LIVE ? 0 : version_list_add(list, p);
+    return file->kind == VERSION_LIVE ? 0 : version_list_add(list, file);
 }
 
 static int take_rows(struct trash_copy *h, struct bytes data)

@@ -33,23 +33,23 @@ struct job {
 };
 
 /* Volumes are served round-robin. */
-static bool pick_locked(struct repairer *m, struct job *job)
+static bool pick_locked(struct repairer *repairer, struct job *job)
 {
-    uint32_t from = m->cursor;
+    uint32_t from = repairer->cursor;
 
     job->count = 0;
-    for (uint32_t i = 0; i < m->count && job->count < WIRE_COMPARISONS_MAX; i++) {
-        struct repair_volume *t = m->volumes[(from + i) % m->count];
+    for (uint32_t i = 0; i < repairer->count && job->count < WIRE_COMPARISONS_MAX; i++) {
+        struct repair_volume *t = repairer->volumes[(from + i) % repairer->count];
 
         if (t->running || t->task == TASK_NONE)
             continue;
-        if (job->count == 0 ? !repair_queue_free_locked(m, t)
+        if (job->count == 0 ? !repair_queue_free_locked(repairer, t)
                             : t->task != TASK_ROUND || t->peer_group != job->volumes[0]->peer_group)
             continue;
         if (job->count == 0) {
             job->task = t->task;
-            repair_queue_enter_locked(m, t);
-            m->cursor = (from + i + 1) % m->count;
+            repair_queue_enter_locked(repairer, t);
+            repairer->cursor = (from + i + 1) % repairer->count;
         }
         t->running = true;
         job->volumes[job->count++] = t;
@@ -108,15 +108,15 @@ static void *run(void *arg)
     static int (*const tasks[])(struct pair * p) = {
         [TASK_SUM] = task_sum, [TASK_CHECK] = task_check, [TASK_BACKFILL] = task_backfill, [TASK_RECONCILE] = task_reconcile};
     struct job *job = arg;
-    struct repairer *m = job->repairer;
+    struct repairer *repairer = job->repairer;
     struct repair_volume *t = job->volumes[0];
     struct pair p;
-    int rc = pair_open(m, t->id, &p);
+    int rc = pair_open(repairer, t->id, &p);
 
     p.may_lower_priority = job->own_thread;
     if (rc == 0 && p.view.generation == t->notes.generation && p.opening == t->notes.opening)
         rc = job->task == TASK_ROUND ? round_run(&p, job->volumes, job->count) : tasks[job->task](&p);
-    if (!atomic_load(&m->stopping))
+    if (!atomic_load(&repairer->stopping))
         note_outcome(&p, job->task, &t->notes, rc);
     job->rc = rc;
     job->why = rc != 0 ? strdup(p.why) : NULL;
@@ -138,11 +138,11 @@ static int run_job(struct job *job)
     return job->rc;
 }
 
-static void finish_locked(struct repairer *m, const struct job *job, int rc)
+static void finish_locked(struct repairer *repairer, const struct job *job, int rc)
 {
     struct repair_volume *t = job->volumes[0];
 
-    repair_queue_leave_locked(m, t);
+    repair_queue_leave_locked(repairer, t);
     if (rc == 0)
         t->work_queue = QUEUE_QUICK;
     free(t->setback.why);
@@ -151,28 +151,28 @@ static void finish_locked(struct repairer *m, const struct job *job, int rc)
         job->volumes[i]->running = false;
         job->volumes[i]->task = TASK_NONE;
     }
-    m->changed = true;
-    pthread_cond_signal(&m->news);
+    repairer->changed = true;
+    pthread_cond_signal(&repairer->news);
 }
 
 void *repair_worker_main(void *arg)
 {
-    struct repairer *m = arg;
-    struct job job = {.repairer = m};
+    struct repairer *repairer = arg;
+    struct job job = {.repairer = repairer};
 
     pthread_setname_np(pthread_self(), "vs-repair");
-    pthread_mutex_lock(&m->lock);
-    while (!atomic_load(&m->stopping)) {
-        if (!pick_locked(m, &job)) {
-            pthread_cond_wait(&m->work, &m->lock);
+    pthread_mutex_lock(&repairer->lock);
+    while (!atomic_load(&repairer->stopping)) {
+        if (!pick_locked(repairer, &job)) {
+            pthread_cond_wait(&repairer->work, &repairer->lock);
             continue;
         }
-        pthread_cond_signal(&m->work); /* more tasks may be waiting */
-        pthread_mutex_unlock(&m->lock);
+        pthread_cond_signal(&repairer->work); /* more tasks may be waiting */
+        pthread_mutex_unlock(&repairer->lock);
         int rc = run_job(&job);
-        pthread_mutex_lock(&m->lock);
-        finish_locked(m, &job, rc);
+        pthread_mutex_lock(&repairer->lock);
+        finish_locked(repairer, &job, rc);
     }
-    pthread_mutex_unlock(&m->lock);
+    pthread_mutex_unlock(&repairer->lock);
     return NULL;
 }

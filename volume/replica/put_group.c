@@ -189,42 +189,42 @@ static void send_all(evutil_socket_t fd, short what, void *arg)
 
 /* ---- collecting ---- */
 
-static size_t bytes_in_group(const struct replica_call *s)
+static size_t bytes_in_group(const struct replica_call *call)
 {
-    return group_entry_bytes(s->body->meta) + s->body->data_bytes;
+    return group_entry_bytes(call->body->meta) + call->body->data_bytes;
 }
 
 /* Only a server of the cluster may send a group, so this one needs a key of either kind. */
-static bool may_join(const struct replica_call *s)
+static bool may_join(const struct replica_call *call)
 {
-    const struct replicated_write *w = s->owner;
+    const struct replicated_write *w = call->owner;
 
-    if (w == NULL || w->generation == 0 || s->body == NULL || s->body->data_bytes > GROUP_PUT_BYTES_MAX)
+    if (w == NULL || w->generation == 0 || call->body == NULL || call->body->data_bytes > GROUP_PUT_BYTES_MAX)
         return false;
-    return bytes_in_group(s) < GROUP_BYTES_MAX && (w->stage == NULL || stage_in_memory(w->stage)) && w->early == NULL &&
+    return bytes_in_group(call) < GROUP_BYTES_MAX && (w->stage == NULL || stage_in_memory(w->stage)) && w->early == NULL &&
            w->asked.reserve.kind == CLAIM_NONE && (w->key_line[0] != '\0' || keyring_count() != 0);
 }
 
-static bool fits(const struct put_group *g, const struct replica_call *s, bool fresh)
+static bool fits(const struct put_group *g, const struct replica_call *call, bool fresh)
 {
     const struct replica_call *first = g->calls[0];
 
-    if (first->peer != s->peer || first->volume_id != s->volume_id || first->owner->generation != s->owner->generation)
+    if (first->peer != call->peer || first->volume_id != call->volume_id || first->owner->generation != call->owner->generation)
         return false;
-    if (first->tenant == NULL || s->tenant == NULL ? first->tenant != s->tenant : strcmp(first->tenant, s->tenant) != 0)
+    if (first->tenant == NULL || call->tenant == NULL ? first->tenant != call->tenant : strcmp(first->tenant, call->tenant) != 0)
         return false;
-    return first->durability == s->durability && g->fresh == fresh && g->count < GROUP_PUTS_MAX &&
-           g->bytes + bytes_in_group(s) <= GROUP_BYTES_MAX;
+    return first->durability == call->durability && g->fresh == fresh && g->count < GROUP_PUTS_MAX &&
+           g->bytes + bytes_in_group(call) <= GROUP_BYTES_MAX;
 }
 
-bool put_groups_add(struct put_groups *groups, struct replica_call *s, bool fresh)
+bool put_groups_add(struct put_groups *groups, struct replica_call *call, bool fresh)
 {
     struct put_group *g;
 
-    if (groups->is_stopped || !may_join(s))
+    if (groups->is_stopped || !may_join(call))
         return false;
     STAILQ_FOREACH (g, &groups->open, link)
-        if (fits(g, s, fresh))
+        if (fits(g, call, fresh))
             break;
     if (g == NULL) {
         g = calloc(1, sizeof *g);
@@ -235,8 +235,8 @@ bool put_groups_add(struct put_groups *groups, struct replica_call *s, bool fres
         STAILQ_INSERT_TAIL(&groups->open, g, link);
         event_active(&groups->send_event, EV_WRITE, 0);
     }
-    g->calls[g->count++] = s;
-    g->bytes += bytes_in_group(s);
+    g->calls[g->count++] = call;
+    g->bytes += bytes_in_group(call);
     return true;
 }
 

@@ -18,6 +18,6 @@ void put_groups_free(struct put_groups *groups);
 
 /* Takes a call to a peer that accepts groups, and ends it asynchronously with replica_call_end().  Returns false if it needs a
  * request of its own.  fresh: it must not use a kept connection. */
-bool put_groups_add(struct put_groups *groups, struct replica_call *s, bool fresh);
+bool put_groups_add(struct put_groups *groups, struct replica_call *call, bool fresh);
 
 #endif

@@ -27,88 +27,88 @@
 enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_DFS_GROUPS, SOFTWARE_KINDS };
 
 /* Returns the cache slot, which holds the hash of the address (*name) plus the enum value. */
-static uint64_t *software_slot(const struct replica_call *s, uint64_t *name)
+static uint64_t *software_slot(const struct replica_call *call, uint64_t *name)
 {
-    uint64_t h = s->addr.port;
-    for (const char *p = s->addr.host; *p != '\0'; p++)
+    uint64_t h = call->addr.port;
+    for (const char *p = call->addr.host; *p != '\0'; p++)
         h = rand_mix64(h ^ (unsigned char)*p);
     *name = h - h % SOFTWARE_KINDS;
-    return &s->l->peer_software[h / SOFTWARE_KINDS % PEER_SOFTWARE_SLOTS];
+    return &call->l->peer_software[h / SOFTWARE_KINDS % PEER_SOFTWARE_SLOTS];
 }
 
-static enum software known_software(const struct replica_call *s)
+static enum software known_software(const struct replica_call *call)
 {
-    uint64_t name, *slot = software_slot(s, &name);
+    uint64_t name, *slot = software_slot(call, &name);
     return *slot - name < SOFTWARE_KINDS ? (enum software)(*slot - name) : SOFTWARE_UNKNOWN;
 }
 
-static void note_software(const struct replica_call *s)
+static void note_software(const struct replica_call *call)
 {
-    uint64_t name, *slot = software_slot(s, &name);
-    enum software dfs = s->takes_groups ? SOFTWARE_DFS_GROUPS : s->takes_bare ? SOFTWARE_DFS_BARE : SOFTWARE_DFS_FORMS;
-    *slot = name + (s->is_dfs ? dfs : SOFTWARE_OTHER);
+    uint64_t name, *slot = software_slot(call, &name);
+    enum software dfs = call->takes_groups ? SOFTWARE_DFS_GROUPS : call->takes_bare ? SOFTWARE_DFS_BARE : SOFTWARE_DFS_FORMS;
+    *slot = name + (call->is_dfs ? dfs : SOFTWARE_OTHER);
 }
 
 /* ---- a call ---- */
-static int call_now(struct replica_call *s, bool fresh);
+static int call_now(struct replica_call *call, bool fresh);
 
-static void note_status(struct replica_call *s, int status, struct bytes reason)
+static void note_status(struct replica_call *call, int status, struct bytes reason)
 {
-    s->gone = status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
-    s->absent = status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
-    s->lags = bytes_eq(reason, BYTES_LIT("member"));
-    s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
-    s->rejects_key = status == 401 && bytes_eq(reason, BYTES_LIT("key"));
-    s->is_unexplained = status == 401 || (status >= 500 && reason.n == 0);
-    s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
-    s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
+    call->gone = status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
+    call->absent = status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
+    call->lags = bytes_eq(reason, BYTES_LIT("member"));
+    call->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
+    call->rejects_key = status == 401 && bytes_eq(reason, BYTES_LIT("key"));
+    call->is_unexplained = status == 401 || (status >= 500 && reason.n == 0);
+    call->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
+    call->no_space = call->skipped || bytes_eq(reason, BYTES_LIT("space"));
     if (status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
-        s->rc = DFS_ESTALE;
+        call->rc = DFS_ESTALE;
     if (status >= 400 && bytes_eq(reason, BYTES_LIT("generation")))
-        s->rc = DFS_EVERSION;
+        call->rc = DFS_EVERSION;
 }
 
-void replica_call_note_head(struct replica_call *s, const struct http_head *head)
+void replica_call_note_head(struct replica_call *call, const struct http_head *head)
 {
     struct bytes reason = http_header_get(head, "X-Dfs-Reason"), last = http_header_get(head, "X-Dfs-Last-Ns");
     struct bytes offer = http_header_get(head, REPLICA_HEADER);
     uint64_t ns, count;
-    s->takes_bare = offer.n > 0;
-    s->takes_groups = http_list_has(offer, "groups");
-    s->is_dfs = s->takes_bare || reason.n > 0 || last.n > 0;
-    note_status(s, head->status, reason);
+    call->takes_bare = offer.n > 0;
+    call->takes_groups = http_list_has(offer, "groups");
+    call->is_dfs = call->takes_bare || reason.n > 0 || last.n > 0;
+    note_status(call, head->status, reason);
     if (bytes_u64(last, &ns))
-        s->last_ns = ns;
-    if (s->grouped) /* the rest is in its result */
+        call->last_ns = ns;
+    if (call->grouped) /* the rest is in its result */
         return;
-    if (s->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
-        s->stored_on = (uint32_t)count;
-    s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
-    s->deletes_runs = http_header_get(head, DELETE_RUNS_HEADER).n > 0;
+    if (call->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
+        call->stored_on = (uint32_t)count;
+    call->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
+    call->deletes_runs = http_header_get(head, DELETE_RUNS_HEADER).n > 0;
     struct bytes fanned_out = http_header_get(head, FAN_OUT_HEADER);
-    snprintf(s->fanned_out, sizeof s->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
-    s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
+    snprintf(call->fanned_out, sizeof call->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
+    call->has_crc = http_etag_crc(http_header_get(head, "ETag"), &call->crc);
 }
 
-void replica_call_note_body(struct replica_call *s, struct bytes in)
+void replica_call_note_body(struct replica_call *call, struct bytes in)
 {
-    size_t room = sizeof s->error - 1 - s->error_len, n = in.n < room ? in.n : room;
-    number_scan_feed(&s->size, in);
-    memcpy(s->error + s->error_len, in.p, n);
-    s->error_len += n;
-    s->error[s->error_len] = '\0';
+    size_t room = sizeof call->error - 1 - call->error_len, n = in.n < room ? in.n : room;
+    number_scan_feed(&call->size, in);
+    memcpy(call->error + call->error_len, in.p, n);
+    call->error_len += n;
+    call->error[call->error_len] = '\0';
 }
 
-void replica_call_note_result(struct replica_call *s, const struct group_result *result)
+void replica_call_note_result(struct replica_call *call, const struct group_result *result)
 {
-    note_status(s, result->status, result->reason);
-    replica_call_note_body(s, result->text);
+    note_status(call, result->status, result->reason);
+    replica_call_note_body(call, result->text);
     if (result->last_ns != 0)
-        s->last_ns = result->last_ns;
-    s->replaced = result->replaced;
-    s->has_crc = true;
-    s->crc = result->crc;
-    s->size.first = result->bytes;
+        call->last_ns = result->last_ns;
+    call->replaced = result->replaced;
+    call->has_crc = true;
+    call->crc = result->crc;
+    call->size.first = result->bytes;
 }
 
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
@@ -124,218 +124,220 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void end(struct replica_call *s, int rc)
+static void end(struct replica_call *call, int rc)
 {
-    s->rc = rc;
+    call->rc = rc;
     if (rc == 0)
-        s->error[0] = '\0';
-    s->done(s);
+        call->error[0] = '\0';
+    call->done(call);
 }
 
 /* The peer has responded that it did nothing. */
-static void end_rejected(struct replica_call *s, int status)
+static void end_rejected(struct replica_call *call, int status)
 {
-    if (s->rc == DFS_ESTALE && !stamp_is_credible(s->last_ns)) { /* no retry could exceed that timestamp */
-        s->rc = DFS_EIO;
-        s->error_len = (size_t)snprintf(s->error, sizeof s->error, "its timestamp is over a year ahead of this server's clock");
+    if (call->rc == DFS_ESTALE && !stamp_is_credible(call->last_ns)) { /* no retry could exceed that timestamp */
+        call->rc = DFS_EIO;
+        call->error_len =
+            (size_t)snprintf(call->error, sizeof call->error, "its timestamp is over a year ahead of this server's clock");
     }
-    if (s->rc != DFS_ESTALE && s->rc != DFS_EVERSION) {
-        s->rc = DFS_EIO;
-        s->rejected = true;
-        if (s->error_len == 0)
-            snprintf(s->error, sizeof s->error, "responded with status %d", status);
+    if (call->rc != DFS_ESTALE && call->rc != DFS_EVERSION) {
+        call->rc = DFS_EIO;
+        call->rejected = true;
+        if (call->error_len == 0)
+            snprintf(call->error, sizeof call->error, "responded with status %d", status);
     }
-    s->done(s);
+    call->done(call);
 }
 
-static void end_differs(struct replica_call *s)
+static void end_differs(struct replica_call *call)
 {
-    snprintf(s->error, sizeof s->error, "has %" PRIu64 " bytes with checksum %08x, not the %" PRIu64 " with %08x that were sent",
-             s->size.first, s->crc, s->body->data_bytes, s->body->crc);
-    end(s, DFS_ECORRUPT);
+    snprintf(call->error, sizeof call->error,
+             "has %" PRIu64 " bytes with checksum %08x, not the %" PRIu64 " with %08x that were sent", call->size.first, call->crc,
+             call->body->data_bytes, call->body->crc);
+    end(call, DFS_ECORRUPT);
 }
 
 /* Receives the result of reading the file back from a SeaweedFS server. */
 static void on_content(struct replica_query *q, int rc)
 {
-    struct replica_call *s = CONTAINER_OF(q, struct replica_call, query);
+    struct replica_call *call = CONTAINER_OF(q, struct replica_call, query);
     if (rc == DFS_ECORRUPT)
-        end_differs(s);
+        end_differs(call);
     else
-        end(s, rc);
+        end(call, rc);
 }
 
 static void on_volume(struct replica_query *q, int rc)
 {
-    struct replica_call *s = CONTAINER_OF(q, struct replica_call, query);
+    struct replica_call *call = CONTAINER_OF(q, struct replica_call, query);
     if (rc == DFS_ENOVOLUME) {
-        snprintf(s->error, sizeof s->error, "does not have the volume");
-        s->rejected = true;
+        snprintf(call->error, sizeof call->error, "does not have the volume");
+        call->rejected = true;
     }
-    end(s, rc);
+    end(call, rc);
 }
 
-static struct bytes path_of(const struct replica_call *s)
+static struct bytes path_of(const struct replica_call *call)
 {
-    const char *query = memchr(s->target, '?', s->target_len);
-    return bytes_of(s->target, query != NULL ? (size_t)(query - s->target) : s->target_len);
+    const char *query = memchr(call->target, '?', call->target_len);
+    return bytes_of(call->target, query != NULL ? (size_t)(query - call->target) : call->target_len);
 }
 
-static void judge_write(struct replica_call *s, int status)
+static void judge_write(struct replica_call *call, int status)
 {
-    const struct replica_body *b = s->body;
-    bool same_size = status == 204 || s->size.first == b->data_bytes || (b->compressed && s->size.first == b->text_bytes);
-    if (s->has_crc && s->crc == b->crc && same_size) {
-        if (s->peer != NULL && !s->relays)
-            sets_report_put_time(s->l->data->sets, s->peer, b->data_bytes, loop_now_ms(s->l->loop) - s->sent_ms);
-        end(s, 0);
+    const struct replica_body *b = call->body;
+    bool same_size = status == 204 || call->size.first == b->data_bytes || (b->compressed && call->size.first == b->text_bytes);
+    if (call->has_crc && call->crc == b->crc && same_size) {
+        if (call->peer != NULL && !call->relays)
+            sets_report_put_time(call->l->data->sets, call->peer, b->data_bytes, loop_now_ms(call->l->loop) - call->sent_ms);
+        end(call, 0);
         return;
     }
-    if (s->is_dfs) {
-        end_differs(s);
+    if (call->is_dfs) {
+        end_differs(call);
         return;
     }
-    s->query.done = on_content;
-    int rc =
-        replica_ask_content(&s->query, s->l->client, &s->addr, path_of(s), b->data_bytes, b->crc, b->compressed, s->deadline_ms);
+    call->query.done = on_content;
+    int rc = replica_ask_content(&call->query, call->l->client, &call->addr, path_of(call), b->data_bytes, b->crc, b->compressed,
+                                 call->deadline_ms);
     if (rc != 0)
-        end(s, rc);
+        end(call, rc);
 }
 
 /* Handles a 404 without a reason, from a server that may not have the volume at all. */
-static void judge_missing(struct replica_call *s, int status)
+static void judge_missing(struct replica_call *call, int status)
 {
     struct fid fid;
-    struct bytes path = path_of(s);
-    if (s->is_dfs || fid_parse(bytes_of(path.p + 1, path.n - 1), &fid) != 0) {
-        end_rejected(s, status);
+    struct bytes path = path_of(call);
+    if (call->is_dfs || fid_parse(bytes_of(path.p + 1, path.n - 1), &fid) != 0) {
+        end_rejected(call, status);
         return;
     }
-    s->query.done = on_volume;
-    int rc = replica_ask_volume(&s->query, s->l->client, &s->addr, fid.volume_id, s->deadline_ms);
+    call->query.done = on_volume;
+    int rc = replica_ask_volume(&call->query, call->l->client, &call->addr, fid.volume_id, call->deadline_ms);
     if (rc != 0)
-        end(s, rc);
+        end(call, rc);
 }
 
-static void judge_delete(struct replica_call *s, int status)
+static void judge_delete(struct replica_call *call, int status)
 {
-    if (status == 200 || status == 202 || s->gone)
-        end(s, 0);
+    if (status == 200 || status == 202 || call->gone)
+        end(call, 0);
     else if (status == 404)
-        judge_missing(s, status);
+        judge_missing(call, status);
     else
-        end_rejected(s, status);
+        end_rejected(call, status);
 }
 
 /* Retries once on a new connection if the pooled one was closed, or in an older format if the address now belongs to a server
  * that does not support groups or raw bytes. */
-static bool try_again(struct replica_call *s, int rc)
+static bool try_again(struct replica_call *call, int rc)
 {
-    bool unknown = rc == 0 && (s->grouped ? !s->takes_groups : s->bare && !s->takes_bare);
+    bool unknown = rc == 0 && (call->grouped ? !call->takes_groups : call->bare && !call->takes_bare);
     if (unknown)
-        note_software(s);
-    if (!unknown && (rc != DFS_ECLOSED || s->retried))
+        note_software(call);
+    if (!unknown && (rc != DFS_ECLOSED || call->retried))
         return false;
-    s->retried = true;
-    s->in_doubt |= !unknown;
-    return call_now(s, true) == 0;
+    call->retried = true;
+    call->in_doubt |= !unknown;
+    return call_now(call, true) == 0;
 }
 
 /* A backfilling peer that refuses connections blocks the volume's writes, although the leader may still hear from it. */
-static void report_refusal(const struct replica_call *s)
+static void report_refusal(const struct replica_call *call)
 {
     struct set_view set;
 
-    sets_view(s->l->data->sets, s->volume_id, &set);
+    sets_view(call->l->data->sets, call->volume_id, &set);
     for (uint32_t i = set.full; i < set.count; i++)
-        if (set.peers[i] == s->peer)
-            sets_report_silent(s->l->data->sets, s->url);
+        if (set.peers[i] == call->peer)
+            sets_report_silent(call->l->data->sets, call->url);
 }
 
-static void call_ended(struct replica_call *s, int rc, int status)
+static void call_ended(struct replica_call *call, int rc, int status)
 {
-    if (try_again(s, rc))
+    if (try_again(call, rc))
         return;
-    if (rc == DFS_EUNAVAILABLE && s->peer != NULL && s->owner != NULL)
-        report_refusal(s);
-    if (rc != 0 && rc != DFS_ECANCELLED && s->peer != NULL)
-        sets_report_no_response(s->l->data->sets, s->peer);
+    if (rc == DFS_EUNAVAILABLE && call->peer != NULL && call->owner != NULL)
+        report_refusal(call);
+    if (rc != 0 && rc != DFS_ECANCELLED && call->peer != NULL)
+        sets_report_no_response(call->l->data->sets, call->peer);
     if (rc != 0) {
-        s->error[0] = '\0';
-        end(s, rc);
+        call->error[0] = '\0';
+        end(call, rc);
         return;
     }
-    if (s->method == HTTP_DELETE) {
-        judge_delete(s, status);
+    if (call->method == HTTP_DELETE) {
+        judge_delete(call, status);
         return;
     }
-    note_software(s);
+    note_software(call);
     if (status == 200 || status == 201 || status == 204)
-        judge_write(s, status);
+        judge_write(call, status);
     else
-        end_rejected(s, status);
+        end_rejected(call, status);
 }
 
-void replica_call_end(struct replica_call *s, int rc, int status, bool was_heard)
+void replica_call_end(struct replica_call *call, int rc, int status, bool was_heard)
 {
-    s->call = NULL;
-    s->hangs = rc == DFS_ETIMEOUT && was_heard && !replica_call_is_needless(s);
-    if (rc == 0 && s->peer != NULL)
-        peer_watch_note_response(s->l->watch, s->peer);
-    peer_watch_remove(&s->watched);
-    s->ended = s->feed.busy;
-    s->end_rc = rc;
-    s->end_status = status;
-    if (!s->ended)
-        call_ended(s, rc, status);
+    call->call = NULL;
+    call->hangs = rc == DFS_ETIMEOUT && was_heard && !replica_call_is_needless(call);
+    if (rc == 0 && call->peer != NULL)
+        peer_watch_note_response(call->l->watch, call->peer);
+    peer_watch_remove(&call->watched);
+    call->ended = call->feed.busy;
+    call->end_rc = rc;
+    call->end_status = status;
+    if (!call->ended)
+        call_ended(call, rc, status);
 }
 
-void replica_call_end_unsent(struct replica_call *s, int rc)
+void replica_call_end_unsent(struct replica_call *call, int rc)
 {
-    end(s, rc);
+    end(call, rc);
 }
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
-    struct replica_call *s = arg;
-    replica_call_end(s, rc, status, http_call_heard_ms(call) != 0 && !s->watched.is_silent);
+    struct replica_call *replica_call = arg;
+    replica_call_end(replica_call, rc, status, http_call_heard_ms(call) != 0 && !replica_call->watched.is_silent);
 }
 
 /* ---- the body, from its staging file ---- */
 static void on_piece(struct stage_send *feed, int rc)
 {
-    struct replica_call *s = CONTAINER_OF(feed, struct replica_call, feed);
-    if (s->ended) {
-        s->ended = false;
-        call_ended(s, s->end_rc, s->end_status);
+    struct replica_call *call = CONTAINER_OF(feed, struct replica_call, feed);
+    if (call->ended) {
+        call->ended = false;
+        call_ended(call, call->end_rc, call->end_status);
     } else if (rc != 0) {
-        http_call_cancel(s->call);
+        http_call_cancel(call->call);
     } else {
-        http_call_send_on(s->call);
+        http_call_send_on(call->call);
     }
 }
 
 static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
 {
-    struct replica_call *s = arg;
+    struct replica_call *replica_call = arg;
     (void)call;
-    return stage_send_next(&s->feed, off, out);
+    return stage_send_next(&replica_call->feed, off, out);
 }
 
 /* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
  * rounds, and calls that run side by side account for it only once.  Nor does it hold up the uploads that wait for the disk. */
-void replica_call_note_progress(struct replica_call *s, uint32_t spent_ms)
+void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms)
 {
-    struct replicated_write *w = s->owner;
-    uint64_t now_ms = loop_now_ms(s->l->loop);
+    struct replicated_write *w = call->owner;
+    uint64_t now_ms = loop_now_ms(call->l->loop);
 
-    if (s->passes_on != NULL)
-        http_req_report_progress(s->passes_on->request);
+    if (call->passes_on != NULL)
+        http_req_report_progress(call->passes_on->request);
     if (w == NULL)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
     w->progress_ms = now_ms;
-    if (!s->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
+    if (!call->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
         slow_writes_note(now_ms);
     if (w->queued.home != NULL) {
         atomic_store(&w->queued.has_progress, true);
@@ -359,57 +361,57 @@ struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
 };
 
-static bool may_be_plain(const struct replica_call *s)
+static bool may_be_plain(const struct replica_call *call)
 {
     struct volume_facts v;
 
-    if (keyring_count() == 0 || s->volume_id == 0 || !store_volume_facts(s->l->data->store, s->volume_id, &v))
+    if (keyring_count() == 0 || call->volume_id == 0 || !store_volume_facts(call->l->data->store, call->volume_id, &v))
         return false;
-    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(s->tenant));
+    return v.role == COLLECTION_USER || (v.role != COLLECTION_JOURNAL_LOG && encryption_is_exempt(call->tenant));
 }
 
-struct http_call_request replica_call_request(const struct replica_call *s, const char *target, char *end)
+struct http_call_request replica_call_request(const struct replica_call *call, const char *target, char *end)
 {
-    if (s->peer != NULL && s->addr.name[0] != '\0')
-        end = replica_put_recipient(end, s->peer->at.url);
+    if (call->peer != NULL && call->addr.name[0] != '\0')
+        end = replica_put_recipient(end, call->peer->at.url);
     return (struct http_call_request){
-        .addr = &s->addr,
-        .method = s->method,
+        .addr = &call->addr,
+        .method = call->method,
         .target = bytes_of(target, (size_t)(end - target)),
-        .silence_ms = s->deadline_ms,
+        .silence_ms = call->deadline_ms,
         .asks_progress = true,
-        .tenant = s->tenant,
-        .may_be_plain = may_be_plain(s),
-        .multiplex = !s->relays,
+        .tenant = call->tenant,
+        .may_be_plain = may_be_plain(call),
+        .multiplex = !call->relays,
     };
 }
 
-static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
+static int build_request(struct replica_call *call, struct request_texts *texts, struct http_call_request *req)
 {
-    s->bare = s->body != NULL && known_software(s) >= SOFTWARE_DFS_BARE;
-    *req = replica_call_request(s, texts->target, mempcpy(texts->target, s->target, s->target_len));
-    req->headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)); /* for a delete; a body has its own */
+    call->bare = call->body != NULL && known_software(call) >= SOFTWARE_DFS_BARE;
+    *req = replica_call_request(call, texts->target, mempcpy(texts->target, call->target, call->target_len));
+    req->headers = bytes_str(cluster_key_line(call->l->data->cluster_key, texts->key)); /* for a delete; a body has its own */
     req->on_progress = on_progress;
     req->more = more;
     req->ops = &call_ops;
-    req->arg = s;
-    return s->body != NULL ? replica_body_request(s->body, s->bare, &req->headers, &req->body, &req->body_count) : 0;
+    req->arg = call;
+    return call->body != NULL ? replica_body_request(call->body, call->bare, &req->headers, &req->body, &req->body_count) : 0;
 }
 
-bool replica_call_is_needless(const struct replica_call *s)
+bool replica_call_is_needless(const struct replica_call *call)
 {
     struct volume_facts v;
     struct set_view set;
 
-    if ((s->owner == NULL && s->passes_on == NULL) || s->body == NULL || s->relays)
+    if ((call->owner == NULL && call->passes_on == NULL) || call->body == NULL || call->relays)
         return false;
-    uint32_t generation = s->owner != NULL ? s->owner->generation : s->passes_on->terms->generation;
+    uint32_t generation = call->owner != NULL ? call->owner->generation : call->passes_on->terms->generation;
 
-    sets_view(s->l->data->sets, s->volume_id, &set);
-    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(s->l->data->store, s->volume_id, &v))
+    sets_view(call->l->data->sets, call->volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(call->l->data->store, call->volume_id, &v))
         return false;
     for (uint32_t i = 0; i < set.count; i++)
-        if (strcmp(set.peers[i]->at.url, s->url) == 0)
+        if (strcmp(set.peers[i]->at.url, call->url) == 0)
             return false;
     uint32_t wanted = set.replicas != 0 ? set.replicas : v.copies;
     uint32_t required = min_replicas_required(set.min_replicas, wanted);
@@ -422,90 +424,92 @@ static bool is_needless(struct watched_call *c)
     return replica_call_is_needless(CONTAINER_OF(c, struct replica_call, watched));
 }
 
-static int call_now(struct replica_call *s, bool fresh)
+static int call_now(struct replica_call *call, bool fresh)
 {
     struct request_texts texts;
     struct http_call_request req;
-    s->rc = 0;
-    s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
-    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = s->deletes_runs = s->takes_groups = false;
-    s->sent_ms = loop_now_ms(s->l->loop);
-    s->error_len = 0;
-    s->error[0] = '\0';
-    s->size = (struct number_scan){.key = "\"size\":"};
-    s->grouped = known_software(s) == SOFTWARE_DFS_GROUPS && put_groups_add(s->l->put_groups, s, fresh);
-    if (s->grouped)
+    call->rc = 0;
+    call->rejected = call->is_dfs = call->takes_bare = call->gone = call->has_crc = call->replaced = call->absent = call->lags =
+        call->wrong_cookie = false;
+    call->no_space = call->skipped = call->rejects_key = call->is_unexplained = call->deletes_runs = call->takes_groups = false;
+    call->sent_ms = loop_now_ms(call->l->loop);
+    call->error_len = 0;
+    call->error[0] = '\0';
+    call->size = (struct number_scan){.key = "\"size\":"};
+    call->grouped = known_software(call) == SOFTWARE_DFS_GROUPS && put_groups_add(call->l->put_groups, call, fresh);
+    if (call->grouped)
         return 0;
-    int rc = build_request(s, &texts, &req);
+    int rc = build_request(call, &texts, &req);
     req.fresh_connection = fresh;
-    if (rc == 0 && (s->body == NULL || !early_send_adopt(s->body->early, &req, &s->call)))
-        rc = http_call_start(s->relays ? s->l->deletes : s->l->client, &req, &s->call);
-    if (rc == 0 && s->peer != NULL)
-        peer_watch_add(s->l->watch, &s->watched, s->peer, s->call, is_needless);
+    if (rc == 0 && (call->body == NULL || !early_send_adopt(call->body->early, &req, &call->call)))
+        rc = http_call_start(call->relays ? call->l->deletes : call->l->client, &req, &call->call);
+    if (rc == 0 && call->peer != NULL)
+        peer_watch_add(call->l->watch, &call->watched, call->peer, call->call, is_needless);
     return rc;
 }
 
-void replica_call_init(struct replica_call *s, const struct http_req *request, uint32_t volume_id, const struct volume_location *at)
+void replica_call_init(struct replica_call *call, const struct http_req *request, uint32_t volume_id,
+                       const struct volume_location *at)
 {
-    s->volume_id = volume_id;
-    s->tenant = request_tenant(request);
-    s->addr = at->addr;
-    memcpy(s->url, at->url, sizeof s->url);
+    call->volume_id = volume_id;
+    call->tenant = request_tenant(request);
+    call->addr = at->addr;
+    memcpy(call->url, at->url, sizeof call->url);
 }
 
-int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_method method, struct bytes target,
-                       struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *s))
+int replica_call_start(struct replica_call *call, struct vs_loop *l, enum http_method method, struct bytes target,
+                       struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *call))
 {
-    s->l = l;
-    s->method = method;
-    s->done = done;
-    s->retried = false;
-    s->body = body;
-    s->deadline_ms = deadline_ms;
-    s->target_len = target.n < sizeof s->target ? target.n : sizeof s->target;
-    memcpy(s->target, target.p, s->target_len);
+    call->l = l;
+    call->method = method;
+    call->done = done;
+    call->retried = false;
+    call->body = body;
+    call->deadline_ms = deadline_ms;
+    call->target_len = target.n < sizeof call->target ? target.n : sizeof call->target;
+    memcpy(call->target, target.p, call->target_len);
     if (body != NULL) {
-        s->feed.stage = body->stage;
-        s->feed.loop = l->loop;
-        s->feed.pool = &l->data->pool;
-        s->feed.ready = on_piece;
+        call->feed.stage = body->stage;
+        call->feed.loop = l->loop;
+        call->feed.pool = &l->data->pool;
+        call->feed.ready = on_piece;
     }
-    return call_now(s, false);
+    return call_now(call, false);
 }
 
 void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
                               struct bytes target, struct replica_body *body)
 {
-    struct replica_call s = {.peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
+    struct replica_call call = {.peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
     struct request_texts texts;
     struct http_call_request req;
-    replica_call_init(&s, request, volume_id, &peer->at);
-    s.target_len = target.n;
-    memcpy(s.target, target.p, target.n);
-    if (build_request(&s, &texts, &req) == 0 && s.bare)
+    replica_call_init(&call, request, volume_id, &peer->at);
+    call.target_len = target.n;
+    memcpy(call.target, target.p, target.n);
+    if (build_request(&call, &texts, &req) == 0 && call.bare)
         early_send_add(early, &req);
 }
 
-void replica_call_release(struct replica_call *s)
+void replica_call_release(struct replica_call *call)
 {
-    stage_send_release(&s->feed);
+    stage_send_release(&call->feed);
 }
 
-bool replica_call_did_nothing(const struct replica_call *s)
+bool replica_call_did_nothing(const struct replica_call *call)
 {
-    return !s->touched && !s->in_doubt &&
-           (s->rc == DFS_EUNAVAILABLE || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION || s->rejected);
+    return !call->touched && !call->in_doubt &&
+           (call->rc == DFS_EUNAVAILABLE || call->rc == DFS_ESTALE || call->rc == DFS_EVERSION || call->rejected);
 }
 
-bool replica_call_may_be_seaweedfs(const struct replica_call *s)
+bool replica_call_may_be_seaweedfs(const struct replica_call *call)
 {
     struct set_view set;
-    enum software software = known_software(s);
-    if (s->peer != NULL || s->is_dfs || software >= SOFTWARE_DFS_FORMS)
+    enum software software = known_software(call);
+    if (call->peer != NULL || call->is_dfs || software >= SOFTWARE_DFS_FORMS)
         return false;
-    sets_view(s->l->data->sets, s->volume_id, &set);
+    sets_view(call->l->data->sets, call->volume_id, &set);
     for (uint32_t i = 0; i < set.count; i++)
-        if (set.peers[i]->is_legacy && strcmp(set.peers[i]->at.url, s->url) == 0)
+        if (set.peers[i]->is_legacy && strcmp(set.peers[i]->at.url, call->url) == 0)
             return true;
     return software == SOFTWARE_OTHER;
 }
@@ -566,11 +570,11 @@ void rollback_queue_free(struct rollback_queue *q)
 
 static void rollback_again(struct queued_rollback *u);
 
-static void rollback_done(struct replica_call *s)
+static void rollback_done(struct replica_call *call)
 {
-    struct queued_rollback *u = (struct queued_rollback *)s;
-    if (s->rc == 0 || s->rc == DFS_ESTALE || s->rc == DFS_EVERSION) { /* or the peer has a newer version, which wins */
-        if (u->confirms == 0 || s->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
+    struct queued_rollback *u = (struct queued_rollback *)call;
+    if (call->rc == 0 || call->rc == DFS_ESTALE || call->rc == DFS_EVERSION) { /* or the peer has a newer version, which wins */
+        if (u->confirms == 0 || call->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
             rollback_remove(u);
         } else {
             u->confirms--;

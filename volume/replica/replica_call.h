@@ -22,7 +22,7 @@ struct replica_call {
     const char *tenant; /* or NULL */
     struct addr addr;
     char url[ADDR_TEXT_MAX];
-    void (*done)(struct replica_call *s);
+    void (*done)(struct replica_call *call);
     const struct peer *peer;     /* NULL in an unmanaged set */
     bool relays;                 /* the other server is to replicate the write itself */
     enum durability durability;  /* that the target asks for; set only with an owner */
@@ -75,36 +75,36 @@ struct replica_call {
 };
 
 /* Prepares a call to the server at that location, for the request's tenant. The request outlives the call, or is NULL. */
-void replica_call_init(struct replica_call *s, const struct http_req *request, uint32_t volume_id,
+void replica_call_init(struct replica_call *call, const struct http_req *request, uint32_t volume_id,
                        const struct volume_location *at);
 /* The body, which is NULL for a delete, must stay valid until done(). That is called once, asynchronously. */
-int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_method method, struct bytes target,
-                       struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *s));
+int replica_call_start(struct replica_call *call, struct vs_loop *l, enum http_method method, struct bytes target,
+                       struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *call));
 /* Adds to `early` the request that replica_call_start() would send for that write, if the peer is known to accept raw bytes. The
  * target has at most REPLICA_TARGET_MAX bytes, and nothing is borrowed. */
 void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
                               struct bytes target, struct replica_body *body);
 /* After done. */
-void replica_call_release(struct replica_call *s);
+void replica_call_release(struct replica_call *call);
 
 /* For a group, which makes the request for several calls.  Returns the parts of it that do not depend on the body.  The recipient
  * is appended to the target at `end`, where REPLICA_RECIPIENT_MAX bytes must be free. */
-struct http_call_request replica_call_request(const struct replica_call *s, const char *target, char *end);
+struct http_call_request replica_call_request(const struct replica_call *call, const char *target, char *end);
 /* The events of that request.  A result replaces what the head has said. */
-void replica_call_note_progress(struct replica_call *s, uint32_t spent_ms);
-void replica_call_note_head(struct replica_call *s, const struct http_head *head);
-void replica_call_note_body(struct replica_call *s, struct bytes in);
-void replica_call_note_result(struct replica_call *s, const struct group_result *result);
+void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms);
+void replica_call_note_head(struct replica_call *call, const struct http_head *head);
+void replica_call_note_body(struct replica_call *call, struct bytes in);
+void replica_call_note_result(struct replica_call *call, const struct group_result *result);
 /* One of these is the last.  was_heard: the peer has begun to receive the request, and responds to pings. */
-void replica_call_end(struct replica_call *s, int rc, int status, bool was_heard);
-void replica_call_end_unsent(struct replica_call *s, int rc);
+void replica_call_end(struct replica_call *call, int rc, int status, bool was_heard);
+void replica_call_end_unsent(struct replica_call *call, int rc);
 
 /* Whether the peer is certain to have changed nothing in any round. */
-bool replica_call_did_nothing(const struct replica_call *s);
+bool replica_call_did_nothing(const struct replica_call *call);
 /* Whether the peer has left the set since a put was sent to it, and the next round can succeed without it. */
-bool replica_call_is_needless(const struct replica_call *s);
+bool replica_call_is_needless(const struct replica_call *call);
 /* Whether it has responded as other software, or the set lists it as legacy and it has not responded as dfs. */
-bool replica_call_may_be_seaweedfs(const struct replica_call *s);
+bool replica_call_may_be_seaweedfs(const struct replica_call *call);
 
 #define ROLLBACK_CONFIRMS   2u
 #define ROLLBACK_CONFIRM_MS 5000u

@@ -318,58 +318,58 @@ static enum suspect_scope scope_of(struct replicated_write *w)
 }
 
 /* A forwarded write also fails for the faults of other servers, and the delete of a missing file stores nothing. */
-static bool is_evidence(const struct replica_call *s)
+static bool is_evidence(const struct replica_call *call)
 {
-    if (s->peer == NULL || s->relays || s->gone)
+    if (call->peer == NULL || call->relays || call->gone)
         return false;
-    if (s->rejected)
-        return s->is_unexplained;
-    return s->rc != DFS_ESTALE && s->rc != DFS_EVERSION && s->rc != DFS_ECANCELLED;
+    if (call->rejected)
+        return call->is_unexplained;
+    return call->rc != DFS_ESTALE && call->rc != DFS_EVERSION && call->rc != DFS_ECANCELLED;
 }
 
-static void note_outcome(struct replicated_write *w, const struct replica_call *s)
+static void note_outcome(struct replicated_write *w, const struct replica_call *call)
 {
     enum suspect_scope scope = scope_of(w);
-    bool is_server_silent = s->rc == DFS_ETIMEOUT && !s->hangs;
+    bool is_server_silent = call->rc == DFS_ETIMEOUT && !call->hangs;
     struct write_outcome outcome = {
         .target = scope == SUSPECT_JOURNAL ? WRITE_TO_JOURNAL : WRITE_TO_DATA,
-        .rc = s->rc,
-        .status = s->rejected ? s->end_status : 0,
-        .rejects_key = s->rejects_key,
-        .bytes = s->sent_ms != 0 ? bytes_of_body(w) : 0, /* a head's recipient got it over another link */
+        .rc = call->rc,
+        .status = call->rejected ? call->end_status : 0,
+        .rejects_key = call->rejects_key,
+        .bytes = call->sent_ms != 0 ? bytes_of_body(w) : 0, /* a head's recipient got it over another link */
         .sent_ms = w->started_ns / NS_PER_MS,
         .ended_ms = clock_mono_ms(),
     };
 
-    replica_suspects_note(&w->l->suspects, s->url, is_server_silent ? SUSPECT_SERVER : scope, s->rc, outcome.sent_ms,
+    replica_suspects_note(&w->l->suspects, call->url, is_server_silent ? SUSPECT_SERVER : scope, call->rc, outcome.sent_ms,
                           outcome.ended_ms);
-    if (is_evidence(s))
-        sets_report_write(data_of(w)->sets, s->peer, &outcome);
+    if (is_evidence(call))
+        sets_report_write(data_of(w)->sets, call->peer, &outcome);
 }
 
-static void note_result(struct replicated_write *w, struct replica_call *s)
+static void note_result(struct replicated_write *w, struct replica_call *call)
 {
-    if (!s->touched) { /* a later round only replaces what this one stored */
-        s->had_other = s->replaced;
-        s->touched = !replica_call_did_nothing(s);
+    if (!call->touched) { /* a later round only replaces what this one stored */
+        call->had_other = call->replaced;
+        call->touched = !replica_call_did_nothing(call);
     }
-    stamps_seen(data_of(w)->stamps, s->last_ns);
+    stamps_seen(data_of(w)->stamps, call->last_ns);
     /* A needless call is ended early.  Its peer may be alive, and the writes to other volumes may need it. */
-    if (s->rc != DFS_ETIMEOUT || !replica_call_is_needless(s))
-        note_outcome(w, s);
-    if (s->rc != 0 && s->rc != DFS_ESTALE)
+    if (call->rc != DFS_ETIMEOUT || !replica_call_is_needless(call))
+        note_outcome(w, call);
+    if (call->rc != 0 && call->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
 }
 
-static void on_replica(struct replica_call *s)
+static void on_replica(struct replica_call *call)
 {
-    struct replicated_write *w = s->owner;
+    struct replicated_write *w = call->owner;
     uint64_t now_ns = clock_mono_ns();
     w->last_lead_ns = now_ns - max_u64(w->responded_ns, w->started_ns);
     w->responded_ns = now_ns;
-    memcpy(w->last_peer, s->url, strlen(s->url) + 1);
-    note_result(w, s);
-    settle_recipients(w, s);
+    memcpy(w->last_peer, call->url, strlen(call->url) + 1);
+    note_result(w, call);
+    settle_recipients(w, call);
     part_done(w);
 }
 

@@ -65,79 +65,80 @@ static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport 
 }
 
 /* They are read after the generation, so a conversion that begins later sees at least that generation, and is cancelled by it. */
-static void describe_uses(struct replica_table *t, struct local_replica *c, uint64_t uses[2], DfsPb__ReplicaReport *r)
+static void describe_uses(struct replica_table *t, struct local_replica *replica, uint64_t uses[2], DfsPb__ReplicaReport *r)
 {
-    r->compared = local_replica_read_uses(t, c) && c->compared;
-    for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++)
-        r->listing += (uint32_t)(c->set->shard_sets[i].id * c->set->shard_sets[i].state);
+    r->compared = local_replica_read_uses(t, replica) && replica->compared;
+    for (uint32_t i = 0; replica->set != NULL && i < ARRAY_LEN(replica->set->shard_sets); i++)
+        r->listing += (uint32_t)(replica->set->shard_sets[i].id * replica->set->shard_sets[i].state);
     r->uses = uses;
-    if (c->uses.by_superblock != 0)
-        uses[r->n_uses++] = c->uses.by_superblock;
-    if (c->uses.by_conversion != 0)
-        uses[r->n_uses++] = c->uses.by_conversion;
+    if (replica->uses.by_superblock != 0)
+        uses[r->n_uses++] = replica->uses.by_superblock;
+    if (replica->uses.by_conversion != 0)
+        uses[r->n_uses++] = replica->uses.by_conversion;
 }
 
 /* Returns whether tasks remain. */
-static bool add_shards_locked(struct leader_stream *a, struct set_heartbeat *b)
+static bool add_shards_locked(struct leader_stream *stream, struct set_heartbeat *b)
 {
-    b->m.shards_listed = a->shard_reports.complete;
-    b->m.shards = a->shard_reports.changes;
-    b->m.n_shards = a->shard_reports.change_count;
-    a->shard_reports.change_count = 0;
+    b->m.shards_listed = stream->shard_reports.complete;
+    b->m.shards = stream->shard_reports.changes;
+    b->m.n_shards = stream->shard_reports.change_count;
+    stream->shard_reports.change_count = 0;
     b->m.shard_tasks = b->task_pointers;
-    b->m.n_shard_tasks = shard_tasks_report_locked(a->shard_tasks, b->tasks, REPORTS_MAX);
+    b->m.n_shard_tasks = shard_tasks_report_locked(stream->shard_tasks, b->tasks, REPORTS_MAX);
     for (size_t i = 0; i < b->m.n_shard_tasks; i++)
         b->task_pointers[i] = &b->tasks[i];
     return b->m.n_shard_tasks == REPORTS_MAX;
 }
 
-static void add_report(struct replica_table *t, struct set_heartbeat *b, struct local_replica *c)
+static void add_report(struct replica_table *t, struct set_heartbeat *b, struct local_replica *replica)
 {
     DfsPb__ReplicaReport *r = &b->reports[b->m.n_reports];
     b->pointers[b->m.n_reports++] = r;
     dfs_pb__replica_report__init(r);
-    r->volume_id = c->id;
-    r->move = describe_move(&c->move, &b->moves[r - b->reports]);
-    r->dir_index = local_replica_dir(c, c->set);
-    r->generation = local_replica_generation(c);
-    r->state = c->state;
-    describe_uses(t, c, b->uses[r - b->reports], r);
-    r->needs_out = c->needs_out_until_ms != 0;
-    r->put_needs_out = c->put_needs_out_until_ms != 0;
-    r->why = c->why;
-    r->disk_failed = c->disk_failed;
-    r->low_space = c->low_space;
-    r->rejected_put = c->rejected_put_until_ms != 0;
-    r->stalled = c->stalled || (c->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN && !c->broken && c->unsaved && c->starved);
-    r->loading = c->present && !c->open && !c->broken;
-    r->lacks_writes = loss_is_open(c->loss);
-    r->done_bytes = c->done_bytes;
-    r->total_bytes = c->total_bytes;
-    r->source = c->source;
-    r->agreed_ns = c->agreed_ns;
-    r->corrupt = c->scrub.corrupt;
-    r->repaired = c->scrub.repaired;
-    r->scrubbed_s = c->scrub.scrubbed_s;
-    r->corrupt_keys = c->scrub.corrupt_keys;
-    r->n_corrupt_keys = min_u64(c->scrub.corrupt, SCRUB_KEYS_REPORTED);
-    if (c->report_set && c->set != NULL)
-        set_list_add(&b->sets, c->id, c->set);
-    c->unreported = c->report_set = false;
-    c->last_heartbeat = b->m.number;
-    if (c->first_heartbeat == 0)
-        c->first_heartbeat = b->m.number;
+    r->volume_id = replica->id;
+    r->move = describe_move(&replica->move, &b->moves[r - b->reports]);
+    r->dir_index = local_replica_dir(replica, replica->set);
+    r->generation = local_replica_generation(replica);
+    r->state = replica->state;
+    describe_uses(t, replica, b->uses[r - b->reports], r);
+    r->needs_out = replica->needs_out_until_ms != 0;
+    r->put_needs_out = replica->put_needs_out_until_ms != 0;
+    r->why = replica->why;
+    r->disk_failed = replica->disk_failed;
+    r->low_space = replica->low_space;
+    r->rejected_put = replica->rejected_put_until_ms != 0;
+    r->stalled = replica->stalled || (replica->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN && !replica->broken &&
+                                      replica->unsaved && replica->starved);
+    r->loading = replica->present && !replica->open && !replica->broken;
+    r->lacks_writes = loss_is_open(replica->loss);
+    r->done_bytes = replica->done_bytes;
+    r->total_bytes = replica->total_bytes;
+    r->source = replica->source;
+    r->agreed_ns = replica->agreed_ns;
+    r->corrupt = replica->scrub.corrupt;
+    r->repaired = replica->scrub.repaired;
+    r->scrubbed_s = replica->scrub.scrubbed_s;
+    r->corrupt_keys = replica->scrub.corrupt_keys;
+    r->n_corrupt_keys = min_u64(replica->scrub.corrupt, SCRUB_KEYS_REPORTED);
+    if (replica->report_set && replica->set != NULL)
+        set_list_add(&b->sets, replica->id, replica->set);
+    replica->unreported = replica->report_set = false;
+    replica->last_heartbeat = b->m.number;
+    if (replica->first_heartbeat == 0)
+        replica->first_heartbeat = b->m.number;
 }
 
-static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
+static void add_faults(const struct leader_stream *stream, struct set_heartbeat *b)
 {
     if (own_fault_get(b->own_fault))
         b->m.own_fault = b->own_fault;
-    else if (tls_node_certificate_has_expired(loop_wall_s(a->deps.control)))
+    else if (tls_node_certificate_has_expired(loop_wall_s(stream->deps.control)))
         b->m.own_fault = pb_text(OWN_FAULT_EXPIRED);
     b->m.is_short_of_cpu = cpu_shortage_is_acute();
     b->m.unreachable = b->unreachable;
     b->m.peer_faults = b->fault_pointers;
-    b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(a->probes, b->faults);
+    b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(stream->probes, b->faults);
     for (size_t i = 0; i < b->m.n_unreachable; i++) {
         b->unreachable[i] = b->faults[i].url;
         b->fault_pointers[i] = &b->faults[i];
@@ -145,37 +146,37 @@ static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
 }
 
 /* Returns whether reports remain. A replica whose new set is still being written to disk is reported later, with that set. */
-static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat *b)
+static bool fill_heartbeat_locked(struct leader_stream *stream, struct set_heartbeat *b)
 {
-    struct local_replica *c = NULL;
+    struct local_replica *replica = NULL;
     dfs_pb__set_heartbeat__init(&b->m);
     b->sets = (struct set_list){.failed = false};
-    b->m.number = a->heartbeat + 1;
-    while ((c = replica_table_next(a->table, c)) != NULL && b->m.n_reports < REPORTS_MAX)
-        if (c->unreported && (c->coming == NULL || a->listed_heartbeat == 0))
-            add_report(a->table, b, c);
-    while (a->silent_count > 0)
-        b->silent[b->m.n_silent++] = a->silent[--a->silent_count];
-    if (!a->greeted)
-        b->m.url = pb_text(a->deps.node->self_url);
+    b->m.number = stream->heartbeat + 1;
+    while ((replica = replica_table_next(stream->table, replica)) != NULL && b->m.n_reports < REPORTS_MAX)
+        if (replica->unreported && (replica->coming == NULL || stream->listed_heartbeat == 0))
+            add_report(stream->table, b, replica);
+    while (stream->silent_count > 0)
+        b->silent[b->m.n_silent++] = stream->silent[--stream->silent_count];
+    if (!stream->greeted)
+        b->m.url = pb_text(stream->deps.node->self_url);
     b->m.reports = b->pointers;
     b->m.silent = b->silent;
-    add_faults(a, b);
-    b->m.more = a->listed_heartbeat == 0 && c != NULL;
-    b->m.leaving = a->leaving;
+    add_faults(stream, b);
+    b->m.more = stream->listed_heartbeat == 0 && replica != NULL;
+    b->m.leaving = stream->leaving;
     b->m.system_time_ns = clock_system_ns();
     b->m.own_time_ns = cluster_clock_role() == CLOCK_FOLLOWER ? cluster_clock_own_ns() : 0;
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
     b->m.n_sets = b->sets.set_count;
-    return add_shards_locked(a, b) || c != NULL;
+    return add_shards_locked(stream, b) || replica != NULL;
 }
 
-static void add_put_times(struct leader_stream *a, struct set_heartbeat *b)
+static void add_put_times(struct leader_stream *stream, struct set_heartbeat *b)
 {
     b->m.put_times = b->put_time_pointers;
-    for (struct contact *c = a->table->member_locations.contacts; c != NULL; c = c->next) {
+    for (struct contact *c = stream->table->member_locations.contacts; c != NULL; c = c->next) {
         uint32_t took_ms = atomic_exchange(&c->quickest_put_ms, 0);
 
         if (took_ms == 0 || b->m.n_put_times == PUT_TIMES_MAX)
@@ -189,35 +190,35 @@ static void add_put_times(struct leader_stream *a, struct set_heartbeat *b)
     }
 }
 
-static int send_heartbeat(struct leader_stream *a, const struct set_heartbeat *b)
+static int send_heartbeat(struct leader_stream *stream, const struct set_heartbeat *b)
 {
-    a->heartbeat = b->m.number;
-    a->sent_ms[a->heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
-    a->greeted = true;
-    a->probes_changed = false;
-    if (a->listed_heartbeat == 0 && !b->m.more)
-        a->listed_heartbeat = a->heartbeat;
-    if (a->leaving && a->leaving_heartbeat == 0)
-        a->leaving_heartbeat = a->heartbeat;
-    return b->sets.failed ? DFS_ENOMEM : grpc_call_send(a->call, &b->m.base);
+    stream->heartbeat = b->m.number;
+    stream->sent_ms[stream->heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
+    stream->greeted = true;
+    stream->probes_changed = false;
+    if (stream->listed_heartbeat == 0 && !b->m.more)
+        stream->listed_heartbeat = stream->heartbeat;
+    if (stream->leaving && stream->leaving_heartbeat == 0)
+        stream->leaving_heartbeat = stream->heartbeat;
+    return b->sets.failed ? DFS_ENOMEM : grpc_call_send(stream->call, &b->m.base);
 }
 
-static void hang_up(struct leader_stream *a)
+static void hang_up(struct leader_stream *stream)
 {
-    if (a->call != NULL)
-        grpc_call_cancel(a->call);
-    a->call = NULL;
-    a->stream++;
-    if (a->channel != NULL)
-        loop_timer_set(&a->timer, REDIAL_MS);
+    if (stream->call != NULL)
+        grpc_call_cancel(stream->call);
+    stream->call = NULL;
+    stream->stream++;
+    if (stream->channel != NULL)
+        loop_timer_set(&stream->timer, REDIAL_MS);
 }
 
-static void give_up(struct leader_stream *a, const char *why)
+static void give_up(struct leader_stream *stream, const char *why)
 {
     uint64_t more;
-    if (log_every(&a->gate, COMPLAIN_EVERY_MS, &more))
+    if (log_every(&stream->gate, COMPLAIN_EVERY_MS, &more))
         log_warning("ending the stream of replica sets from the leader: %s", why);
-    hang_up(a);
+    hang_up(stream);
 }
 
 struct disks_summary {
@@ -248,30 +249,30 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
     return sum;
 }
 
-static void send_reports(struct leader_stream *a, bool even_empty)
+static void send_reports(struct leader_stream *stream, bool even_empty)
 {
-    if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
+    if (stream->call == NULL || grpc_call_pending_bytes(stream->call) > UNSENT_MAX)
         return;
-    struct set_heartbeat *b = a->message;
-    struct disks_summary disks = summarize_disks(&a->deps);
-    int rc = shard_reports_collect(&a->shard_reports, a->shard_tasks, even_empty);
+    struct set_heartbeat *b = stream->message;
+    struct disks_summary disks = summarize_disks(&stream->deps);
+    int rc = shard_reports_collect(&stream->shard_reports, stream->shard_tasks, even_empty);
     for (bool more = true; more && rc == 0;) {
-        pthread_mutex_lock(&a->table->lock);
-        more = fill_heartbeat_locked(a, b);
+        pthread_mutex_lock(&stream->table->lock);
+        more = fill_heartbeat_locked(stream, b);
         b->m.background_bytes_per_s = disks.background_bytes_per_s;
         b->m.disks_are_slow = disks.count > 0 && disks.slow == disks.count;
         b->m.disks_are_fast = disks.fast == disks.count;
         b->m.disks_recover = disks.recovering > 0;
         b->m.journal_dir_keeps_up = disks.journal_dir_keeps_up;
         if (even_empty)
-            add_put_times(a, b);
-        if (even_empty || a->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
-            rc = send_heartbeat(a, b);
-        pthread_mutex_unlock(&a->table->lock);
+            add_put_times(stream, b);
+        if (even_empty || stream->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
+            rc = send_heartbeat(stream, b);
+        pthread_mutex_unlock(&stream->table->lock);
         set_list_release(&b->sets);
     }
     if (rc != 0)
-        give_up(a, dfs_err_text(rc));
+        give_up(stream, dfs_err_text(rc));
 }
 
 static void on_soon(void *arg)
@@ -279,88 +280,88 @@ static void on_soon(void *arg)
     send_reports(arg, false);
 }
 
-void leader_stream_wake(struct leader_stream *a)
+void leader_stream_wake(struct leader_stream *stream)
 {
-    link_probes_wake(a->probes);
-    if (a->call != NULL && !loop_timer_pending(&a->soon))
-        loop_timer_set(&a->soon, GATHER_MS);
+    link_probes_wake(stream->probes);
+    if (stream->call != NULL && !loop_timer_pending(&stream->soon))
+        loop_timer_set(&stream->soon, GATHER_MS);
 }
 
 static void on_probes_changed(void *arg)
 {
-    struct leader_stream *a = arg;
-    a->probes_changed = true;
-    leader_stream_wake(a);
+    struct leader_stream *stream = arg;
+    stream->probes_changed = true;
+    leader_stream_wake(stream);
 }
 
-void leader_stream_report_silent(struct leader_stream *a, const char *url)
+void leader_stream_report_silent(struct leader_stream *stream, const char *url)
 {
     uint32_t i = 0;
-    pthread_mutex_lock(&a->table->lock);
-    while (i < a->silent_count && strcmp(a->silent[i], url) != 0)
+    pthread_mutex_lock(&stream->table->lock);
+    while (i < stream->silent_count && strcmp(stream->silent[i], url) != 0)
         i++;
-    if (i == a->silent_count && i < LEADER_STREAM_SILENT_MAX)
-        snprintf(a->silent[a->silent_count++], ADDR_TEXT_MAX, "%s", url);
-    pthread_mutex_unlock(&a->table->lock);
-    a->table->changed(a->table);
+    if (i == stream->silent_count && i < LEADER_STREAM_SILENT_MAX)
+        snprintf(stream->silent[stream->silent_count++], ADDR_TEXT_MAX, "%s", url);
+    pthread_mutex_unlock(&stream->table->lock);
+    stream->table->changed(stream->table);
 }
 
 /* ---- leaving ---- */
 static void on_left(void *arg)
 {
-    struct leader_stream *a = arg;
-    void (*left)(void *arg) = a->left;
-    a->left = NULL;
+    struct leader_stream *stream = arg;
+    void (*left)(void *arg) = stream->left;
+    stream->left = NULL;
     if (left != NULL)
-        left(a->left_arg);
+        left(stream->left_arg);
 }
 
 /* Without a lease a member asks its peers before it serves a read, so the leader can mark it OUT without waiting. */
-void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void *arg)
+void leader_stream_leave(struct leader_stream *stream, void (*left)(void *arg), void *arg)
 {
-    a->leaving = true;
-    a->table->lease_until_ms = 0;
-    a->left = left;
-    a->left_arg = arg;
-    loop_timer_set(&a->leave_timer, LEAVE_MS);
-    send_reports(a, true);
+    stream->leaving = true;
+    stream->table->lease_until_ms = 0;
+    stream->left = left;
+    stream->left_arg = arg;
+    loop_timer_set(&stream->leave_timer, LEAVE_MS);
+    send_reports(stream, true);
 }
 
 /* ---- messages from the leader ---- */
 static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order, uint64_t received_ms)
 {
-    struct local_replica *c = replica_table_find(t, order->volume_id);
+    struct local_replica *replica = replica_table_find(t, order->volume_id);
     bool removes = order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE || order->kind == DFS_PB__ORDER_KIND__ORDER_DROP;
-    if (c == NULL || (removes && (c->deleted || received_ms < c->replaced_ms)))
+    if (replica == NULL || (removes && (replica->deleted || received_ms < replica->replaced_ms)))
         return;
     if (order->kind == DFS_PB__ORDER_KIND__ORDER_SEND_SET)
-        c->report_set = c->unreported = true;
-    else if (order->generation < local_replica_generation(c))
+        replica->report_set = replica->unreported = true;
+    else if (order->generation < local_replica_generation(replica))
         return;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
-        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN,
-                                c->low_space || c->rejected_put_until_ms != 0 ? "its directory is low on space"
+        local_replica_set_state(t, replica, DFS_PB__REPLICA_STATE__REPLICA_STEPPED_DOWN,
+                                replica->low_space || replica->rejected_put_until_ms != 0 ? "its directory is low on space"
                                                                               : "the leader requested it");
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_GIVE_UP)
-        local_replica_set_state(t, c, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
-    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(c->set) == NOT_OURS)
-        c->set_task = SET_TASK_QUARANTINE;
+        local_replica_set_state(t, replica, DFS_PB__REPLICA_STATE__REPLICA_BROKEN, "it uses a shard set that has been deleted");
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_QUARANTINE && members_ours(replica->set) == NOT_OURS)
+        replica->set_task = SET_TASK_QUARANTINE;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_DROP)
-        c->set_task = SET_TASK_DROP;
+        replica->set_task = SET_TASK_DROP;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
-        set_moves_obey_locked(t, c, order);
+        set_moves_obey_locked(t, replica, order);
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_CLOSE_LOSS || order->kind == DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS)
-        local_replica_end_loss(t, c, order->kind == DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS);
-    c->is_redundant &= order->generation == local_replica_generation(c);
-    local_replica_refresh(t, c);
+        local_replica_end_loss(t, replica, order->kind == DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS);
+    replica->is_redundant &= order->generation == local_replica_generation(replica);
+    local_replica_refresh(t, replica);
     t->changed(t);
 }
 
-static void take_time(const struct leader_stream *a, const DfsPb__SetUpdate *m)
+static void take_time(const struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
-    if (a->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
+    if (stream->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
         return;
-    if (clock_mono_ms() - a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] <= CLOCK_READING_AGE_MAX_MS)
+    if (clock_mono_ms() - stream->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] <= CLOCK_READING_AGE_MAX_MS)
         cluster_clock_hear((struct clock_reading){m->time_ns, m->expiry_ns, m->time_is_agreed,
                                                   m->time_behind_ns, m->time_ahead_ns});
 }
@@ -391,92 +392,93 @@ static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceO
     take_room_requests(t->store, order);
 }
 
-static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate *m)
+static void take_response_locked(struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
-    if (a->listed_heartbeat == 0 || m->acked_heartbeat < a->listed_heartbeat || m->acked_heartbeat > a->heartbeat)
+    if (stream->listed_heartbeat == 0 || m->acked_heartbeat < stream->listed_heartbeat || m->acked_heartbeat > stream->heartbeat)
         return;
-    take_time(a, m);
-    bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
-    a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
-    a->table->shards.briefed_stream = a->stream;
-    store_set_draining(a->table->store, m->draining_uuids, m->n_draining_uuids);
-    take_space_order_locked(a->table, m->space);
-    replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
-                          leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
-    if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)
-        loop_timer_set(&a->leave_timer, 0);
+    take_time(stream, m);
+    bool leased = !stream->leaving && stream->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
+    stream->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
+    stream->table->shards.briefed_stream = stream->stream;
+    store_set_draining(stream->table->store, m->draining_uuids, m->n_draining_uuids);
+    take_space_order_locked(stream->table, m->space);
+    replica_table_confirm(stream->table, m->acked_heartbeat, m->in_force,
+                          leased ? stream->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS
+                                 : 0);
+    if (stream->leaving_heartbeat != 0 && m->acked_heartbeat >= stream->leaving_heartbeat)
+        loop_timer_set(&stream->leave_timer, 0);
 }
 
-static bool passes_fence(struct leader_stream *a)
+static bool passes_fence(struct leader_stream *stream)
 {
-    if (a->has_fencing_token && fence_hear(a->deps.fence, &a->fencing_token))
+    if (stream->has_fencing_token && fence_hear(stream->deps.fence, &stream->fencing_token))
         return true;
-    give_up(a, "its fencing token is not valid");
+    give_up(stream, "its fencing token is not valid");
     return false;
 }
 
 /* The sets in this message, and in all earlier ones, are already installed. */
-static void take_orders_and_respond(struct leader_stream *a, const DfsPb__SetUpdate *m, uint64_t received_ms)
+static void take_orders_and_respond(struct leader_stream *stream, const DfsPb__SetUpdate *m, uint64_t received_ms)
 {
-    pthread_mutex_lock(&a->table->lock);
+    pthread_mutex_lock(&stream->table->lock);
     for (size_t i = 0; i < m->n_orders; i++)
-        obey_locked(a->table, m->orders[i], received_ms);
+        obey_locked(stream->table, m->orders[i], received_ms);
     for (size_t i = 0; i < m->n_shard_removals; i++)
-        shard_tasks_remove_locked(a->shard_tasks, m->shard_removals[i]);
+        shard_tasks_remove_locked(stream->shard_tasks, m->shard_removals[i]);
     for (size_t i = 0; i < m->n_shard_restores; i++)
-        shard_tasks_restore_locked(a->shard_tasks, m->shard_restores[i]);
-    take_response_locked(a, m);
-    pthread_mutex_unlock(&a->table->lock);
+        shard_tasks_restore_locked(stream->shard_tasks, m->shard_restores[i]);
+    take_response_locked(stream, m);
+    pthread_mutex_unlock(&stream->table->lock);
 }
 
 static void on_taken(void *arg, const struct set_update *n)
 {
-    struct leader_stream *a = arg;
-    a->updates_pending--;
-    if (n->stream != a->stream)
+    struct leader_stream *stream = arg;
+    stream->updates_pending--;
+    if (n->stream != stream->stream)
         return;
-    link_probes_wake(a->probes);
+    link_probes_wake(stream->probes);
     if (n->rc != 0)
-        give_up(a, dfs_err_text(n->rc));
-    else if (passes_fence(a))
-        take_orders_and_respond(a, n->m, n->received_ms);
+        give_up(stream, dfs_err_text(n->rc));
+    else if (passes_fence(stream))
+        take_orders_and_respond(stream, n->m, n->received_ms);
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
 {
-    struct leader_stream *a = grpc_call_user(call);
-    if (call != a->call)
+    struct leader_stream *stream = grpc_call_user(call);
+    if (call != stream->call)
         return;
     DfsPb__SetUpdate *m = (DfsPb__SetUpdate *)grpc_unpack(&dfs_pb__set_update__descriptor, message);
     if (m == NULL) {
-        give_up(a, "a message cannot be decoded");
+        give_up(stream, "a message cannot be decoded");
         return;
     }
     if (m->fencing_token[0] != '\0')
-        a->has_fencing_token = fencing_token_parse(bytes_str(m->fencing_token), &a->fencing_token) == 0;
-    if (!passes_fence(a)) {
+        stream->has_fencing_token = fencing_token_parse(bytes_str(m->fencing_token), &stream->fencing_token) == 0;
+    if (!passes_fence(stream)) {
         dfs_pb__set_update__free_unpacked(m, NULL);
-    } else if (a->updates_pending == 0 && m->n_sets + m->n_shard_sets + m->n_locations == 0) {
-        take_orders_and_respond(a, m, clock_mono_ms());
+    } else if (stream->updates_pending == 0 && m->n_sets + m->n_shard_sets + m->n_locations == 0) {
+        take_orders_and_respond(stream, m, clock_mono_ms());
         dfs_pb__set_update__free_unpacked(m, NULL);
-    } else if (set_updates_submit(a->set_updates, m, UPDATE_FROM_LEADER, a->stream) == 0) {
-        a->updates_pending++;
+    } else if (set_updates_submit(stream->set_updates, m, UPDATE_FROM_LEADER, stream->stream) == 0) {
+        stream->updates_pending++;
     } else {
-        give_up(a, "the disks cannot keep up");
+        give_up(stream, "the disks cannot keep up");
     }
 }
 
 /* ---- the stream ---- */
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
-    struct leader_stream *a = grpc_call_user(call);
-    if (call != a->call)
+    struct leader_stream *stream = grpc_call_user(call);
+    if (call != stream->call)
         return;
     log_debug("the stream of replica sets has ended: %s %.*s", grpc_status_name(status), BYTES_SHOWN(message, 200));
-    a->call = NULL;
-    hang_up(a);
-    if (a->leaving && status == GRPC_OK)
-        loop_timer_set(&a->leave_timer, 0);
+    stream->call = NULL;
+    hang_up(stream);
+    if (stream->leaving && status == GRPC_OK)
+        loop_timer_set(&stream->leave_timer, 0);
 }
 
 /* Withdraws a request for an OUT that was not renewed in time, and returns whether it did. */
@@ -488,29 +490,30 @@ static bool expire_request(uint64_t *until_ms)
     return expired;
 }
 
-static void mark_unreported(struct leader_stream *a, bool all)
+static void mark_unreported(struct leader_stream *stream, bool all)
 {
-    struct replica_table *t = a->table;
+    struct replica_table *t = stream->table;
     struct replica_facts facts;
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        bool agreed = c->set != NULL && store_replica_facts(t->store, c->id, &facts) == 0 && facts.agreed_ns != c->agreed_ns;
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;) {
+        bool agreed = replica->set != NULL && store_replica_facts(t->store, replica->id, &facts) == 0 &&
+                      facts.agreed_ns != replica->agreed_ns;
         if (agreed)
-            c->agreed_ns = facts.agreed_ns;
-        c->unreported |= all || agreed;
-        c->unreported |= expire_request(&c->needs_out_until_ms);
-        c->unreported |= expire_request(&c->put_needs_out_until_ms);
-        c->unreported |= expire_request(&c->rejected_put_until_ms);
+            replica->agreed_ns = facts.agreed_ns;
+        replica->unreported |= all || agreed;
+        replica->unreported |= expire_request(&replica->needs_out_until_ms);
+        replica->unreported |= expire_request(&replica->put_needs_out_until_ms);
+        replica->unreported |= expire_request(&replica->rejected_put_until_ms);
     }
     if (all)
-        shard_tasks_restart_locked(a->shard_tasks);
+        shard_tasks_restart_locked(stream->shard_tasks);
     pthread_mutex_unlock(&t->lock);
 }
 
 /* While all disks are busy they may turn out to be slow, and writes then wait until the leader knows that. */
-static uint32_t heartbeat_interval_ms(const struct leader_stream *a)
+static uint32_t heartbeat_interval_ms(const struct leader_stream *stream)
 {
-    struct disks_summary disks = summarize_disks(&a->deps);
+    struct disks_summary disks = summarize_disks(&stream->deps);
 
     return disks.fast == 0 && disks.slow < disks.count ? BUSY_HEARTBEAT_MS : LEADER_STREAM_HEARTBEAT_MS;
 }
@@ -518,58 +521,59 @@ static uint32_t heartbeat_interval_ms(const struct leader_stream *a)
 static void on_timer(void *arg)
 {
     static const struct grpc_call_ops ops = {.on_message = on_message, .on_closed = on_closed};
-    struct leader_stream *a = arg;
-    if (a->channel == NULL)
+    struct leader_stream *stream = arg;
+    if (stream->channel == NULL)
         return;
-    loop_timer_set(&a->timer, heartbeat_interval_ms(a));
-    mark_unreported(a, a->call == NULL);
-    if (a->call == NULL) {
-        a->greeted = a->has_fencing_token = false;
-        a->listed_heartbeat = 0;
-        shard_reports_reset(&a->shard_reports);
-        (void)grpc_call_start(a->channel, "/dfs_pb.Sets/Attend", &ops, a, 0, &a->call); /* retried at the next heartbeat */
+    loop_timer_set(&stream->timer, heartbeat_interval_ms(stream));
+    mark_unreported(stream, stream->call == NULL);
+    if (stream->call == NULL) {
+        stream->greeted = stream->has_fencing_token = false;
+        stream->listed_heartbeat = 0;
+        shard_reports_reset(&stream->shard_reports);
+        (void)grpc_call_start(stream->channel, "/dfs_pb.Sets/Attend", &ops, stream, 0,
+                              &stream->call); /* retried at the next heartbeat */
     }
-    send_reports(a, true);
+    send_reports(stream, true);
 }
 
-void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)
+void leader_stream_follow(struct leader_stream *stream, struct grpc_channel *channel)
 {
-    if (channel == a->channel)
+    if (channel == stream->channel)
         return;
-    a->channel = channel;
-    hang_up(a);
-    loop_timer_set(&a->timer, 0);
+    stream->channel = channel;
+    hang_up(stream);
+    loop_timer_set(&stream->timer, 0);
 }
 
-int leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+int leader_stream_init(struct leader_stream *stream, const struct sets_deps *deps, struct set_updates *set_updates,
                        struct shard_tasks *shard_tasks)
 {
-    a->deps = *deps;
-    a->table = set_updates->table;
-    a->set_updates = set_updates;
-    a->shard_tasks = shard_tasks;
+    stream->deps = *deps;
+    stream->table = set_updates->table;
+    stream->set_updates = set_updates;
+    stream->shard_tasks = shard_tasks;
     set_updates->taken = on_taken;
-    set_updates->arg = a;
-    loop_timer_init(&a->timer, deps->control, on_timer, a);
-    loop_timer_init(&a->soon, deps->control, on_soon, a);
-    loop_timer_init(&a->leave_timer, deps->control, on_left, a);
-    a->message = malloc(sizeof *a->message);
-    if (a->message == NULL)
+    set_updates->arg = stream;
+    loop_timer_init(&stream->timer, deps->control, on_timer, stream);
+    loop_timer_init(&stream->soon, deps->control, on_soon, stream);
+    loop_timer_init(&stream->leave_timer, deps->control, on_left, stream);
+    stream->message = malloc(sizeof *stream->message);
+    if (stream->message == NULL)
         return DFS_ENOMEM;
-    return link_probes_new(deps->control, &a->table->member_locations, on_probes_changed, a, &a->probes);
+    return link_probes_new(deps->control, &stream->table->member_locations, on_probes_changed, stream, &stream->probes);
 }
 
-void leader_stream_stop(struct leader_stream *a)
+void leader_stream_stop(struct leader_stream *stream)
 {
-    a->call = NULL;
-    a->channel = NULL;
-    a->stream++;
-    shard_reports_reset(&a->shard_reports);
-    link_probes_free(a->probes);
-    a->probes = NULL;
-    free(a->message);
-    a->message = NULL;
-    loop_timer_release(&a->timer);
-    loop_timer_release(&a->soon);
-    loop_timer_release(&a->leave_timer);
+    stream->call = NULL;
+    stream->channel = NULL;
+    stream->stream++;
+    shard_reports_reset(&stream->shard_reports);
+    link_probes_free(stream->probes);
+    stream->probes = NULL;
+    free(stream->message);
+    stream->message = NULL;
+    loop_timer_release(&stream->timer);
+    loop_timer_release(&stream->soon);
+    loop_timer_release(&stream->leave_timer);
 }

@@ -47,17 +47,17 @@ struct leader_stream {
 };
 
 /* Call it before the loop runs. It registers for the updates that set_updates has installed. DFS_ENOMEM. */
-int leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+int leader_stream_init(struct leader_stream *stream, const struct sets_deps *deps, struct set_updates *set_updates,
                        struct shard_tasks *shard_tasks);
 /* Call it after the loop has ended. The gRPC call is freed with its channel. */
-void leader_stream_stop(struct leader_stream *a);
+void leader_stream_stop(struct leader_stream *stream);
 /* Sets the channel to the leader, which must stay valid until the next call. NULL: there is no leader that keeps sets. */
-void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel);
+void leader_stream_follow(struct leader_stream *stream, struct grpc_channel *channel);
 /* Sends a heartbeat soon if there is anything to report. */
-void leader_stream_wake(struct leader_stream *a);
+void leader_stream_wake(struct leader_stream *stream);
 /* Any thread. */
-void leader_stream_report_silent(struct leader_stream *a, const char *url);
+void leader_stream_report_silent(struct leader_stream *stream, const char *url);
 /* As sets_leave(). */
-void leader_stream_leave(struct leader_stream *a, void (*left)(void *arg), void *arg);
+void leader_stream_leave(struct leader_stream *stream, void (*left)(void *arg), void *arg);
 
 #endif

@@ -19,8 +19,9 @@
 static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
 {
     pthread_mutex_lock(&t->lock);
-    const struct local_replica *c = replica_table_find(t, volume_id);
-    bool needed = c != NULL && !c->deleted && members_ours(c->set) != NOT_OURS && (c->partial || c->stepped_down);
+    const struct local_replica *replica = replica_table_find(t, volume_id);
+    bool needed = replica != NULL && !replica->deleted && members_ours(replica->set) != NOT_OURS &&
+                  (replica->partial || replica->stepped_down);
     pthread_mutex_unlock(&t->lock);
     return needed;
 }

@@ -40,275 +40,284 @@ static bool is_managed_member(const struct members *m)
     return is_backfilling(m) || (is_full(m) && !m->unmanaged);
 }
 
-uint32_t local_replica_generation(const struct local_replica *c)
+uint32_t local_replica_generation(const struct local_replica *replica)
 {
-    return c->set != NULL ? c->set->generation : 0;
+    return replica->set != NULL ? replica->set->generation : 0;
 }
 
-bool local_replica_serves(const struct local_replica *c)
+bool local_replica_serves(const struct local_replica *replica)
 {
-    return c->shown.role == SET_IN_SYNC || c->shown.role == SET_BACKFILLING;
+    return replica->shown.role == SET_IN_SYNC || replica->shown.role == SET_BACKFILLING;
 }
 
 /* Whether the replica has moved, and acts as the member in its source directory until the set follows. */
-static bool stands_in(const struct local_replica *c, const struct members *m)
+static bool stands_in(const struct local_replica *replica, const struct members *m)
 {
-    const struct pending_move *p = &c->move.switched;
-    return c->move.state == MOVE(SWITCHED) && p->vouched && is_full(m) && strcmp(m->v[members_ours(m)]->uuid, p->from_uuid) == 0 &&
-           (c->move.continuous || m->generation == p->generation);
+    const struct pending_move *p = &replica->move.switched;
+    return replica->move.state == MOVE(SWITCHED) && p->vouched && is_full(m) &&
+           strcmp(m->v[members_ours(m)]->uuid, p->from_uuid) == 0 && (replica->move.continuous || m->generation == p->generation);
 }
 
-uint32_t local_replica_dir(const struct local_replica *c, const struct members *m)
+uint32_t local_replica_dir(const struct local_replica *replica, const struct members *m)
 {
     uint32_t i = members_ours(m);
-    return i != NOT_OURS && (is_managed_member(m) || !c->present || stands_in(c, m)) ? m->v[i]->dir_index : c->dir_index;
+    return i != NOT_OURS && (is_managed_member(m) || !replica->present || stands_in(replica, m)) ? m->v[i]->dir_index
+                                                                                                 : replica->dir_index;
 }
 
-static bool is_at_home(const struct local_replica *c, const struct members *m)
+static bool is_at_home(const struct local_replica *replica, const struct members *m)
 {
-    return c->present && (c->dir_index == local_replica_dir(c, m) || stands_in(c, m));
+    return replica->present && (replica->dir_index == local_replica_dir(replica, m) || stands_in(replica, m));
 }
 
-static bool names_its_dir(const struct local_replica *c)
+static bool names_its_dir(const struct local_replica *replica)
 {
-    return members_ours(c->set) != NOT_OURS && c->set->v[members_ours(c->set)]->dir_index == c->dir_index;
+    return members_ours(replica->set) != NOT_OURS && replica->set->v[members_ours(replica->set)]->dir_index == replica->dir_index;
 }
 
-bool local_replica_may_move(const struct local_replica *c)
+bool local_replica_may_move(const struct local_replica *replica)
 {
-    return c->present && is_full(c->set) && names_its_dir(c) && !c->stepped_down && c->set_task == SET_TASK_NONE;
+    return replica->present && is_full(replica->set) && names_its_dir(replica) && !replica->stepped_down &&
+           replica->set_task == SET_TASK_NONE;
 }
 
-bool local_replica_is_partial(const struct local_replica *c, const struct members *m)
+bool local_replica_is_partial(const struct local_replica *replica, const struct members *m)
 {
-    return is_backfilling(m) || (c->partial && !is_full(m));
+    return is_backfilling(m) || (replica->partial && !is_full(m));
 }
 
-bool local_replica_needs_creating(const struct local_replica *c, const struct members *m)
+bool local_replica_needs_creating(const struct local_replica *replica, const struct members *m)
 {
-    return is_backfilling(m) && (!is_at_home(c, m) || c->broken || c->set_task != SET_TASK_NONE);
+    return is_backfilling(m) && (!is_at_home(replica, m) || replica->broken || replica->set_task != SET_TASK_NONE);
 }
 
-bool local_replica_uses_retired_shards(const struct local_replica *c)
+bool local_replica_uses_retired_shards(const struct local_replica *replica)
 {
-    DfsPb__ShardSetState state = members_shard_set_state(c->set, c->uses.by_superblock);
-    return c->uses.by_superblock != 0 && state != LISTED(CURRENT) && state != LISTED(OLD);
+    DfsPb__ShardSetState state = members_shard_set_state(replica->set, replica->uses.by_superblock);
+    return replica->uses.by_superblock != 0 && state != LISTED(CURRENT) && state != LISTED(OLD);
 }
 
 /* A comparison is of use to the leader only once this replica has converted. */
-static bool must_compare(const struct local_replica *c)
+static bool must_compare(const struct local_replica *replica)
 {
-    for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++)
-        if (c->set->shard_sets[i].state >= LISTED(OLD) && c->set->shard_sets[i].id != c->uses.by_superblock)
-            return !c->compared;
+    for (uint32_t i = 0; replica->set != NULL && i < ARRAY_LEN(replica->set->shard_sets); i++)
+        if (replica->set->shard_sets[i].state >= LISTED(OLD) && replica->set->shard_sets[i].id != replica->uses.by_superblock)
+            return !replica->compared;
     return false;
 }
 
 /* The last in-sync member keeps serving whatever it can. */
-static bool is_of_no_use(const struct local_replica *c)
+static bool is_of_no_use(const struct local_replica *replica)
 {
-    bool last = c->set == NULL || (is_full(c->set) && c->set->full == 1);
-    return (c->broken && !c->open) || ((c->broken || c->unsaved) && !last);
+    bool last = replica->set == NULL || (is_full(replica->set) && replica->set->full == 1);
+    return (replica->broken && !replica->open) || ((replica->broken || replica->unsaved) && !last);
 }
 
-static DfsPb__ReplicaState state_of(const struct local_replica *c)
+static DfsPb__ReplicaState state_of(const struct local_replica *replica)
 {
-    if (c->set_task == SET_TASK_CREATE)
+    if (replica->set_task == SET_TASK_CREATE)
         return STATE(BACKFILLING);
-    if (c->reported_state == STATE(STUCK))
-        return c->reported_state;
-    if (!is_at_home(c, c->set))
-        return c->deleted ? STATE(DELETED) : STATE(ABSENT);
-    if (is_of_no_use(c) || c->reported_state == STATE(BROKEN))
+    if (replica->reported_state == STATE(STUCK))
+        return replica->reported_state;
+    if (!is_at_home(replica, replica->set))
+        return replica->deleted ? STATE(DELETED) : STATE(ABSENT);
+    if (is_of_no_use(replica) || replica->reported_state == STATE(BROKEN))
         return STATE(BROKEN);
-    if (c->stepped_down)
+    if (replica->stepped_down)
         return STATE(STEPPED_DOWN);
-    if (c->brought || (c->arriving && members_ours(c->set) == NOT_OURS))
+    if (replica->brought || (replica->arriving && members_ours(replica->set) == NOT_OURS))
         return STATE(BROUGHT);
-    if (is_backfilling(c->set))
-        return c->reported_state == STATE(BACKFILLED) ? c->reported_state : STATE(BACKFILLING);
-    if (!c->open || (is_managed_member(c->set) && c->set->full > 1 && !c->checked))
+    if (is_backfilling(replica->set))
+        return replica->reported_state == STATE(BACKFILLED) ? replica->reported_state : STATE(BACKFILLING);
+    if (!replica->open || (is_managed_member(replica->set) && replica->set->full > 1 && !replica->checked))
         return STATE(UNVERIFIED);
-    return c->reported_state;
+    return replica->reported_state;
 }
 
-static enum set_role role_without_set(const struct replica_table *t, const struct local_replica *c)
+static enum set_role role_without_set(const struct replica_table *t, const struct local_replica *replica)
 {
-    bool may_have_had_one = (t->incomplete >> c->dir_index & 1) != 0 || c->agreed_ns != 0 ||
-                            (c->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
-    bool waits = (c->replicated && t->in_force) || (may_have_had_one && !c->confirmed_by_leader);
-    waits |= c->move.state == MOVE(SWITCHED) && !c->move.switched.vouched;
-    return c->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
+    bool may_have_had_one = (t->incomplete >> replica->dir_index & 1) != 0 || replica->agreed_ns != 0 ||
+                            (replica->replicated && (t->had_log || t->masters == MASTERS_KEEP_SETS));
+    bool waits = (replica->replicated && t->in_force) || (may_have_had_one && !replica->confirmed_by_leader);
+    waits |= replica->move.state == MOVE(SWITCHED) && !replica->move.switched.vouched;
+    return replica->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
 }
 
 /* An unmanaged set follows files that an operator has put into another directory, but not an outdated target or source. */
-static bool is_left_by_move(const struct replica_table *t, const struct local_replica *c)
+static bool is_left_by_move(const struct replica_table *t, const struct local_replica *replica)
 {
-    return c->present && c->set->unmanaged && !names_its_dir(c) && !stands_in(c, c->set) &&
-           (c->move.state == MOVE(SWITCHED) || store_is_draining(t->store, c->dir_index));
+    return replica->present && replica->set->unmanaged && !names_its_dir(replica) && !stands_in(replica, replica->set) &&
+           (replica->move.state == MOVE(SWITCHED) || store_is_draining(t->store, replica->dir_index));
 }
 
-static enum set_role role_of(const struct replica_table *t, const struct local_replica *c)
+static enum set_role role_of(const struct replica_table *t, const struct local_replica *replica)
 {
     if (t->duplicate)
         return SET_UNKNOWN;
     if (t->masters == MASTERS_KEEP_NONE)
-        return c->partial ? SET_OUTSIDE : SET_UNMANAGED;
-    if (c->set_task != SET_TASK_NONE)
-        return c->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
-    if (c->move.state == MOVE(SWITCHED) && !c->move.switched.source_removed && !c->move.continuous && !c->confirmed_by_leader)
+        return replica->partial ? SET_OUTSIDE : SET_UNMANAGED;
+    if (replica->set_task != SET_TASK_NONE)
+        return replica->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
+    if (replica->move.state == MOVE(SWITCHED) && !replica->move.switched.source_removed && !replica->move.continuous &&
+        !replica->confirmed_by_leader)
         return SET_UNKNOWN; /* its source may have been served since, which only the leader's generation shows */
-    if (c->set == NULL)
-        return role_without_set(t, c);
-    if (c->stepped_down || members_ours(c->set) == NOT_OURS || is_left_by_move(t, c))
+    if (replica->set == NULL)
+        return role_without_set(t, replica);
+    if (replica->stepped_down || members_ours(replica->set) == NOT_OURS || is_left_by_move(t, replica))
         return SET_OUTSIDE;
-    return is_backfilling(c->set) ? SET_BACKFILLING : c->set->unmanaged ? SET_UNMANAGED : SET_IN_SYNC;
+    return is_backfilling(replica->set) ? SET_BACKFILLING : replica->set->unmanaged ? SET_UNMANAGED : SET_IN_SYNC;
 }
 
-static int set_guard(struct replica_table *t, struct local_replica *c, enum set_role role)
+static int set_guard(struct replica_table *t, struct local_replica *replica, enum set_role role)
 {
     struct replica_guard g = {.generation = 0};
-    if (c->set == NULL)
+    if (replica->set == NULL)
         return 0;
-    bool awaits = c->set->awaits || c->set->count > c->set->full; /* a returning member needs the tombstones until it is IN */
+    bool awaits = replica->set->awaits ||
+                  replica->set->count > replica->set->full; /* a returning member needs the tombstones until it is IN */
     if (role != SET_UNMANAGED)
-        g = (struct replica_guard){c->unsaved ? UINT32_MAX : c->set->generation, c->partial, awaits};
-    int rc = store_replica_guard(t->store, c->id, g);
-    c->guard_generation = rc == 0 ? g.generation : 0;
+        g = (struct replica_guard){replica->unsaved ? UINT32_MAX : replica->set->generation, replica->partial, awaits};
+    int rc = store_replica_guard(t->store, replica->id, g);
+    replica->guard_generation = rc == 0 ? g.generation : 0;
     return rc;
 }
 
 /* Publishes the view, and returns whether it changed. An unchanged view is not written, so readers keep its cache line. */
-static bool show(const struct replica_table *t, struct local_replica *c, enum set_role role, bool again)
+static bool show(const struct replica_table *t, struct local_replica *replica, enum set_role role, bool again)
 {
-    const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
+    const struct members *m = t->masters != MASTERS_KEEP_NONE ? replica->set : NULL;
     uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
-    bool checked = role == SET_IN_SYNC && (c->checked || (m != NULL && m->full == 1));
+    bool checked = role == SET_IN_SYNC && (replica->checked || (m != NULL && m->full == 1));
     bool is_sole_member = is_managed_member(m) && m->full == 1; /* it is not verified, so its loss must be known before a read */
-    bool decided = (c->set != NULL && !(is_sole_member && c->present)) || c->open || c->broken;
-    bool lacks_writes = loss_is_open(c->loss) && role != SET_UNMANAGED;
-    if (!again && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
-        c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided &&
-        c->shown.must_compare == must_compare(c) && c->shown.lacks_writes == lacks_writes)
+    bool decided = (replica->set != NULL && !(is_sole_member && replica->present)) || replica->open || replica->broken;
+    bool lacks_writes = loss_is_open(replica->loss) && role != SET_UNMANAGED;
+    if (!again && replica->shown.role == role && replica->shown.generation == generation && replica->shown.checked == checked &&
+        replica->shown.confirmed_by_leader == replica->confirmed_by_leader && replica->shown.decided == decided &&
+        replica->shown.must_compare == must_compare(replica) && replica->shown.lacks_writes == lacks_writes)
         return false;
-    CHECK((role != SET_IN_SYNC && role != SET_BACKFILLING) || (generation != 0 && c->guard_generation >= generation));
-    c->shown.serial++;
+    CHECK((role != SET_IN_SYNC && role != SET_BACKFILLING) || (generation != 0 && replica->guard_generation >= generation));
+    replica->shown.serial++;
     for (uint32_t i = 0; m != NULL && i < m->count; i++)
         if (i != ours)
-            c->shown.others[count++] = m->v[i];
-    c->shown.count = count;
-    c->shown.full = m != NULL ? m->full - is_full(m) : 0;
-    c->shown.may_degrade = m != NULL && m->may_degrade;
-    c->shown.replicas = m != NULL ? m->replicas : 0;
-    c->shown.must_compare = must_compare(c);
-    c->shown.is_coded = m != NULL && m->shard_sets[0].id != 0;
-    c->shown.rank = is_full(m) ? ours : 0;
-    c->shown.role = role;
-    c->shown.generation = generation;
-    c->shown.checked = checked;
-    c->shown.lacks_writes = lacks_writes;
-    c->shown.confirmed_by_leader = c->confirmed_by_leader;
-    c->shown.decided = decided;
-    c->shown.serial++;
+            replica->shown.others[count++] = m->v[i];
+    replica->shown.count = count;
+    replica->shown.full = m != NULL ? m->full - is_full(m) : 0;
+    replica->shown.may_degrade = m != NULL && m->may_degrade;
+    replica->shown.replicas = m != NULL ? m->replicas : 0;
+    replica->shown.must_compare = must_compare(replica);
+    replica->shown.is_coded = m != NULL && m->shard_sets[0].id != 0;
+    replica->shown.rank = is_full(m) ? ours : 0;
+    replica->shown.role = role;
+    replica->shown.generation = generation;
+    replica->shown.checked = checked;
+    replica->shown.lacks_writes = lacks_writes;
+    replica->shown.confirmed_by_leader = replica->confirmed_by_leader;
+    replica->shown.decided = decided;
+    replica->shown.serial++;
     return true;
 }
 
-static void settle_move(struct replica_table *t, struct local_replica *c)
+static void settle_move(struct replica_table *t, struct local_replica *replica)
 {
-    if (c->move.state != MOVE(SWITCHED))
+    if (replica->move.state != MOVE(SWITCHED))
         return;
-    if (t->masters == MASTERS_KEEP_NONE || (names_its_dir(c) && c->set->generation > c->move.switched.generation && !c->unsaved)) {
-        store_move_confirm(t->store, c->id);
-        c->move.state = MOVE(NONE);
-        c->unreported = true;
+    if (t->masters == MASTERS_KEEP_NONE ||
+        (names_its_dir(replica) && replica->set->generation > replica->move.switched.generation && !replica->unsaved)) {
+        store_move_confirm(t->store, replica->id);
+        replica->move.state = MOVE(NONE);
+        replica->unreported = true;
     }
-    c->move.continuous &= stands_in(c, c->set);
-    if (c->move.continuous)
-        c->move.switched.generation = c->set->generation;
+    replica->move.continuous &= stands_in(replica, replica->set);
+    if (replica->move.continuous)
+        replica->move.switched.generation = replica->set->generation;
 }
 
-static void note_loss(struct replica_table *t, struct local_replica *c)
+static void note_loss(struct replica_table *t, struct local_replica *replica)
 {
-    enum loss loss = c->open ? store_loss(t->store, c->id) : LOSS_NONE;
+    enum loss loss = replica->open ? store_loss(t->store, replica->id) : LOSS_NONE;
 
-    if (loss == c->loss)
+    if (loss == replica->loss)
         return;
-    c->loss = loss;
-    c->unreported = true;
+    replica->loss = loss;
+    replica->unreported = true;
     t->changed(t);
 }
 
 /* No backfill from a truncated replica can end.  So the last in-sync member becomes one with a loss, which its peers can supply. */
-static void concede_truncation(struct replica_table *t, struct local_replica *c)
+static void concede_truncation(struct replica_table *t, struct local_replica *replica)
 {
-    bool is_only_source = is_managed_member(c->set) && is_full(c->set) && c->set->full == 1 && c->set->count > 1;
+    bool is_only_source =
+        is_managed_member(replica->set) && is_full(replica->set) && replica->set->full == 1 && replica->set->count > 1;
 
-    if (!is_only_source || !c->confirmed_by_leader || !c->open || !c->broken || loss_is_open(c->loss))
+    if (!is_only_source || !replica->confirmed_by_leader || !replica->open || !replica->broken || loss_is_open(replica->loss))
         return;
-    if (store_loss_concede_truncation(t->store, c->id))
-        note_loss(t, c);
+    if (store_loss_concede_truncation(t->store, replica->id))
+        note_loss(t, replica);
 }
 
 /* A member of a managed set steps down only once, because the leader reinstates it when no peer is any better.  Any other replica
  * has no peer that it could be backfilled from. */
-static void settle_loss(struct replica_table *t, struct local_replica *c)
+static void settle_loss(struct replica_table *t, struct local_replica *replica)
 {
-    if (!loss_is_open(c->loss))
+    if (!loss_is_open(replica->loss))
         return;
-    if (role_of(t, c) == SET_UNMANAGED && (c->confirmed_by_leader || t->masters == MASTERS_KEEP_NONE)) {
-        store_loss_close(t->store, c->id, false);
-        note_loss(t, c);
+    if (role_of(t, replica) == SET_UNMANAGED && (replica->confirmed_by_leader || t->masters == MASTERS_KEEP_NONE)) {
+        store_loss_close(t->store, replica->id, false);
+        note_loss(t, replica);
     }
-    if (!c->loss_is_new || !is_managed_member(c->set))
+    if (!replica->loss_is_new || !is_managed_member(replica->set))
         return;
-    c->loss_is_new = false;
-    if (is_backfilling(c->set) || (c->set->count == 1 && !c->set->awaits))
+    replica->loss_is_new = false;
+    if (is_backfilling(replica->set) || (replica->set->count == 1 && !replica->set->awaits))
         return;
-    c->stepped_down = true;
-    snprintf(c->why, sizeof c->why, "it has lost acknowledged writes");
+    replica->stepped_down = true;
+    snprintf(replica->why, sizeof replica->why, "it has lost acknowledged writes");
 }
 
-static void settle(struct replica_table *t, struct local_replica *c, bool again)
+static void settle(struct replica_table *t, struct local_replica *replica, bool again)
 {
-    settle_move(t, c);
-    concede_truncation(t, c);
-    settle_loss(t, c);
-    if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
-        c->stepped_down = true;
-    if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
-        c->checked = true; /* later members are backfilled from this one */
-    enum set_role role = role_of(t, c);
-    DfsPb__ReplicaState state = state_of(c);
-    CHECK(role != SET_IN_SYNC || (!c->partial && is_at_home(c, c->set)));
-    if (set_guard(t, c, role) != 0)
+    settle_move(t, replica);
+    concede_truncation(t, replica);
+    settle_loss(t, replica);
+    if (is_managed_member(replica->set) && replica->set_task != SET_TASK_CREATE &&
+        (!is_at_home(replica, replica->set) || is_of_no_use(replica)))
+        replica->stepped_down = true;
+    if (is_full(replica->set) && replica->set->full == 1 && replica->open && replica->confirmed_by_leader)
+        replica->checked = true; /* later members are backfilled from this one */
+    enum set_role role = role_of(t, replica);
+    DfsPb__ReplicaState state = state_of(replica);
+    CHECK(role != SET_IN_SYNC || (!replica->partial && is_at_home(replica, replica->set)));
+    if (set_guard(t, replica, role) != 0)
         role = SET_UNKNOWN;                                        /* until the next scan */
-    if (state == STATE(ABSENT) && (c->present || c->opening == 0)) /* without a reason, the leader waits for it as unmounted */
-        snprintf(c->why, sizeof c->why, "its files %s", c->present ? "are in a different directory" : "were missing at startup");
-    bool changed = show(t, c, role, again) || state != c->state;
-    CHECK(!c->stepped_down || !local_replica_serves(c));
-    c->unreported |= again || state != c->state;
-    c->state = state;
+    if (state == STATE(ABSENT) &&
+        (replica->present || replica->opening == 0)) /* without a reason, the leader waits for it as unmounted */
+        snprintf(replica->why, sizeof replica->why, "its files %s",
+                 replica->present ? "are in a different directory" : "were missing at startup");
+    bool changed = show(t, replica, role, again) || state != replica->state;
+    CHECK(!replica->stepped_down || !local_replica_serves(replica));
+    replica->unreported |= again || state != replica->state;
+    replica->state = state;
     if (changed)
         t->changed(t);
 }
 
-void local_replica_refresh(struct replica_table *t, struct local_replica *c)
+void local_replica_refresh(struct replica_table *t, struct local_replica *replica)
 {
-    settle(t, c, false);
+    settle(t, replica, false);
 }
 
 void replica_table_refresh_all(struct replica_table *t)
 {
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
-        local_replica_refresh(t, c);
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;)
+        local_replica_refresh(t, replica);
 }
 
 /* ---- changes to an entry ---- */
-static void needs_confirmation(struct local_replica *c)
+static void needs_confirmation(struct local_replica *replica)
 {
-    c->confirmed_by_leader = false;
-    c->first_heartbeat = 0;
-    c->unreported = true;
+    replica->confirmed_by_leader = false;
+    replica->first_heartbeat = 0;
+    replica->unreported = true;
 }
 
 void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms)
@@ -316,11 +325,11 @@ void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_
     bool was_leased = clock_mono_ms() < t->lease_until_ms;
     t->in_force = in_force;
     t->responded = heartbeat;
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        bool due = !c->confirmed_by_leader && c->first_heartbeat != 0 && c->first_heartbeat <= heartbeat;
-        c->confirmed_by_leader |= due;
-        if (due || (c->set == NULL && c->replicated))
-            local_replica_refresh(t, c);
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;) {
+        bool due = !replica->confirmed_by_leader && replica->first_heartbeat != 0 && replica->first_heartbeat <= heartbeat;
+        replica->confirmed_by_leader |= due;
+        if (due || (replica->set == NULL && replica->replicated))
+            local_replica_refresh(t, replica);
     }
     t->dirty |= t->incomplete;
     t->incomplete = 0;
@@ -348,230 +357,235 @@ static bool makes_redundant(const struct members *old, const struct members *m)
     return true;
 }
 
-static void begin_generation(struct local_replica *c, const struct members *m)
+static void begin_generation(struct local_replica *replica, const struct members *m)
 {
-    if (c->stepped_down) /* the OUT that it asked for may still be in flight */
-        needs_confirmation(c);
+    if (replica->stepped_down) /* the OUT that it asked for may still be in flight */
+        needs_confirmation(replica);
     /* A set from disk that no leader has confirmed may come from a backup, so the check may have used the wrong peers. */
-    if (!is_full(m) || m->unmanaged || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
-        c->checked = false;
-    if (loss_is_open(c->loss)) /* a new member may have some of the writes */
-        c->checked = false;
-    c->set_task =
-        (c->kind != NULL || c->set_task == SET_TASK_CREATE) && local_replica_needs_creating(c, m) ? SET_TASK_CREATE : SET_TASK_NONE;
-    c->partial = local_replica_is_partial(c, m);
-    c->brought &= members_ours(m) == NOT_OURS;
-    c->deleted &= !is_backfilling(m);
+    if (!is_full(m) || m->unmanaged || (replica->set != NULL ? !replica->confirmed_by_leader : m->generation > 1))
+        replica->checked = false;
+    if (loss_is_open(replica->loss)) /* a new member may have some of the writes */
+        replica->checked = false;
+    replica->set_task = (replica->kind != NULL || replica->set_task == SET_TASK_CREATE) && local_replica_needs_creating(replica, m)
+                            ? SET_TASK_CREATE
+                            : SET_TASK_NONE;
+    replica->partial = local_replica_is_partial(replica, m);
+    replica->brought &= members_ours(m) == NOT_OURS;
+    replica->deleted &= !is_backfilling(m);
     /* An IN that was in flight during a restart does not cover the puts that were skipped since. */
-    c->stepped_down = c->skipped_ns != 0 && is_full(m) && m->full > 1;
-    c->skipped_ns = 0;
-    c->compared = false;
-    c->reported_state = STATE(HEALTHY);
-    c->done_bytes = c->total_bytes = 0;
-    c->source = 0;
-    if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
-        c->needs_out_until_ms = c->put_needs_out_until_ms = 0;
-    if (!c->deleted)
-        c->since_ms = clock_mono_ms();
-    c->is_redundant = makes_redundant(c->set, m);
-    if (is_full(c->set))
-        c->full_until_ms = clock_mono_ms();
-    if (!c->broken)
-        c->why[0] = '\0';
+    replica->stepped_down = replica->skipped_ns != 0 && is_full(m) && m->full > 1;
+    replica->skipped_ns = 0;
+    replica->compared = false;
+    replica->reported_state = STATE(HEALTHY);
+    replica->done_bytes = replica->total_bytes = 0;
+    replica->source = 0;
+    if (replica->set != NULL && m->full < replica->set->full) /* other changes of the set leave the stopped member in it */
+        replica->needs_out_until_ms = replica->put_needs_out_until_ms = 0;
+    if (!replica->deleted)
+        replica->since_ms = clock_mono_ms();
+    replica->is_redundant = makes_redundant(replica->set, m);
+    if (is_full(replica->set))
+        replica->full_until_ms = clock_mono_ms();
+    if (!replica->broken)
+        replica->why[0] = '\0';
 }
 
-void local_replica_install(struct replica_table *t, struct local_replica *c)
+void local_replica_install(struct replica_table *t, struct local_replica *replica)
 {
-    CHECK(c->coming->generation >= local_replica_generation(c));
-    if (c->set == NULL || !members_equal(c->set, c->coming))
-        begin_generation(c, c->coming);
-    free(c->set);
-    c->set = c->coming;
-    c->coming = NULL;
-    settle(t, c, true);
+    CHECK(replica->coming->generation >= local_replica_generation(replica));
+    if (replica->set == NULL || !members_equal(replica->set, replica->coming))
+        begin_generation(replica, replica->coming);
+    free(replica->set);
+    replica->set = replica->coming;
+    replica->coming = NULL;
+    settle(t, replica, true);
 }
 
-void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__ReplicaState state, const char *why)
+void local_replica_set_state(struct replica_table *t, struct local_replica *replica, DfsPb__ReplicaState state, const char *why)
 {
-    if (c->stepped_down)
+    if (replica->stepped_down)
         return;
-    c->stepped_down = members_ours(c->set) != NOT_OURS && (state == STATE(STEPPED_DOWN) || state == STATE(BROKEN));
-    c->checked |= state == STATE(BACKFILLED);
-    c->reported_broken |= state == STATE(BROKEN);
-    c->broken |= c->reported_broken;
-    c->reported_state = state;
-    c->unreported = true;
-    snprintf(c->why, sizeof c->why, "%s", why);
-    if (c->stepped_down)
-        log_info("the local replica of volume %" PRIu32 " leaves its replica set (generation %" PRIu32 "): %s", c->id,
-                 local_replica_generation(c), why);
-    local_replica_refresh(t, c);
+    replica->stepped_down = members_ours(replica->set) != NOT_OURS && (state == STATE(STEPPED_DOWN) || state == STATE(BROKEN));
+    replica->checked |= state == STATE(BACKFILLED);
+    replica->reported_broken |= state == STATE(BROKEN);
+    replica->broken |= replica->reported_broken;
+    replica->reported_state = state;
+    replica->unreported = true;
+    snprintf(replica->why, sizeof replica->why, "%s", why);
+    if (replica->stepped_down)
+        log_info("the local replica of volume %" PRIu32 " leaves its replica set (generation %" PRIu32 "): %s", replica->id,
+                 local_replica_generation(replica), why);
+    local_replica_refresh(t, replica);
 }
 
-void local_replica_end_loss(struct replica_table *t, struct local_replica *c, bool is_accepted)
+void local_replica_end_loss(struct replica_table *t, struct local_replica *replica, bool is_accepted)
 {
     if (is_accepted)
-        store_loss_accept(t->store, c->id);
+        store_loss_accept(t->store, replica->id);
     else
-        store_loss_close(t->store, c->id, true);
-    note_loss(t, c);
-    local_replica_refresh(t, c);
+        store_loss_close(t->store, replica->id, true);
+    note_loss(t, replica);
+    local_replica_refresh(t, replica);
 }
 
-static void disappeared(struct local_replica *c)
+static void disappeared(struct local_replica *replica)
 {
-    c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
-    c->compared = c->low_space = c->loss_is_new = false;
-    c->loss = LOSS_NONE;
-    c->uses = (struct shard_set_uses){0};
-    c->move.state = MOVE(NONE);
-    c->since_ms = clock_mono_ms();
+    replica->present = replica->open = replica->broken = replica->reported_broken = replica->checked = replica->brought =
+        replica->disk_failed = replica->stalled = false;
+    replica->compared = replica->low_space = replica->loss_is_new = false;
+    replica->loss = LOSS_NONE;
+    replica->uses = (struct shard_set_uses){0};
+    replica->move.state = MOVE(NONE);
+    replica->since_ms = clock_mono_ms();
 }
 
-void local_replica_deleted(struct replica_table *t, struct local_replica *c)
+void local_replica_deleted(struct replica_table *t, struct local_replica *replica)
 {
-    disappeared(c);
-    c->deleted = true;
-    if (c->set_task != SET_TASK_CREATE) /* a pending removal would hit the next replica here, such as one that an undo restores */
-        c->set_task = SET_TASK_NONE;
-    c->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
-    c->partial = is_backfilling(c->set);
-    if (c->set != NULL)
-        t->dirty |= 1ull << local_replica_dir(c, c->set);
-    local_replica_refresh(t, c);
+    disappeared(replica);
+    replica->deleted = true;
+    if (replica->set_task !=
+        SET_TASK_CREATE) /* a pending removal would hit the next replica here, such as one that an undo restores */
+        replica->set_task = SET_TASK_NONE;
+    replica->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
+    replica->partial = is_backfilling(replica->set);
+    if (replica->set != NULL)
+        t->dirty |= 1ull << local_replica_dir(replica, replica->set);
+    local_replica_refresh(t, replica);
 }
 
-static void drop_set(struct replica_table *t, struct local_replica *c)
+static void drop_set(struct replica_table *t, struct local_replica *replica)
 {
-    if (c->set != NULL)
-        t->dirty |= 1ull << local_replica_dir(c, c->set);
-    (void)set_guard(t, c, SET_UNMANAGED);
-    free(c->set);
-    c->set = NULL;
-    c->partial = c->unsaved = c->stepped_down = false;
-    c->reported_state = STATE(HEALTHY);
+    if (replica->set != NULL)
+        t->dirty |= 1ull << local_replica_dir(replica, replica->set);
+    (void)set_guard(t, replica, SET_UNMANAGED);
+    free(replica->set);
+    replica->set = NULL;
+    replica->partial = replica->unsaved = replica->stepped_down = false;
+    replica->reported_state = STATE(HEALTHY);
 }
 
-static void note_switch(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
+static void note_switch(struct replica_table *t, struct local_replica *replica, uint32_t dir_index)
 {
-    if (!store_move_pending(t->store, c->id, &c->move.switched))
+    if (!store_move_pending(t->store, replica->id, &replica->move.switched))
         return;
-    c->move.state = MOVE(SWITCHED);
-    c->move.to_dir = dir_index;
-    c->move.continuous = c->present && c->move.running;
-    c->unreported = true;
+    replica->move.state = MOVE(SWITCHED);
+    replica->move.to_dir = dir_index;
+    replica->move.continuous = replica->present && replica->move.running;
+    replica->unreported = true;
 }
 
-static void appeared(struct replica_table *t, struct local_replica *c, uint32_t dir_index)
+static void appeared(struct replica_table *t, struct local_replica *replica, uint32_t dir_index)
 {
-    c->present = true;
-    c->dir_index = dir_index;
-    c->since_ms = clock_mono_ms();
-    c->checked = t->started && c->set == NULL; /* a new volume has missed nothing: see opened() */
-    if (c->deleted) {                          /* this is a different replica */
-        c->replaced_ms = c->since_ms;
-        drop_set(t, c);
+    replica->present = true;
+    replica->dir_index = dir_index;
+    replica->since_ms = clock_mono_ms();
+    replica->checked = t->started && replica->set == NULL; /* a new volume has missed nothing: see opened() */
+    if (replica->deleted) {                          /* this is a different replica */
+        replica->replaced_ms = replica->since_ms;
+        drop_set(t, replica);
     }
-    if (c->deleted && c->coming != NULL && c->coming->count == 0) { /* nor does the end of the old set apply to it */
-        free(c->coming);
-        c->coming = NULL;
+    if (replica->deleted && replica->coming != NULL &&
+        replica->coming->count == 0) { /* nor does the end of the old set apply to it */
+        free(replica->coming);
+        replica->coming = NULL;
     }
-    c->deleted = false;
-    needs_confirmation(c);
+    replica->deleted = false;
+    needs_confirmation(replica);
 }
 
-static void opened(struct replica_table *t, struct local_replica *c, const struct volume_info *v, const struct replica_facts *facts)
+static void opened(struct replica_table *t, struct local_replica *replica, const struct volume_info *v,
+                   const struct replica_facts *facts)
 {
-    c->checked &= !c->open && v->file_count == 0;
-    c->open = true;
-    c->loss_is_new = loss_is_open(store_loss(t->store, c->id));
-    c->compared = false;
-    c->opening = facts->opening;
-    c->unreported = true;
+    replica->checked &= !replica->open && v->file_count == 0;
+    replica->open = true;
+    replica->loss_is_new = loss_is_open(store_loss(t->store, replica->id));
+    replica->compared = false;
+    replica->opening = facts->opening;
+    replica->unreported = true;
     t->changed(t);
-    c->agreed_ns = facts->agreed_ns;
-    c->since_ms = clock_mono_ms();
-    if (c->reported_state == STATE(BACKFILLED))
-        c->reported_state = STATE(BACKFILLING);
+    replica->agreed_ns = facts->agreed_ns;
+    replica->since_ms = clock_mono_ms();
+    if (replica->reported_state == STATE(BACKFILLED))
+        replica->reported_state = STATE(BACKFILLING);
 }
 
 /* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
-static void note_disk(const struct replica_table *t, struct local_replica *c, unsigned faults)
+static void note_disk(const struct replica_table *t, struct local_replica *replica, unsigned faults)
 {
     const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
     bool failed = (faults & VOLUME_DISK_FAILED) != 0;
-    bool intact = (faults & ~of_disk) == 0 && !c->reported_broken && c->reported_state != STATE(STEPPED_DOWN);
-    bool stalled =
-        intact && (faults != 0 ? store_disk_error(t->store, c->dir_index) == 0 : c->stalled && (c->stepped_down || c->unsaved));
-    c->unreported |= c->disk_failed != failed || c->stalled != stalled;
-    c->disk_failed = failed;
-    c->stalled = stalled;
+    bool intact = (faults & ~of_disk) == 0 && !replica->reported_broken && replica->reported_state != STATE(STEPPED_DOWN);
+    bool stalled = intact && (faults != 0 ? store_disk_error(t->store, replica->dir_index) == 0
+                                          : replica->stalled && (replica->stepped_down || replica->unsaved));
+    replica->unreported |= replica->disk_failed != failed || replica->stalled != stalled;
+    replica->disk_failed = failed;
+    replica->stalled = stalled;
 }
 
 /* The leader abandons a backfill that is STUCK for any other reason than space, so both must change in one report. */
-static void note_space(struct replica_table *t, struct local_replica *c, unsigned no_write)
+static void note_space(struct replica_table *t, struct local_replica *replica, unsigned no_write)
 {
-    bool low_space = c->partial ? (no_write & VOLUME_DISK_LOW) != 0 : no_write == VOLUME_DISK_LOW;
-    if (low_space == c->low_space)
+    bool low_space = replica->partial ? (no_write & VOLUME_DISK_LOW) != 0 : no_write == VOLUME_DISK_LOW;
+    if (low_space == replica->low_space)
         return;
-    if (!low_space && c->reported_state == STATE(STUCK))
-        c->reported_state = STATE(BACKFILLING);
-    c->low_space = low_space;
-    c->unreported = true;
+    if (!low_space && replica->reported_state == STATE(STUCK))
+        replica->reported_state = STATE(BACKFILLING);
+    replica->low_space = low_space;
+    replica->unreported = true;
     t->changed(t);
 }
 
-bool local_replica_read_uses(struct replica_table *t, struct local_replica *c)
+bool local_replica_read_uses(struct replica_table *t, struct local_replica *replica)
 {
     struct shard_set_uses uses;
-    if (!c->present || store_shard_set_uses(t->store, c->id, &uses) != 0)
+    if (!replica->present || store_shard_set_uses(t->store, replica->id, &uses) != 0)
         return false;
-    if (uses.by_superblock != c->uses.by_superblock || uses.by_conversion != c->uses.by_conversion) {
-        c->uses = uses;
-        c->compared = false;
-        c->unreported = true;
+    if (uses.by_superblock != replica->uses.by_superblock || uses.by_conversion != replica->uses.by_conversion) {
+        replica->uses = uses;
+        replica->compared = false;
+        replica->unreported = true;
         t->changed(t);
     }
     return true;
 }
 
-static void look(struct replica_table *t, struct local_replica *c)
+static void look(struct replica_table *t, struct local_replica *replica)
 {
     struct volume_info v;
     struct replica_facts facts;
-    if (!store_volume_info(t->store, c->id, &v)) {
-        if (c->present)
-            disappeared(c);
+    if (!store_volume_info(t->store, replica->id, &v)) {
+        if (replica->present)
+            disappeared(replica);
     } else if ((v.no_write & VOLUME_CLOSING) == 0) { /* while it closes, its next state is not known */
-        if (!c->open || c->dir_index != v.location_index)
-            note_switch(t, c, v.location_index);
-        if (!c->present || c->dir_index != v.location_index)
-            appeared(t, c, v.location_index);
-        if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
-            (!c->open || facts.opening != c->opening))
-            opened(t, c, &v, &facts);
-        note_loss(t, c);
-        (void)local_replica_read_uses(t, c);
-        c->replicated = replica_placement_copies(v.placement) > 1 || c->uses.by_superblock != 0;
+        if (!replica->open || replica->dir_index != v.location_index)
+            note_switch(t, replica, v.location_index);
+        if (!replica->present || replica->dir_index != v.location_index)
+            appeared(t, replica, v.location_index);
+        if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, replica->id, &facts) == 0 &&
+            (!replica->open || facts.opening != replica->opening))
+            opened(t, replica, &v, &facts);
+        note_loss(t, replica);
+        (void)local_replica_read_uses(t, replica);
+        replica->replicated = replica_placement_copies(v.placement) > 1 || replica->uses.by_superblock != 0;
         /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
-        note_disk(t, c, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
-        note_space(t, c, no_write);
-        c->broken = (no_write & OF_NO_USE) != 0;
-        if (c->broken)
-            snprintf(c->why, sizeof c->why, "%s", v.reason);
-        c->broken |= c->reported_broken;
+        note_disk(t, replica, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
+        note_space(t, replica, no_write);
+        replica->broken = (no_write & OF_NO_USE) != 0;
+        if (replica->broken)
+            snprintf(replica->why, sizeof replica->why, "%s", v.reason);
+        replica->broken |= replica->reported_broken;
     }
-    local_replica_refresh(t, c);
+    local_replica_refresh(t, replica);
 }
 
 /* ---- the table ---- */
 static struct local_replica *in_chain(struct replica_table *t, uint32_t of_id, uint32_t id)
 {
-    struct local_replica *c = t->chains[of_id % REPLICA_TABLE_CHAINS];
-    while (c != NULL && c->id != id)
-        c = c->chain;
-    return c;
+    struct local_replica *replica = t->chains[of_id % REPLICA_TABLE_CHAINS];
+    while (replica != NULL && replica->id != id)
+        replica = replica->chain;
+    return replica;
 }
 
 struct local_replica *replica_table_find(struct replica_table *t, uint32_t volume_id)
@@ -579,57 +593,57 @@ struct local_replica *replica_table_find(struct replica_table *t, uint32_t volum
     return volume_id != 0 ? in_chain(t, volume_id, volume_id) : NULL;
 }
 
-struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *c)
+struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *replica)
 {
-    c = c != NULL ? c->next : t->first;
-    while (c != NULL && c->id == 0)
-        c = c->next;
-    return c;
+    replica = replica != NULL ? replica->next : t->first;
+    while (replica != NULL && replica->id == 0)
+        replica = replica->next;
+    return replica;
 }
 
 static struct local_replica *add(struct replica_table *t, uint32_t volume_id)
 {
-    struct local_replica *c = in_chain(t, volume_id, 0);
-    if (c == NULL) {
-        c = t->count < REPLICA_TABLE_MAX ? calloc(1, sizeof *c) : NULL;
-        if (c == NULL)
+    struct local_replica *replica = in_chain(t, volume_id, 0);
+    if (replica == NULL) {
+        replica = t->count < REPLICA_TABLE_MAX ? calloc(1, sizeof *replica) : NULL;
+        if (replica == NULL)
             return NULL;
-        c->chain = t->chains[volume_id % REPLICA_TABLE_CHAINS];
-        c->next = t->first;
-        t->chains[volume_id % REPLICA_TABLE_CHAINS] = c;
-        t->first = c;
+        replica->chain = t->chains[volume_id % REPLICA_TABLE_CHAINS];
+        replica->next = t->first;
+        t->chains[volume_id % REPLICA_TABLE_CHAINS] = replica;
+        t->first = replica;
         t->count++;
     }
-    c->id = volume_id;
-    return c;
+    replica->id = volume_id;
+    return replica;
 }
 
 struct local_replica *replica_table_get(struct replica_table *t, uint32_t volume_id)
 {
-    struct local_replica *c = replica_table_find(t, volume_id);
-    if (c == NULL && volume_id != 0)
-        c = add(t, volume_id);
-    if (c != NULL)
-        look(t, c);
-    return c;
+    struct local_replica *replica = replica_table_find(t, volume_id);
+    if (replica == NULL && volume_id != 0)
+        replica = add(t, volume_id);
+    if (replica != NULL)
+        look(t, replica);
+    return replica;
 }
 
-static void clear(struct local_replica *c)
+static void clear(struct local_replica *replica)
 {
-    free(c->set);
-    free(c->coming);
-    free(c->kind);
-    free(c->move.why);
-    memset((char *)c + offsetof(struct local_replica, set), 0, sizeof *c - offsetof(struct local_replica, set));
+    free(replica->set);
+    free(replica->coming);
+    free(replica->kind);
+    free(replica->move.why);
+    memset((char *)replica + offsetof(struct local_replica, set), 0, sizeof *replica - offsetof(struct local_replica, set));
 }
 
-void local_replica_forget(struct replica_table *t, struct local_replica *c)
+void local_replica_forget(struct replica_table *t, struct local_replica *replica)
 {
-    CHECK(!c->present);
-    drop_set(t, c);
-    clear(c);
-    show(t, c, SET_UNMANAGED, true);
-    c->id = 0;
+    CHECK(!replica->present);
+    drop_set(t, replica);
+    clear(replica);
+    show(t, replica, SET_UNMANAGED, true);
+    replica->id = 0;
 }
 
 void replica_table_scan(struct replica_table *t)
@@ -638,8 +652,8 @@ void replica_table_scan(struct replica_table *t)
     uint32_t count = 0;
     (void)store_snapshot(t->store, &v, &count); /* a volume that is missed gets its entry with the first request */
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
-        look(t, c);
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;)
+        look(t, replica);
     for (uint32_t i = 0; i < count; i++)
         if (replica_table_find(t, v[i].id) == NULL)
             (void)replica_table_get(t, v[i].id);
@@ -650,37 +664,38 @@ void replica_table_scan(struct replica_table *t)
 
 void replica_table_verify(struct replica_table *t)
 {
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        CHECK(replica_table_find(t, c->id) == c && c->shown.serial % 2 == 0);
-        CHECK(c->present ? !c->deleted : !c->open);
-        CHECK(c->coming == NULL || c->coming->generation >= local_replica_generation(c));
-        CHECK(c->shown.generation == (t->masters != MASTERS_KEEP_NONE ? local_replica_generation(c) : 0));
-        if (!local_replica_serves(c))
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;) {
+        CHECK(replica_table_find(t, replica->id) == replica && replica->shown.serial % 2 == 0);
+        CHECK(replica->present ? !replica->deleted : !replica->open);
+        CHECK(replica->coming == NULL || replica->coming->generation >= local_replica_generation(replica));
+        CHECK(replica->shown.generation == (t->masters != MASTERS_KEEP_NONE ? local_replica_generation(replica) : 0));
+        if (!local_replica_serves(replica))
             continue;
-        CHECK(is_managed_member(c->set) && is_at_home(c, c->set) && c->guard_generation >= c->set->generation);
-        CHECK(!c->stepped_down && c->set_task == SET_TASK_NONE);
-        CHECK(c->state != STATE(STEPPED_DOWN) && c->state != STATE(BROKEN) && c->state != STATE(ABSENT));
+        CHECK(is_managed_member(replica->set) && is_at_home(replica, replica->set) &&
+              replica->guard_generation >= replica->set->generation);
+        CHECK(!replica->stepped_down && replica->set_task == SET_TASK_NONE);
+        CHECK(replica->state != STATE(STEPPED_DOWN) && replica->state != STATE(BROKEN) && replica->state != STATE(ABSENT));
     }
 }
 
 /* ---- views ---- */
-static void read_shown(struct replica_table *t, struct local_replica *c, struct set_view *out)
+static void read_shown(struct replica_table *t, struct local_replica *replica, struct set_view *out)
 {
-    out->role = (enum set_role)c->shown.role;
-    out->generation = c->shown.generation;
-    out->leased = c->shown.confirmed_by_leader;
-    out->checked = c->shown.checked;
-    out->lacks_writes = c->shown.lacks_writes;
-    out->must_compare = c->shown.must_compare;
-    out->is_coded = c->shown.is_coded;
-    out->replicas = c->shown.replicas;
-    out->rank = c->shown.rank;
-    out->full = c->shown.full;
-    out->count = c->shown.count;
-    out->min_replicas = c->shown.may_degrade ? t->min_replicas : MIN_REPLICAS_ALL;
+    out->role = (enum set_role)replica->shown.role;
+    out->generation = replica->shown.generation;
+    out->leased = replica->shown.confirmed_by_leader;
+    out->checked = replica->shown.checked;
+    out->lacks_writes = replica->shown.lacks_writes;
+    out->must_compare = replica->shown.must_compare;
+    out->is_coded = replica->shown.is_coded;
+    out->replicas = replica->shown.replicas;
+    out->rank = replica->shown.rank;
+    out->full = replica->shown.full;
+    out->count = replica->shown.count;
+    out->min_replicas = replica->shown.may_degrade ? t->min_replicas : MIN_REPLICAS_ALL;
     out->stopped = 0;
     for (uint32_t i = 0; i < out->count; i++) {
-        struct member_location *p = c->shown.others[i];
+        struct member_location *p = replica->shown.others[i];
         out->peers[i] = &atomic_load(&p->contact)->peer;
         out->stopped |= (uint32_t)p->stopped << i;
     }
@@ -688,12 +703,12 @@ static void read_shown(struct replica_table *t, struct local_replica *c, struct 
 
 static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
-    struct local_replica *c = replica_table_find(t, volume_id);
-    if (c == NULL)
+    struct local_replica *replica = replica_table_find(t, volume_id);
+    if (replica == NULL)
         return false;
-    uint32_t serial = c->shown.serial;
-    read_shown(t, c, out);
-    return serial % 2 == 0 && c->shown.decided && c->id == volume_id && c->shown.serial == serial;
+    uint32_t serial = replica->shown.serial;
+    read_shown(t, replica, out);
+    return serial % 2 == 0 && replica->shown.decided && replica->id == volume_id && replica->shown.serial == serial;
 }
 
 /* The slow path, for an entry that is being changed or a volume that has appeared since the last scan. */
@@ -703,9 +718,9 @@ static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct s
     bool here = store_volume_info(t->store, volume_id, &v);
     *out = (struct set_view){.role = here && volume_id != 0 ? SET_UNKNOWN : SET_UNMANAGED};
     pthread_mutex_lock(&t->lock);
-    struct local_replica *c = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
-    if (c != NULL)
-        read_shown(t, c, out);
+    struct local_replica *replica = here ? replica_table_get(t, volume_id) : replica_table_find(t, volume_id);
+    if (replica != NULL)
+        read_shown(t, replica, out);
     pthread_mutex_unlock(&t->lock);
 }
 
@@ -736,10 +751,10 @@ void replica_table_init(struct replica_table *t, struct store *store, void (*cha
 
 void replica_table_release(struct replica_table *t)
 {
-    for (struct local_replica *c = t->first, *next; c != NULL; c = next) {
-        next = c->next;
-        clear(c);
-        free(c);
+    for (struct local_replica *replica = t->first, *next; replica != NULL; replica = next) {
+        next = replica->next;
+        clear(replica);
+        free(replica);
     }
     shard_table_release(&t->shards);
     member_locations_release(&t->member_locations);

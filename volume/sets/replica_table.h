@@ -136,7 +136,7 @@ void replica_table_scan(struct replica_table *t);
 
 /* ---- with the lock ---- */
 /* Returns the next entry in use after c, or the first one if c is NULL. */
-struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *c);
+struct local_replica *replica_table_next(struct replica_table *t, struct local_replica *replica);
 /* Returns NULL if there is no entry. */
 struct local_replica *replica_table_find(struct replica_table *t, uint32_t volume_id);
 /* Finds or creates the entry, and updates it from the store. Returns NULL if memory is exhausted. */
@@ -148,31 +148,31 @@ void replica_table_verify(struct replica_table *t);
 void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms);
 
 /* Updates the volume's guard, the view and the report from the entry. */
-void local_replica_refresh(struct replica_table *t, struct local_replica *c);
+void local_replica_refresh(struct replica_table *t, struct local_replica *replica);
 /* Makes `coming` the current set. */
-void local_replica_install(struct replica_table *t, struct local_replica *c);
+void local_replica_install(struct replica_table *t, struct local_replica *replica);
 /* Records the state of the replica in this generation. */
-void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__ReplicaState state, const char *why);
+void local_replica_set_state(struct replica_table *t, struct local_replica *replica, DfsPb__ReplicaState state, const char *why);
 /* Follows ORDER_CLOSE_LOSS, or with `is_accepted` ORDER_ACCEPT_LOSS. */
-void local_replica_end_loss(struct replica_table *t, struct local_replica *c, bool is_accepted);
+void local_replica_end_loss(struct replica_table *t, struct local_replica *replica, bool is_accepted);
 /* Records that its files were deliberately removed or quarantined. */
-void local_replica_deleted(struct replica_table *t, struct local_replica *c);
-void local_replica_forget(struct replica_table *t, struct local_replica *c);
+void local_replica_deleted(struct replica_table *t, struct local_replica *replica);
+void local_replica_forget(struct replica_table *t, struct local_replica *replica);
 
 /* Whether its view shows it as an in-sync or a backfilling member of a managed set. */
-bool local_replica_serves(const struct local_replica *c);
+bool local_replica_serves(const struct local_replica *replica);
 /* Returns 0 if it has no set. */
-uint32_t local_replica_generation(const struct local_replica *c);
+uint32_t local_replica_generation(const struct local_replica *replica);
 /* Reads `uses` from the store again.  Returns false if the store cannot tell. */
-bool local_replica_read_uses(struct replica_table *t, struct local_replica *c);
+bool local_replica_read_uses(struct replica_table *t, struct local_replica *replica);
 /* Whether its superblock names a shard set that its set lists as neither current nor old. */
-bool local_replica_uses_retired_shards(const struct local_replica *c);
+bool local_replica_uses_retired_shards(const struct local_replica *replica);
 /* Whether it is served as an in-sync member, from the directory that its set names. */
-bool local_replica_may_move(const struct local_replica *c);
+bool local_replica_may_move(const struct local_replica *replica);
 /* Given the set m, which may be NULL, these return the directory that stores the set and is reported, whether the replica is
  * `partial`, and whether a volume must be created for its backfill. */
-uint32_t local_replica_dir(const struct local_replica *c, const struct members *m);
-bool local_replica_is_partial(const struct local_replica *c, const struct members *m);
-bool local_replica_needs_creating(const struct local_replica *c, const struct members *m);
+uint32_t local_replica_dir(const struct local_replica *replica, const struct members *m);
+bool local_replica_is_partial(const struct local_replica *replica, const struct members *m);
+bool local_replica_needs_creating(const struct local_replica *replica, const struct members *m);
 
 #endif

@@ -17,13 +17,13 @@ struct move_task {
     struct store_move move;
 };
 
-static void set_state(struct local_replica *c, DfsPb__MoveState state, const char *why)
+static void set_state(struct local_replica *replica, DfsPb__MoveState state, const char *why)
 {
-    free(c->move.why);
-    c->move.why = why != NULL ? strdup(why) : NULL;
-    c->move.state = state;
-    c->move.unreadable = false;
-    c->unreported = true;
+    free(replica->move.why);
+    replica->move.why = why != NULL ? strdup(why) : NULL;
+    replica->move.state = state;
+    replica->move.unreadable = false;
+    replica->unreported = true;
 }
 
 static uint32_t find_dir(struct store *store, const char *uuid)
@@ -38,33 +38,33 @@ static uint32_t find_dir(struct store *store, const char *uuid)
     return NOT_OURS;
 }
 
-void set_moves_obey_locked(struct replica_table *t, struct local_replica *c, const DfsPb__ReplicaOrder *order)
+void set_moves_obey_locked(struct replica_table *t, struct local_replica *replica, const DfsPb__ReplicaOrder *order)
 {
-    bool is_new = order->move_id != c->move.id && c->move.state != MOVE(SWITCHED);
+    bool is_new = order->move_id != replica->move.id && replica->move.state != MOVE(SWITCHED);
 
-    c->move.id = order->move_id;
-    c->unreported = true;
+    replica->move.id = order->move_id;
+    replica->unreported = true;
     if (!is_new)
         return;
     if (order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE) {
-        set_state(c, MOVE(NONE), NULL);
+        set_state(replica, MOVE(NONE), NULL);
         return;
     }
     uint32_t to_dir = find_dir(t->store, order->to_uuid);
 
-    c->move.to_dir = to_dir != NOT_OURS ? to_dir : c->dir_index;
-    c->move.source_may_remain = order->source_may_remain;
+    replica->move.to_dir = to_dir != NOT_OURS ? to_dir : replica->dir_index;
+    replica->move.source_may_remain = order->source_may_remain;
     if (to_dir != NOT_OURS)
-        set_state(c, MOVE(COPYING), NULL);
+        set_state(replica, MOVE(COPYING), NULL);
     else
-        set_state(c, MOVE(FAILED), "the server does not have the target directory");
+        set_state(replica, MOVE(FAILED), "the server does not have the target directory");
 }
 
 /* ---- on the task's thread ---- */
 
-static bool is_ordered(const struct move_task *j, const struct local_replica *c)
+static bool is_ordered(const struct move_task *j, const struct local_replica *replica)
 {
-    return c != NULL && c->move.state == MOVE(COPYING) && c->move.to_dir == j->move.to_dir && !j->task.cancelled;
+    return replica != NULL && replica->move.state == MOVE(COPYING) && replica->move.to_dir == j->move.to_dir && !j->task.cancelled;
 }
 
 static int pace(void *arg, uint32_t dir_index, uint64_t bytes)
@@ -76,13 +76,13 @@ static int pace(void *arg, uint32_t dir_index, uint64_t bytes)
     if (bytes > 0)
         return budget_spend(h->budget, dir_index, BUDGET_REPAIR, bytes);
     pthread_mutex_lock(&t->lock);
-    struct local_replica *c = replica_table_find(t, j->move.volume_id);
-    int rc = !is_ordered(j, c) ? DFS_ECANCELLED : local_replica_may_move(c) ? 0 : DFS_EDENIED;
+    struct local_replica *replica = replica_table_find(t, j->move.volume_id);
+    int rc = !is_ordered(j, replica) ? DFS_ECANCELLED : local_replica_may_move(replica) ? 0 : DFS_EDENIED;
 
     if (rc == 0) {
-        c->unreported |= c->done_bytes != j->move.done_bytes;
-        c->done_bytes = j->move.done_bytes;
-        c->total_bytes = j->move.total_bytes;
+        replica->unreported |= replica->done_bytes != j->move.done_bytes;
+        replica->done_bytes = j->move.done_bytes;
+        replica->total_bytes = j->move.total_bytes;
     }
     pthread_mutex_unlock(&t->lock);
     if (rc == DFS_EDENIED)
@@ -97,8 +97,9 @@ static uint32_t generation(void *arg)
     struct replica_table *t = h->table;
 
     pthread_mutex_lock(&t->lock);
-    const struct local_replica *c = replica_table_find(t, j->move.volume_id);
-    uint32_t now = c != NULL && c->set != NULL ? c->set->generation : 1; /* without a set, pace() cancels the move */
+    const struct local_replica *replica = replica_table_find(t, j->move.volume_id);
+    uint32_t now =
+        replica != NULL && replica->set != NULL ? replica->set->generation : 1; /* without a set, pace() cancels the move */
     pthread_mutex_unlock(&t->lock);
     return now;
 }
@@ -116,51 +117,51 @@ static int run(struct task *t)
 /* A task that has failed stays for as long as the failure is reported. */
 static bool is_wanted(struct task *t)
 {
-    const struct local_replica *c = replica_table_find(((struct set_moves *)t->arg)->table, t->key.volume_id);
+    const struct local_replica *replica = replica_table_find(((struct set_moves *)t->arg)->table, t->key.volume_id);
 
-    return c != NULL && c->move.state == (t->state == TASK_FAILED ? MOVE(FAILED) : MOVE(COPYING));
+    return replica != NULL && replica->move.state == (t->state == TASK_FAILED ? MOVE(FAILED) : MOVE(COPYING));
 }
 
 static int begin(struct task *t)
 {
-    struct local_replica *c = replica_table_find(((struct set_moves *)t->arg)->table, t->key.volume_id);
+    struct local_replica *replica = replica_table_find(((struct set_moves *)t->arg)->table, t->key.volume_id);
 
-    ((struct move_task *)t)->move = (struct store_move){.volume_id = c->id,
-                                                        .to_dir = c->move.to_dir,
-                                                        .source_may_remain = c->move.source_may_remain,
+    ((struct move_task *)t)->move = (struct store_move){.volume_id = replica->id,
+                                                        .to_dir = replica->move.to_dir,
+                                                        .source_may_remain = replica->move.source_may_remain,
                                                         .pace = pace,
                                                         .generation = generation,
                                                         .arg = t};
-    c->move.running = true;
-    c->move.from_dir = c->dir_index;
+    replica->move.running = true;
+    replica->move.from_dir = replica->dir_index;
     return 0;
 }
 
 static void end(struct task *t, int rc)
 {
     const struct move_task *j = (struct move_task *)t;
-    struct local_replica *c = replica_table_get(((struct set_moves *)t->arg)->table, t->key.volume_id);
+    struct local_replica *replica = replica_table_get(((struct set_moves *)t->arg)->table, t->key.volume_id);
 
-    if (rc != 0 && rc != DFS_ECANCELLED && is_ordered(j, c)) {
+    if (rc != 0 && rc != DFS_ECANCELLED && is_ordered(j, replica)) {
         (void)task_fail(t, j->move.why[0] != '\0' ? j->move.why : dfs_err_text(rc));
-        set_state(c, MOVE(FAILED), t->why);
-        c->move.unreadable = j->move.unreadable;
-        log_warning("cannot move volume %" PRIu32 " to another data directory: %s", c->id, t->why);
+        set_state(replica, MOVE(FAILED), t->why);
+        replica->move.unreadable = j->move.unreadable;
+        log_warning("cannot move volume %" PRIu32 " to another data directory: %s", replica->id, t->why);
     } else {
         task_set_state(t, TASK_OVER);
     }
-    if (c != NULL) {
-        c->move.running = false;
-        c->done_bytes = c->total_bytes = 0;
-        c->unreported = true;
+    if (replica != NULL) {
+        replica->move.running = false;
+        replica->done_bytes = replica->total_bytes = 0;
+        replica->unreported = true;
     }
 }
 
 void set_moves_plan_locked(struct set_moves *h)
 {
-    for (struct local_replica *c = NULL; (c = replica_table_next(h->table, c)) != NULL;)
-        if (c->move.state == MOVE(COPYING))
-            (void)tasks_want(h->tasks, (struct task_key){.kind = TASK_MOVE, .volume_id = c->id});
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(h->table, replica)) != NULL;)
+        if (replica->move.state == MOVE(COPYING))
+            (void)tasks_want(h->tasks, (struct task_key){.kind = TASK_MOVE, .volume_id = replica->id});
 }
 
 void set_moves_init(struct set_moves *h)

@@ -16,7 +16,7 @@ struct set_moves {
 /* h is filled in. */
 void set_moves_init(struct set_moves *h);
 /* Follows ORDER_MOVE or ORDER_CANCEL_MOVE. The caller holds the table's lock, and refreshes the entry. */
-void set_moves_obey_locked(struct replica_table *t, struct local_replica *c, const DfsPb__ReplicaOrder *order);
+void set_moves_obey_locked(struct replica_table *t, struct local_replica *replica, const DfsPb__ReplicaOrder *order);
 /* Adds the tasks that the table asks for. */
 void set_moves_plan_locked(struct set_moves *h);
 

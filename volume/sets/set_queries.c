@@ -63,8 +63,8 @@ static bool has_newer(struct replica_table *t, const DfsPb__SetUpdate *m)
     bool newer = false;
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < m->n_sets; i++) {
-        const struct local_replica *c = replica_table_find(t, m->sets[i]->volume_id);
-        newer |= c == NULL || m->sets[i]->generation > local_replica_generation(c);
+        const struct local_replica *replica = replica_table_find(t, m->sets[i]->volume_id);
+        newer |= replica == NULL || m->sets[i]->generation > local_replica_generation(replica);
     }
     pthread_mutex_unlock(&t->lock);
     return newer;
@@ -145,8 +145,8 @@ static void poll_begin(struct poll *p)
     p->served = p->later;
     p->later = NULL;
     pthread_mutex_lock(&t->lock);
-    const struct local_replica *c = replica_table_find(t, p->volume_id);
-    const struct members *m = c != NULL ? c->set : NULL;
+    const struct local_replica *replica = replica_table_find(t, p->volume_id);
+    const struct members *m = replica != NULL ? replica->set : NULL;
     p->generation = m != NULL ? m->generation : 0;
     p->newer = false;
     p->inconclusive = m == NULL;
@@ -311,9 +311,9 @@ static void on_refresh(void *arg)
     size_t count = 0;
     uint64_t tried = 0;
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; count < GET_SETS_MAX && (c = replica_table_next(t, c)) != NULL;)
-        if (c->deleted && c->set != NULL)
-            ids[count++] = c->id;
+    for (struct local_replica *replica = NULL; count < GET_SETS_MAX && (replica = replica_table_next(t, replica)) != NULL;)
+        if (replica->deleted && replica->set != NULL)
+            ids[count++] = replica->id;
     pthread_mutex_unlock(&t->lock);
     struct grpc_channel *channel = count > 0 && t->in_force ? q->master(q->master_arg, &tried) : NULL;
     if (channel != NULL)

@@ -27,8 +27,8 @@ static struct local_replica *replica_of(const struct task *t)
 
 static bool is_wanted(struct task *t)
 {
-    const struct local_replica *c = replica_of(t);
-    return t->key.kind == kind_of[c != NULL ? c->set_task : SET_TASK_NONE];
+    const struct local_replica *replica = replica_of(t);
+    return t->key.kind == kind_of[replica != NULL ? replica->set_task : SET_TASK_NONE];
 }
 
 /* ---- on the task thread ---- */
@@ -45,8 +45,8 @@ static bool is_still_wanted(struct set_tasks *h, struct task *t)
 static bool has_a_use(struct set_tasks *h)
 {
     pthread_mutex_lock(&h->table->lock);
-    const struct local_replica *c = replica_table_get(h->table, h->volume_id);
-    bool usable = c != NULL && c->present && !c->broken && c->dir_index == h->dir_index;
+    const struct local_replica *replica = replica_table_get(h->table, h->volume_id);
+    bool usable = replica != NULL && replica->present && !replica->broken && replica->dir_index == h->dir_index;
     pthread_mutex_unlock(&h->table->lock);
     return usable;
 }
@@ -54,8 +54,8 @@ static bool has_a_use(struct set_tasks *h)
 static bool is_unsaved(struct set_tasks *h)
 {
     pthread_mutex_lock(&h->table->lock);
-    const struct local_replica *c = replica_table_get(h->table, h->volume_id);
-    bool unsaved = c != NULL && c->unsaved;
+    const struct local_replica *replica = replica_table_get(h->table, h->volume_id);
+    bool unsaved = replica != NULL && replica->unsaved;
     pthread_mutex_unlock(&h->table->lock);
     return unsaved;
 }
@@ -108,45 +108,45 @@ static int run(struct task *t)
 
 /* ---- on the control loop ---- */
 /* A removal waits for an unhealthy disk, which could block this thread.  A draining disk is not expected to recover. */
-static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *c)
+static bool waits_for_disk(const struct set_tasks *h, const struct local_replica *replica)
 {
     struct volume_info v;
-    return c->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, c->id, &v) &&
+    return replica->set_task != SET_TASK_CREATE && store_volume_info(h->table->store, replica->id, &v) &&
            (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0 &&
-           !(c->set_task == SET_TASK_QUARANTINE && store_is_draining(h->table->store, v.location_index));
+           !(replica->set_task == SET_TASK_QUARANTINE && store_is_draining(h->table->store, v.location_index));
 }
 
 static bool is_ready(struct task *t)
 {
-    const struct local_replica *c = replica_of(t);
+    const struct local_replica *replica = replica_of(t);
     if (t->key.kind == TASK_PURGE)
         return true;
-    bool loading = c->present && !c->open && !c->broken;
-    bool lingers = c->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < c->full_until_ms + LINGER_MS;
-    return !loading && !lingers && !waits_for_disk(t->arg, c);
+    bool loading = replica->present && !replica->open && !replica->broken;
+    bool lingers = replica->set_task == SET_TASK_QUARANTINE && clock_mono_ms() < replica->full_until_ms + LINGER_MS;
+    return !loading && !lingers && !waits_for_disk(t->arg, replica);
 }
 
 /* A move is waited for only while it copies from a source that works. */
 static bool may_overtake(struct task *t)
 {
-    const struct local_replica *c = replica_of(t);
-    return !c->move.running || !c->present || c->dir_index != c->move.from_dir || c->disk_failed;
+    const struct local_replica *replica = replica_of(t);
+    return !replica->move.running || !replica->present || replica->dir_index != replica->move.from_dir || replica->disk_failed;
 }
 
 static int begin(struct task *t)
 {
     struct set_tasks *h = t->arg;
-    struct local_replica *c = replica_of(t);
+    struct local_replica *replica = replica_of(t);
     if (t->key.kind == TASK_PURGE)
         return 0;
-    h->volume_id = c->id;
-    h->generation = local_replica_generation(c);
-    h->dir_index = local_replica_dir(c, c->set);
-    h->is_redundant = h->quarantine.yields_space && c->is_redundant;
+    h->volume_id = replica->id;
+    h->generation = local_replica_generation(replica);
+    h->dir_index = local_replica_dir(replica, replica->set);
+    h->is_redundant = h->quarantine.yields_space && replica->is_redundant;
     h->why[0] = '\0';
     if (t->key.kind == TASK_CREATE) {
-        h->kind = c->kind;
-        c->kind = NULL;
+        h->kind = replica->kind;
+        replica->kind = NULL;
     }
     return 0;
 }
@@ -154,23 +154,23 @@ static int begin(struct task *t)
 /* The leader sends an order only once, so a removal that fails stays pending. */
 static void end_order(struct set_tasks *h, struct task *t, int rc)
 {
-    struct local_replica *c = replica_table_get(h->table, h->volume_id);
+    struct local_replica *replica = replica_table_get(h->table, h->volume_id);
     const char *why = h->why[0] != '\0' ? h->why : dfs_err_text(rc);
-    bool is_ordered = is_wanted(t) && local_replica_generation(c) == h->generation, creates = t->key.kind == TASK_CREATE;
+    bool is_ordered = is_wanted(t) && local_replica_generation(replica) == h->generation, creates = t->key.kind == TASK_CREATE;
     bool failed = rc != 0 && rc != DFS_ENOVOLUME;
     if (failed && task_fail(t, why) && rc != DFS_ECANCELLED)
         log_warning("cannot %s replica of volume %" PRIu32 ": %s", creates ? "create a" : "retire the", h->volume_id, why);
-    if (is_ordered && failed && !creates && c->present)
+    if (is_ordered && failed && !creates && replica->present)
         return;
     task_set_state(t, TASK_OVER);
     if (!is_ordered)
         return;
-    c->set_task = SET_TASK_NONE;
+    replica->set_task = SET_TASK_NONE;
     if (creates && rc != 0)
-        local_replica_set_state(h->table, c, DFS_PB__REPLICA_STATE__REPLICA_STUCK, why);
-    else if (!creates && !c->present && !store_has_unserved(h->table->store, c->id))
-        local_replica_deleted(h->table, c);
-    local_replica_refresh(h->table, c);
+        local_replica_set_state(h->table, replica, DFS_PB__REPLICA_STATE__REPLICA_STUCK, why);
+    else if (!creates && !replica->present && !store_has_unserved(h->table->store, replica->id))
+        local_replica_deleted(h->table, replica);
+    local_replica_refresh(h->table, replica);
 }
 
 static void end(struct task *t, int rc)
@@ -189,9 +189,9 @@ static void end(struct task *t, int rc)
 void set_tasks_plan_locked(struct set_tasks *h)
 {
     h->purge = tasks_want(h->tasks, (struct task_key){.kind = TASK_PURGE});
-    for (struct local_replica *c = NULL; (c = replica_table_next(h->table, c)) != NULL;)
-        if (c->set_task != SET_TASK_NONE)
-            (void)tasks_want(h->tasks, (struct task_key){.kind = kind_of[c->set_task], .volume_id = c->id});
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(h->table, replica)) != NULL;)
+        if (replica->set_task != SET_TASK_NONE)
+            (void)tasks_want(h->tasks, (struct task_key){.kind = kind_of[replica->set_task], .volume_id = replica->id});
 }
 
 void set_tasks_init(struct set_tasks *h, struct replica_table *table, struct tasks *tasks, uint64_t quarantine_s,

@@ -33,9 +33,9 @@ static struct replica_spec *kind_of(const DfsPb__VolumeKind *m)
     return kind;
 }
 
-static const struct members *newest(const struct local_replica *c)
+static const struct members *newest(const struct local_replica *replica)
 {
-    return c->coming != NULL ? c->coming : c->set;
+    return replica->coming != NULL ? replica->coming : replica->set;
 }
 
 /* Within a generation only the leader can update a set: `awaits` changes, and a recovered Raft log may reuse a number. */
@@ -49,44 +49,46 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
 /* Takes ownership of m. */
 static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, const struct set_update *n)
 {
-    struct local_replica *c = replica_table_get(t, told->volume_id);
+    struct local_replica *replica = replica_table_get(t, told->volume_id);
     const enum update_source source = n->source;
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
 
-    if (c != NULL && newest(c) != NULL && newest(c)->generation == m->generation && told->source != 0)
-        c->advised_source = told->source; /* a peer may have sent the set first */
+    if (replica != NULL && newest(replica) != NULL && newest(replica)->generation == m->generation && told->source != 0)
+        replica->advised_source = told->source; /* a peer may have sent the set first */
     /* The end of a set does not apply to a replica that was put here later, or the leader would have that replica quarantined. */
-    if (c == NULL || !is_newer(m, newest(c), source) ||
-        (may_lack_kind && told->kind == NULL && local_replica_needs_creating(c, m)) ||
-        (m->count == 0 && c->present && c->set == NULL && (may_lack_kind || n->received_ms < c->replaced_ms))) {
+    if (replica == NULL || !is_newer(m, newest(replica), source) ||
+        (may_lack_kind && told->kind == NULL && local_replica_needs_creating(replica, m)) ||
+        (m->count == 0 && replica->present && replica->set == NULL && (may_lack_kind || n->received_ms < replica->replaced_ms))) {
         free(m);
-        return c != NULL ? 0 : DFS_ENOMEM;
+        return replica != NULL ? 0 : DFS_ENOMEM;
     }
     if (told->kind != NULL) {
-        free(c->kind);
-        c->kind = kind_of(told->kind);
+        free(replica->kind);
+        replica->kind = kind_of(told->kind);
     }
-    free(c->coming);
-    c->coming = m;
-    c->advised_source = told->source;
+    free(replica->coming);
+    replica->coming = m;
+    replica->advised_source = told->source;
     t->in_force = t->masters != MASTERS_KEEP_NONE;
     if (source != UPDATE_FROM_DISK)
-        t->dirty |= 1ull << local_replica_dir(c, m) | 1ull << local_replica_dir(c, c->set != NULL ? c->set : m);
+        t->dirty |=
+            1ull << local_replica_dir(replica, m) | 1ull << local_replica_dir(replica, replica->set != NULL ? replica->set : m);
     return 0;
 }
 
-static bool replica_needs(const struct local_replica *c, uint64_t id)
+static bool replica_needs(const struct local_replica *replica, uint64_t id)
 {
-    return c != NULL && !c->deleted &&
-           (members_shard_set_state(newest(c), id) != DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_NONE || c->uses.by_superblock == id);
+    return replica != NULL && !replica->deleted &&
+           (members_shard_set_state(newest(replica), id) != DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_NONE ||
+            replica->uses.by_superblock == id);
 }
 
 /* One bit for each directory whose file stores the shard set: those of its holders, and that of the volume's replica. */
-static uint64_t dirs_of(struct replica_table *t, const struct known_shard_set *r)
+static uint64_t dirs_of(struct replica_table *t, const struct known_shard_set *set)
 {
-    const struct local_replica *c = replica_table_find(t, r->volume_id);
-    uint64_t dirs = c != NULL && !c->deleted ? 1ull << local_replica_dir(c, newest(c)) : 0;
-    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
+    const struct local_replica *replica = replica_table_find(t, set->volume_id);
+    uint64_t dirs = replica != NULL && !replica->deleted ? 1ull << local_replica_dir(replica, newest(replica)) : 0;
+    for (const struct known_holder *h = set->holders; h < set->holders + set->count; h++) {
         uint32_t dir_index = h->at->dir_index;
         dirs |= dir_index != NOT_OURS ? 1ull << dir_index : 0;
     }
@@ -102,37 +104,37 @@ static bool is_ours(const struct set_updates *in, const char *uuid)
 }
 
 /* The leader's version always counts, because a lost log restarts the generations.  Takes ownership of r. */
-static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *r,
+static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *set,
                                   const struct set_update *n)
 {
     struct replica_table *t = in->table;
-    const struct known_shard_set *had = shard_table_find(&t->shards, r->id);
-    if (had != NULL && n->source != UPDATE_FROM_LEADER && (had->stream != 0 || had->generation >= r->generation)) {
-        free(r);
+    const struct known_shard_set *had = shard_table_find(&t->shards, set->id);
+    if (had != NULL && n->source != UPDATE_FROM_LEADER && (had->stream != 0 || had->generation >= set->generation)) {
+        free(set);
         return 0;
     }
-    r->needed_ms = clock_mono_ms();
+    set->needed_ms = clock_mono_ms();
     if (n->source == UPDATE_FROM_LEADER) {
-        r->stream = n->stream;
-        r->encodes = is_ours(in, told->encoder_uuid);
-        r->verifies = is_ours(in, told->verifier_uuid);
-        r->may_encode = had != NULL && had->stream != 0 ? had->may_encode : n->stream == t->shards.briefed_stream;
+        set->stream = n->stream;
+        set->encodes = is_ours(in, told->encoder_uuid);
+        set->verifies = is_ours(in, told->verifier_uuid);
+        set->may_encode = had != NULL && had->stream != 0 ? had->may_encode : n->stream == t->shards.briefed_stream;
     }
-    if (n->source != UPDATE_FROM_DISK && (had == NULL || !known_shard_set_equal(had, r)))
-        t->dirty |= dirs_of(t, r) | (had != NULL ? dirs_of(t, had) : 0);
+    if (n->source != UPDATE_FROM_DISK && (had == NULL || !known_shard_set_equal(had, set)))
+        t->dirty |= dirs_of(t, set) | (had != NULL ? dirs_of(t, had) : 0);
     t->changed(t);
-    return shard_table_put(&t->shards, r);
+    return shard_table_put(&t->shards, set);
 }
 
 static int stage_shard_sets(struct set_updates *in, const struct set_update *n, struct member_location *const *known)
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < n->m->n_shard_sets; i++) {
-        struct known_shard_set *r;
-        rc = known_shard_set_from_message(n->m->shard_sets[i], known, n->m->n_locations, &r);
+        struct known_shard_set *set;
+        rc = known_shard_set_from_message(n->m->shard_sets[i], known, n->m->n_locations, &set);
         pthread_mutex_lock(&in->table->lock);
         if (rc == 0)
-            rc = stage_shard_set_locked(in, n->m->shard_sets[i], r, n);
+            rc = stage_shard_set_locked(in, n->m->shard_sets[i], set, n);
         pthread_mutex_unlock(&in->table->lock);
     }
     pthread_mutex_lock(&in->table->lock);
@@ -223,17 +225,17 @@ static int save_dir(struct set_updates *in, uint32_t dir_index)
     pthread_mutex_lock(&t->lock);
     kept.incomplete = (t->incomplete >> dir_index & 1) != 0;
     kept.partial = calloc(t->count + 1, sizeof *kept.partial);
-    for (struct local_replica *c = NULL; kept.partial != NULL && (c = replica_table_next(t, c)) != NULL;) {
-        const struct members *m = newest(c);
-        if (m == NULL || local_replica_dir(c, m) != dir_index || (c->deleted && !local_replica_is_partial(c, m)))
+    for (struct local_replica *replica = NULL; kept.partial != NULL && (replica = replica_table_next(t, replica)) != NULL;) {
+        const struct members *m = newest(replica);
+        if (m == NULL || local_replica_dir(replica, m) != dir_index || (replica->deleted && !local_replica_is_partial(replica, m)))
             continue;
-        set_list_add(&list, c->id, m);
-        if (local_replica_is_partial(c, m))
-            kept.partial[kept.n_partial++] = c->id;
+        set_list_add(&list, replica->id, m);
+        if (local_replica_is_partial(replica, m))
+            kept.partial[kept.n_partial++] = replica->id;
     }
-    for (const struct known_shard_set *r = NULL; (r = shard_table_next(&t->shards, r)) != NULL;)
-        if ((dirs_of(t, r) >> dir_index & 1) != 0)
-            known_shard_set_list(r, &list);
+    for (const struct known_shard_set *set = NULL; (set = shard_table_next(&t->shards, set)) != NULL;)
+        if ((dirs_of(t, set) >> dir_index & 1) != 0)
+            known_shard_set_list(set, &list);
     pthread_mutex_unlock(&t->lock);
     DfsPb__SetUpdate set_update = set_list_news(&list);
     kept.dir_uuid = in->uuids[dir_index];
@@ -248,11 +250,11 @@ static uint64_t take_dirty(struct replica_table *t)
 {
     pthread_mutex_lock(&t->lock);
     uint64_t dirty = t->dirty;
-    for (struct local_replica *c = NULL; t->member_locations.moved && (c = replica_table_next(t, c)) != NULL;)
-        if (c->set != NULL)
-            dirty |= 1ull << local_replica_dir(c, c->set);
-    for (const struct known_shard_set *r = NULL; t->member_locations.moved && (r = shard_table_next(&t->shards, r)) != NULL;)
-        dirty |= dirs_of(t, r);
+    for (struct local_replica *replica = NULL; t->member_locations.moved && (replica = replica_table_next(t, replica)) != NULL;)
+        if (replica->set != NULL)
+            dirty |= 1ull << local_replica_dir(replica, replica->set);
+    for (const struct known_shard_set *set = NULL; t->member_locations.moved && (set = shard_table_next(&t->shards, set)) != NULL;)
+        dirty |= dirs_of(t, set);
     t->member_locations.moved = false;
     t->dirty = 0;
     pthread_mutex_unlock(&t->lock);
@@ -280,39 +282,40 @@ static void install(struct set_updates *in)
 {
     struct replica_table *t = in->table;
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        if (c->coming == NULL && !c->unsaved)
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;) {
+        if (replica->coming == NULL && !replica->unsaved)
             continue;
-        uint32_t dir_index = local_replica_dir(c, newest(c));
+        uint32_t dir_index = local_replica_dir(replica, newest(replica));
         bool starved = (in->starved >> dir_index & 1) != 0;
-        c->unsaved = (in->failed >> dir_index & 1) != 0;
-        c->unreported |= c->starved != starved;
-        c->starved = starved;
-        if (c->coming != NULL)
-            local_replica_install(t, c);
+        replica->unsaved = (in->failed >> dir_index & 1) != 0;
+        replica->unreported |= replica->starved != starved;
+        replica->starved = starved;
+        if (replica->coming != NULL)
+            local_replica_install(t, replica);
         else
-            local_replica_refresh(t, c);
+            local_replica_refresh(t, replica);
     }
     pthread_mutex_unlock(&t->lock);
 }
 
-static bool is_over(struct replica_table *t, const struct local_replica *c)
+static bool is_over(struct replica_table *t, const struct local_replica *replica)
 {
-    bool told = t->masters != MASTERS_KEEP_SETS ? c->set == NULL : !c->unreported && c->last_heartbeat <= t->responded;
-    if (c->present || c->set_task != SET_TASK_NONE || !told || clock_mono_ms() < c->since_ms + FORGET_AFTER_MS)
+    bool told =
+        t->masters != MASTERS_KEEP_SETS ? replica->set == NULL : !replica->unreported && replica->last_heartbeat <= t->responded;
+    if (replica->present || replica->set_task != SET_TASK_NONE || !told || clock_mono_ms() < replica->since_ms + FORGET_AFTER_MS)
         return false;
-    return c->deleted || (members_ours(c->set) == NOT_OURS && !store_has_unserved(t->store, c->id));
+    return replica->deleted || (members_ours(replica->set) == NOT_OURS && !store_has_unserved(t->store, replica->id));
 }
 
 /* A holder without a file needs the shard set only if the present leader has not left it out. */
-static bool is_needed(struct replica_table *t, const struct known_shard_set *r)
+static bool is_needed(struct replica_table *t, const struct known_shard_set *set)
 {
     struct shard_file_info file;
-    if (t->shards.briefed_stream == 0 || replica_needs(replica_table_find(t, r->volume_id), r->id))
+    if (t->shards.briefed_stream == 0 || replica_needs(replica_table_find(t, set->volume_id), set->id))
         return true;
-    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
-        struct shard_place place = {r->id, h->shard, h->at->dir_index};
-        bool is_due = h->role <= DFS_PB__HOLDER_ROLE__HOLDER_ROLE_INCOMING && r->stream >= t->shards.briefed_stream;
+    for (const struct known_holder *h = set->holders; h < set->holders + set->count; h++) {
+        struct shard_place place = {set->id, h->shard, h->at->dir_index};
+        bool is_due = h->role <= DFS_PB__HOLDER_ROLE__HOLDER_ROLE_INCOMING && set->stream >= t->shards.briefed_stream;
         if (place.dir_index != NOT_OURS && (is_due || store_shard_info(t->store, place, &file)))
             return true;
     }
@@ -321,13 +324,13 @@ static bool is_needed(struct replica_table *t, const struct known_shard_set *r)
 
 static void forget_shard_sets_locked(struct replica_table *t)
 {
-    for (struct known_shard_set *r = shard_table_next(&t->shards, NULL), *next; r != NULL; r = next) {
-        next = shard_table_next(&t->shards, r);
-        if (is_needed(t, r)) {
-            r->needed_ms = clock_mono_ms();
-        } else if (clock_mono_ms() >= r->needed_ms + FORGET_AFTER_MS) {
-            t->dirty |= dirs_of(t, r);
-            shard_table_remove(&t->shards, r);
+    for (struct known_shard_set *set = shard_table_next(&t->shards, NULL), *next; set != NULL; set = next) {
+        next = shard_table_next(&t->shards, set);
+        if (is_needed(t, set)) {
+            set->needed_ms = clock_mono_ms();
+        } else if (clock_mono_ms() >= set->needed_ms + FORGET_AFTER_MS) {
+            t->dirty |= dirs_of(t, set);
+            shard_table_remove(&t->shards, set);
         }
     }
 }
@@ -335,9 +338,9 @@ static void forget_shard_sets_locked(struct replica_table *t)
 static void forget_what_is_over(struct replica_table *t)
 {
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
-        if (is_over(t, c))
-            local_replica_forget(t, c);
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;)
+        if (is_over(t, replica))
+            local_replica_forget(t, replica);
     forget_shard_sets_locked(t);
     pthread_mutex_unlock(&t->lock);
 }
@@ -379,11 +382,11 @@ static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__Se
     int rc = stage(in, &(struct set_update){.m = kept->update, .source = UPDATE_FROM_DISK});
     pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < kept->n_partial; i++) {
-        struct local_replica *c = replica_table_find(t, kept->partial[i]);
-        if (c == NULL || (c->present && c->set != NULL && members_ours(c->set) < c->set->full))
+        struct local_replica *replica = replica_table_find(t, kept->partial[i]);
+        if (replica == NULL || (replica->present && replica->set != NULL && members_ours(replica->set) < replica->set->full))
             continue; /* the mark is not about a replica that is in sync in another directory */
-        if (c->coming != NULL || (c->set != NULL && !c->present))
-            c->partial = c->coming != NULL || members_ours(c->set) >= c->set->full;
+        if (replica->coming != NULL || (replica->set != NULL && !replica->present))
+            replica->partial = replica->coming != NULL || members_ours(replica->set) >= replica->set->full;
     }
     t->incomplete |= (uint64_t)(kept->incomplete != 0) << dir_index;
     t->dirty |= (uint64_t)in->files[dir_index].uneven << dir_index;
@@ -433,11 +436,11 @@ static void remove_dir(struct set_updates *in, uint32_t dir_index)
 {
     struct replica_table *t = in->table;
     pthread_mutex_lock(&t->lock);
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
-        uint32_t ours = members_ours(c->set);
-        (void)replica_table_get(t, c->id); /* this notices that the volume is gone */
-        if (!c->present && ours != NOT_OURS && c->set->v[ours]->dir_index == dir_index)
-            local_replica_forget(t, c);
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;) {
+        uint32_t ours = members_ours(replica->set);
+        (void)replica_table_get(t, replica->id); /* this notices that the volume is gone */
+        if (!replica->present && ours != NOT_OURS && replica->set->v[ours]->dir_index == dir_index)
+            local_replica_forget(t, replica);
     }
     for (struct member_location *p = t->member_locations.first; p != NULL; p = p->next)
         if (p->dir_index == dir_index)

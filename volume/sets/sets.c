@@ -53,8 +53,9 @@ static void sets_verify(struct sets *s)
 {
     uint32_t count = 0;
     replica_table_verify(&s->table);
-    for (const struct known_shard_set *r = NULL; (r = shard_table_next(&s->table.shards, r)) != NULL; count++)
-        CHECK(shard_table_find(&s->table.shards, r->id) == r && (r->stream != 0 || !(r->encodes || r->verifies || r->may_encode)));
+    for (const struct known_shard_set *set = NULL; (set = shard_table_next(&s->table.shards, set)) != NULL; count++)
+        CHECK(shard_table_find(&s->table.shards, set->id) == set &&
+              (set->stream != 0 || !(set->encodes || set->verifies || set->may_encode)));
     CHECK(count == s->table.shards.count);
 }
 
@@ -129,9 +130,9 @@ int sets_list(struct sets *s, uint32_t **out, uint32_t *count)
     uint32_t n = 0;
     pthread_mutex_lock(&s->table.lock);
     uint32_t *ids = calloc(s->table.count + 1, sizeof *ids);
-    for (struct local_replica *c = NULL; ids != NULL && (c = replica_table_next(&s->table, c)) != NULL;)
-        if (!c->deleted && (c->set != NULL || c->shown.role == SET_UNKNOWN))
-            ids[n++] = c->id;
+    for (struct local_replica *replica = NULL; ids != NULL && (replica = replica_table_next(&s->table, replica)) != NULL;)
+        if (!replica->deleted && (replica->set != NULL || replica->shown.role == SET_UNKNOWN))
+            ids[n++] = replica->id;
     unlock(s);
     if (ids == NULL)
         return DFS_ENOMEM;
@@ -152,16 +153,16 @@ bool sets_may_move(struct sets *s)
 
 bool sets_is_partial(struct sets *s, uint32_t volume_id)
 {
-    const struct local_replica *c = lock_replica(s, volume_id);
-    bool partial = c != NULL && c->partial;
+    const struct local_replica *replica = lock_replica(s, volume_id);
+    bool partial = replica != NULL && replica->partial;
     unlock(s);
     return partial;
 }
 
 bool sets_hides(struct sets *s, uint32_t volume_id)
 {
-    const struct local_replica *c = lock_replica(s, volume_id);
-    bool hidden = c != NULL && (c->shown.lacks_writes || (c->partial && s->table.masters != MASTERS_KEEP_SETS));
+    const struct local_replica *replica = lock_replica(s, volume_id);
+    bool hidden = replica != NULL && (replica->shown.lacks_writes || (replica->partial && s->table.masters != MASTERS_KEEP_SETS));
     unlock(s);
     return hidden;
 }
@@ -218,9 +219,9 @@ void sets_await(struct sets *s, struct set_wait *w)
 
 void sets_await_settled(struct sets *s, struct set_wait *w)
 {
-    const struct local_replica *c = lock_replica(s, w->volume_id);
+    const struct local_replica *replica = lock_replica(s, w->volume_id);
     w->for_check = true;
-    w->until_ms = c != NULL ? c->since_ms + SETS_SETTLE_MS : 0;
+    w->until_ms = replica != NULL ? replica->since_ms + SETS_SETTLE_MS : 0;
     unlock(s);
     post_wait(s, w, on_await);
 }
@@ -233,18 +234,19 @@ void sets_confirm(struct sets *s, struct set_wait *w)
 /* ---- reports ---- */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__ReplicaState state, const char *why)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL && local_replica_generation(c) == generation)
-        local_replica_set_state(&s->table, c, state, why != NULL ? why : "");
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL && local_replica_generation(replica) == generation)
+        local_replica_set_state(&s->table, replica, state, why != NULL ? why : "");
     unlock(s);
 }
 
 bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    bool skips = c != NULL && c->shown.role == SET_BACKFILLING && c->reported_state != DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED;
+    struct local_replica *replica = lock_replica(s, volume_id);
+    bool skips = replica != NULL && replica->shown.role == SET_BACKFILLING &&
+                 replica->reported_state != DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED;
     if (skips)
-        c->skipped_ns = max_u64(c->skipped_ns, time_ns);
+        replica->skipped_ns = max_u64(replica->skipped_ns, time_ns);
     unlock(s);
     return skips;
 }
@@ -252,11 +254,12 @@ bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns)
 uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening, uint64_t watermark_ns)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id); /* an opening that is noticed later voids the report */
-    uint64_t skipped_ns = c != NULL && c->skipped_ns > watermark_ns ? c->skipped_ns : 0;
-    if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation && skipped_ns == 0) {
-        c->skipped_ns = 0;
-        local_replica_set_state(&s->table, c, DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED, "");
+    struct local_replica *replica = replica_table_get(&s->table, volume_id); /* an opening that is noticed later voids the report */
+    uint64_t skipped_ns = replica != NULL && replica->skipped_ns > watermark_ns ? replica->skipped_ns : 0;
+    if (replica != NULL && replica->open && replica->opening == opening && local_replica_generation(replica) == generation &&
+        skipped_ns == 0) {
+        replica->skipped_ns = 0;
+        local_replica_set_state(&s->table, replica, DFS_PB__REPLICA_STATE__REPLICA_BACKFILLED, "");
     }
     unlock(s);
     return skipped_ns;
@@ -264,19 +267,19 @@ uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t gen
 
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL) {
-        c->done_bytes = done_bytes;
-        c->total_bytes = total_bytes;
-        c->unreported = true;
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL) {
+        replica->done_bytes = done_bytes;
+        replica->total_bytes = total_bytes;
+        replica->unreported = true;
     }
     unlock(s);
 }
 
 bool sets_advised_source(struct sets *s, uint32_t volume_id, const struct set_view *view, uint32_t *peer)
 {
-    const struct local_replica *c = lock_replica(s, volume_id);
-    uint32_t source = c != NULL ? c->advised_source : 0;
+    const struct local_replica *replica = lock_replica(s, volume_id);
+    uint32_t source = replica != NULL ? replica->advised_source : 0;
 
     unlock(s);
     if (source == 0 || source > view->full)
@@ -287,11 +290,11 @@ bool sets_advised_source(struct sets *s, uint32_t volume_id, const struct set_vi
 
 void sets_report_source(struct sets *s, uint32_t volume_id, uint32_t generation, uint32_t peer)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
+    struct local_replica *replica = lock_replica(s, volume_id);
 
-    if (c != NULL && local_replica_generation(c) == generation) {
-        c->unreported |= c->source != peer + 1;
-        c->source = peer + 1;
+    if (replica != NULL && local_replica_generation(replica) == generation) {
+        replica->unreported |= replica->source != peer + 1;
+        replica->source = peer + 1;
     }
     unlock(s);
 }
@@ -299,10 +302,10 @@ void sets_report_source(struct sets *s, uint32_t volume_id, uint32_t generation,
 void sets_report_arriving(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id);
-    if (c != NULL) {
-        c->arriving = true;
-        c->since_ms = clock_mono_ms();
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
+    if (replica != NULL) {
+        replica->arriving = true;
+        replica->since_ms = clock_mono_ms();
     }
     unlock(s);
 }
@@ -310,12 +313,12 @@ void sets_report_arriving(struct sets *s, uint32_t volume_id)
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id);
-    if (c != NULL) {
-        c->arriving = false;
-        c->brought |= mounted && (members_ours(c->set) == NOT_OURS || c->stepped_down);
-        c->checked &= !mounted;
-        local_replica_refresh(&s->table, c);
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
+    if (replica != NULL) {
+        replica->arriving = false;
+        replica->brought |= mounted && (members_ours(replica->set) == NOT_OURS || replica->stepped_down);
+        replica->checked &= !mounted;
+        local_replica_refresh(&s->table, replica);
     }
     unlock(s);
 }
@@ -323,11 +326,12 @@ void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted)
 bool sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id);
-    bool retired = c != NULL && local_replica_uses_retired_shards(c);
-    if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation && !retired) {
-        c->checked = true;
-        local_replica_refresh(&s->table, c);
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
+    bool retired = replica != NULL && local_replica_uses_retired_shards(replica);
+    if (replica != NULL && replica->open && replica->opening == opening && local_replica_generation(replica) == generation &&
+        !retired) {
+        replica->checked = true;
+        local_replica_refresh(&s->table, replica);
     }
     unlock(s);
     return !retired;
@@ -336,10 +340,10 @@ bool sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation
 void sets_report_compared(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id);
-    if (c != NULL && c->open && c->opening == opening && local_replica_generation(c) == generation) {
-        c->compared = c->unreported = true;
-        local_replica_refresh(&s->table, c);
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
+    if (replica != NULL && replica->open && replica->opening == opening && local_replica_generation(replica) == generation) {
+        replica->compared = replica->unreported = true;
+        local_replica_refresh(&s->table, replica);
     }
     unlock(s);
 }
@@ -347,10 +351,10 @@ void sets_report_compared(struct sets *s, uint32_t volume_id, uint32_t generatio
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *c = replica_table_get(&s->table, volume_id);
-    if (c != NULL) {
-        c->scrub = *r;
-        c->unreported = true;
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
+    if (replica != NULL) {
+        replica->scrub = *r;
+        replica->unreported = true;
     }
     unlock(s);
 }
@@ -362,42 +366,42 @@ void sets_report_loss(struct sets *s, uint32_t volume_id)
     unlock(s);
 }
 
-static void need_out_locked(struct sets *s, struct local_replica *c, uint64_t *until_ms, uint32_t for_ms)
+static void need_out_locked(struct sets *s, struct local_replica *replica, uint64_t *until_ms, uint32_t for_ms)
 {
-    c->unreported |= *until_ms == 0;
+    replica->unreported |= *until_ms == 0;
     *until_ms = max_u64(*until_ms, clock_mono_ms() + for_ms);
     on_table_change(&s->table);
 }
 
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL && local_replica_generation(c) == generation)
-        need_out_locked(s, c, &c->needs_out_until_ms, NEEDS_OUT_WRITE_MS);
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL && local_replica_generation(replica) == generation)
+        need_out_locked(s, replica, &replica->needs_out_until_ms, NEEDS_OUT_WRITE_MS);
     unlock(s);
 }
 
 void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL && local_replica_generation(c) == generation)
-        need_out_locked(s, c, &c->put_needs_out_until_ms, NEEDS_OUT_WRITE_MS);
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL && local_replica_generation(replica) == generation)
+        need_out_locked(s, replica, &replica->put_needs_out_until_ms, NEEDS_OUT_WRITE_MS);
     unlock(s);
 }
 
 void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t generation)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL && local_replica_generation(c) == generation && !c->low_space)
-        need_out_locked(s, c, &c->rejected_put_until_ms, NEEDS_OUT_WRITE_MS);
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL && local_replica_generation(replica) == generation && !replica->low_space)
+        need_out_locked(s, replica, &replica->rejected_put_until_ms, NEEDS_OUT_WRITE_MS);
     unlock(s);
 }
 
 void sets_report_local_change(struct sets *s, uint32_t volume_id)
 {
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL && c->set != NULL)
-        need_out_locked(s, c, &c->needs_out_until_ms, NEEDS_OUT_CHANGE_MS);
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL && replica->set != NULL)
+        need_out_locked(s, replica, &replica->needs_out_until_ms, NEEDS_OUT_CHANGE_MS);
     unlock(s);
 }
 
@@ -450,20 +454,20 @@ bool sets_is_unreachable(struct sets *s, const struct peer *peer)
 static void on_deleted(void *arg, uint32_t volume_id)
 {
     struct sets *s = arg;
-    struct local_replica *c = lock_replica(s, volume_id);
-    if (c != NULL)
-        local_replica_deleted(&s->table, c);
+    struct local_replica *replica = lock_replica(s, volume_id);
+    if (replica != NULL)
+        local_replica_deleted(&s->table, replica);
     unlock(s);
 }
 
 /* ---- queries from peers ---- */
-static void list_with_shard_sets_locked(struct sets *s, const struct local_replica *c, struct set_list *list)
+static void list_with_shard_sets_locked(struct sets *s, const struct local_replica *replica, struct set_list *list)
 {
-    set_list_add(list, c->id, c->set);
-    for (uint32_t i = 0; i < ARRAY_LEN(c->set->shard_sets); i++) {
-        const struct known_shard_set *r = shard_table_find(&s->table.shards, c->set->shard_sets[i].id);
-        if (r != NULL)
-            known_shard_set_list(r, list);
+    set_list_add(list, replica->id, replica->set);
+    for (uint32_t i = 0; i < ARRAY_LEN(replica->set->shard_sets); i++) {
+        const struct known_shard_set *set = shard_table_find(&s->table.shards, replica->set->shard_sets[i].id);
+        if (set != NULL)
+            known_shard_set_list(set, list);
     }
 }
 
@@ -475,9 +479,9 @@ static int get_sets(struct rpc *call)
     if (q->n_volume_ids > GET_SETS_MAX)
         return rpc_fail(call, DFS_ETOOBIG, "at most %u volumes in one call", GET_SETS_MAX);
     for (size_t i = 0; i < q->n_volume_ids; i++) {
-        const struct local_replica *c = lock_replica(s, q->volume_ids[i]);
-        if (c != NULL && c->set != NULL)
-            list_with_shard_sets_locked(s, c, &list);
+        const struct local_replica *replica = lock_replica(s, q->volume_ids[i]);
+        if (replica != NULL && replica->set != NULL)
+            list_with_shard_sets_locked(s, replica, &list);
         unlock(s);
     }
     DfsPb__SetUpdate m = set_list_news(&list);
@@ -543,8 +547,8 @@ void sets_remove_dir(struct sets *s, uint32_t dir_index)
 
 bool sets_is_dispensable(struct sets *s, uint32_t volume_id)
 {
-    const struct local_replica *c = lock_replica(s, volume_id);
-    const struct members *m = c != NULL && s->table.masters != MASTERS_KEEP_NONE ? c->set : NULL;
+    const struct local_replica *replica = lock_replica(s, volume_id);
+    const struct members *m = replica != NULL && s->table.masters != MASTERS_KEEP_NONE ? replica->set : NULL;
     bool dispensable = m != NULL && members_ours(m) >= m->full;
     unlock(s);
     return dispensable;

@@ -10,22 +10,22 @@
 /* A damaged file may name any volume, so its shard set decides.  A whole one that names another is not that shard. */
 static void describe_locked(const struct shard_tasks *tasks, const struct shard_file_info *f, DfsPb__ShardReport *out)
 {
-    const struct known_shard_set *r = shard_table_find(&tasks->table->shards, f->place.set_id);
-    bool whole = f->state == SHARD_FILE_WHOLE && (r == NULL || r->deleted || r->volume_id == f->volume_id);
+    const struct known_shard_set *set = shard_table_find(&tasks->table->shards, f->place.set_id);
+    bool whole = f->state == SHARD_FILE_WHOLE && (set == NULL || set->deleted || set->volume_id == f->volume_id);
     dfs_pb__shard_report__init(out);
     out->shard_set_id = f->place.set_id;
     out->shard = f->place.index;
     out->dir_index = f->place.dir_index;
     out->state = !whole ? STATE(UNUSABLE) : f->bad_blocks > 0 ? STATE(CORRUPT_BLOCKS) : STATE(INTACT);
-    out->volume_id = whole ? f->volume_id : r != NULL ? r->volume_id : 0;
+    out->volume_id = whole ? f->volume_id : set != NULL ? set->volume_id : 0;
     out->data_shards = f->data_shards;
     out->parity_shards = f->parity_shards;
     out->shard_bytes = whole ? f->shard_bytes : f->file_bytes;
     out->corrupt_blocks = f->bad_blocks;
     out->offline = !f->available;
-    if (r != NULL && known_shard_set_names(r, f->place.index, f->place.dir_index, DFS_PB__HOLDER_ROLE__HOLDER_ROLE_ADMITTED) &&
+    if (set != NULL && known_shard_set_names(set, f->place.index, f->place.dir_index, DFS_PB__HOLDER_ROLE__HOLDER_ROLE_ADMITTED) &&
         !shard_tasks_is_removing_locked(tasks, f->place))
-        out->kept_generation = r->generation;
+        out->kept_generation = set->generation;
 }
 
 static int order(const DfsPb__ShardReport *a, const DfsPb__ShardReport *b)

@@ -27,10 +27,10 @@ int known_shard_set_from_message(const DfsPb__ShardSet *m, struct member_locatio
 {
     if (!is_valid(m, count))
         return DFS_EPROTO;
-    struct known_shard_set *r = malloc(sizeof *r + m->n_holders * sizeof r->holders[0]);
-    if (r == NULL)
+    struct known_shard_set *set = malloc(sizeof *set + m->n_holders * sizeof set->holders[0]);
+    if (set == NULL)
         return DFS_ENOMEM;
-    *r = (struct known_shard_set){.id = m->id,
+    *set = (struct known_shard_set){.id = m->id,
                                   .shard_bytes = m->shard_bytes,
                                   .volume_id = m->volume_id,
                                   .generation = m->generation,
@@ -38,10 +38,10 @@ int known_shard_set_from_message(const DfsPb__ShardSet *m, struct member_locatio
                                   .parity_shards = (uint8_t)m->parity_shards,
                                   .deleted = m->deleted != 0,
                                   .count = (uint32_t)m->n_holders};
-    for (uint32_t i = 0; i < r->count; i++)
-        r->holders[i] =
+    for (uint32_t i = 0; i < set->count; i++)
+        set->holders[i] =
             (struct known_holder){known[m->holders[i]->location], (uint8_t)m->holders[i]->shard, (uint8_t)m->holders[i]->role};
-    *out = r;
+    *out = set;
     return 0;
 }
 
@@ -56,46 +56,46 @@ bool known_shard_set_equal(const struct known_shard_set *a, const struct known_s
     return true;
 }
 
-bool known_shard_set_names(const struct known_shard_set *r, uint32_t shard, uint32_t dir_index, DfsPb__HolderRole role)
+bool known_shard_set_names(const struct known_shard_set *set, uint32_t shard, uint32_t dir_index, DfsPb__HolderRole role)
 {
-    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++)
+    for (const struct known_holder *h = set->holders; h < set->holders + set->count; h++)
         if (h->shard == shard && h->at->dir_index == dir_index && h->role == role)
             return true;
     return false;
 }
 
-void known_shard_set_list(const struct known_shard_set *r, struct set_list *l)
+void known_shard_set_list(const struct known_shard_set *set, struct set_list *l)
 {
-    DfsPb__ShardSet *m = set_list_add_shard_set(l, r->count);
+    DfsPb__ShardSet *m = set_list_add_shard_set(l, set->count);
     if (m == NULL)
         return;
-    m->id = r->id;
-    m->volume_id = r->volume_id;
-    m->generation = r->generation;
-    m->data_shards = r->data_shards;
-    m->parity_shards = r->parity_shards;
-    m->shard_bytes = r->shard_bytes;
-    m->deleted = r->deleted;
-    for (uint32_t i = 0; i < r->count; i++) {
-        m->holders[i]->shard = r->holders[i].shard;
-        m->holders[i]->location = set_list_index(l, r->holders[i].at);
-        m->holders[i]->role = r->holders[i].role;
+    m->id = set->id;
+    m->volume_id = set->volume_id;
+    m->generation = set->generation;
+    m->data_shards = set->data_shards;
+    m->parity_shards = set->parity_shards;
+    m->shard_bytes = set->shard_bytes;
+    m->deleted = set->deleted;
+    for (uint32_t i = 0; i < set->count; i++) {
+        m->holders[i]->shard = set->holders[i].shard;
+        m->holders[i]->location = set_list_index(l, set->holders[i].at);
+        m->holders[i]->role = set->holders[i].role;
     }
 }
 
-static void describe(const struct known_shard_set *r, struct shard_set_info *out)
+static void describe(const struct known_shard_set *set, struct shard_set_info *out)
 {
-    *out = (struct shard_set_info){.id = r->id,
-                                   .shard_bytes = r->shard_bytes,
-                                   .volume_id = r->volume_id,
-                                   .generation = r->generation,
-                                   .data_shards = r->data_shards,
-                                   .parity_shards = r->parity_shards,
-                                   .deleted = r->deleted};
+    *out = (struct shard_set_info){.id = set->id,
+                                   .shard_bytes = set->shard_bytes,
+                                   .volume_id = set->volume_id,
+                                   .generation = set->generation,
+                                   .data_shards = set->data_shards,
+                                   .parity_shards = set->parity_shards,
+                                   .deleted = set->deleted};
     for (uint32_t i = 0; i < SET_SHARDS_MAX; i++)
         out->holders[i].dir_index = out->formers[i].dir_index = out->incoming[i].dir_index = SHARD_NOT_LOCAL;
-    for (const struct known_holder *h = r->holders; h < r->holders + r->count; h++) {
-        struct shard_holder *by_shard = h->role == ROLE(ADMITTED) || r->deleted ? out->holders
+    for (const struct known_holder *h = set->holders; h < set->holders + set->count; h++) {
+        struct shard_holder *by_shard = h->role == ROLE(ADMITTED) || set->deleted ? out->holders
                                         : h->role == ROLE(FORMER)               ? out->formers
                                         : h->role == ROLE(INCOMING)             ? out->incoming
                                                                                 : NULL;
@@ -121,10 +121,11 @@ struct known_shard_set *shard_table_find(struct shard_table *t, uint64_t id)
     return *link_to(t, id);
 }
 
-struct known_shard_set *shard_table_next(struct shard_table *t, const struct known_shard_set *r)
+struct known_shard_set *shard_table_next(struct shard_table *t, const struct known_shard_set *set)
 {
-    struct known_shard_set *next = r != NULL ? r->chain : NULL;
-    for (uint64_t i = r != NULL ? r->id % SHARD_TABLE_CHAINS + 1 : 0; next == NULL && i < SHARD_TABLE_CHAINS && t->count > 0; i++)
+    struct known_shard_set *next = set != NULL ? set->chain : NULL;
+    for (uint64_t i = set != NULL ? set->id % SHARD_TABLE_CHAINS + 1 : 0; next == NULL && i < SHARD_TABLE_CHAINS && t->count > 0;
+         i++)
         next = t->chains[i];
     return next;
 }
@@ -132,36 +133,36 @@ struct known_shard_set *shard_table_next(struct shard_table *t, const struct kno
 bool shard_table_look_up(struct shard_table *t, uint64_t id, struct shard_set_info *out)
 {
     pthread_rwlock_rdlock(&t->lock);
-    const struct known_shard_set *r = shard_table_find(t, id);
-    if (r != NULL)
-        describe(r, out);
+    const struct known_shard_set *set = shard_table_find(t, id);
+    if (set != NULL)
+        describe(set, out);
     pthread_rwlock_unlock(&t->lock);
-    return r != NULL;
+    return set != NULL;
 }
 
-int shard_table_put(struct shard_table *t, struct known_shard_set *r)
+int shard_table_put(struct shard_table *t, struct known_shard_set *set)
 {
-    struct known_shard_set **at = link_to(t, r->id), *replaced = *at;
+    struct known_shard_set **at = link_to(t, set->id), *replaced = *at;
     if (replaced == NULL && t->count == SHARD_TABLE_MAX) {
-        free(r);
+        free(set);
         return DFS_ENOMEM;
     }
-    r->chain = replaced != NULL ? replaced->chain : NULL;
+    set->chain = replaced != NULL ? replaced->chain : NULL;
     t->count += replaced == NULL;
     pthread_rwlock_wrlock(&t->lock);
-    *at = r;
+    *at = set;
     pthread_rwlock_unlock(&t->lock);
     free(replaced);
     return 0;
 }
 
-void shard_table_remove(struct shard_table *t, struct known_shard_set *r)
+void shard_table_remove(struct shard_table *t, struct known_shard_set *set)
 {
     pthread_rwlock_wrlock(&t->lock);
-    *link_to(t, r->id) = r->chain;
+    *link_to(t, set->id) = set->chain;
     pthread_rwlock_unlock(&t->lock);
     t->count--;
-    free(r);
+    free(set);
 }
 
 /* Readers on many loops must not starve the writer, which holds the replica table's lock. */
@@ -172,9 +173,9 @@ void shard_table_init(struct shard_table *t)
 
 void shard_table_release(struct shard_table *t)
 {
-    for (struct known_shard_set *r = shard_table_next(t, NULL), *next; r != NULL; r = next) {
-        next = shard_table_next(t, r);
-        free(r);
+    for (struct known_shard_set *set = shard_table_next(t, NULL), *next; set != NULL; set = next) {
+        next = shard_table_next(t, set);
+        free(set);
     }
     pthread_rwlock_destroy(&t->lock);
 }

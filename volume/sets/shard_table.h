@@ -52,11 +52,11 @@ bool shard_table_look_up(struct shard_table *t, uint64_t id, struct shard_set_in
 /* Returns NULL if there is none. */
 struct known_shard_set *shard_table_find(struct shard_table *t, uint64_t id);
 /* Returns the one after r, or the first if r is NULL. */
-struct known_shard_set *shard_table_next(struct shard_table *t, const struct known_shard_set *r);
+struct known_shard_set *shard_table_next(struct shard_table *t, const struct known_shard_set *set);
 /* Takes ownership of r, even on failure, and frees the one that it replaces.  DFS_ENOMEM. */
-int shard_table_put(struct shard_table *t, struct known_shard_set *r);
+int shard_table_put(struct shard_table *t, struct known_shard_set *set);
 /* Frees r. */
-void shard_table_remove(struct shard_table *t, struct known_shard_set *r);
+void shard_table_remove(struct shard_table *t, struct known_shard_set *set);
 
 /* ---- one shard set ---- */
 /* Decodes it from a message whose locations are `known`.  *out is malloc'd.  DFS_EPROTO, DFS_ENOMEM. */
@@ -65,8 +65,8 @@ int known_shard_set_from_message(const DfsPb__ShardSet *m, struct member_locatio
 /* Compares what is stored on disk. */
 bool known_shard_set_equal(const struct known_shard_set *a, const struct known_shard_set *b);
 /* Whether that directory of this server has the role for the shard. */
-bool known_shard_set_names(const struct known_shard_set *r, uint32_t shard, uint32_t dir_index, DfsPb__HolderRole role);
+bool known_shard_set_names(const struct known_shard_set *set, uint32_t shard, uint32_t dir_index, DfsPb__HolderRole role);
 /* Appends a copy to the list. */
-void known_shard_set_list(const struct known_shard_set *r, struct set_list *l);
+void known_shard_set_list(const struct known_shard_set *set, struct set_list *l);
 
 #endif

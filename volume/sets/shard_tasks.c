@@ -34,12 +34,13 @@ static struct task_entry *entry_of(struct task *t)
 
 /* ---- what the sets ask for ---- */
 /* A replica that uses a closed or unlisted shard set waits for the leader, whose log may be the one that is outdated. */
-static bool needs_conversion(const struct local_replica *c)
+static bool needs_conversion(const struct local_replica *replica)
 {
-    uint64_t used = c->uses.by_superblock;
-    if (!c->present || c->set == NULL || c->shown.role != SET_IN_SYNC || used == members_current_shard_set(c->set))
+    uint64_t used = replica->uses.by_superblock;
+    if (!replica->present || replica->set == NULL || replica->shown.role != SET_IN_SYNC ||
+        used == members_current_shard_set(replica->set))
         return false;
-    return used == 0 || members_shard_set_state(c->set, used) == LISTED(OLD);
+    return used == 0 || members_shard_set_state(replica->set, used) == LISTED(OLD);
 }
 
 /* For a task that is done.  A backfill can undo a conversion, and a shard can be lost before it is admitted. */
@@ -56,62 +57,63 @@ static bool is_wanted(struct task *task)
 {
     struct replica_table *t = ((struct task_lane *)task->arg)->table;
     const struct task_key *k = &task->key;
-    const struct known_shard_set *r = shard_table_find(&t->shards, k->shard_set_id);
-    const struct local_replica *c = replica_table_find(t, k->volume_id);
-    bool is_next = r != NULL && c != NULL && members_shard_set_state(c->set, k->shard_set_id) == LISTED(NEXT);
+    const struct known_shard_set *set = shard_table_find(&t->shards, k->shard_set_id);
+    const struct local_replica *replica = replica_table_find(t, k->volume_id);
+    bool is_next = set != NULL && replica != NULL && members_shard_set_state(replica->set, k->shard_set_id) == LISTED(NEXT);
     if (task->state == TASK_DONE && is_undone(t->store, k))
         return false;
     switch (k->kind) {
     case TASK_ENCODE:
-        return is_next && r->encodes;
+        return is_next && set->encodes;
     case TASK_VERIFY:
-        return is_next && r->verifies;
+        return is_next && set->verifies;
     case TASK_CONVERT:
-        return c != NULL && needs_conversion(c) && k->shard_set_id == members_current_shard_set(c->set);
+        return replica != NULL && needs_conversion(replica) && k->shard_set_id == members_current_shard_set(replica->set);
     case TASK_REBUILD:
-        return r != NULL && known_shard_set_names(r, k->shard, k->dir_index, ROLE(INCOMING));
+        return set != NULL && known_shard_set_names(set, k->shard, k->dir_index, ROLE(INCOMING));
     case TASK_RESTORE:
         return entry_of(task)->ordered;
     default:
-        return entry_of(task)->ordered && r != NULL && known_shard_set_names(r, k->shard, k->dir_index, ROLE(RELEASED));
+        return entry_of(task)->ordered && set != NULL && known_shard_set_names(set, k->shard, k->dir_index, ROLE(RELEASED));
     }
 }
 
-static void add_replica_tasks(struct shard_tasks *h, const struct local_replica *c)
+static void add_replica_tasks(struct shard_tasks *h, const struct local_replica *replica)
 {
-    if (needs_conversion(c))
-        (void)tasks_want(
-            h->tasks,
-            (struct task_key){.kind = TASK_CONVERT, .volume_id = c->id, .shard_set_id = members_current_shard_set(c->set)});
-    for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++) {
-        const struct listed_shard_set *listed = &c->set->shard_sets[i];
-        const struct known_shard_set *r = listed->state == LISTED(NEXT) ? shard_table_find(&h->table->shards, listed->id) : NULL;
-        if (r != NULL && (r->encodes || r->verifies))
-            (void)tasks_want(
-                h->tasks,
-                (struct task_key){.kind = r->encodes ? TASK_ENCODE : TASK_VERIFY, .volume_id = c->id, .shard_set_id = r->id});
+    if (needs_conversion(replica))
+        (void)tasks_want(h->tasks, (struct task_key){.kind = TASK_CONVERT,
+                                                     .volume_id = replica->id,
+                                                     .shard_set_id = members_current_shard_set(replica->set)});
+    for (uint32_t i = 0; replica->set != NULL && i < ARRAY_LEN(replica->set->shard_sets); i++) {
+        const struct listed_shard_set *listed = &replica->set->shard_sets[i];
+        const struct known_shard_set *set = listed->state == LISTED(NEXT) ? shard_table_find(&h->table->shards, listed->id) : NULL;
+        if (set != NULL && (set->encodes || set->verifies))
+            (void)tasks_want(h->tasks, (struct task_key){.kind = set->encodes ? TASK_ENCODE : TASK_VERIFY,
+                                                         .volume_id = replica->id,
+                                                         .shard_set_id = set->id});
     }
 }
 
 void shard_tasks_plan_locked(struct shard_tasks *h)
 {
     struct replica_table *t = h->table;
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
-        add_replica_tasks(h, c);
-    for (const struct known_shard_set *r = NULL; (r = shard_table_next(&t->shards, r)) != NULL;)
-        for (const struct known_holder *at = r->holders; at < r->holders + r->count; at++)
+    for (struct local_replica *replica = NULL; (replica = replica_table_next(t, replica)) != NULL;)
+        add_replica_tasks(h, replica);
+    for (const struct known_shard_set *set = NULL; (set = shard_table_next(&t->shards, set)) != NULL;)
+        for (const struct known_holder *at = set->holders; at < set->holders + set->count; at++)
             if (at->role == ROLE(INCOMING) && at->at->dir_index != NOT_OURS)
-                (void)tasks_want(h->tasks, (struct task_key){TASK_REBUILD, r->volume_id, r->id, at->shard, at->at->dir_index, 0});
+                (void)tasks_want(h->tasks,
+                                 (struct task_key){TASK_REBUILD, set->volume_id, set->id, at->shard, at->at->dir_index, 0});
 }
 
 void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval *order)
 {
-    const struct known_shard_set *r = shard_table_find(&h->table->shards, order->shard_set_id);
-    if (r == NULL || r->generation != order->generation || order->dir_index == NOT_OURS ||
-        !known_shard_set_names(r, order->shard, order->dir_index, ROLE(RELEASED)))
+    const struct known_shard_set *set = shard_table_find(&h->table->shards, order->shard_set_id);
+    if (set == NULL || set->generation != order->generation || order->dir_index == NOT_OURS ||
+        !known_shard_set_names(set, order->shard, order->dir_index, ROLE(RELEASED)))
         return;
     struct task_entry *e =
-        entry_of(tasks_want(h->tasks, (struct task_key){TASK_REMOVE, r->volume_id, r->id, order->shard, order->dir_index, 0}));
+        entry_of(tasks_want(h->tasks, (struct task_key){TASK_REMOVE, set->volume_id, set->id, order->shard, order->dir_index, 0}));
     if (e == NULL)
         return;
     e->ordered = true;
@@ -193,15 +195,15 @@ static bool is_ready(struct task *task)
 {
     struct replica_table *t = ((struct task_lane *)task->arg)->table;
     const struct task_key *k = &task->key;
-    const struct known_shard_set *r = shard_table_find(&t->shards, k->shard_set_id);
-    const struct local_replica *c = replica_table_find(t, k->volume_id);
+    const struct known_shard_set *set = shard_table_find(&t->shards, k->shard_set_id);
+    const struct local_replica *replica = replica_table_find(t, k->volume_id);
     if (k->kind == TASK_RESTORE)
         return true;
-    if (k->shard_set_id != 0 && (r == NULL || r->stream == 0))
+    if (k->shard_set_id != 0 && (set == NULL || set->stream == 0))
         return false;
     if (k->kind == TASK_REBUILD)
         return !is_beside_rebuild(task);
-    return k->kind == TASK_REMOVE || (c->open && c->shown.checked && c->confirmed_by_leader);
+    return k->kind == TASK_REMOVE || (replica->open && replica->shown.checked && replica->confirmed_by_leader);
 }
 
 static struct task_run *free_run(struct shard_tasks *h, enum task_kind kind)
@@ -230,12 +232,12 @@ static int begin(struct task *t)
     entry_of(t)->run = own;
     entry_of(t)->done_bytes = entry_of(t)->total_bytes = 0;
     if (k->kind == TASK_ENCODE) {
-        struct known_shard_set *r = shard_table_find(&lane->table->shards, k->shard_set_id);
-        if (!r->may_encode) {
+        struct known_shard_set *set = shard_table_find(&lane->table->shards, k->shard_set_id);
+        if (!set->may_encode) {
             snprintf(own->task.why, sizeof own->task.why, "the server was restarted, or cut off from the leader");
             return DFS_EDENIED;
         }
-        r->may_encode = false;
+        set->may_encode = false;
     }
     return lane->worker != NULL ? 0 : DFS_EUNSUPPORTED;
 }

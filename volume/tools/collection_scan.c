@@ -25,7 +25,7 @@ static int take_needle(void *arg, const ProtobufCMessage *message)
     return rc == DFS_ECORRUPT ? 0 : rc;
 }
 
-static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t volume_id)
+static int scan_volume(struct collection_scan *scan, struct catalog *catalog, uint32_t volume_id)
 {
     VolumeServerPb__ReadAllNeedlesRequest q = VOLUME_SERVER_PB__READ_ALL_NEEDLES_REQUEST__INIT;
     struct grpc_sync_call call = {.path = "/volume_server_pb.VolumeServer/ReadAllNeedles",
@@ -33,7 +33,7 @@ static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t
                                   .response_type = &volume_server_pb__read_all_needles_response__descriptor};
     struct addr replicas[CATALOG_REPLICAS_MAX];
     size_t count = 0;
-    int rc = catalog_locate(k, volume_id, replicas, &count);
+    int rc = catalog_locate(catalog, volume_id, replicas, &count);
 
     q.skips_headers = scan->skips_headers;
     q.n_volume_ids = 1;
@@ -45,7 +45,7 @@ static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t
 
         call.to = &replicas[i];
         call.why[0] = '\0';
-        rc = grpc_caller_each(k->caller, &call, take_needle, &replica);
+        rc = grpc_caller_each(catalog->caller, &call, take_needle, &replica);
         if (rc == 0 && replica.has_corrupt)
             rc = DFS_ECORRUPT;
     }
@@ -55,37 +55,37 @@ static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t
     return rc == DFS_ENOMEM ? rc : 0;
 }
 
-static void describe_catalog(const struct catalog *k, char why[COLLECTION_SCAN_WHY_MAX])
+static void describe_catalog(const struct catalog *catalog, char why[COLLECTION_SCAN_WHY_MAX])
 {
-    if (k->unavailable > 0)
+    if (catalog->unavailable > 0)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "%s no up-to-date replica online",
-                 phrase_count(k->unavailable, "volume has", "volumes have").text);
-    else if (k->lacks_volumes)
+                 phrase_count(catalog->unavailable, "volume has", "volumes have").text);
+    else if (catalog->lacks_volumes)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "a volume or a data directory cannot be read");
-    else if (k->starting || k->servers == 0)
+    else if (catalog->starting || catalog->servers == 0)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "volume servers are still starting");
 }
 
 int collection_scan_run(struct collection_scan *scan)
 {
-    struct catalog k;
-    int rc = catalog_open(&k, scan->masters);
+    struct catalog catalog;
+    int rc = catalog_open(&catalog, scan->masters);
 
     scan->incomplete[0] = '\0';
     if (rc != 0)
         snprintf(scan->incomplete, sizeof scan->incomplete, "cannot query the masters: %s",
-                 k.why[0] != '\0' ? k.why : dfs_err_text(rc));
+                 catalog.why[0] != '\0' ? catalog.why : dfs_err_text(rc));
     else
-        describe_catalog(&k, scan->incomplete);
-    for (size_t i = 0; i < k.count && rc == 0 && scan->collection != NULL; i++) {
-        if (strcmp(k.volumes[i].collection, scan->collection) != 0 &&
-            !collection_has_base(k.volumes[i].collection, scan->collection))
+        describe_catalog(&catalog, scan->incomplete);
+    for (size_t i = 0; i < catalog.count && rc == 0 && scan->collection != NULL; i++) {
+        if (strcmp(catalog.volumes[i].collection, scan->collection) != 0 &&
+            !collection_has_base(catalog.volumes[i].collection, scan->collection))
             continue;
         if (scan->take_volume != NULL)
-            rc = scan->take_volume(scan->arg, k.volumes[i].id, k.volumes[i].collection);
+            rc = scan->take_volume(scan->arg, catalog.volumes[i].id, catalog.volumes[i].collection);
         if (rc == 0)
-            rc = scan_volume(scan, &k, k.volumes[i].id);
+            rc = scan_volume(scan, &catalog, catalog.volumes[i].id);
     }
-    catalog_close(&k);
+    catalog_close(&catalog);
     return rc;
 }

@@ -17,38 +17,38 @@
 
 /* ---- reading ---- */
 
-static int read_record(struct store *store, uint32_t volume_id, struct file_version *p, char *record, size_t n)
+static int read_record(struct store *store, uint32_t volume_id, struct file_version *file, char *record, size_t n)
 {
-    struct trash_span span = {.versions = p, .count = 1, .n = n};
+    struct trash_span span = {.versions = file, .count = 1, .n = n};
     int rc = trash_read(store, volume_id, &span, record);
 
     if (rc != DFS_ESTALE)
         return rc;
-    rc = trash_relocate(store, volume_id, p);
+    rc = trash_relocate(store, volume_id, file);
     return rc == 0 ? trash_read(store, volume_id, &span, record) : rc;
 }
 
 /* The size comes from the request, so memory is allocated only if the disk agrees. *record is malloc'd, or NULL if it does not. */
-static int load_record(struct store *store, uint32_t volume_id, struct file_version *p, char **record)
+static int load_record(struct store *store, uint32_t volume_id, struct file_version *file, char **record)
 {
     uint8_t head[NEEDLE_HEADER_BYTES];
     struct needle_header h;
-    int rc = read_record(store, volume_id, p, (char *)head, sizeof head);
+    int rc = read_record(store, volume_id, file, (char *)head, sizeof head);
 
     *record = NULL;
     if (rc != 0)
         return rc;
     needle_header_decode(head, &h);
-    if (h.key != p->key || h.size != p->size)
+    if (h.key != file->key || h.size != file->size)
         return 0;
-    *record = malloc(file_version_bytes(p));
-    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, p, *record, file_version_bytes(p));
+    *record = malloc(file_version_bytes(file));
+    return *record == NULL ? DFS_ENOMEM : read_record(store, volume_id, file, *record, file_version_bytes(file));
 }
 
-static bool is_that_version(const struct file_version *p, const char *record, struct needle *n, struct bytes *data)
+static bool is_that_version(const struct file_version *file, const char *record, struct needle *n, struct bytes *data)
 {
-    return needle_decode(NEEDLE_V3, bytes_of(record, file_version_bytes(p)), n, data) == 0 && needle_verify(n, *data) == 0 &&
-           n->key == p->key && n->cookie == p->cookie && n->append_at_ns == p->written_ns;
+    return needle_decode(NEEDLE_V3, bytes_of(record, file_version_bytes(file)), n, data) == 0 && needle_verify(n, *data) == 0 &&
+           n->key == file->key && n->cookie == file->cookie && n->append_at_ns == file->written_ns;
 }
 
 int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n, struct bytes data))
@@ -56,13 +56,13 @@ int restore_read(struct rpc *c, int (*use)(struct rpc *c, const struct needle *n
     const DfsPb__TrashRequest *q = c->request;
     struct bytes data;
     struct needle n;
-    struct file_version p;
+    struct file_version file;
     char *record;
 
-    if (q->versions.len != VERSION_ENTRY_BYTES || file_version_decode(q->versions.data, &p) != 0 || p.key == 0)
+    if (q->versions.len != VERSION_ENTRY_BYTES || file_version_decode(q->versions.data, &file) != 0 || file.key == 0)
         return rpc_fail(c, DFS_EINVAL, "the request does not specify a version");
-    int rc = load_record(deps_of(c)->store, q->volume_id, &p, &record);
-    if (rc == 0 && record != NULL && is_that_version(&p, record, &n, &data))
+    int rc = load_record(deps_of(c)->store, q->volume_id, &file, &record);
+    if (rc == 0 && record != NULL && is_that_version(&file, record, &n, &data))
         rc = use(c, &n, data);
     else if (rc == 0)
         rc = rpc_fail(c, DFS_ECORRUPT, "the retained version is corrupt or missing");

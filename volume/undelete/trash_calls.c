@@ -253,11 +253,11 @@ struct page {
     uint8_t rows[PAGE_ROWS * VERSION_ENTRY_BYTES];
 };
 
-static int add_to_page(void *arg, const struct file_version *p)
+static int add_to_page(void *arg, const struct file_version *file)
 {
     struct page *page = arg;
 
-    file_version_encode(p, page->rows + page->used);
+    file_version_encode(file, page->rows + page->used);
     page->used = (page->used + VERSION_ENTRY_BYTES) % sizeof page->rows;
     return page->used == 0 ? send_data(page->call, page->rows, sizeof page->rows) : 0;
 }

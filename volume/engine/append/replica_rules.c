@@ -17,12 +17,12 @@ static bool has_times(const struct needle_write *w)
 /* Returns the time of the key's current version, live or not; 0 if there is none, or if it is no longer known. */
 static uint64_t time_here(const struct needle_write *w)
 {
-    const struct digest_state *l = w->volume->digest_state;
+    const struct digest_state *state = w->volume->digest_state;
 
     if (!w->old.live || !has_times(w))
-        return key_table_get(&l->recent, w->fid.key);
+        return key_table_get(&state->recent, w->fid.key);
     /* No checksum covers the time. An impossible time must not make its record win forever. */
-    return w->old.append_at_ns <= l->kept.newest_ns ? w->old.append_at_ns : 0;
+    return w->old.append_at_ns <= state->kept.newest_ns ? w->old.append_at_ns : 0;
 }
 
 /* Returns whether w equals the local version, apart from the time. */
@@ -46,13 +46,13 @@ bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
 /* A write that was sent in several rounds may have replaced itself. What matters is the version that its first round replaced. */
 static bool rollback_applies(const struct needle_write *w, const struct rollback_log *rollbacks, uint64_t time_ns)
 {
-    const struct digest_state *l = w->volume->digest_state;
+    const struct digest_state *state = w->volume->digest_state;
     const struct rollback_entry *e = NULL;
 
-    if (digest_state_guard(l).backfilling || w->old.live == w->undo.of_delete)
+    if (digest_state_guard(state).backfilling || w->old.live == w->undo.of_delete)
         return false;
     for (uint32_t round = 0; round < w->undo.count && needle_undo_names(&w->undo, time_ns); round++) {
-        e = rollback_log_find(rollbacks, atomic_load(&l->era), w->fid.key, time_ns);
+        e = rollback_log_find(rollbacks, atomic_load(&state->era), w->fid.key, time_ns);
         if (e == NULL || e->merged)
             return false;
         time_ns = e->old_ns;
@@ -66,13 +66,13 @@ static bool rollback_applies(const struct needle_write *w, const struct rollback
 
 static int decide_write(struct needle_write *w, const struct rollback_log *rollbacks)
 {
-    const struct digest_state *l = w->volume->digest_state;
+    const struct digest_state *state = w->volume->digest_state;
     uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
 
     if (at_ns == 0 && w->old.same)
         return DFS_EEXIST;
     if (at_ns != 0) {
-        if (at_ns <= atomic_load(&l->closed_ns) || at_ns < here_ns || (here_ns == 0 && at_ns <= l->recent_from_ns))
+        if (at_ns <= atomic_load(&state->closed_ns) || at_ns < here_ns || (here_ns == 0 && at_ns <= state->recent_from_ns))
             return DFS_ESTALE;
         if (at_ns == here_ns)
             return is_alike(w) && !w->old.damaged ? DFS_EEXIST : DFS_ESTALE;
@@ -124,7 +124,7 @@ static int decide_against_record(struct needle_write *w)
 
 static int decide_against_tombstone(const struct needle_write *w)
 {
-    const struct digest_state *l = w->volume->digest_state;
+    const struct digest_state *state = w->volume->digest_state;
     struct merged *m = w->merged;
     uint64_t here_ns = time_here(w);
 
@@ -133,13 +133,13 @@ static int decide_against_tombstone(const struct needle_write *w)
     if (!has_times(w))
         return is_superseded(w, here_ns) ? 0 : DFS_EEXIST;
     m->after_ns = w->is_delete ? w->append_at_ns - 1 : max_u64(w->append_at_ns, m->call->terms.yields_ns);
-    if (here_ns != 0 || l->recent_from_ns <= m->after_ns)
+    if (here_ns != 0 || state->recent_from_ns <= m->after_ns)
         return here_ns > m->after_ns ? DFS_EEXIST : 0;
     if (m->tombstone_ns > m->after_ns)
         return DFS_EEXIST;
-    if (m->looked_for_tombstone && m->recent_drops == l->recent_drops)
+    if (m->looked_for_tombstone && m->recent_drops == state->recent_drops)
         return 0;
-    m->recent_drops = l->recent_drops;
+    m->recent_drops = state->recent_drops;
     return DFS_EAGAIN;
 }
 
@@ -152,9 +152,9 @@ bool replica_rules_apply(const struct needle_write *w)
 
 int replica_rules_check_terms(const struct volume *v, const struct merge_terms *terms)
 {
-    const struct digest_state *l = v->digest_state;
+    const struct digest_state *state = v->digest_state;
 
-    return terms->generation == digest_state_guard(l).generation && terms->agreed_ns == l->kept.agreed_ns ? 0 : DFS_ESTALE;
+    return terms->generation == digest_state_guard(state).generation && terms->agreed_ns == state->kept.agreed_ns ? 0 : DFS_ESTALE;
 }
 
 int replica_rules_admit(const struct needle_write *w)
@@ -191,19 +191,19 @@ static uint64_t change_of_digest(const struct needle_write *w, const struct need
 
 void replica_rules_stored(const struct needle_write *w, const struct needle *n, struct rollback_log *rollbacks)
 {
-    struct digest_state *l = w->volume->digest_state;
-    uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : l->recent_from_ns;
+    struct digest_state *state = w->volume->digest_state;
+    uint64_t old_ns = time_here(w), old_max_ns = old_ns != 0 ? old_ns : state->recent_from_ns;
 
-    if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(l).backfilling)
-        rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&l->era), n->key, w->stamped_ns, old_ns, w->old.checksum,
-                                                             w->old.live, w->merged != NULL});
+    if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(state).backfilling)
+        rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&state->era), n->key, w->stamped_ns, old_ns,
+                                                             w->old.checksum, w->old.live, w->merged != NULL});
     /* Once an older version has replaced a later one, the ring can no longer give digests from before the later one. */
     if (old_max_ns > w->stamped_ns)
-        l->steps_from_ns = max_u64(l->steps_from_ns, old_max_ns);
+        state->steps_from_ns = max_u64(state->steps_from_ns, old_max_ns);
     if (w->old.live)
-        digest_state_replace(l, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= l->kept.newest_ns);
-    digest_state_add(l, n->key, w->stamped_ns, change_of_digest(w, n));
-    meta_sums_add(&l->kept.meta_sums, w->volume->sb.version, n);
+        digest_state_replace(state, n->key, &w->old.value, !w->old.damaged && w->old.append_at_ns <= state->kept.newest_ns);
+    digest_state_add(state, n->key, w->stamped_ns, change_of_digest(w, n));
+    meta_sums_add(&state->kept.meta_sums, w->volume->sb.version, n);
     if (has_times(w) ? w->is_delete : w->merged == NULL)
-        digest_state_remember(l, n->key, w->stamped_ns, digest_state_guard(l).generation != 0 || w->generation != 0);
+        digest_state_remember(state, n->key, w->stamped_ns, digest_state_guard(state).generation != 0 || w->generation != 0);
 }

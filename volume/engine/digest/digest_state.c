@@ -28,19 +28,19 @@ static uint64_t unique_number(void)
 
 struct digest_state *digest_state_new(void)
 {
-    struct digest_state *l = calloc(1, sizeof *l);
+    struct digest_state *state = calloc(1, sizeof *state);
 
-    if (l != NULL)
-        pthread_mutex_init(&l->lock, NULL);
-    return l;
+    if (state != NULL)
+        pthread_mutex_init(&state->lock, NULL);
+    return state;
 }
 
-void digest_state_free(struct digest_state *l)
+void digest_state_free(struct digest_state *state)
 {
-    CHECK(l->watches == NULL);
-    key_table_clear(&l->recent);
-    pthread_mutex_destroy(&l->lock);
-    free(l);
+    CHECK(state->watches == NULL);
+    key_table_clear(&state->recent);
+    pthread_mutex_destroy(&state->lock);
+    free(state);
 }
 
 static uint64_t sum_of_buckets(const struct digest_persistent *kept)
@@ -52,53 +52,53 @@ static uint64_t sum_of_buckets(const struct digest_persistent *kept)
     return sum;
 }
 
-void digest_state_check(const struct digest_state *l)
+void digest_state_check(const struct digest_state *state)
 {
-    CHECK(l->digest == sum_of_buckets(&l->kept));
-    CHECK(l->kept.agreed_ns <= atomic_load(&l->closed_ns));
+    CHECK(state->digest == sum_of_buckets(&state->kept));
+    CHECK(state->kept.agreed_ns <= atomic_load(&state->closed_ns));
 }
 
-void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t entry_count)
+void digest_state_begin(struct digest_state *state, const struct digest_persistent *kept, uint64_t entry_count)
 {
-    l->kept = *kept;
-    l->entry_count = entry_count;
-    meta_sums_skip_to(&l->kept.meta_sums, entry_count);
-    l->digest = sum_of_buckets(kept);
-    memset(l->steps, 0, sizeof l->steps);
-    key_table_clear(&l->recent);
-    l->steps_from_ns = l->recent_from_ns = kept->newest_ns;
-    l->recent_drops++;
-    l->opening = unique_number();
-    l->opened_ns = max_u64(clock_wall_ns(), kept->newest_ns);
-    atomic_store(&l->era, l->opening);
-    digest_state_publish(l);
+    state->kept = *kept;
+    state->entry_count = entry_count;
+    meta_sums_skip_to(&state->kept.meta_sums, entry_count);
+    state->digest = sum_of_buckets(kept);
+    memset(state->steps, 0, sizeof state->steps);
+    key_table_clear(&state->recent);
+    state->steps_from_ns = state->recent_from_ns = kept->newest_ns;
+    state->recent_drops++;
+    state->opening = unique_number();
+    state->opened_ns = max_u64(clock_wall_ns(), kept->newest_ns);
+    atomic_store(&state->era, state->opening);
+    digest_state_publish(state);
 }
 
-void digest_state_publish(struct digest_state *l)
+void digest_state_publish(struct digest_state *state)
 {
-    pthread_mutex_lock(&l->lock);
-    l->shown = (struct replica_facts){
-        .summed = l->kept.summed,
-        .digest = l->kept.summed ? l->digest : 0,
-        .opening = l->opening,
-        .changes = l->changes,
-        .newest_ns = l->kept.newest_ns,
-        .agreed_ns = l->kept.agreed_ns,
-        .forgot_ns = l->kept.forgot_ns,
-        .opened_ns = l->opened_ns,
-        .inherited_ns = l->kept.inherited_ns,
+    pthread_mutex_lock(&state->lock);
+    state->shown = (struct replica_facts){
+        .summed = state->kept.summed,
+        .digest = state->kept.summed ? state->digest : 0,
+        .opening = state->opening,
+        .changes = state->changes,
+        .newest_ns = state->kept.newest_ns,
+        .agreed_ns = state->kept.agreed_ns,
+        .forgot_ns = state->kept.forgot_ns,
+        .opened_ns = state->opened_ns,
+        .inherited_ns = state->kept.inherited_ns,
     };
-    pthread_mutex_unlock(&l->lock);
+    pthread_mutex_unlock(&state->lock);
 }
 
 /* ---- any thread ---- */
 
-void digest_state_facts(struct digest_state *l, struct replica_facts *out)
+void digest_state_facts(struct digest_state *state, struct replica_facts *out)
 {
-    pthread_mutex_lock(&l->lock);
-    *out = l->shown;
-    pthread_mutex_unlock(&l->lock);
-    out->closed_ns = atomic_load(&l->closed_ns);
+    pthread_mutex_lock(&state->lock);
+    *out = state->shown;
+    pthread_mutex_unlock(&state->lock);
+    out->closed_ns = atomic_load(&state->closed_ns);
 }
 
 uint64_t digest_state_guard_pack(struct replica_guard guard)
@@ -106,34 +106,34 @@ uint64_t digest_state_guard_pack(struct replica_guard guard)
     return guard.generation | GUARD_GIVEN | (guard.backfilling ? GUARD_BACKFILLING : 0) | (guard.awaits ? GUARD_AWAITS : 0);
 }
 
-void digest_state_set_guard(struct digest_state *l, uint64_t packed)
+void digest_state_set_guard(struct digest_state *state, uint64_t packed)
 {
     /* The era also changes when a backfill ends, and before the guard does: rollback entries from the backfill are invalid. */
-    if (((atomic_load(&l->guard) | packed) & GUARD_BACKFILLING) != 0)
-        atomic_store(&l->era, unique_number());
-    atomic_store(&l->guard, packed);
+    if (((atomic_load(&state->guard) | packed) & GUARD_BACKFILLING) != 0)
+        atomic_store(&state->era, unique_number());
+    atomic_store(&state->guard, packed);
 }
 
-struct replica_guard digest_state_guard(const struct digest_state *l)
+struct replica_guard digest_state_guard(const struct digest_state *state)
 {
-    uint64_t packed = atomic_load(&l->guard);
+    uint64_t packed = atomic_load(&state->guard);
 
     return (struct replica_guard){(uint32_t)packed, (packed & GUARD_BACKFILLING) != 0, (packed & GUARD_AWAITS) != 0};
 }
 
-void digest_state_close(struct digest_state *l, uint64_t time_ns)
+void digest_state_close(struct digest_state *state, uint64_t time_ns)
 {
-    atomic_raise_u64(&l->closed_ns, time_ns);
+    atomic_raise_u64(&state->closed_ns, time_ns);
 }
 
-void digest_state_hold(struct digest_state *l, uint32_t hold_ms)
+void digest_state_hold(struct digest_state *state, uint32_t hold_ms)
 {
-    atomic_raise_u64(&l->held_until_ms, clock_mono_ms() + hold_ms);
+    atomic_raise_u64(&state->held_until_ms, clock_mono_ms() + hold_ms);
 }
 
-bool digest_state_is_being_read(const struct digest_state *l)
+bool digest_state_is_being_read(const struct digest_state *state)
 {
-    return atomic_load(&l->views) > 0 || clock_mono_ms() < atomic_load(&l->held_until_ms);
+    return atomic_load(&state->views) > 0 || clock_mono_ms() < atomic_load(&state->held_until_ms);
 }
 
 /* ---- versions ---- */
@@ -145,27 +145,27 @@ static uint64_t step_of(uint64_t time_ns)
 }
 
 /* The mtime may be that of a restore. A returning replica would then discard everything written since the backup. */
-static void withdraw_guess(struct digest_state *l)
+static void withdraw_guess(struct digest_state *state)
 {
-    if (l->kept.agreed_ns != 0 || l->kept.forgot_ns != l->guessed_ns || l->last_record_ns >= l->guessed_ns)
+    if (state->kept.agreed_ns != 0 || state->kept.forgot_ns != state->guessed_ns || state->last_record_ns >= state->guessed_ns)
         return;
-    l->kept.forgot_ns = l->last_record_ns;
-    atomic_store(&l->unsaved, true);
-    digest_state_publish(l);
+    state->kept.forgot_ns = state->last_record_ns;
+    atomic_store(&state->unsaved, true);
+    digest_state_publish(state);
 }
 
 /* Runs before the agreed watermark moves or is used, so that it still has its value from when `awaits` was set. */
-static void follow_guard(struct digest_state *l)
+static void follow_guard(struct digest_state *state)
 {
-    bool awaits = digest_state_guard(l).awaits;
+    bool awaits = digest_state_guard(state).awaits;
 
-    if (atomic_load(&l->guard) == 0)
+    if (atomic_load(&state->guard) == 0)
         return; /* no guard has been set since the start */
-    if (awaits && !l->kept.awaiting)
-        l->kept.awaited_ns = l->kept.agreed_ns;
-    l->kept.awaiting = awaits;
-    if (awaits && !digest_state_guard(l).backfilling)
-        withdraw_guess(l);
+    if (awaits && !state->kept.awaiting)
+        state->kept.awaited_ns = state->kept.agreed_ns;
+    state->kept.awaiting = awaits;
+    if (awaits && !digest_state_guard(state).backfilling)
+        withdraw_guess(state);
 }
 
 static uint64_t with_margin(uint64_t watermark_ns)
@@ -173,57 +173,57 @@ static uint64_t with_margin(uint64_t watermark_ns)
     return watermark_ns > DIGEST_AWAIT_MARGIN_NS ? watermark_ns - DIGEST_AWAIT_MARGIN_NS : 0;
 }
 
-static void mark_end(const struct digest_state *l, struct time_marks *marks)
+static void mark_end(const struct digest_state *state, struct time_marks *marks)
 {
-    const uint64_t pinned_ns[] = {l->kept.agreed_ns, l->kept.awaited_ns, with_margin(l->kept.awaited_ns)};
+    const uint64_t pinned_ns[] = {state->kept.agreed_ns, state->kept.awaited_ns, with_margin(state->kept.awaited_ns)};
 
-    time_marks_add(marks, (struct time_mark){l->kept.newest_ns, l->entry_count}, pinned_ns,
-                   l->kept.awaiting ? ARRAY_LEN(pinned_ns) : 1);
+    time_marks_add(marks, (struct time_mark){state->kept.newest_ns, state->entry_count}, pinned_ns,
+                   state->kept.awaiting ? ARRAY_LEN(pinned_ns) : 1);
 }
 
-void digest_state_marks(const struct digest_state *l, struct time_marks *out)
+void digest_state_marks(const struct digest_state *state, struct time_marks *out)
 {
-    *out = l->kept.marks;
-    mark_end(l, out);
+    *out = state->kept.marks;
+    mark_end(state, out);
 }
 
-void digest_state_adjust(struct digest_state *l, uint32_t bucket, uint64_t delta)
+void digest_state_adjust(struct digest_state *state, uint32_t bucket, uint64_t delta)
 {
-    l->kept.buckets[bucket] += delta;
-    l->digest += delta;
+    state->kept.buckets[bucket] += delta;
+    state->digest += delta;
 }
 
-void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, uint64_t delta)
+void digest_state_add(struct digest_state *state, uint64_t key, uint64_t time_ns, uint64_t delta)
 {
-    uint64_t step = step_of(time_ns), newest = step_of(l->kept.newest_ns);
+    uint64_t step = step_of(time_ns), newest = step_of(state->kept.newest_ns);
 
     if (step > newest) {
-        follow_guard(l);
-        mark_end(l, &l->kept.marks);
+        follow_guard(state);
+        mark_end(state, &state->kept.marks);
         for (uint64_t i = 0; i < step - newest && i < DIGEST_STEPS; i++)
-            l->steps[(step - i) % DIGEST_STEPS] = 0;
+            state->steps[(step - i) % DIGEST_STEPS] = 0;
     }
     if (step + DIGEST_STEPS > newest)
-        l->steps[step % DIGEST_STEPS] += delta;
-    l->kept.in_order &= time_ns >= l->kept.newest_ns;
-    l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
-    digest_state_adjust(l, digest_bucket_of(key), delta);
-    l->entry_count++;
-    l->changes++;
+        state->steps[step % DIGEST_STEPS] += delta;
+    state->kept.in_order &= time_ns >= state->kept.newest_ns;
+    state->kept.newest_ns = max_u64(state->kept.newest_ns, time_ns);
+    digest_state_adjust(state, digest_bucket_of(key), delta);
+    state->entry_count++;
+    state->changes++;
 }
 
-void digest_state_skip_to(struct digest_state *l, uint64_t time_ns)
+void digest_state_skip_to(struct digest_state *state, uint64_t time_ns)
 {
-    l->kept.in_order = false;
-    l->kept.newest_ns = max_u64(l->kept.newest_ns, time_ns);
-    l->steps_from_ns = max_u64(l->steps_from_ns, l->kept.newest_ns);
-    l->changes++;
+    state->kept.in_order = false;
+    state->kept.newest_ns = max_u64(state->kept.newest_ns, time_ns);
+    state->steps_from_ns = max_u64(state->steps_from_ns, state->kept.newest_ns);
+    state->changes++;
 }
 
-void digest_state_replace(struct digest_state *l, uint64_t key, const struct needle_value *old, bool known)
+void digest_state_replace(struct digest_state *state, uint64_t key, const struct needle_value *old, bool known)
 {
-    l->kept.summed &= known;
-    for (struct digest_watch *w = l->watches; w != NULL; w = w->next) {
+    state->kept.summed &= known;
+    for (struct digest_watch *w = state->watches; w != NULL; w = w->next) {
         if (!known)
             w->rc = DFS_ESTALE;
         if (w->rc == 0 && needle_offset_bytes(old->offset) < w->dat_bytes)
@@ -231,78 +231,78 @@ void digest_state_replace(struct digest_state *l, uint64_t key, const struct nee
     }
 }
 
-void digest_state_inherit(struct digest_state *l, uint64_t time_ns)
+void digest_state_inherit(struct digest_state *state, uint64_t time_ns)
 {
-    follow_guard(l); /* every reconciliation starts here */
-    if (time_ns <= l->kept.inherited_ns)
+    follow_guard(state); /* every reconciliation starts here */
+    if (time_ns <= state->kept.inherited_ns)
         return;
-    l->kept.inherited_ns = time_ns;
-    l->kept.summed = false;
-    l->steps_from_ns = l->kept.newest_ns;
-    for (struct digest_watch *w = l->watches; w != NULL; w = w->next)
+    state->kept.inherited_ns = time_ns;
+    state->kept.summed = false;
+    state->steps_from_ns = state->kept.newest_ns;
+    for (struct digest_watch *w = state->watches; w != NULL; w = w->next)
         w->rc = DFS_ESTALE;
-    atomic_store(&l->unsaved, true);
-    digest_state_publish(l);
+    atomic_store(&state->unsaved, true);
+    digest_state_publish(state);
 }
 
-static void not_remembered(struct digest_state *l, uint64_t time_ns)
+static void not_remembered(struct digest_state *state, uint64_t time_ns)
 {
-    l->recent_from_ns = max_u64(l->recent_from_ns, time_ns);
-    l->recent_drops += time_ns != 0;
+    state->recent_from_ns = max_u64(state->recent_from_ns, time_ns);
+    state->recent_drops += time_ns != 0;
 }
 
-void digest_state_drop_recent(struct digest_state *l, uint64_t time_ns)
+void digest_state_drop_recent(struct digest_state *state, uint64_t time_ns)
 {
-    not_remembered(l, key_table_drop(&l->recent, time_ns));
+    not_remembered(state, key_table_drop(&state->recent, time_ns));
 }
 
-void digest_state_remember(struct digest_state *l, uint64_t key, uint64_t time_ns, bool wanted)
+void digest_state_remember(struct digest_state *state, uint64_t key, uint64_t time_ns, bool wanted)
 {
-    if (!wanted && l->recent.count > 0)
-        digest_state_drop_recent(l, UINT64_MAX);
-    if (!wanted || key_table_set(&l->recent, key, time_ns) != 0)
-        not_remembered(l, time_ns);
-    if (l->recent.count < DIGEST_RECENT_MAX)
+    if (!wanted && state->recent.count > 0)
+        digest_state_drop_recent(state, UINT64_MAX);
+    if (!wanted || key_table_set(&state->recent, key, time_ns) != 0)
+        not_remembered(state, time_ns);
+    if (state->recent.count < DIGEST_RECENT_MAX)
         return;
-    while (l->recent.count > DIGEST_RECENT_MAX / 4 * 3)
-        digest_state_drop_recent(l, key_table_mean(&l->recent));
+    while (state->recent.count > DIGEST_RECENT_MAX / 4 * 3)
+        digest_state_drop_recent(state, key_table_mean(&state->recent));
 }
 
 /* ---- watermarks ---- */
 
-int digest_state_at(const struct digest_state *l, uint64_t watermark_ns, uint64_t *out)
+int digest_state_at(const struct digest_state *state, uint64_t watermark_ns, uint64_t *out)
 {
-    uint64_t newest = step_of(l->kept.newest_ns), step = step_of(watermark_ns);
+    uint64_t newest = step_of(state->kept.newest_ns), step = step_of(watermark_ns);
 
-    if (!l->kept.summed)
+    if (!state->kept.summed)
         return DFS_ENOTFOUND;
-    if (watermark_ns < l->kept.newest_ns &&
-        (watermark_ns % WATERMARK_STEP_NS != 0 || watermark_ns < l->steps_from_ns || newest - step > DIGEST_STEPS))
+    if (watermark_ns < state->kept.newest_ns &&
+        (watermark_ns % WATERMARK_STEP_NS != 0 || watermark_ns < state->steps_from_ns || newest - step > DIGEST_STEPS))
         return DFS_ESTALE;
-    *out = l->digest;
+    *out = state->digest;
     while (step < newest)
-        *out -= l->steps[++step % DIGEST_STEPS];
+        *out -= state->steps[++step % DIGEST_STEPS];
     return 0;
 }
 
-void digest_state_agree(struct digest_state *l, uint64_t watermark_ns)
+void digest_state_agree(struct digest_state *state, uint64_t watermark_ns)
 {
-    follow_guard(l);
-    if (watermark_ns <= l->kept.agreed_ns)
+    follow_guard(state);
+    if (watermark_ns <= state->kept.agreed_ns)
         return;
-    digest_state_close(l, watermark_ns);
-    l->kept.agreed_ns = watermark_ns;
-    if (watermark_ns >= l->kept.newest_ns)
-        mark_end(l, &l->kept.marks);
-    digest_state_drop_recent(l, watermark_ns);
-    atomic_store(&l->unsaved, true);
-    digest_state_publish(l);
+    digest_state_close(state, watermark_ns);
+    state->kept.agreed_ns = watermark_ns;
+    if (watermark_ns >= state->kept.newest_ns)
+        mark_end(state, &state->kept.marks);
+    digest_state_drop_recent(state, watermark_ns);
+    atomic_store(&state->unsaved, true);
+    digest_state_publish(state);
 }
 
-uint64_t digest_state_keep_after(struct digest_state *l)
+uint64_t digest_state_keep_after(struct digest_state *state)
 {
-    if (digest_state_guard(l).generation == 0 || INJECTED(BUG_VACUUM_DROPS_TOMBSTONES))
+    if (digest_state_guard(state).generation == 0 || INJECTED(BUG_VACUUM_DROPS_TOMBSTONES))
         return UINT64_MAX;
-    follow_guard(l);
-    return l->kept.awaiting ? with_margin(l->kept.awaited_ns) : l->kept.agreed_ns;
+    follow_guard(state);
+    return state->kept.awaiting ? with_margin(state->kept.awaited_ns) : state->kept.agreed_ns;
 }

@@ -65,49 +65,49 @@ static inline bool append_time_is_plausible(uint64_t time_ns, uint64_t now_ns)
 
 /* Returns NULL if out of memory. */
 struct digest_state *digest_state_new(void);
-void digest_state_free(struct digest_state *l);
+void digest_state_free(struct digest_state *state);
 /* Initializes the state from `kept`, which covers entry_count index entries, when the volume is opened. */
-void digest_state_begin(struct digest_state *l, const struct digest_persistent *kept, uint64_t entry_count);
+void digest_state_begin(struct digest_state *state, const struct digest_persistent *kept, uint64_t entry_count);
 /* CHECKs invariants 1 and 2 as far as is possible without I/O, so that an inconsistent state never reaches the disk. */
-void digest_state_check(const struct digest_state *l);
+void digest_state_check(const struct digest_state *state);
 /* Makes changes visible to digest_state_facts(). */
-void digest_state_publish(struct digest_state *l);
+void digest_state_publish(struct digest_state *state);
 
 /* ---- any thread ---- */
-void digest_state_facts(struct digest_state *l, struct replica_facts *out);
+void digest_state_facts(struct digest_state *state, struct replica_facts *out);
 /* Packs a guard into one word, which is never 0. */
 uint64_t digest_state_guard_pack(struct replica_guard guard);
-void digest_state_set_guard(struct digest_state *l, uint64_t packed);
-struct replica_guard digest_state_guard(const struct digest_state *l);
-void digest_state_close(struct digest_state *l, uint64_t time_ns);
+void digest_state_set_guard(struct digest_state *state, uint64_t packed);
+struct replica_guard digest_state_guard(const struct digest_state *state);
+void digest_state_close(struct digest_state *state, uint64_t time_ns);
 /* Blocks vacuum for the next hold_ms. */
-void digest_state_hold(struct digest_state *l, uint32_t hold_ms);
+void digest_state_hold(struct digest_state *state, uint32_t hold_ms);
 /* Returns whether a view is open or held, which blocks vacuum. */
-bool digest_state_is_being_read(const struct digest_state *l);
+bool digest_state_is_being_read(const struct digest_state *state);
 
 /* ---- versions ---- */
 /* Accounts for a new index entry: a version with this time has changed the digest by `delta`. */
-void digest_state_add(struct digest_state *l, uint64_t key, uint64_t time_ns, uint64_t delta);
+void digest_state_add(struct digest_state *state, uint64_t key, uint64_t time_ns, uint64_t delta);
 /* Changes the digest without an index entry or a time. */
-void digest_state_adjust(struct digest_state *l, uint32_t bucket, uint64_t delta);
+void digest_state_adjust(struct digest_state *state, uint32_t bucket, uint64_t delta);
 /* Versions up to time_ns have arrived otherwise than by digest_state_add(), so no earlier digest can be given any more. */
-void digest_state_skip_to(struct digest_state *l, uint64_t time_ns);
+void digest_state_skip_to(struct digest_state *state, uint64_t time_ns);
 /* Call this before a live record leaves the map. known: its hash was subtracted; otherwise the digest becomes unknown. */
-void digest_state_replace(struct digest_state *l, uint64_t key, const struct needle_value *old, bool known);
+void digest_state_replace(struct digest_state *state, uint64_t key, const struct needle_value *old, bool known);
 /* See store_replica_inherit(). */
-void digest_state_inherit(struct digest_state *l, uint64_t time_ns);
+void digest_state_inherit(struct digest_state *state, uint64_t time_ns);
 /* Maintains invariant 3 for a new version. wanted: its time may be looked up later. */
-void digest_state_remember(struct digest_state *l, uint64_t key, uint64_t time_ns, bool wanted);
+void digest_state_remember(struct digest_state *state, uint64_t key, uint64_t time_ns, bool wanted);
 /* Removes the times up to time_ns from `recent`. */
-void digest_state_drop_recent(struct digest_state *l, uint64_t time_ns);
+void digest_state_drop_recent(struct digest_state *state, uint64_t time_ns);
 /* Returns the time marks, plus one for the current end of the index. */
-void digest_state_marks(const struct digest_state *l, struct time_marks *out);
+void digest_state_marks(const struct digest_state *state, struct time_marks *out);
 
 /* ---- watermarks ---- */
 /* Returns the digest as of a watermark, with the errors of store_replica_close(). */
-int digest_state_at(const struct digest_state *l, uint64_t watermark_ns, uint64_t *out);
-void digest_state_agree(struct digest_state *l, uint64_t watermark_ns);
+int digest_state_at(const struct digest_state *state, uint64_t watermark_ns, uint64_t *out);
+void digest_state_agree(struct digest_state *state, uint64_t watermark_ns);
 /* Vacuum keeps the tombstones that are later than this. */
-uint64_t digest_state_keep_after(struct digest_state *l);
+uint64_t digest_state_keep_after(struct digest_state *state);
 
 #endif

@@ -35,78 +35,78 @@ static bool is_served(struct volume *v)
     return there == v;
 }
 
-void vacuum_run_free(struct vacuum *r)
+void vacuum_run_free(struct vacuum *vacuum)
 {
-    struct volume *v = r->volume;
+    struct volume *v = vacuum->volume;
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    bool remove_map = r->map != NULL && r->map_in_folder && is_served(v);
+    bool remove_map = vacuum->map != NULL && vacuum->map_in_folder && is_served(v);
 
-    version_builder_free(r->versions);
-    version_reader_release(&r->copy_reader);
-    if (r->copy_gen != NULL) {
-        r->copy_gen->fd = -1;
-        r->copy_gen->deferred = NULL;
+    version_builder_free(vacuum->versions);
+    version_reader_release(&vacuum->copy_reader);
+    if (vacuum->copy_gen != NULL) {
+        vacuum->copy_gen->fd = -1;
+        vacuum->copy_gen->deferred = NULL;
     }
-    volume_gen_unref(r->copy_gen);
-    disk_close(&r->idx_in);
-    disk_close(&r->dat_fd);
-    disk_close(&r->idx_fd);
-    disk_close(&r->deferred_map_fd);
-    deferred_free(r->deferred);
-    disk_close(&r->late.old_fd);
-    free(r->late.entries);
-    free(r->late.old_entries);
-    if (r->has_ballast)
+    volume_gen_unref(vacuum->copy_gen);
+    disk_close(&vacuum->idx_in);
+    disk_close(&vacuum->dat_fd);
+    disk_close(&vacuum->idx_fd);
+    disk_close(&vacuum->deferred_map_fd);
+    deferred_free(vacuum->deferred);
+    disk_close(&vacuum->late.old_fd);
+    free(vacuum->late.entries);
+    free(vacuum->late.old_entries);
+    if (vacuum->has_ballast)
         location_ballast_take_back(v->location);
-    needle_map_free(r->map);
-    needle_map_free(r->dropped);
+    needle_map_free(vacuum->map);
+    needle_map_free(vacuum->dropped);
     if (remove_map)
-        (void)volume_remove_folder(volume_path(v, vacuum_map_suffix(r), path));
-    if (r->epoch != NULL)
-        epoch_unregister(v->shared->epoch, r->epoch);
-    volume_gen_unref(r->gen);
-    version_reader_release(&r->reader);
-    free(r->rows_raw);
-    free(r->rows);
-    free(r->window);
-    free(r->dat_buf);
-    free(r->idx_buf);
-    free(r);
+        (void)volume_remove_folder(volume_path(v, vacuum_map_suffix(vacuum), path));
+    if (vacuum->epoch != NULL)
+        epoch_unregister(v->shared->epoch, vacuum->epoch);
+    volume_gen_unref(vacuum->gen);
+    version_reader_release(&vacuum->reader);
+    free(vacuum->rows_raw);
+    free(vacuum->rows);
+    free(vacuum->window);
+    free(vacuum->dat_buf);
+    free(vacuum->idx_buf);
+    free(vacuum);
     volume_unref(v);
 }
 
 int vacuum_run_new(struct volume *v, struct vacuum **out)
 {
-    struct vacuum *r = calloc(1, sizeof *r);
+    struct vacuum *vacuum = calloc(1, sizeof *vacuum);
     int rc;
 
-    if (r == NULL)
+    if (vacuum == NULL)
         return DFS_ENOMEM;
     volume_ref(v);
-    r->volume = v;
-    r->idx_in = r->dat_fd = r->idx_fd = r->deferred_map_fd = r->late.old_fd = -1;
-    r->bytes_per_s = v->shared->options.vacuum_bytes_per_s;
-    r->paced_from_ns = clock_mono_ns();
-    rc = epoch_register(v->shared->epoch, &r->epoch);
+    vacuum->volume = v;
+    vacuum->idx_in = vacuum->dat_fd = vacuum->idx_fd = vacuum->deferred_map_fd = vacuum->late.old_fd = -1;
+    vacuum->bytes_per_s = v->shared->options.vacuum_bytes_per_s;
+    vacuum->paced_from_ns = clock_mono_ns();
+    rc = epoch_register(v->shared->epoch, &vacuum->epoch);
     if (rc != 0) {
-        vacuum_run_free(r);
+        vacuum_run_free(vacuum);
         return rc;
     }
     /* The run holds map pointers only during lookups. */
-    epoch_offline(r->epoch);
-    *out = r;
+    epoch_offline(vacuum->epoch);
+    *out = vacuum;
     return 0;
 }
 
-void vacuum_attach(struct volume *v, struct vacuum *r)
+void vacuum_attach(struct volume *v, struct vacuum *vacuum)
 {
-    bool converts = r != NULL ? r->conversion != NULL : v->vacuum->conversion != NULL;
+    bool converts = vacuum != NULL ? vacuum->conversion != NULL : v->vacuum->conversion != NULL;
 
-    v->vacuum = r;
+    v->vacuum = vacuum;
     if (!converts)
         return;
     pthread_mutex_lock(&v->lock);
-    v->conversion_shard_set = r != NULL ? r->conversion->shard_set : 0;
+    v->conversion_shard_set = vacuum != NULL ? vacuum->conversion->shard_set : 0;
     pthread_mutex_unlock(&v->lock);
     shared_changed(v->shared);
 }
@@ -141,15 +141,15 @@ void vacuum_remove_copy(const struct vacuum *r)
 
 void vacuum_drop(struct volume *v)
 {
-    struct vacuum *r = v->vacuum;
+    struct vacuum *vacuum = v->vacuum;
 
     CHECK(writer_is_current(v->location->inbox));
-    if (r == NULL)
+    if (vacuum == NULL)
         return;
-    atomic_store_explicit(&r->cancel, true, memory_order_relaxed);
-    if (r->state != VACUUM_READY)
+    atomic_store_explicit(&vacuum->cancel, true, memory_order_relaxed);
+    if (vacuum->state != VACUUM_READY)
         return; /* its thread will notice the cancellation and clean up */
     vacuum_attach(v, NULL);
-    vacuum_remove_copy(r);
-    vacuum_run_free(r);
+    vacuum_remove_copy(vacuum);
+    vacuum_run_free(vacuum);
 }

@@ -100,13 +100,13 @@ void shard_dir_borrow(struct shard_dir *d, uint64_t set_id, uint32_t volume_id, 
 
     pthread_mutex_lock(&d->lock);
     for (uint32_t i = 0; i < d->count && loan->new_set_id == 0; i++) {
-        const struct stored_shard *f = d->table[i];
+        const struct stored_shard *shard = d->table[i];
 
-        if (f->state != SHARD_FILE_WHOLE || f->manifest.volume_id != volume_id || f->set_id == set_id)
+        if (shard->state != SHARD_FILE_WHOLE || shard->manifest.volume_id != volume_id || shard->set_id == set_id)
             continue;
         loan->new_set_id = set_id;
-        loan->old_set_id = f->set_id;
-        loan->limit_bytes = f->file_bytes;
+        loan->old_set_id = shard->set_id;
+        loan->limit_bytes = shard->file_bytes;
     }
     if (loan->new_set_id == set_id) {
         loan->bytes = min_u64(loan->bytes + bytes, loan->limit_bytes);
@@ -125,27 +125,27 @@ void shard_dir_repay_locked(struct shard_dir *d, uint64_t set_id)
 
 /* ---- the table ---- */
 
-void stored_shard_free(struct stored_shard *f)
+void stored_shard_free(struct stored_shard *shard)
 {
-    if (f == NULL)
+    if (shard == NULL)
         return;
-    disk_close(&f->fd);
-    free(f->bad);
-    free(f);
+    disk_close(&shard->fd);
+    free(shard->bad);
+    free(shard);
 }
 
-static bool has_name(const struct stored_shard *f, uint64_t set_id, uint32_t index)
+static bool has_name(const struct stored_shard *shard, uint64_t set_id, uint32_t index)
 {
-    return f->set_id == set_id && f->index == index;
+    return shard->set_id == set_id && shard->index == index;
 }
 
 static int order_by_name(const void *key, const void *element)
 {
     const struct shard_place *place = key;
-    const struct stored_shard *f = *(struct stored_shard *const *)element;
+    const struct stored_shard *shard = *(struct stored_shard *const *)element;
 
-    return place->set_id != f->set_id ? order_by_u64(&place->set_id, &f->set_id)
-                                      : (place->index > f->index) - (place->index < f->index);
+    return place->set_id != shard->set_id ? order_by_u64(&place->set_id, &shard->set_id)
+                                      : (place->index > shard->index) - (place->index < shard->index);
 }
 
 static uint32_t position(const struct shard_dir *d, uint64_t set_id, uint32_t index)
@@ -161,22 +161,22 @@ struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32
     return at < d->count && has_name(d->table[at], set_id, index) ? d->table[at] : NULL;
 }
 
-static void remove_locked(struct shard_dir *d, struct stored_shard *f, bool lingers)
+static void remove_locked(struct shard_dir *d, struct stored_shard *shard, bool lingers)
 {
-    uint32_t at = position(d, f->set_id, f->index);
+    uint32_t at = position(d, shard->set_id, shard->index);
 
-    CHECK(f->listed && d->table[at] == f);
-    shard_dir_repay_locked(d, f->set_id);
+    CHECK(shard->listed && d->table[at] == shard);
+    shard_dir_repay_locked(d, shard->set_id);
     ARRAY_REMOVE(d->table, d->count, at);
-    f->listed = false;
-    f->lingers = lingers && f->state == SHARD_FILE_WHOLE;
-    f->used_ms = clock_mono_ms();
-    LIST_INSERT_HEAD(&d->retired, f, link);
+    shard->listed = false;
+    shard->lingers = lingers && shard->state == SHARD_FILE_WHOLE;
+    shard->used_ms = clock_mono_ms();
+    LIST_INSERT_HEAD(&d->retired, shard, link);
 }
 
-int shard_dir_add(struct shard_dir *d, struct stored_shard *f)
+int shard_dir_add(struct shard_dir *d, struct stored_shard *shard)
 {
-    struct stored_shard *former = shard_dir_find(d, f->set_id, f->index);
+    struct stored_shard *former = shard_dir_find(d, shard->set_id, shard->index);
 
     d->used = true;
     pthread_mutex_lock(&d->lock);
@@ -184,57 +184,57 @@ int shard_dir_add(struct shard_dir *d, struct stored_shard *f)
         remove_locked(d, former, false);
     bool added = ARRAY_RESERVE(d->table, d->cap, d->count + 1);
     if (added) {
-        uint32_t at = position(d, f->set_id, f->index);
+        uint32_t at = position(d, shard->set_id, shard->index);
 
-        ARRAY_INSERT(d->table, d->count, at, f);
-        f->listed = true;
-        if (f->has_manifest)
-            d->largest_shard_bytes = max_u64(d->largest_shard_bytes, shard_file_bytes(&f->manifest.geometry));
+        ARRAY_INSERT(d->table, d->count, at, shard);
+        shard->listed = true;
+        if (shard->has_manifest)
+            d->largest_shard_bytes = max_u64(d->largest_shard_bytes, shard_file_bytes(&shard->manifest.geometry));
     }
     pthread_mutex_unlock(&d->lock);
     if (!added) {
-        stored_shard_free(f);
+        stored_shard_free(shard);
         return DFS_ENOMEM;
     }
     shard_dir_changed(d);
     return 0;
 }
 
-void shard_dir_remove(struct shard_dir *d, struct stored_shard *f, bool lingers)
+void shard_dir_remove(struct shard_dir *d, struct stored_shard *shard, bool lingers)
 {
     pthread_mutex_lock(&d->lock);
-    remove_locked(d, f, lingers);
+    remove_locked(d, shard, lingers);
     pthread_mutex_unlock(&d->lock);
     shard_dir_changed(d);
 }
 
-void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state, const char *fault)
+void stored_shard_set_fault(struct stored_shard *shard, enum shard_file_state state, const char *fault)
 {
     char path[SHARD_PATH_MAX];
 
-    pthread_mutex_lock(&f->dir->lock);
-    bool is_news = f->listed && f->state == SHARD_FILE_WHOLE;
+    pthread_mutex_lock(&shard->dir->lock);
+    bool is_news = shard->listed && shard->state == SHARD_FILE_WHOLE;
 
-    f->state = state;
-    f->fault = fault;
-    pthread_mutex_unlock(&f->dir->lock);
+    shard->state = state;
+    shard->fault = fault;
+    pthread_mutex_unlock(&shard->dir->lock);
     if (!is_news)
         return;
-    log_error("'%s' %s, and is not served", shard_path(f->dir, f->set_id, f->index, "", path), fault);
-    shard_dir_changed(f->dir);
+    log_error("'%s' %s, and is not served", shard_path(shard->dir, shard->set_id, shard->index, "", path), fault);
+    shard_dir_changed(shard->dir);
 }
 
 /* An open file keeps its space, so it is closed at once if the trash has evicted it, or if the disk is low on space. */
-static bool is_wanted(const struct stored_shard *f)
+static bool is_wanted(const struct stored_shard *shard)
 {
-    uint64_t used_ms = f->used_ms;
+    uint64_t used_ms = shard->used_ms;
     struct stat st;
 
-    if (!f->lingers || disk_location_is_released(f->dir->loc) || clock_mono_ms() - used_ms >= LINGER_MS)
+    if (!shard->lingers || disk_location_is_released(shard->dir->loc) || clock_mono_ms() - used_ms >= LINGER_MS)
         return false;
-    if (file_cache_is_handle(f->fd) && file_cache_keeps_too_many())
+    if (file_cache_is_handle(shard->fd) && file_cache_keeps_too_many())
         return false;
-    return f->in_trash ? disk_fstat(f->fd, &st) != 0 || st.st_nlink > 0 : !f->dir->loc->low_space;
+    return shard->in_trash ? disk_fstat(shard->fd, &st) != 0 || st.st_nlink > 0 : !shard->dir->loc->low_space;
 }
 
 static void measure_largest(struct shard_dir *d)
@@ -254,19 +254,19 @@ void shard_dir_sweep(struct shard_dir *d)
     if (clock_mono_ms() - d->loan.written_ms >= LOAN_MS)
         shard_dir_repay_locked(d, d->loan.new_set_id);
     pthread_mutex_unlock(&d->lock);
-    for (struct stored_shard *f = LIST_FIRST(&d->retired), *next; f != NULL; f = next) {
-        next = LIST_NEXT(f, link);
-        if (is_wanted(f))
+    for (struct stored_shard *shard = LIST_FIRST(&d->retired), *next; shard != NULL; shard = next) {
+        next = LIST_NEXT(shard, link);
+        if (is_wanted(shard))
             continue;
         pthread_mutex_lock(&d->lock);
-        bool unused = atomic_load(&f->refs) == 0;
+        bool unused = atomic_load(&shard->refs) == 0;
 
-        f->lingers = false;
+        shard->lingers = false;
         if (unused)
-            LIST_REMOVE(f, link);
+            LIST_REMOVE(shard, link);
         pthread_mutex_unlock(&d->lock);
         if (unused)
-            stored_shard_free(f);
+            stored_shard_free(shard);
     }
 }
 
@@ -278,21 +278,21 @@ static bool is_available(const struct shard_dir *d)
 }
 
 /* Of several copies of a shard, the one with the highest rank is used. */
-static unsigned rank_locked(const struct stored_shard *f)
+static unsigned rank_locked(const struct stored_shard *shard)
 {
-    return 1 + 8 * (f->state == SHARD_FILE_WHOLE) + 4 * is_available(f->dir) + 2 * f->listed + (f->bad_count == 0);
+    return 1 + 8 * (shard->state == SHARD_FILE_WHOLE) + 4 * is_available(shard->dir) + 2 * shard->listed + (shard->bad_count == 0);
 }
 
 static struct stored_shard *find_locked(struct shard_dir *d, struct shard_place place, bool also_retired)
 {
-    struct stored_shard *f = shard_dir_find(d, place.set_id, place.index);
+    struct stored_shard *shard = shard_dir_find(d, place.set_id, place.index);
 
-    if (f != NULL || !also_retired)
-        return f;
-    LIST_FOREACH(f, &d->retired, link)
-        if (f->lingers && has_name(f, place.set_id, place.index))
+    if (shard != NULL || !also_retired)
+        return shard;
+    LIST_FOREACH(shard, &d->retired, link)
+        if (shard->lingers && has_name(shard, place.set_id, place.index))
             break;
-    return f;
+    return shard;
 }
 
 /* Returns the best copy with a reference, or NULL. */
@@ -307,13 +307,13 @@ static struct stored_shard *look_up(struct store *s, struct shard_place place, b
         if (d == NULL || !d->used)
             continue;
         pthread_mutex_lock(&d->lock);
-        struct stored_shard *f = find_locked(d, place, also_retired);
-        if (f != NULL && rank_locked(f) > best_rank) {
-            atomic_fetch_add(&f->refs, 1);
+        struct stored_shard *shard = find_locked(d, place, also_retired);
+        if (shard != NULL && rank_locked(shard) > best_rank) {
+            atomic_fetch_add(&shard->refs, 1);
             stored_shard_unref(best);
-            best = f;
-            best_rank = rank_locked(f);
-            *whole = f->state == SHARD_FILE_WHOLE;
+            best = shard;
+            best_rank = rank_locked(shard);
+            *whole = shard->state == SHARD_FILE_WHOLE;
         }
         pthread_mutex_unlock(&d->lock);
     }
@@ -323,42 +323,42 @@ static struct stored_shard *look_up(struct store *s, struct shard_place place, b
 int store_shard_get(struct store *s, struct shard_place place, struct stored_shard **out)
 {
     bool loaded = store_shards_loaded(s), whole;
-    struct stored_shard *f = look_up(s, place, true, &whole);
+    struct stored_shard *shard = look_up(s, place, true, &whole);
 
-    if (f == NULL)
+    if (shard == NULL)
         return loaded ? DFS_ENOTFOUND : DFS_ELOADING;
     if (!whole) {
-        stored_shard_unref(f);
+        stored_shard_unref(shard);
         return DFS_ECORRUPT;
     }
-    atomic_store_explicit(&f->used_ms, clock_mono_ms(), memory_order_relaxed);
-    *out = f;
+    atomic_store_explicit(&shard->used_ms, clock_mono_ms(), memory_order_relaxed);
+    *out = shard;
     return 0;
 }
 
 int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out)
 {
     bool whole;
-    struct stored_shard *f = look_up(s, place, true, &whole);
+    struct stored_shard *shard = look_up(s, place, true, &whole);
 
-    if (f == NULL || f->fd == -1) {
-        stored_shard_unref(f);
+    if (shard == NULL || shard->fd == -1) {
+        stored_shard_unref(shard);
         return DFS_ENOTFOUND;
     }
-    *out = f;
+    *out = shard;
     return 0;
 }
 
-void stored_shard_unref(struct stored_shard *f)
+void stored_shard_unref(struct stored_shard *shard)
 {
-    if (f != NULL)
-        atomic_fetch_sub(&f->refs, 1);
+    if (shard != NULL)
+        atomic_fetch_sub(&shard->refs, 1);
 }
 
-const struct shard_manifest *stored_shard_manifest(const struct stored_shard *f)
+const struct shard_manifest *stored_shard_manifest(const struct stored_shard *shard)
 {
-    CHECK(f->has_manifest);
-    return &f->manifest;
+    CHECK(shard->has_manifest);
+    return &shard->manifest;
 }
 
 /* ---- listing ---- */
@@ -399,22 +399,22 @@ uint64_t store_shards_version(struct store *s)
     return atomic_load(&s->shards_version);
 }
 
-static struct shard_file_info describe_locked(const struct stored_shard *f)
+static struct shard_file_info describe_locked(const struct stored_shard *shard)
 {
     return (struct shard_file_info){
-        .place = {f->set_id, f->index, f->dir->loc->index},
-        .state = f->state,
-        .fault = f->fault,
-        .file_bytes = f->file_bytes,
-        .volume_id = f->manifest.volume_id,
-        .data_shards = f->manifest.geometry.code.data,
-        .parity_shards = f->manifest.geometry.code.parity,
-        .shard_bytes = f->manifest.geometry.shard_bytes,
-        .bad_blocks = f->bad_count,
-        .repairs = f->repairs,
-        .verified_ms = f->verified_ms,
-        .scrub_due = f->verified_ms < f->wanted_ms,
-        .available = is_available(f->dir),
+        .place = {shard->set_id, shard->index, shard->dir->loc->index},
+        .state = shard->state,
+        .fault = shard->fault,
+        .file_bytes = shard->file_bytes,
+        .volume_id = shard->manifest.volume_id,
+        .data_shards = shard->manifest.geometry.code.data,
+        .parity_shards = shard->manifest.geometry.code.parity,
+        .shard_bytes = shard->manifest.geometry.shard_bytes,
+        .bad_blocks = shard->bad_count,
+        .repairs = shard->repairs,
+        .verified_ms = shard->verified_ms,
+        .scrub_due = shard->verified_ms < shard->wanted_ms,
+        .available = is_available(shard->dir),
     };
 }
 
@@ -447,24 +447,24 @@ int store_shards_list(struct store *s, uint32_t dir_index, struct shard_file_inf
 bool store_shard_info(struct store *s, struct shard_place place, struct shard_file_info *out)
 {
     bool whole;
-    struct stored_shard *f = look_up(s, place, false, &whole);
+    struct stored_shard *shard = look_up(s, place, false, &whole);
 
-    if (f == NULL)
+    if (shard == NULL)
         return false;
-    pthread_mutex_lock(&f->dir->lock);
-    *out = describe_locked(f);
-    pthread_mutex_unlock(&f->dir->lock);
-    stored_shard_unref(f);
+    pthread_mutex_lock(&shard->dir->lock);
+    *out = describe_locked(shard);
+    pthread_mutex_unlock(&shard->dir->lock);
+    stored_shard_unref(shard);
     return true;
 }
 
 void store_shard_collection(struct store *s, struct shard_place place, char out[COLLECTION_NAME_MAX + 1])
 {
     bool whole;
-    struct stored_shard *f = look_up(s, place, false, &whole);
+    struct stored_shard *shard = look_up(s, place, false, &whole);
 
-    (void)snprintf(out, COLLECTION_NAME_MAX + 1, "%s", f != NULL ? f->manifest.collection : "");
-    stored_shard_unref(f);
+    (void)snprintf(out, COLLECTION_NAME_MAX + 1, "%s", shard != NULL ? shard->manifest.collection : "");
+    stored_shard_unref(shard);
 }
 
 /* ---- times of scrubs ---- */
@@ -472,28 +472,28 @@ void store_shard_collection(struct store *s, struct shard_place place, char out[
 void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms)
 {
     bool whole;
-    struct stored_shard *f = look_up(s, place, false, &whole);
+    struct stored_shard *shard = look_up(s, place, false, &whole);
 
-    if (f == NULL)
+    if (shard == NULL)
         return;
-    pthread_mutex_lock(&f->dir->lock);
-    f->wanted_ms = max_u64(f->wanted_ms, min_u64(since_ms, clock_wall_ns() / 1000000));
-    pthread_mutex_unlock(&f->dir->lock);
-    stored_shard_unref(f);
+    pthread_mutex_lock(&shard->dir->lock);
+    shard->wanted_ms = max_u64(shard->wanted_ms, min_u64(since_ms, clock_wall_ns() / 1000000));
+    pthread_mutex_unlock(&shard->dir->lock);
+    stored_shard_unref(shard);
 }
 
 void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms)
 {
     bool whole;
-    struct stored_shard *f = look_up(s, place, false, &whole);
+    struct stored_shard *shard = look_up(s, place, false, &whole);
 
-    if (f == NULL)
+    if (shard == NULL)
         return;
-    pthread_mutex_lock(&f->dir->lock);
-    if (f->verified_ms == 0 && verified_ms >= f->changed_ns / 1000000)
-        f->verified_ms = min_u64(verified_ms, clock_wall_ns() / 1000000);
-    else if (f->verified_ms == 0)
-        f->wanted_ms = clock_wall_ns() / 1000000;
-    pthread_mutex_unlock(&f->dir->lock);
-    stored_shard_unref(f);
+    pthread_mutex_lock(&shard->dir->lock);
+    if (shard->verified_ms == 0 && verified_ms >= shard->changed_ns / 1000000)
+        shard->verified_ms = min_u64(verified_ms, clock_wall_ns() / 1000000);
+    else if (shard->verified_ms == 0)
+        shard->wanted_ms = clock_wall_ns() / 1000000;
+    pthread_mutex_unlock(&shard->dir->lock);
+    stored_shard_unref(shard);
 }

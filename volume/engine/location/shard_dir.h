@@ -92,20 +92,20 @@ void shard_dir_repay_locked(struct shard_dir *d, uint64_t set_id);
 /* The result is valid until that lock is released. */
 struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32_t index);
 /* Takes ownership of f, also after DFS_ENOMEM.  It replaces a shard of the same name. */
-int shard_dir_add(struct shard_dir *d, struct stored_shard *f);
-void shard_dir_remove(struct shard_dir *d, struct stored_shard *f, bool lingers);
+int shard_dir_add(struct shard_dir *d, struct stored_shard *shard);
+void shard_dir_remove(struct shard_dir *d, struct stored_shard *shard, bool lingers);
 /* Closes the retired files that nobody needs any more, and lowers largest_shard_bytes if their shards were the largest. */
 void shard_dir_sweep(struct shard_dir *d);
 
-void stored_shard_free(struct stored_shard *f);
+void stored_shard_free(struct stored_shard *shard);
 /* Takes a whole shard out of service, and logs that. */
-void stored_shard_set_fault(struct stored_shard *f, enum shard_file_state state, const char *fault);
+void stored_shard_set_fault(struct stored_shard *shard, enum shard_file_state state, const char *fault);
 
 /* ---- shard_open.c ---- */
 /* Opens the file with that name and suffix, and judges it by its footer.  DFS_ENOTFOUND, DFS_ENOMEM.  Blocks. */
 int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
 /* Records a change of the file that this server has made.  Blocks. */
-void stored_shard_note_change(struct stored_shard *f);
+void stored_shard_note_change(struct stored_shard *shard);
 /* Makes the table agree with the file of that name.  The caller holds names_lock.  DFS_ENOMEM. */
 int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
 
@@ -120,9 +120,9 @@ void shard_dir_scan(struct shard_dir *d);
 
 /* ---- shard_verify.c ---- */
 /* Records whether a block is bad. */
-void stored_shard_mark_block(struct stored_shard *f, uint64_t block, bool bad);
+void stored_shard_mark_block(struct stored_shard *shard, uint64_t block, bool bad);
 /* stored_shard_scrub() for the file with that suffix. */
-int stored_shard_verify(struct stored_shard *f, const char *suffix, struct shard_pace pace);
+int stored_shard_verify(struct stored_shard *shard, const char *suffix, struct shard_pace pace);
 
 /* ---- shard_intake.c; the caller holds names_lock ---- */
 /* Removes the temporary file of that name, unless it has been written to recently. */
@@ -134,6 +134,6 @@ bool shard_intakes_close(struct shard_dir *d, bool all);
 /* Stops serving the retired shards of that shard set or volume; 0 names none.  Any thread. */
 void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id);
 /* Removes a listed shard and its file.  The caller holds names_lock.  Blocks. */
-int stored_shard_dispose(struct stored_shard *f, enum shard_disposal disposal);
+int stored_shard_dispose(struct stored_shard *shard, enum shard_disposal disposal);
 
 #endif

@@ -92,21 +92,21 @@ static int add_entry(void *arg, const struct idx_row *row)
     return s->view.reader.read_bytes >= PACE_BYTES ? report_progress(s) : 0;
 }
 
-static void correct(struct digest_state *l, struct sum *s)
+static void correct(struct digest_state *state, struct sum *s)
 {
     for (uint32_t i = 0; i < DIGEST_BUCKETS; i++) {
-        s->differed |= l->kept.summed && s->error[i] != 0;
-        digest_state_adjust(l, i, s->error[i]);
+        s->differed |= state->kept.summed && s->error[i] != 0;
+        digest_state_adjust(state, i, s->error[i]);
         /* Concurrent computations must not apply the same correction again. */
-        for (struct digest_watch *w = l->watches; w != NULL; w = w->next)
+        for (struct digest_watch *w = state->watches; w != NULL; w = w->next)
             w->corrected[i] += s->error[i];
     }
-    if (l->kept.summed && !s->differed)
+    if (state->kept.summed && !s->differed)
         return;
-    l->kept.summed = true;
-    l->changes++;
-    atomic_store(&l->unsaved, true);
-    digest_state_publish(l);
+    state->kept.summed = true;
+    state->changes++;
+    atomic_store(&state->unsaved, true);
+    digest_state_publish(state);
 }
 
 static int end_on_writer(struct volume *v, void *arg)

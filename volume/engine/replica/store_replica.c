@@ -111,17 +111,17 @@ int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation
 
 static int run_forget(struct volume *v, const struct digest_call *c)
 {
-    struct digest_state *l = v->digest_state;
-    uint64_t before_ns = l->kept.forgot_ns;
+    struct digest_state *state = v->digest_state;
+    uint64_t before_ns = state->kept.forgot_ns;
     int rc;
 
     if (c->time_ns <= before_ns)
         return 0;
-    l->kept.forgot_ns = c->time_ns;
+    state->kept.forgot_ns = c->time_ns;
     rc = volume_index_save_digest(v, NULL);
     if (rc != 0)
-        l->kept.forgot_ns = before_ns; /* otherwise the next call would assume that it is saved */
-    digest_state_publish(l);
+        state->kept.forgot_ns = before_ns; /* otherwise the next call would assume that it is saved */
+    digest_state_publish(state);
     return rc;
 }
 

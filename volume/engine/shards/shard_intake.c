@@ -251,19 +251,19 @@ static int flush(struct shard_dir *d, int fd, uint64_t file_bytes)
     return disk_call_end(call, disk_datasync(fd));
 }
 
-static int read_back(struct stored_shard *f, uint32_t tolerated, struct shard_pace pace)
+static int read_back(struct stored_shard *shard, uint32_t tolerated, struct shard_pace pace)
 {
-    if (f->state != SHARD_FILE_WHOLE)
-        return f->state == SHARD_FILE_FOREIGN ? DFS_EDENIED : f->unreadable ? DFS_EIO : DFS_ECORRUPT;
-    int rc = stored_shard_verify(f, SHARD_TEMP_SUFFIX, pace);
-    return rc == 0 && (f->state != SHARD_FILE_WHOLE || f->bad_count > tolerated) ? DFS_ECORRUPT : rc;
+    if (shard->state != SHARD_FILE_WHOLE)
+        return shard->state == SHARD_FILE_FOREIGN ? DFS_EDENIED : shard->unreadable ? DFS_EIO : DFS_ECORRUPT;
+    int rc = stored_shard_verify(shard, SHARD_TEMP_SUFFIX, pace);
+    return rc == 0 && (shard->state != SHARD_FILE_WHOLE || shard->bad_count > tolerated) ? DFS_ECORRUPT : rc;
 }
 
 /* A misnamed file may be the only copy of another shard, so it goes to the trash. */
-static int make_room(struct shard_dir *d, const struct stored_shard *f)
+static int make_room(struct shard_dir *d, const struct stored_shard *shard)
 {
-    int rc = shard_dir_review(d, f->set_id, f->index);
-    struct stored_shard *former = shard_dir_find(d, f->set_id, f->index);
+    int rc = shard_dir_review(d, shard->set_id, shard->index);
+    struct stored_shard *former = shard_dir_find(d, shard->set_id, shard->index);
 
     if (rc != 0 || former == NULL)
         return rc;
@@ -272,13 +272,14 @@ static int make_room(struct shard_dir *d, const struct stored_shard *f)
     pthread_mutex_unlock(&d->lock);
     if (state == SHARD_FILE_FOREIGN)
         return DFS_EEXIST;
-    if (!former->has_manifest || (shard_manifest_same_set(&former->manifest, &f->manifest) && former->manifest.shard == f->index))
+    if (!former->has_manifest ||
+        (shard_manifest_same_set(&former->manifest, &shard->manifest) && former->manifest.shard == shard->index))
         return 0;
     return stored_shard_dispose(former, SHARD_TO_TRASH);
 }
 
 /* Takes ownership of f. */
-static int install(struct shard_dir *d, struct stored_shard *f)
+static int install(struct shard_dir *d, struct stored_shard *shard)
 {
     char from[SHARD_PATH_MAX], to[SHARD_PATH_MAX];
     int rc = check_writable(d);
@@ -286,36 +287,37 @@ static int install(struct shard_dir *d, struct stored_shard *f)
     if (rc == 0)
         rc = disk_location_verify(d->loc);
     if (rc == 0)
-        rc = make_room(d, f);
+        rc = make_room(d, shard);
     if (rc == 0)
-        rc = disk_rename(shard_path(d, f->set_id, f->index, SHARD_TEMP_SUFFIX, from), shard_path(d, f->set_id, f->index, "", to));
+        rc = disk_rename(shard_path(d, shard->set_id, shard->index, SHARD_TEMP_SUFFIX, from),
+                         shard_path(d, shard->set_id, shard->index, "", to));
     if (rc == 0)
         rc = disk_sync_folder(shard_dir_path(d, to));
     if (rc != 0) {
-        stored_shard_free(f);
+        stored_shard_free(shard);
         return rc;
     }
-    stored_shard_note_change(f);
+    stored_shard_note_change(shard);
     /* The heartbeat that reports the shard must not count its bytes as free. */
     (void)disk_location_ask_space(d->loc, &(struct disk_space){0});
-    f->verified_ms = max_u64(clock_wall_ns(), f->changed_ns) / 1000000;
-    open_files_cache_shard_if_short(shard_path(d, f->set_id, f->index, "", to), &f->fd);
-    return shard_dir_add(d, f);
+    shard->verified_ms = max_u64(clock_wall_ns(), shard->changed_ns) / 1000000;
+    open_files_cache_shard_if_short(shard_path(d, shard->set_id, shard->index, "", to), &shard->fd);
+    return shard_dir_add(d, shard);
 }
 
 /* The caller of an earlier commit may have missed its response. */
 static int check_committed(struct store *s, struct shard_place place, uint64_t file_bytes)
 {
     struct shard_file_info info;
-    struct stored_shard *f;
+    struct stored_shard *shard;
 
     if (!store_shard_info(s, place, &info) || info.file_bytes != file_bytes)
         return DFS_ENOTFOUND;
-    int rc = store_shard_get(s, place, &f);
+    int rc = store_shard_get(s, place, &shard);
     if (rc != 0)
         return rc;
-    rc = stored_shard_confirm(f);
-    stored_shard_unref(f);
+    rc = stored_shard_confirm(shard);
+    stored_shard_unref(shard);
     return rc;
 }
 
@@ -324,7 +326,7 @@ int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_
     char path[SHARD_PATH_MAX];
     struct shard_dir *d = shard_dir_at(s, place.dir_index);
     struct shard_intake *in = NULL;
-    struct stored_shard *f = NULL;
+    struct stored_shard *shard = NULL;
     int rc = check_writable(d);
 
     if (rc == 0)
@@ -333,17 +335,17 @@ int store_shard_commit(struct store *s, struct shard_place place, uint64_t file_
         return rc == DFS_ENOTFOUND ? check_committed(s, place, file_bytes) : rc;
     rc = flush(d, in->fd, file_bytes);
     if (rc == 0)
-        rc = stored_shard_open(d, place.set_id, place.index, SHARD_TEMP_SUFFIX, &f);
+        rc = stored_shard_open(d, place.set_id, place.index, SHARD_TEMP_SUFFIX, &shard);
     if (rc == 0)
-        rc = read_back(f, tolerated, pace);
+        rc = read_back(shard, tolerated, pace);
     if (rc != 0) {
         log_warning("cannot commit '%s': %s", shard_path(d, place.set_id, place.index, SHARD_TEMP_SUFFIX, path),
-                    f != NULL && f->fault != NULL ? f->fault : dfs_err_text(rc));
-        stored_shard_free(f);
+                    shard != NULL && shard->fault != NULL ? shard->fault : dfs_err_text(rc));
+        stored_shard_free(shard);
     }
     pthread_mutex_lock(&d->names_lock);
     if (rc == 0)
-        rc = install(d, f);
+        rc = install(d, shard);
     (void)forget(d, in, 1, 0);
     if (rc != 0)
         shard_intake_expire(d, place.set_id, place.index);

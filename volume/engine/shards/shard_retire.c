@@ -26,51 +26,51 @@ static void format_base(const struct shard_manifest *m, char out[BASE_MAX])
         (void)snprintf(out, BASE_MAX, "%u", m->volume_id);
 }
 
-static int move_to_trash(struct stored_shard *f, const char *path)
+static int move_to_trash(struct stored_shard *shard, const char *path)
 {
     char base[BASE_MAX], suffix[sizeof TRASH_SHARD_SUFFIX + SHARD_NAME_MAX], name[SHARD_NAME_MAX], to[TRASH_PATH_MAX];
-    struct disk_location *loc = f->dir->loc;
+    struct disk_location *loc = shard->dir->loc;
     int rc = trash_dir_create(loc);
 
-    (void)shard_name_format(f->manifest.set_id, f->manifest.shard, name);
+    (void)shard_name_format(shard->manifest.set_id, shard->manifest.shard, name);
     name[ID_DIGITS] = '-';
     (void)snprintf(suffix, sizeof suffix, TRASH_SHARD_SUFFIX "%s", name);
-    format_base(&f->manifest, base);
+    format_base(&shard->manifest, base);
     if (rc == 0)
         rc = disk_sync_folder(loc->dir); /* the trash may be new, and must not vanish with the file */
     if (rc == 0)
         rc = disk_rename(path, trash_dir_path_of(loc, base, clock_latest_ns(), suffix, to));
     if (rc != 0)
         return rc;
-    atomic_fetch_add(&loc->trash_bytes, f->file_bytes);
-    f->in_trash = true;
+    atomic_fetch_add(&loc->trash_bytes, shard->file_bytes);
+    shard->in_trash = true;
     (void)trash_dir_sync(loc); /* at worst, a crash brings the shard back */
     return 0;
 }
 
-int stored_shard_dispose(struct stored_shard *f, enum shard_disposal disposal)
+int stored_shard_dispose(struct stored_shard *shard, enum shard_disposal disposal)
 {
     char path[SHARD_PATH_MAX];
-    struct shard_dir *d = f->dir;
-    bool keeps = disposal == SHARD_TO_TRASH && f->has_manifest && d->loc->shared->options.trash_ns != 0;
+    struct shard_dir *d = shard->dir;
+    bool keeps = disposal == SHARD_TO_TRASH && shard->has_manifest && d->loc->shared->options.trash_ns != 0;
     int rc = disk_location_verify(d->loc);
 
-    CHECK(shard_dir_find(d, f->set_id, f->index) == f); /* the name still belongs to this file */
+    CHECK(shard_dir_find(d, shard->set_id, shard->index) == shard); /* the name still belongs to this file */
     if (rc != 0)
         return rc;
-    (void)shard_path(d, f->set_id, f->index, "", path);
-    rc = keeps ? move_to_trash(f, path) : 0;
+    (void)shard_path(d, shard->set_id, shard->index, "", path);
+    rc = keeps ? move_to_trash(shard, path) : 0;
     if (rc != 0) {
         atomic_fetch_add(&d->loc->trash_losses, 1);
         log_warning("'%s' is not saved in the trash: %s", path, dfs_err_text(rc));
     }
-    rc = f->in_trash ? 0 : disk_unlink(path);
+    rc = shard->in_trash ? 0 : disk_unlink(path);
     if (rc != 0) {
         log_error("cannot remove '%s': %s", path, dfs_err_text(rc));
         return rc;
     }
-    log_info("'%s' is %s", path, f->in_trash ? "moved to the trash" : "removed");
-    shard_dir_remove(d, f, disposal == SHARD_TO_TRASH);
+    log_info("'%s' is %s", path, shard->in_trash ? "moved to the trash" : "removed");
+    shard_dir_remove(d, shard, disposal == SHARD_TO_TRASH);
     return disk_sync_folder(shard_dir_path(d, path));
 }
 
@@ -129,12 +129,12 @@ static int restore_file(void *arg, const struct trash_file *file)
 
 void shard_dir_end_lingering(struct shard_dir *d, uint64_t set_id, uint32_t volume_id)
 {
-    struct stored_shard *f;
+    struct stored_shard *shard;
 
     pthread_mutex_lock(&d->lock);
-    LIST_FOREACH(f, &d->retired, link)
-        if (f->set_id == set_id || f->manifest.volume_id == volume_id)
-            f->lingers = false;
+    LIST_FOREACH(shard, &d->retired, link)
+        if (shard->set_id == set_id || shard->manifest.volume_id == volume_id)
+            shard->lingers = false;
     pthread_mutex_unlock(&d->lock);
 }
 
@@ -152,16 +152,16 @@ static int retire_in(struct shard_dir *d, struct shard_place place, enum shard_d
     if (rc != 0)
         return rc;
     pthread_mutex_lock(&d->names_lock);
-    struct stored_shard *f = shard_dir_find(d, place.set_id, place.index);
-    if (f != NULL)
-        rc = stored_shard_dispose(f, disposal);
+    struct stored_shard *shard = shard_dir_find(d, place.set_id, place.index);
+    if (shard != NULL)
+        rc = stored_shard_dispose(shard, disposal);
     if (rc == 0 && disposal == SHARD_PURGE)
         rc = purge(d, place);
-    if (f != NULL && d->loc->low_space)
+    if (shard != NULL && d->loc->low_space)
         trash_dir_evict(d->loc, 0);
     shard_dir_sweep(d);
     pthread_mutex_unlock(&d->names_lock);
-    if (f != NULL) /* the leader may be waiting for this space */
+    if (shard != NULL) /* the leader may be waiting for this space */
         (void)disk_location_ask_space(d->loc, &(struct disk_space){0});
     return rc;
 }

@@ -113,9 +113,9 @@ void shard_dir_free(struct shard_dir *d)
         return;
     for (uint32_t i = 0; i < d->count; i++)
         stored_shard_free(d->table[i]);
-    for (struct stored_shard *f = LIST_FIRST(&d->retired), *next; f != NULL; f = next) {
-        next = LIST_NEXT(f, link);
-        stored_shard_free(f);
+    for (struct stored_shard *shard = LIST_FIRST(&d->retired), *next; shard != NULL; shard = next) {
+        next = LIST_NEXT(shard, link);
+        stored_shard_free(shard);
     }
     (void)shard_intakes_close(d, true);
     free(d->table);

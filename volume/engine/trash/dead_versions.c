@@ -51,19 +51,19 @@ static int collect(void *arg, const struct idx_row *row)
     return rc == 0 || rc == DFS_ENOTFOUND ? add_entry(s, row) : rc;
 }
 
-static struct idx_row entry_of(const struct file_version *p)
+static struct idx_row entry_of(const struct file_version *file)
 {
-    return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
+    return (struct idx_row){file->key, needle_offset_of(file->pos), file->size};
 }
 
 /* The hole that an in-place vacuum has yet to fill is not a punched record. */
-static bool is_punched(const struct replica_view *view, const struct file_version *p)
+static bool is_punched(const struct replica_view *view, const struct file_version *file)
 {
-    struct needle_hole hole = needle_hole_of(p->pos, p->size);
+    struct needle_hole hole = needle_hole_of(file->pos, file->size);
 
     if (!collection_may_have_holes(volume_role(view->volume)) || hole.bytes == 0)
         return false;
-    if (volume_gen_has_stub(view->gen, needle_offset_of(p->pos)) || deferred_covers(view->gen->deferred, p->pos))
+    if (volume_gen_has_stub(view->gen, needle_offset_of(file->pos)) || deferred_covers(view->gen->deferred, file->pos))
         return false;
     int fd = view->gen->fd;
     uint64_t unit_bytes = disk_hole_unit_bytes(fd);
@@ -82,19 +82,19 @@ static bool is_punched(const struct replica_view *view, const struct file_versio
 }
 
 /* Skips a version that was replaced by an older one (it was never acknowledged) or by one with the same time (it was damaged). */
-static bool read_dead_version(struct scan *s, struct file_version *p, const struct file_version *next)
+static bool read_dead_version(struct scan *s, struct file_version *file, const struct file_version *next)
 {
-    struct idx_row row = entry_of(p), next_entry = entry_of(next);
+    struct idx_row row = entry_of(file), next_entry = entry_of(next);
     struct version_id id, successor;
 
-    if (p->key != next->key || p->pos == next->pos || next->pos < s->recent_pos || idx_row_deletes(&row))
+    if (file->key != next->key || file->pos == next->pos || next->pos < s->recent_pos || idx_row_deletes(&row))
         return false;
-    if (is_punched(s->view, p))
+    if (is_punched(s->view, file))
         return false;
     if (version_read(&s->successors, &next_entry, &successor) != 0 || successor.time_ns < s->since_ns ||
         version_read(&s->view->reader, &row, &id) != 0)
         return false;
-    *p = (struct file_version){p->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, p->pos, id.cookie,
+    *file = (struct file_version){file->key,  id.time_ns,  successor.time_ns, s->view->gen->revision, file->pos, id.cookie,
                                id.size, id.checksum, VERSION_DEAD};
     return id.time_ns < successor.time_ns;
 }

@@ -30,12 +30,12 @@ static int write_entries(int fd, const struct version_list *list, uint8_t *buf)
         size_t count = min_u64(list->count - from, TRASH_SPAN_VERSIONS);
 
         for (size_t i = 0; i < count; i++) {
-            struct file_version p = list->v[from + i];
+            struct file_version file = list->v[from + i];
 
-            p.file = 0;
-            p.pos = pos;
-            pos += file_version_bytes(&p);
-            file_version_encode(&p, buf + i * VERSION_ENTRY_BYTES);
+            file.file = 0;
+            file.pos = pos;
+            pos += file_version_bytes(&file);
+            file_version_encode(&file, buf + i * VERSION_ENTRY_BYTES);
         }
         rc = disk_write(fd, buf, count * VERSION_ENTRY_BYTES, HEAD_BYTES + from * VERSION_ENTRY_BYTES);
     }
@@ -123,7 +123,7 @@ int segment_write(struct volume *v, const struct version_list *list, trash_sourc
 
 void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns)
 {
-    struct file_version p = {.key = key, .written_ns = written_ns, .died_ns = written_ns, .kind = VERSION_ROLLED_BACK};
+    struct file_version file = {.key = key, .written_ns = written_ns, .died_ns = written_ns, .kind = VERSION_ROLLED_BACK};
     uint8_t entry[VERSION_ENTRY_BYTES];
     char path[TRASH_PATH_MAX];
     uint64_t bytes = 0;
@@ -131,7 +131,7 @@ void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns
 
     if (!volume_has_trash(v))
         return;
-    file_version_encode(&p, entry);
+    file_version_encode(&file, entry);
     int rc = trash_dir_create(v->location);
     if (rc == 0) /* add an hour, so that the file outlasts the write, which died a little later */
         rc = disk_open(trash_dir_path(v, (written_ns / HOUR_NS + 2) * HOUR_NS, TRASH_ROLLBACK_SUFFIX, path), O_WRONLY | O_CREAT,
@@ -181,12 +181,12 @@ static uint64_t entries_seek(const struct entries *r, uint64_t key)
     while (to - from > ENTRIES_PER_READ) {
         uint64_t middle = from + (to - from) / 2;
         uint8_t entry[VERSION_ENTRY_BYTES];
-        struct file_version p;
+        struct file_version file;
 
         if (disk_read(r->fd, entry, sizeof entry, r->first_pos + middle * sizeof entry, NULL) != 0 ||
-            file_version_decode(entry, &p) != 0)
+            file_version_decode(entry, &file) != 0)
             break;
-        *(p.key < key ? &from : &to) = middle;
+        *(file.key < key ? &from : &to) = middle;
     }
     return from;
 }
@@ -194,7 +194,7 @@ static uint64_t entries_seek(const struct entries *r, uint64_t key)
 static int entries_walk(struct entries *r, uint64_t from, uint64_t last_key, file_version_fn *fn, void *arg)
 {
     uint8_t piece[ENTRIES_PER_READ * VERSION_ENTRY_BYTES];
-    struct file_version p;
+    struct file_version file;
     int rc = 0;
 
     for (; from < r->count && rc == 0; from += ENTRIES_PER_READ) {
@@ -205,12 +205,12 @@ static int entries_walk(struct entries *r, uint64_t from, uint64_t last_key, fil
         if (r->strict && read_rc != 0 && read_rc != DFS_ESHORT)
             return read_rc;
         for (size_t at = 0; at < n && rc == 0; at += VERSION_ENTRY_BYTES, r->pos += VERSION_ENTRY_BYTES) {
-            if (read_rc != 0 || file_version_decode(piece + at, &p) != 0 || p.pos + file_version_bytes(&p) > r->bytes)
+            if (read_rc != 0 || file_version_decode(piece + at, &file) != 0 || file.pos + file_version_bytes(&file) > r->bytes)
                 continue;
-            if (p.key > last_key)
+            if (file.key > last_key)
                 return 0;
-            if (p.kind != VERSION_NONE)
-                rc = fn(arg, &p);
+            if (file.kind != VERSION_NONE)
+                rc = fn(arg, &file);
         }
     }
     return rc;
@@ -227,12 +227,13 @@ struct search {
 static int show_if_wanted(void *arg, const struct file_version *entry)
 {
     const struct search *s = arg;
-    struct file_version p = *entry;
+    struct file_version file = *entry;
 
-    if ((p.kind == VERSION_DEAD && p.died_ns < s->since_ns) || (s->keys != NULL && version_list_of_key(s->keys, p.key).count == 0))
+    if ((file.kind == VERSION_DEAD && file.died_ns < s->since_ns) ||
+        (s->keys != NULL && version_list_of_key(s->keys, file.key).count == 0))
         return 0;
-    p.file = s->file;
-    return s->fn(s->arg, &p);
+    file.file = s->file;
+    return s->fn(s->arg, &file);
 }
 
 static int search_file(void *arg, const struct trash_file *f)
@@ -303,20 +304,20 @@ static int wipe_up_to(const struct wipe *w, uint64_t pos)
     return pos > w->done_pos ? disk_write_zeros(w->entries.fd, w->done_pos, pos - w->done_pos) : 0;
 }
 
-static int wipe_or_spare(void *arg, const struct file_version *p)
+static int wipe_or_spare(void *arg, const struct file_version *file)
 {
     struct wipe *w = arg;
-    struct version_list named = version_list_of_key(w->files, p->key);
+    struct version_list named = version_list_of_key(w->files, file->key);
     uint8_t entry[VERSION_ENTRY_BYTES];
 
     for (size_t i = 0; i < named.count; i++) {
-        if (named.v[i].cookie != p->cookie)
+        if (named.v[i].cookie != file->cookie)
             continue;
-        file_version_encode(&(struct file_version){.key = p->key}, entry);
+        file_version_encode(&(struct file_version){.key = file->key}, entry);
         return disk_write(w->entries.fd, entry, sizeof entry, w->entries.pos);
     }
-    int rc = wipe_up_to(w, p->pos);
-    w->done_pos = p->pos + file_version_bytes(p);
+    int rc = wipe_up_to(w, file->pos);
+    w->done_pos = file->pos + file_version_bytes(file);
     return rc;
 }
 

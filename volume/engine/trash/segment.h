@@ -13,9 +13,9 @@
 #include "volume/engine/trash/trash.h"
 
 /* past.file is either a segment's TIME or the revision of the .dat. */
-static inline bool past_is_in_segment(const struct file_version *p)
+static inline bool past_is_in_segment(const struct file_version *file)
 {
-    return p->file > UINT16_MAX;
+    return file->file > UINT16_MAX;
 }
 
 /* Writes a segment from a sorted list of dead versions. */

@@ -21,8 +21,8 @@ struct trash_query {
 };
 /* Calls fn for dead versions, the live versions of their keys, and rolled-back writes. The order is arbitrary, and some repeat. */
 int trash_each(struct store *s, const struct trash_query *q, file_version_fn *fn, void *arg);
-/* Updates *p if a vacuum has moved the dead version since it was listed. If the version is gone, *p is unchanged. */
-[[nodiscard]] int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p);
+/* Updates *file if a vacuum has moved the dead version since it was listed. If the version is gone, *file is unchanged. */
+[[nodiscard]] int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *file);
 /* Removes from a sorted list the versions that this replica already has or does not need. */
 [[nodiscard]] int trash_keep_missing(struct store *s, uint32_t volume_id, struct version_list *list);
 

@@ -36,12 +36,12 @@ static int show_live(struct listing *l, uint64_t key)
                                                 id.cookie, id.size, id.checksum, VERSION_LIVE});
 }
 
-static int show(void *arg, const struct file_version *p)
+static int show(void *arg, const struct file_version *file)
 {
     struct listing *l = arg;
-    int rc = p->kind == VERSION_DEAD && p->key != l->last_key ? show_live(l, p->key) : 0;
+    int rc = file->kind == VERSION_DEAD && file->key != l->last_key ? show_live(l, file->key) : 0;
 
-    return rc == 0 ? l->fn(l->arg, p) : rc;
+    return rc == 0 ? l->fn(l->arg, file) : rc;
 }
 
 static int show_all(void *arg, struct version_list *dead)
@@ -76,24 +76,24 @@ static bool same_write(const struct file_version *a, const struct file_version *
     return a->key == b->key && a->written_ns == b->written_ns;
 }
 
-static int take_new_place(void *arg, const struct file_version *p)
+static int take_new_place(void *arg, const struct file_version *file)
 {
     struct file_version *wanted = arg;
 
-    if (p->kind == VERSION_DEAD && same_write(p, wanted) && p->size == wanted->size)
-        *wanted = *p;
+    if (file->kind == VERSION_DEAD && same_write(file, wanted) && file->size == wanted->size)
+        *wanted = *file;
     return 0;
 }
 
 /* Segments are tried first: they allow a binary search, while the .dat costs a full index scan for each file to undelete. */
-int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *p)
+int trash_relocate(struct store *s, uint32_t volume_id, struct file_version *file)
 {
-    struct trash_query q = {.volume_id = volume_id, .keys = &(struct version_list){.v = p, .count = 1}};
+    struct trash_query q = {.volume_id = volume_id, .keys = &(struct version_list){.v = file, .count = 1}};
     struct volume *v = store_get(s, volume_id);
-    int rc = v != NULL ? segment_each(v, p->died_ns, q.keys, take_new_place, p) : DFS_ENOVOLUME;
+    int rc = v != NULL ? segment_each(v, file->died_ns, q.keys, take_new_place, file) : DFS_ENOVOLUME;
 
     volume_unref(v);
-    return rc != 0 || past_is_in_segment(p) ? rc : trash_each(s, &q, take_new_place, p);
+    return rc != 0 || past_is_in_segment(file) ? rc : trash_each(s, &q, take_new_place, file);
 }
 
 /* A rolled-back write also removes its dead version from the list. */
@@ -139,9 +139,9 @@ struct reader {
     uint64_t lost_count;   /* parts that the shards did not supply */
 };
 
-static int read_from_shards(struct reader *r, const struct file_version *p, uint64_t offset, size_t n, char *out)
+static int read_from_shards(struct reader *r, const struct file_version *file, uint64_t offset, size_t n, char *out)
 {
-    int rc = volume_gen_read_record(r->gen, &(struct idx_row){p->key, needle_offset_of(p->pos), p->size}, offset, n, out);
+    int rc = volume_gen_read_record(r->gen, &(struct idx_row){file->key, needle_offset_of(file->pos), file->size}, offset, n, out);
 
     if (rc != DFS_EIO && rc != DFS_ECORRUPT && (rc != DFS_EUNAVAILABLE || !r->tolerates_outage))
         return rc;
@@ -150,23 +150,23 @@ static int read_from_shards(struct reader *r, const struct file_version *p, uint
     return 0;
 }
 
-static int read_part(struct reader *r, const struct file_version *p, uint64_t offset, size_t n, char *out)
+static int read_part(struct reader *r, const struct file_version *file, uint64_t offset, size_t n, char *out)
 {
     char path[TRASH_PATH_MAX];
     int rc = 0;
 
-    if (!past_is_in_segment(p) && p->file != r->gen->revision)
+    if (!past_is_in_segment(file) && file->file != r->gen->revision)
         return DFS_ESTALE;
-    if (!past_is_in_segment(p) && volume_gen_has_stub(r->gen, needle_offset_of(p->pos)))
-        return read_from_shards(r, p, offset, n, out);
-    if (past_is_in_segment(p) && (p->file != r->segment || r->fd == -1)) {
+    if (!past_is_in_segment(file) && volume_gen_has_stub(r->gen, needle_offset_of(file->pos)))
+        return read_from_shards(r, file, offset, n, out);
+    if (past_is_in_segment(file) && (file->file != r->segment || r->fd == -1)) {
         disk_close(&r->fd);
-        r->segment = p->file;
-        rc = disk_open(trash_dir_path(r->gen->volume, p->file, TRASH_SEGMENT_SUFFIX, path), O_RDONLY, &r->fd);
+        r->segment = file->file;
+        rc = disk_open(trash_dir_path(r->gen->volume, file->file, TRASH_SEGMENT_SUFFIX, path), O_RDONLY, &r->fd);
     }
     if (rc == 0)
-        rc = past_is_in_segment(p) ? disk_read(r->fd, out, n, p->pos + offset, NULL)
-                                   : volume_gen_read(r->gen, out, n, p->pos + offset);
+        rc = past_is_in_segment(file) ? disk_read(r->fd, out, n, file->pos + offset, NULL)
+                                   : volume_gen_read(r->gen, out, n, file->pos + offset);
     if (rc != DFS_EIO && rc != DFS_ESHORT && rc != DFS_ENOTFOUND)
         return rc;
     memset(out, 0, n);
@@ -215,11 +215,11 @@ static uint64_t keep_what_fits(struct version_list *list, uint64_t room)
     uint64_t bytes = 0;
 
     qsort(list->v, list->count, sizeof *list->v, by_died_ns_descending);
-    for (struct file_version *p = list->v; p < list->v + list->count; p++) {
-        if (VERSION_ENTRY_BYTES + file_version_bytes(p) <= room - bytes)
-            bytes += VERSION_ENTRY_BYTES + file_version_bytes(p);
+    for (struct file_version *file = list->v; file < list->v + list->count; file++) {
+        if (VERSION_ENTRY_BYTES + file_version_bytes(file) <= room - bytes)
+            bytes += VERSION_ENTRY_BYTES + file_version_bytes(file);
         else
-            p->kind = VERSION_NONE;
+            file->kind = VERSION_NONE;
     }
     version_list_sort(list);
     return bytes;
@@ -262,12 +262,12 @@ int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, tr
         return DFS_ENOVOLUME;
     uint64_t horizon_ns = trash_dir_horizon_ns(v);
     for (size_t i = 0; i < list->count; i++) {
-        struct file_version *p = &list->v[i];
+        struct file_version *file = &list->v[i];
 
-        if (p->kind == VERSION_ROLLED_BACK)
-            segment_record_rollback(v, p->key, p->written_ns);
-        if (p->kind != VERSION_DEAD || p->died_ns < horizon_ns)
-            p->kind = VERSION_NONE;
+        if (file->kind == VERSION_ROLLED_BACK)
+            segment_record_rollback(v, file->key, file->written_ns);
+        if (file->kind != VERSION_DEAD || file->died_ns < horizon_ns)
+            file->kind = VERSION_NONE;
     }
     int rc = put(v, list, source, arg);
     volume_unref(v);

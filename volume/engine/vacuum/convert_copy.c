@@ -18,66 +18,66 @@
 #define NEAR_BYTES (64u << 10)
 
 /* Finds the key's live record, unless that is newer than the conversion: catching up copies those. DFS_ENOTFOUND. */
-static int find_live(struct vacuum *r, uint64_t key, struct idx_row *out)
+static int find_live(struct vacuum *vacuum, uint64_t key, struct idx_row *out)
 {
     struct needle_value value;
 
-    epoch_online(r->epoch);
-    int rc = volume_gen_find(r->gen, key, &value);
-    epoch_offline(r->epoch);
-    if (rc != 0 || value.deleted || needle_offset_bytes(value.offset) >= r->dat_end)
+    epoch_online(vacuum->epoch);
+    int rc = volume_gen_find(vacuum->gen, key, &value);
+    epoch_offline(vacuum->epoch);
+    if (rc != 0 || value.deleted || needle_offset_bytes(value.offset) >= vacuum->dat_end)
         return rc != 0 ? rc : DFS_ENOTFOUND;
     *out = (struct idx_row){key, value.offset, value.size};
     return 0;
 }
 
-static bool is_same_version(const struct vacuum *r, const struct version_id *id, const struct needle *n)
+static bool is_same_version(const struct vacuum *vacuum, const struct version_id *id, const struct needle *n)
 {
     struct version_id other = version_id_of(NEEDLE_V3, n);
 
     if (INJECTED(BUG_STUBS_OLD_VERSION))
         return true;
     return id->key == other.key && id->cookie == other.cookie && id->checksum == other.checksum &&
-           version_hash(id, r->inherited_ns) == version_hash(&other, r->inherited_ns);
+           version_hash(id, vacuum->inherited_ns) == version_hash(&other, vacuum->inherited_ns);
 }
 
 /* Indexes what has just been written to the new .dat from `pos` on. */
-static int add_entry(struct vacuum *r, uint64_t key, uint64_t pos, uint32_t size)
+static int add_entry(struct vacuum *vacuum, uint64_t key, uint64_t pos, uint32_t size)
 {
     struct idx_row row = {key, needle_offset_of(pos), size};
-    int rc = vacuum_put_row(r, &row);
+    int rc = vacuum_put_row(vacuum, &row);
 
-    return rc == 0 ? needle_map_put(r->map, key, row.offset, size, NULL, NULL) : rc;
+    return rc == 0 ? needle_map_put(vacuum->map, key, row.offset, size, NULL, NULL) : rc;
 }
 
 /* ---- the new table ---- */
 
 /* An expired record is left to the later steps, which drop it if they may. */
-static int replica_has(struct vacuum *r, const struct stub *stub, bool *has)
+static int replica_has(struct vacuum *vacuum, const struct stub *stub, bool *has)
 {
     struct needle n = stub_needle(stub);
-    uint64_t read_before = r->reader.read_bytes;
+    uint64_t read_before = vacuum->reader.read_bytes;
     struct version_id id;
     struct idx_row live;
-    int rc = find_live(r, stub->key, &live);
+    int rc = find_live(vacuum, stub->key, &live);
 
     if (rc == 0)
-        rc = version_read(&r->reader, &live, &id);
-    *has = rc == 0 && is_same_version(r, &id, &n) && !needle_expired(NEEDLE_V3, &n, cluster_clock_expiry_s());
+        rc = version_read(&vacuum->reader, &live, &id);
+    *has = rc == 0 && is_same_version(vacuum, &id, &n) && !needle_expired(NEEDLE_V3, &n, cluster_clock_expiry_s());
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    return r->reader.read_bytes != read_before ? vacuum_breathe(r, r->reader.read_bytes - read_before) : 0;
+    return vacuum->reader.read_bytes != read_before ? vacuum_breathe(vacuum, vacuum->reader.read_bytes - read_before) : 0;
 }
 
-static int put_stub(struct vacuum *r, const struct stub *stub, const uint8_t *encoded)
+static int put_stub(struct vacuum *vacuum, const struct stub *stub, const uint8_t *encoded)
 {
-    uint64_t pos = r->dat_bytes;
-    int rc = vacuum_put_bytes(r, encoded, STUB_BYTES);
+    uint64_t pos = vacuum->dat_bytes;
+    int rc = vacuum_put_bytes(vacuum, encoded, STUB_BYTES);
 
-    r->saved_bytes += stub_saved_bytes(stub->body_bytes);
+    vacuum->saved_bytes += stub_saved_bytes(stub->body_bytes);
     if (append_time_is_plausible(stub->append_at_ns, clock_wall_ns()))
-        r->newest_stub_ns = max_u64(r->newest_stub_ns, stub->append_at_ns);
-    return rc == 0 ? add_entry(r, stub->key, pos, stub->body_bytes) : rc;
+        vacuum->newest_stub_ns = max_u64(vacuum->newest_stub_ns, stub->append_at_ns);
+    return rc == 0 ? add_entry(vacuum, stub->key, pos, stub->body_bytes) : rc;
 }
 
 /* The stubs that are offered for the new table. */
@@ -87,18 +87,18 @@ struct offer {
     uint64_t count, last_key;      /* so far */
 };
 
-static int read_catalog_page(struct vacuum *r, struct offer *o)
+static int read_catalog_page(struct vacuum *vacuum, struct offer *o)
 {
     struct stub_page *page = &o->page;
     uint64_t first = page->position;
 
     page->count = (uint32_t)min_u64(o->catalog.stub_count - first, STUB_PAGE_MAX);
     page->position = first + page->count < o->catalog.stub_count ? first + page->count : 0;
-    return content_read(r->volume->shared, page->shard_set, o->catalog.offset + first * STUB_BYTES,
+    return content_read(vacuum->volume->shared, page->shard_set, o->catalog.offset + first * STUB_BYTES,
                         (size_t)page->count * STUB_BYTES, page->stubs);
 }
 
-static int take_page(struct vacuum *r, struct offer *o)
+static int take_page(struct vacuum *vacuum, struct offer *o)
 {
     int rc = 0;
 
@@ -110,44 +110,44 @@ static int take_page(struct vacuum *r, struct offer *o)
         if (stub_decode(encoded, o->page.shard_set, &stub) != 0 || (o->count++ > 0 && stub.key <= o->last_key))
             return DFS_ECORRUPT;
         o->last_key = stub.key;
-        if (!vacuum_seeds(r))
+        if (!vacuum_seeds(vacuum))
             rc = stub.content_offset + stub_record_bytes(&stub) > o->catalog.offset ? DFS_ECORRUPT
-                                                                                    : replica_has(r, &stub, &is_wanted);
+                                                                                    : replica_has(vacuum, &stub, &is_wanted);
         if (rc == 0 && is_wanted)
-            rc = put_stub(r, &stub, encoded);
+            rc = put_stub(vacuum, &stub, encoded);
     }
     return rc;
 }
 
-static int take_all(struct vacuum *r, struct offer *o)
+static int take_all(struct vacuum *vacuum, struct offer *o)
 {
-    const struct conversion *c = r->conversion;
-    int rc = c->seed != NULL ? 0 : content_locate_catalog(r->volume, c->shard_set, &o->catalog);
+    const struct conversion *c = vacuum->conversion;
+    int rc = c->seed != NULL ? 0 : content_locate_catalog(vacuum->volume, c->shard_set, &o->catalog);
 
     for (bool more = true; more && rc == 0; more = o->page.position != 0) {
-        rc = c->seed != NULL ? c->seed(c->arg, &o->page) : read_catalog_page(r, o);
+        rc = c->seed != NULL ? c->seed(c->arg, &o->page) : read_catalog_page(vacuum, o);
         if (rc == 0)
-            rc = take_page(r, o);
+            rc = take_page(vacuum, o);
     }
     return rc;
 }
 
-int convert_write_table(struct vacuum *r)
+int convert_write_table(struct vacuum *vacuum)
 {
-    struct offer o = {.page.shard_set = r->conversion->shard_set};
+    struct offer o = {.page.shard_set = vacuum->conversion->shard_set};
     uint8_t head[SUPERBLOCK_CODED_BYTES];
 
     if (o.page.shard_set == 0)
         return 0;
     o.page.stubs = malloc(STUB_PAGE_MAX * STUB_BYTES);
-    int rc = o.page.stubs != NULL ? take_all(r, &o) : DFS_ENOMEM;
+    int rc = o.page.stubs != NULL ? take_all(vacuum, &o) : DFS_ENOMEM;
 
     free(o.page.stubs);
     if (rc != 0)
         return rc;
-    superblock_set_coded(&r->sb, r->conversion->shard_set, r->dat_bytes - stub_table_pos(0));
-    superblock_encode_coded(&r->sb, head);
-    return disk_write(r->dat_fd, head, sizeof head, 0);
+    superblock_set_coded(&vacuum->sb, vacuum->conversion->shard_set, vacuum->dat_bytes - stub_table_pos(0));
+    superblock_encode_coded(&vacuum->sb, head);
+    return disk_write(vacuum->dat_fd, head, sizeof head, 0);
 }
 
 /* ---- the old table ---- */
@@ -225,13 +225,13 @@ static int put_from_peer(void *arg, struct bytes record)
 
 static int put_whole(struct expansion *e)
 {
-    struct vacuum *r = e->run;
-    const struct conversion *c = r->conversion;
-    uint64_t pos = r->dat_bytes;
+    struct vacuum *vacuum = e->run;
+    const struct conversion *c = vacuum->conversion;
+    uint64_t pos = vacuum->dat_bytes;
     int rc = put_from_shards(e);
 
     if (rc != 0 && e->put_rc == 0 && c->fetch != NULL) {
-        e->put_rc = vacuum_copy_rewind(r, pos);
+        e->put_rc = vacuum_copy_rewind(vacuum, pos);
         if (e->put_rc == 0 && c->fetch(c->arg, e->stub.key, put_from_peer, e) == 0)
             rc = 0;
     }
@@ -239,32 +239,32 @@ static int put_whole(struct expansion *e)
         return e->put_rc;
     if (rc != 0) {
         log_warning("conversion of '%s': neither the shards nor a peer replica can supply the record of key %" PRIx64 ": %s",
-                    r->volume->base, e->stub.key, dfs_err_text(rc));
+                    vacuum->volume->base, e->stub.key, dfs_err_text(rc));
         return rc;
     }
-    return add_entry(r, e->stub.key, pos, e->body_bytes);
+    return add_entry(vacuum, e->stub.key, pos, e->body_bytes);
 }
 
 /* Stores the live entry of a stub of the old table that the new one lacks. DFS_ENOTFOUND for any other stub. */
-static int find_expandable(struct vacuum *r, const struct idx_row *row, struct idx_row *live)
+static int find_expandable(struct vacuum *vacuum, const struct idx_row *row, struct idx_row *live)
 {
     struct needle_value copied;
-    int rc = find_live(r, row->key, live);
+    int rc = find_live(vacuum, row->key, live);
 
     if (rc != 0)
         return rc;
-    if (live->offset.units8 != row->offset.units8 || !volume_gen_has_stub(r->gen, live->offset))
+    if (live->offset.units8 != row->offset.units8 || !volume_gen_has_stub(vacuum->gen, live->offset))
         return DFS_ENOTFOUND;
-    rc = needle_map_get(r->map, row->key, &copied);
+    rc = needle_map_get(vacuum->map, row->key, &copied);
     return rc == 0 ? DFS_ENOTFOUND : rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static int each_old_stub(struct expansion *e, int (*fn)(void *arg, const struct idx_row *row))
 {
-    const struct vacuum *r = e->run;
-    unsigned width = r->volume->offset_width;
+    const struct vacuum *vacuum = e->run;
+    unsigned width = vacuum->volume->offset_width;
 
-    return idx_file_each(r->idx_in, width, 0, r->gen->table_bytes / STUB_BYTES * idx_row_bytes(width), fn, e);
+    return idx_file_each(vacuum->idx_in, width, 0, vacuum->gen->table_bytes / STUB_BYTES * idx_row_bytes(width), fn, e);
 }
 
 static int measure_entry(void *arg, const struct idx_row *row)
@@ -278,9 +278,9 @@ static int measure_entry(void *arg, const struct idx_row *row)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int convert_measure_expansion(struct vacuum *r, uint64_t *bytes)
+int convert_measure_expansion(struct vacuum *vacuum, uint64_t *bytes)
 {
-    struct expansion e = {.run = r};
+    struct expansion e = {.run = vacuum};
     int rc = each_old_stub(&e, measure_entry);
 
     if (rc == 0)
@@ -291,33 +291,33 @@ int convert_measure_expansion(struct vacuum *r, uint64_t *bytes)
 static int expand_entry(void *arg, const struct idx_row *row)
 {
     struct expansion *e = arg;
-    struct vacuum *r = e->run;
+    struct vacuum *vacuum = e->run;
     struct idx_row live;
-    int rc = find_expandable(r, row, &live);
+    int rc = find_expandable(vacuum, row, &live);
 
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = volume_gen_read_stub(r->gen, &live, false, &e->stub);
+    rc = volume_gen_read_stub(vacuum->gen, &live, false, &e->stub);
     if (rc != 0)
         return rc;
     struct needle n = stub_needle(&e->stub);
 
-    if (vacuum_let_expire(r, &n))
-        return needle_map_put(r->dropped, live.key, live.offset, live.size, NULL, NULL);
+    if (vacuum_let_expire(vacuum, &n))
+        return needle_map_put(vacuum->dropped, live.key, live.offset, live.size, NULL, NULL);
     return put_whole(e);
 }
 
-int convert_expand_stubs(struct vacuum *r)
+int convert_expand_stubs(struct vacuum *vacuum)
 {
-    struct expansion e = {.run = r};
+    struct expansion e = {.run = vacuum};
     struct catalog_extent catalog;
 
-    if (r->gen->table_bytes == 0)
+    if (vacuum->gen->table_bytes == 0)
         return 0;
     e.window = malloc(VACUUM_BUF_BYTES);
     if (e.window == NULL)
         return DFS_ENOMEM;
-    if (content_locate_catalog(r->volume, r->gen->shard_set, &catalog) == 0)
+    if (content_locate_catalog(vacuum->volume, vacuum->gen->shard_set, &catalog) == 0)
         e.records_end = catalog.offset;
     int rc = each_old_stub(&e, expand_entry);
 

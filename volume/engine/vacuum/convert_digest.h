@@ -6,11 +6,11 @@
 #include "volume/engine/vacuum/vacuum_run.h"
 
 /* Sums the live records of the new files, once the table and the records from before the conversion are written and flushed. */
-int convert_digest_begin(struct vacuum *r);
+int convert_digest_begin(struct vacuum *vacuum);
 /* Adds (sign 1) or subtracts (sign -1) the key's live record in the new files, if they have one. They must be flushed. */
-int convert_digest_count(struct vacuum *r, uint64_t key, int sign);
+int convert_digest_count(struct vacuum *vacuum, uint64_t key, int sign);
 /* Compares the sum with the volume's digest, while writes are held. DFS_ESTALE: they differ, and scrub is told where. DFS_EBUSY:
  * the volume's digest is unknown. A seed may differ. Writer thread. */
-int convert_digest_verify(const struct vacuum *r);
+int convert_digest_verify(const struct vacuum *vacuum);
 
 #endif
