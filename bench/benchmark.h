@@ -5,7 +5,6 @@
 #ifndef DFS_BENCH_BENCHMARK_H
 #define DFS_BENCH_BENCHMARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct benchmark_options {

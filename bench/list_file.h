@@ -12,7 +12,6 @@
 #define DFS_BENCH_LIST_FILE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

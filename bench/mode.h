@@ -5,7 +5,6 @@
 #ifndef DFS_BENCH_MODE_H
 #define DFS_BENCH_MODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct mode_options {

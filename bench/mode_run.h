@@ -13,7 +13,6 @@
 #ifndef DFS_BENCH_MODE_RUN_H
 #define DFS_BENCH_MODE_RUN_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "bench/load/interrupt.h"

@@ -11,7 +11,6 @@
 #ifndef DFS_BENCH_OBJECT_LIST_H
 #define DFS_BENCH_OBJECT_LIST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "bench/list_file.h"

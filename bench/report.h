@@ -5,7 +5,6 @@
 #ifndef DFS_BENCH_REPORT_H
 #define DFS_BENCH_REPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFS_CLI_CERT_H
 #define DFS_CLI_CERT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* argv: the nodes, each a comma list of its names and addresses.  Returns the exit status. */

@@ -4,8 +4,6 @@
 #ifndef DFS_CLI_PROTECTION_RECORD_H
 #define DFS_CLI_PROTECTION_RECORD_H
 
-#include <stdbool.h>
-
 #include "conf/config.h"
 #include "conf/option.h"
 

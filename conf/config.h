@@ -2,7 +2,6 @@
 #ifndef DFS_CONF_CONFIG_H
 #define DFS_CONF_CONFIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "bench/benchmark.h"

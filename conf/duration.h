@@ -2,8 +2,6 @@
 #ifndef DFS_CONF_DURATION_H
 #define DFS_CONF_DURATION_H
 
-#include <stdbool.h>
-
 /* Parses an optional sign and a sequence of decimal numbers, each with a unit from ns to y: "1m30s", "-1.5h", "2d3h", "5 min".  A
  * single number without a unit means seconds.  *ms is finite, and may be negative or fractional.  False for any other text. */
 bool duration_parse_ms(const char *text, double *ms);

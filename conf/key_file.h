@@ -3,8 +3,6 @@
 #ifndef DFS_CONF_KEY_FILE_H
 #define DFS_CONF_KEY_FILE_H
 
-#include <stdbool.h>
-
 #include "net/keyring.h"
 #include "net/sys/text_file.h"
 

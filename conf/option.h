@@ -11,7 +11,6 @@
 #ifndef DFS_CONF_OPTION_H
 #define DFS_CONF_OPTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

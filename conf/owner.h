@@ -2,7 +2,6 @@
 #ifndef DFS_CONF_OWNER_H
 #define DFS_CONF_OWNER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SERVICE_USER "dfs"

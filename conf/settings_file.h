@@ -4,7 +4,6 @@
 #define DFS_CONF_SETTINGS_FILE_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 #include "conf/parsers/toml.h"
 

@@ -2,7 +2,6 @@
 #ifndef DFS_CONF_SIZE_H
 #define DFS_CONF_SIZE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Parses a number with an optional unit: "4m", "4MB", "4Mi" and "4.0 MiB" are 4194304.  A fraction needs a unit above bytes.  False

@@ -2,7 +2,6 @@
 #ifndef DFS_CONF_TOOL_OPTIONS_H
 #define DFS_CONF_TOOL_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/s3/base/bucket_switch_table.h"

@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_BUFFER_POOL_H
 #define DFS_GATEWAY_BUFFER_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

@@ -8,7 +8,6 @@
 #ifndef DFS_MASTER_MASTER_SERVER_H
 #define DFS_MASTER_MASTER_SERVER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

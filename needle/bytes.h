@@ -2,7 +2,6 @@
 #ifndef DFS_NEEDLE_BYTES_H
 #define DFS_NEEDLE_BYTES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -89,7 +88,7 @@ static inline void be64_put(void *p, uint64_t v)
     memcpy(p, &v, sizeof v);
 }
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the be*_ helpers swap: little-endian hosts only");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the be*_ helpers swap: little-endian hosts only");
 
 /* Every record starts at a multiple of this. */
 #define NEEDLE_ALIGN 8u

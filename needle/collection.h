@@ -7,8 +7,6 @@
 #ifndef DFS_NEEDLE_COLLECTION_H
 #define DFS_NEEDLE_COLLECTION_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 
 /* Longest name as text: a file name of 255 bytes less "_1.dat". */

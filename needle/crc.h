@@ -5,7 +5,6 @@
 #ifndef DFS_NEEDLE_CRC_H
 #define DFS_NEEDLE_CRC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,8 +8,6 @@
 #ifndef DFS_NEEDLE_ERR_H
 #define DFS_NEEDLE_ERR_H
 
-#include <stdbool.h>
-
 /* X(name, value, text, retryable) */
 #define DFS_ERR_TABLE(X)                                                                                                           \
     X(DFS_OK, 0, "ok", false)                                                                                                      \

@@ -3,8 +3,6 @@
 #ifndef DFS_NEEDLE_INJECTED_H
 #define DFS_NEEDLE_INJECTED_H
 
-#include <stdbool.h>
-
 /* Whether the test has chosen the bug whose constant has this name.  Only test programs define it. */
 bool bug_is_injected(const char *constant);
 

@@ -13,8 +13,8 @@
 /* The data's length, the flags, the file id as the name, an empty type, the date, a TTL, and the length of the pairs. */
 #define OTHER_FIELDS_BYTES (4u + 1u + 1u + FID_TEXT_MAX + 1u + 5u + 2u + 2u)
 
-_Static_assert(OTHER_FIELDS_BYTES + sizeof PAIRS_START PAIRS_END + (size_t)S3_SUMS_MAX * S3_SUM_DIGITS <= NEEDLE_HOLE_KEPT_BYTES,
-               "a dead chunk can be punched");
+static_assert(OTHER_FIELDS_BYTES + sizeof PAIRS_START PAIRS_END + (size_t)S3_SUMS_MAX * S3_SUM_DIGITS <= NEEDLE_HOLE_KEPT_BYTES,
+              "a dead chunk can be punched");
 
 /* No JSON writer escapes any of these. */
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";

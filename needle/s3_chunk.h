@@ -4,7 +4,6 @@
 #ifndef DFS_NEEDLE_S3_CHUNK_H
 #define DFS_NEEDLE_S3_CHUNK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_NEEDLE_VERIFY_H
 #define DFS_NEEDLE_VERIFY_H
 
-#include <stdbool.h>
-
 /* True in builds with DFS_DEBUG, and in any build if DFS_TEST_VERIFY is 1.  It is set before main(); any thread may read it. */
 extern bool verify_enabled;
 

@@ -7,7 +7,6 @@
 #define DFS_NET_ADDR_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

@@ -6,7 +6,6 @@
 #ifndef DFS_NET_CHUNKQ_H
 #define DFS_NET_CHUNKQ_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/queue.h>

@@ -7,7 +7,6 @@
 #ifndef DFS_NET_GZIP_H
 #define DFS_NET_GZIP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

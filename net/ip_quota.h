@@ -7,7 +7,6 @@
 #define DFS_NET_IP_QUOTA_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

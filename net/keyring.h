@@ -3,7 +3,6 @@
 #ifndef DFS_NET_KEYRING_H
 #define DFS_NET_KEYRING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

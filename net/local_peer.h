@@ -2,7 +2,6 @@
 #ifndef DFS_NET_LOCAL_PEER_H
 #define DFS_NET_LOCAL_PEER_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "net/addr.h"

@@ -22,8 +22,8 @@
 #define SLOW_CALLS        2u   /* the first may have needed a new connection */
 #define QUICK_CALLS       20u
 
-_Static_assert(RUN_COUNTED < LOSSY_POINTS / LOSS_POINTS, "one interruption must not make a link lossy");
-_Static_assert(LOSS_TRIALS_MAX > LOST_MS / LOSS_PROBE_STEP_MS, "the trials that are pending together must fit");
+static_assert(RUN_COUNTED < LOSSY_POINTS / LOSS_POINTS, "one interruption must not make a link lossy");
+static_assert(LOSS_TRIALS_MAX > LOST_MS / LOSS_PROBE_STEP_MS, "the trials that are pending together must fit");
 
 bool loss_score_add(struct loss_score *s, enum trial_result result)
 {

@@ -16,7 +16,6 @@
 #ifndef DFS_NET_LOSS_PROBE_H
 #define DFS_NET_LOSS_PROBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/addr.h"

@@ -3,7 +3,6 @@
 #define DFS_NET_MD5_H
 
 #include <openssl/md5.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

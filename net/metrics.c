@@ -6,7 +6,7 @@
 
 #define METRICS_FIRST_BOUND_NS UINT64_C(100000)
 
-_Static_assert(sizeof(((struct metric_histogram *)0)->cell[0]) % 64 == 0, "cells of two threads never share a cache line");
+static_assert(sizeof(((struct metric_histogram *)0)->cell[0]) % 64 == 0, "cells of two threads never share a cache line");
 
 /* ---- counting ---- */
 
@@ -14,7 +14,7 @@ _Static_assert(sizeof(((struct metric_histogram *)0)->cell[0]) % 64 == 0, "cells
 static uint32_t cell_index(void)
 {
     static uint32_t threads;
-    static _Thread_local uint32_t mine; /* index + 1 */
+    static thread_local uint32_t mine; /* index + 1 */
     if (mine == 0)
         mine = __atomic_fetch_add(&threads, 1, __ATOMIC_RELAXED) % METRICS_CELLS + 1;
     return mine - 1;

@@ -10,8 +10,6 @@
 #ifndef DFS_NET_RANGE_LIST_H
 #define DFS_NET_RANGE_LIST_H
 
-#include <stdbool.h>
-
 #include "needle/fid.h"
 
 #define RANGE_LIST_MAX           16u

@@ -5,8 +5,6 @@
 #ifndef DFS_NET_SITE_H
 #define DFS_NET_SITE_H
 
-#include <stdbool.h>
-
 #include "needle/label.h"
 
 /* The parameter with which an assign or a lookup names the site of its client. */

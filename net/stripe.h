@@ -3,7 +3,6 @@
 #ifndef DFS_NET_STRIPE_H
 #define DFS_NET_STRIPE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STRIPE_WIDTH_MAX 12u

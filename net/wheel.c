@@ -6,7 +6,7 @@
 
 #include "needle/check.h"
 
-_Static_assert((WHEEL_SLOTS & (WHEEL_SLOTS - 1)) == 0, "a tick's slot is its low bits");
+static_assert((WHEEL_SLOTS & (WHEEL_SLOTS - 1)) == 0, "a tick's slot is its low bits");
 
 static void list_init(struct wheel_node *head)
 {

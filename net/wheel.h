@@ -5,7 +5,6 @@
 #ifndef DFS_NET_WHEEL_H
 #define DFS_NET_WHEEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

@@ -4,7 +4,6 @@
 #ifndef DFS_BENCH_LOAD_ARRIVALS_H
 #define DFS_BENCH_LOAD_ARRIVALS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct arrivals {

@@ -6,8 +6,6 @@
 #ifndef DFS_BENCH_LOAD_INTERRUPT_H
 #define DFS_BENCH_LOAD_INTERRUPT_H
 
-#include <stdbool.h>
-
 /* From here on.  stop: how to end what is under way, called in the signal handler; NULL when there is nothing to end. */
 void interrupt_catch(void (*stop)(void *arg), void *arg);
 

@@ -18,7 +18,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-_Static_assert(CLIENT_LOOPS_MAX == LOAD_LOOPS_MAX, "one bound");
+static_assert(CLIENT_LOOPS_MAX == LOAD_LOOPS_MAX, "one bound");
 
 #define SECOND_NS 1000000000u
 

@@ -20,7 +20,6 @@
 #ifndef DFS_BENCH_LOAD_LOAD_H
 #define DFS_BENCH_LOAD_LOAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

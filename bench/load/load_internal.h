@@ -132,7 +132,7 @@ struct load_worker {
     struct server_bytes moved; /* in this phase */
 
     /* Away from the rest. */
-    _Alignas(64) struct load_counters counters;
+    alignas(64) struct load_counters counters;
 };
 
 /* ---- load_worker.c ---- */

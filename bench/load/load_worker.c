@@ -377,7 +377,7 @@ int load_worker_new(const struct load_options *o, uint32_t index, uint32_t first
                     struct load_worker **out, char error[LOAD_ERROR_MAX])
 {
     char name[16];
-    struct load_worker *w = aligned_alloc(_Alignof(struct load_worker), sizeof *w);
+    struct load_worker *w = aligned_alloc(alignof(struct load_worker), sizeof *w);
     int rc = DFS_ENOMEM;
 
     if (w == NULL)

@@ -7,7 +7,6 @@
 #ifndef DFS_BENCH_LOAD_PAYLOAD_H
 #define DFS_BENCH_LOAD_PAYLOAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

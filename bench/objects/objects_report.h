@@ -3,7 +3,6 @@
 #ifndef DFS_BENCH_OBJECTS_OBJECTS_REPORT_H
 #define DFS_BENCH_OBJECTS_OBJECTS_REPORT_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "bench/load/load.h"

@@ -27,7 +27,6 @@
 #ifndef DFS_BENCH_RECORDS_AGENT_H
 #define DFS_BENCH_RECORDS_AGENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

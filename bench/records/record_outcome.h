@@ -6,7 +6,6 @@
 #define DFS_BENCH_RECORDS_RECORD_OUTCOME_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "bench/load/load.h"

@@ -7,7 +7,6 @@
 #ifndef DFS_BENCH_RECORDS_RECORD_PLAN_H
 #define DFS_BENCH_RECORDS_RECORD_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

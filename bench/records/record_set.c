@@ -16,7 +16,7 @@
 struct record_needle {
     uint32_t volume_id, cookie, key_high, key_low, version;
 };
-_Static_assert(sizeof(struct record_needle) == RECORD_CLIENT_BYTES, "what the plan counts on");
+static_assert(sizeof(struct record_needle) == RECORD_CLIENT_BYTES, "what the plan counts on");
 
 struct record_job {
     struct record_needle *needles;

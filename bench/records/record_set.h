@@ -14,7 +14,6 @@
 #ifndef DFS_BENCH_RECORDS_RECORD_SET_H
 #define DFS_BENCH_RECORDS_RECORD_SET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "bench/load/load.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_BENCH_REPORT_PLOT_PAGE_H
 #define DFS_BENCH_REPORT_PLOT_PAGE_H
 
-#include <stdbool.h>
-
 #include "bench/report/axis.h"
 #include "bench/report/plot.h"
 #include "bench/report/run_stats.h"

@@ -3,7 +3,6 @@
 #ifndef DFS_BENCH_REPORT_RUN_OUTPUT_H
 #define DFS_BENCH_REPORT_RUN_OUTPUT_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "bench/report/run_result.h"

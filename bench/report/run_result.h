@@ -13,7 +13,6 @@
 #ifndef DFS_BENCH_REPORT_RUN_RESULT_H
 #define DFS_BENCH_REPORT_RUN_RESULT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFS_BENCH_REPORT_SECOND_TABLE_H
 #define DFS_BENCH_REPORT_SECOND_TABLE_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "bench/load/load.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_BENCH_REPORT_SURROUNDINGS_H
 #define DFS_BENCH_REPORT_SURROUNDINGS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFS_CLI_ADMIN_BACKUP_REPORT_H
 #define DFS_CLI_ADMIN_BACKUP_REPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct backup_report {

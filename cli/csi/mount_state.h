@@ -10,7 +10,6 @@
 #define DFS_CLI_CSI_MOUNT_STATE_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define MOUNT_STATE_LINE_MAX 512u

@@ -5,8 +5,6 @@
 #ifndef DFS_CLI_CSI_PLACEHOLDER_H
 #define DFS_CLI_CSI_PLACEHOLDER_H
 
-#include <stdbool.h>
-
 /* Whether a placeholder is the uppermost mount on the path. */
 bool placeholder_is_visible(const char *path);
 /* Mounts one, unless one is visible. */

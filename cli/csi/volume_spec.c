@@ -164,7 +164,7 @@ struct fs_pin volume_limited_stem(const struct volume_spec *spec)
 {
     struct fs_pin pin = {.kind = FS_PIN_CLAIM};
 
-    _Static_assert(LIMITED_STEM_BYTES + CLAIM_LIMIT_BYTES_MAX <= FS_PIN_NAME_MAX, "the limit fits");
+    static_assert(LIMITED_STEM_BYTES + CLAIM_LIMIT_BYTES_MAX <= FS_PIN_NAME_MAX, "the limit fits");
     pin_derive_name(&pin, spec->subvolume, LIMITED_STEM_BYTES);
     return pin;
 }

@@ -7,7 +7,6 @@
 #define DFS_CLI_FILES_ID_LIST_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/fid.h"

@@ -34,9 +34,9 @@
 const struct fs_audit_range fs_audit_ranges[FS_AUDIT_RANGES] = {
     {"s", "t"}, {"v", "w"}, {"n", "p"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"p", "s"}, {"t", "v"}, {"w", ""},
 };
-_Static_assert(FS_ROW_SYSTEM == 's' && FS_ROW_SUBVOLUME == 'v' && FS_ROW_INODE == 'n' && FS_ROW_GARBAGE == 'g' &&
-                   FS_ROW_UPLOAD == 'o' && FS_ROW_NEEDLE == 'd' && FS_ROW_PART == 'm' && FS_ROW_EXTENT == 'x',
-               "the ranges give these rows in this order");
+static_assert(FS_ROW_SYSTEM == 's' && FS_ROW_SUBVOLUME == 'v' && FS_ROW_INODE == 'n' && FS_ROW_GARBAGE == 'g' &&
+                  FS_ROW_UPLOAD == 'o' && FS_ROW_NEEDLE == 'd' && FS_ROW_PART == 'm' && FS_ROW_EXTENT == 'x',
+              "the ranges give these rows in this order");
 
 struct audit_inode {
     uint64_t id, subvolume;

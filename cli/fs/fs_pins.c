@@ -21,7 +21,7 @@
 static const char *const prefixes[] = {
     [FS_PIN_SNAPSHOT] = "", [FS_PIN_CLAIM] = PIN_PREFIX_CLAIM, [FS_PIN_CLONE] = PIN_PREFIX_CLONE};
 
-_Static_assert(FS_PIN_NAME_MAX == DISK_NAME_BYTES_MAX, "the name of a snapshot follows the rule of a disk's");
+static_assert(FS_PIN_NAME_MAX == DISK_NAME_BYTES_MAX, "the name of a snapshot follows the rule of a disk's");
 
 /* ---- names ---- */
 

@@ -3,8 +3,6 @@
 #ifndef DFS_CLI_FS_MOUNT_HELPER_H
 #define DFS_CLI_FS_MOUNT_HELPER_H
 
-#include <stdbool.h>
-
 /* Whether the program was started under one of those names. */
 bool mount_helper_is_named(const char *program);
 /* Translates `mount.dfs SOURCE MOUNTPOINT [-sfnv] [-o OPTIONS]` into the command line of `dfs mount`, and runs that.  Returns an

@@ -4,7 +4,6 @@
 #define DFS_CLI_FS_MOUNT_POINT_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define MOUNT_TYPE "fuse.dfs" /* in the table of mounts */

@@ -2,8 +2,6 @@
 #ifndef DFS_CLI_FS_MOUNT_PROCESS_H
 #define DFS_CLI_FS_MOUNT_PROCESS_H
 
-#include <stdbool.h>
-
 #include "net/sys/loop.h"
 
 /* The exit status is 1 after any error.  A parent that needs the cause names the descriptor of a file in this variable. */

@@ -7,7 +7,6 @@
 #ifndef DFS_CLI_FS_MOUNT_SOCKET_H
 #define DFS_CLI_FS_MOUNT_SOCKET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

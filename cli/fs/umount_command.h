@@ -2,8 +2,6 @@
 #ifndef DFS_CLI_FS_UMOUNT_COMMAND_H
 #define DFS_CLI_FS_UMOUNT_COMMAND_H
 
-#include <stdbool.h>
-
 #include "conf/tool_options.h"
 
 /* Returns the exit status. */

@@ -3,7 +3,6 @@
 #define DFS_CLI_JOURNAL_CHECK_REPORT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "conf/tool_options.h"

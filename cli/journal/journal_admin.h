@@ -7,7 +7,6 @@
 #ifndef DFS_CLI_JOURNAL_JOURNAL_ADMIN_H
 #define DFS_CLI_JOURNAL_JOURNAL_ADMIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/root_ops.h"

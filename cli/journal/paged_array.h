@@ -9,7 +9,6 @@
 #ifndef DFS_CLI_JOURNAL_PAGED_ARRAY_H
 #define DFS_CLI_JOURNAL_PAGED_ARRAY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #define DFS_CLI_JOURNAL_SSD_FLUSH_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

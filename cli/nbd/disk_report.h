@@ -3,8 +3,6 @@
 #ifndef DFS_CLI_NBD_DISK_REPORT_H
 #define DFS_CLI_NBD_DISK_REPORT_H
 
-#include <stdbool.h>
-
 #include "cli/journal/journal_admin.h"
 
 /* Asks only the masters, so it also works while the volume servers are down. */

@@ -2,7 +2,6 @@
 #ifndef DFS_CLI_NBD_RAW_IMAGE_H
 #define DFS_CLI_NBD_RAW_IMAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RAW_IMAGE_START_BYTES 4096u

@@ -2,8 +2,6 @@
 #ifndef DFS_CLI_S3_ADDRESS_H
 #define DFS_CLI_S3_ADDRESS_H
 
-#include <stdbool.h>
-
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/gateway.h"
 

@@ -1,7 +1,6 @@
 /* The forms are those of "time" in dfs(1).  The C library parses them, apart from ages and the names of zones. */
 #include "cli/undo/since.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "conf/duration.h"

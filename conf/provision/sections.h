@@ -3,7 +3,6 @@
 #ifndef DFS_CONF_PROVISION_SECTIONS_H
 #define DFS_CONF_PROVISION_SECTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "conf/config_error.h"

@@ -72,8 +72,8 @@ static const struct row {
     {"tls.max_version", AT(tls_max_version), TEXT, 0},
     {"tls.cipher_suites", AT(tls_cipher_suites), TEXT, 0},
 };
-_Static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
-_Static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
+static_assert(ARRAY_LEN(rows) * sizeof(struct setting) == sizeof(struct security_options), "every setting has its row");
+static_assert(ARRAY_LEN(rows) <= SECURITY_SETTINGS_MAX, "and its line");
 
 /* Sections of the other SeaweedFS programs that share the file.  They and their direct children are skipped.  Two entries are
  * single settings: [jwt.signing...] follows them in the usual file, and its key would land in their section if that line were

@@ -3,7 +3,6 @@
 #ifndef DFS_CONF_SECURITY_SECURITY_SETTINGS_H
 #define DFS_CONF_SECURITY_SECURITY_SETTINGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "conf/settings_file.h"

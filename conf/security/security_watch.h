@@ -3,8 +3,6 @@
 #ifndef DFS_CONF_SECURITY_SECURITY_WATCH_H
 #define DFS_CONF_SECURITY_SECURITY_WATCH_H
 
-#include <stdbool.h>
-
 /* Names the cluster key file that is in effect, or "".  The path is copied.  Main thread. */
 void security_watch_key_file(const char *path);
 /* The same for the security file, which is in effect as it is now. */

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_FS_FS_DECLARATIONS_H
 #define DFS_GATEWAY_FS_FS_DECLARATIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/snapshot_plan.h"

@@ -188,7 +188,7 @@ static int add_relay_loop(struct fs_server *s)
 
 static int create_relay_loops(struct fs_server *s, uint32_t count)
 {
-    _Static_assert(FS_LOOPS_MAX <= PARTITION_RELAY_LOOPS_MAX, "the peer port takes them all");
+    static_assert(FS_LOOPS_MAX <= PARTITION_RELAY_LOOPS_MAX, "the peer port takes them all");
     s->relay_loops = calloc(count, sizeof *s->relay_loops);
     int rc = s->relay_loops != NULL ? 0 : DFS_ENOMEM;
 

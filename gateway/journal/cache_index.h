@@ -6,7 +6,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_CACHE_INDEX_H
 #define DFS_GATEWAY_JOURNAL_CACHE_INDEX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CACHE_INDEX_ENTRIES_MAX (UINT64_C(1) << 31)

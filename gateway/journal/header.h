@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_HEADER_H
 #define DFS_GATEWAY_JOURNAL_HEADER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -7,7 +7,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_JOURNAL_H
 #define DFS_GATEWAY_JOURNAL_JOURNAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/register_client.h"

@@ -40,7 +40,7 @@
 #define JOBS_MAX 64u              /* further reads go to the cluster, instead of queueing for the cache disk */
 #define WARNING_INTERVAL_MS 600000u
 
-_Static_assert(INLINE_BYTES <= LOOP_SCRATCH_BYTES, "an inline read uses the scratch of its loop");
+static_assert(INLINE_BYTES <= LOOP_SCRATCH_BYTES, "an inline read uses the scratch of its loop");
 
 /* The file does not outlive the process, so this is in the host's byte order. */
 struct slot_key {

@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_READ_CACHE_H
 #define DFS_GATEWAY_JOURNAL_READ_CACHE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/fid.h"

@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_REGISTER_CLIENT_H
 #define DFS_GATEWAY_JOURNAL_REGISTER_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/client/object_client.h"

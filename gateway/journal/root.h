@@ -7,7 +7,6 @@
 #ifndef DFS_GATEWAY_JOURNAL_ROOT_H
 #define DFS_GATEWAY_JOURNAL_ROOT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/header.h"

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_MAP_CAPACITY_H
 #define DFS_GATEWAY_MAP_CAPACITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MAP_ALL_ROWS UINT64_MAX

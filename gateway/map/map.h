@@ -6,7 +6,6 @@
 #ifndef DFS_GATEWAY_MAP_MAP_H
 #define DFS_GATEWAY_MAP_MAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/journal.h"

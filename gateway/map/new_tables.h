@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_MAP_NEW_TABLES_H
 #define DFS_GATEWAY_MAP_NEW_TABLES_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 #include "needle/fid.h"
 

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_NBD_CATALOG_H
 #define DFS_GATEWAY_NBD_CATALOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/journal.h"

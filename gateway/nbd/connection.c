@@ -39,7 +39,7 @@
 #define WRITER_SILENCE_S       60u /* the same for another writer, once a second client has tried to write */
 #define EXCLUDED_MS 3000u /* for which a renewal's word that this node is excluded counts */
 
-_Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
+static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
 
 struct request {
     struct connection *connection;

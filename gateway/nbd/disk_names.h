@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_NBD_DISK_NAMES_H
 #define DFS_GATEWAY_NBD_DISK_NAMES_H
 
-#include <stdbool.h>
 #include <string.h>
 #include <stdint.h>
 

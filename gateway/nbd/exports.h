@@ -10,7 +10,6 @@
 #ifndef DFS_GATEWAY_NBD_EXPORTS_H
 #define DFS_GATEWAY_NBD_EXPORTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

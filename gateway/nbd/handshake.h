@@ -5,7 +5,6 @@
 #ifndef DFS_GATEWAY_NBD_HANDSHAKE_H
 #define DFS_GATEWAY_NBD_HANDSHAKE_H
 
-#include <stdbool.h>
 #include <sys/queue.h>
 
 #include "gateway/nbd/connection.h"

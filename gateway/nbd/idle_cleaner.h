@@ -6,8 +6,6 @@
 #ifndef DFS_GATEWAY_NBD_IDLE_CLEANER_H
 #define DFS_GATEWAY_NBD_IDLE_CLEANER_H
 
-#include <stdbool.h>
-
 #include "gateway/nbd/exports.h"
 #include "gateway/nbd/trash_sweeper.h"
 

@@ -10,7 +10,7 @@
 
 #define PAUSE_MS 20u /* between two rounds, so that clients without a key cannot load the masters */
 
-_Static_assert(TLS_PSK_BYTES == DISK_KEY_SECRET_BYTES, "a key's secret is the pre-shared key");
+static_assert(TLS_PSK_BYTES == DISK_KEY_SECRET_BYTES, "a key's secret is the pre-shared key");
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* the first loop needs it only to change the copy */
 static struct disk_keys copy;

@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_NBD_NBD_OPTIONS_H
 #define DFS_GATEWAY_NBD_NBD_OPTIONS_H
 
-#include <stdbool.h>
-
 #include "gateway/core/gateway_options.h"
 
 struct nbd_options {

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_NBD_PROTOCOL_H
 #define DFS_GATEWAY_NBD_PROTOCOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

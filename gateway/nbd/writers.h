@@ -5,7 +5,6 @@
 #ifndef DFS_GATEWAY_NBD_WRITERS_H
 #define DFS_GATEWAY_NBD_WRITERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -3,7 +3,6 @@
 #define DFS_GATEWAY_SERVICE_ARENA_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "needle/bytes.h"

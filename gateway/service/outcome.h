@@ -3,8 +3,6 @@
 #ifndef DFS_GATEWAY_SERVICE_OUTCOME_H
 #define DFS_GATEWAY_SERVICE_OUTCOME_H
 
-#include <stdbool.h>
-
 /* The service has given no verdict, so a client cannot know whether its change was made. */
 static inline bool outcome_is_failure(int rc)
 {

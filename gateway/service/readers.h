@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_SERVICE_READERS_H
 #define DFS_GATEWAY_SERVICE_READERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define READERS_SLOTS_MAX (1u << 20)

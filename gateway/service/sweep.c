@@ -38,7 +38,7 @@ struct sweep {
     struct map_call call;
     struct sweep_step step;
 
-    _Alignas(max_align_t) char sums[]; /* of that step, and of each job */
+    alignas(max_align_t) char sums[]; /* of that step, and of each job */
 };
 
 /* ---- scheduling ---- */

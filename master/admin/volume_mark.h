@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_ADMIN_VOLUME_MARK_H
 #define DFS_MASTER_ADMIN_VOLUME_MARK_H
 
-#include <stdbool.h>
-
 struct job_waiter;
 struct jobs;
 struct topo_volume;

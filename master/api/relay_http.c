@@ -147,7 +147,7 @@ static char *put_header(char *at, struct bytes name, struct bytes value)
     return put(put(put(put(at, name), BYTES_LIT(": ")), value), BYTES_LIT("\r\n"));
 }
 
-_Static_assert(LOOP_SCRATCH_BYTES >= 2 * HTTP_HEAD_MAX, "the headers and the added lines fit into the scratch buffer");
+static_assert(LOOP_SCRATCH_BYTES >= 2 * HTTP_HEAD_MAX, "the headers and the added lines fit into the scratch buffer");
 
 /* Target and headers, in the loop's scratch. */
 static void write_head(const struct relay_request *q, struct http_call_request *call)

@@ -653,7 +653,7 @@ static int check_quota(struct assign *a)
 {
     const struct collection_policy *policy = policy_find(a->assigner->policies, a->layout->collection);
 
-    _Static_assert(sizeof a->reason >= QUOTA_ERROR_MAX, "the reason holds the error's text");
+    static_assert(sizeof a->reason >= QUOTA_ERROR_MAX, "the reason holds the error's text");
     if (!quota_is_reached(a->assigner->policies, policy))
         return 0;
     quota_error_text(policy->collection, quota_usage(a->assigner->policies, policy), policy->quota_bytes, a->reason);

@@ -4,8 +4,6 @@
 #ifndef DFS_MASTER_ASSIGN_EMPTY_VOLUMES_H
 #define DFS_MASTER_ASSIGN_EMPTY_VOLUMES_H
 
-#include <stdbool.h>
-
 struct assigner;
 struct empty_volumes;
 

@@ -17,7 +17,6 @@
 #ifndef DFS_MASTER_BASE_JOB_H
 #define DFS_MASTER_BASE_JOB_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_BASE_LOCATIONS_H
 #define DFS_MASTER_BASE_LOCATIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/raft/raft_cluster.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_MASTER_BASE_MASTER_OPTIONS_H
 #define DFS_MASTER_BASE_MASTER_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_BASE_REGISTRATION_QUEUE_H
 #define DFS_MASTER_BASE_REGISTRATION_QUEUE_H
 
-#include <stdbool.h>
 #include <sys/queue.h>
 
 #include "net/grpc/grpc.h"

@@ -7,7 +7,6 @@
 #ifndef DFS_MASTER_BASE_RELAY_H
 #define DFS_MASTER_BASE_RELAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -14,7 +14,6 @@
 #ifndef DFS_MASTER_BASE_SEQUENCER_H
 #define DFS_MASTER_BASE_SEQUENCER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/raft/raft_cluster.h"

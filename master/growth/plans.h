@@ -18,7 +18,6 @@
 #ifndef DFS_MASTER_GROWTH_PLANS_H
 #define DFS_MASTER_GROWTH_PLANS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

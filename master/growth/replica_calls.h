@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_GROWTH_REPLICA_CALLS_H
 #define DFS_MASTER_GROWTH_REPLICA_CALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/data_node.h"

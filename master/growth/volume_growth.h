@@ -13,7 +13,6 @@
 #ifndef DFS_MASTER_GROWTH_VOLUME_GROWTH_H
 #define DFS_MASTER_GROWTH_VOLUME_GROWTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/base/job.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_HEALTH_MASTER_STATUS_H
 #define DFS_MASTER_HEALTH_MASTER_STATUS_H
 
-#include <stdbool.h>
-
 struct jsonw;
 struct monitor;
 struct placement_filter;

@@ -46,7 +46,7 @@ struct master_page {
 
 /* Each interface has a chart for each pair of its counts.  The master's own charts follow. */
 enum { INTERFACE_CHARTS = TRAFFIC_COUNTS / CHART_LINES, ASKED = INTERFACES * INTERFACE_CHARTS, FAILED, TIMES };
-_Static_assert(TIMES < TIMELINE_CHARTS_MAX, "all charts fit");
+static_assert(TIMES < TIMELINE_CHARTS_MAX, "all charts fit");
 
 static void read_counters(void *arg, struct chart_reading *out)
 {

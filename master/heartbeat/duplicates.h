@@ -13,8 +13,6 @@
 #ifndef DFS_MASTER_HEARTBEAT_DUPLICATES_H
 #define DFS_MASTER_HEARTBEAT_DUPLICATES_H
 
-#include <stdbool.h>
-
 #include "master/topology/data_node.h"
 #include "net/pb/master.pb-c.h"
 

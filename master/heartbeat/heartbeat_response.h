@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
 #define DFS_MASTER_HEARTBEAT_HEARTBEAT_RESPONSE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/data_node.h"

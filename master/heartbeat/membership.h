@@ -22,7 +22,6 @@
 #ifndef DFS_MASTER_HEARTBEAT_MEMBERSHIP_H
 #define DFS_MASTER_HEARTBEAT_MEMBERSHIP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/data_node.h"

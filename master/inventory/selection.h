@@ -4,7 +4,6 @@
 #ifndef DFS_MASTER_INVENTORY_SELECTION_H
 #define DFS_MASTER_INVENTORY_SELECTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

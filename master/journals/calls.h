@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_JOURNALS_CALLS_H
 #define DFS_MASTER_JOURNALS_CALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -10,7 +10,7 @@
 #include "master/topology/volume_layout.h"
 #include "net/cluster/earlier_collections.h"
 
-_Static_assert(PACKING_BYTES_MAX < JOURNAL_NUMBER_END, "a response can carry any room");
+static_assert(PACKING_BYTES_MAX < JOURNAL_NUMBER_END, "a response can carry any room");
 
 static bool is_in_service(const struct disk_report *d)
 {

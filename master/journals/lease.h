@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_JOURNALS_LEASE_H
 #define DFS_MASTER_JOURNALS_LEASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/journal_register.h"

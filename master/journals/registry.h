@@ -4,7 +4,6 @@
 #ifndef DFS_MASTER_JOURNALS_REGISTRY_H
 #define DFS_MASTER_JOURNALS_REGISTRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/journals/gateways.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_JOURNALS_ROOT_WATCH_H
 #define DFS_MASTER_JOURNALS_ROOT_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -11,7 +11,6 @@
 #ifndef DFS_MASTER_LOOKUP_UNSEEN_VOLUMES_H
 #define DFS_MASTER_LOOKUP_UNSEEN_VOLUMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct fsm_location;

@@ -9,7 +9,7 @@
 #define NONCE_BYTES crypto_box_NONCEBYTES
 #define MAC_BYTES   crypto_box_MACBYTES
 
-_Static_assert(NONCE_BYTES == crypto_secretbox_NONCEBYTES && MAC_BYTES == crypto_secretbox_MACBYTES, "one size for both boxes");
+static_assert(NONCE_BYTES == crypto_secretbox_NONCEBYTES && MAC_BYTES == crypto_secretbox_MACBYTES, "one size for both boxes");
 
 void grant_init(struct grant *g, const struct shared_secrets *shared, uint8_t role, uint64_t removed_s)
 {

@@ -5,8 +5,6 @@
 #ifndef DFS_MASTER_POLICY_COLLECTION_NAMES_H
 #define DFS_MASTER_POLICY_COLLECTION_NAMES_H
 
-#include <stdbool.h>
-
 #include "net/cluster/journal_message.h"
 
 struct policies;

@@ -10,7 +10,7 @@
 /* A list of valid names ends after so many bytes, so that the advice after it is not cut off. */
 #define NAMES_TEXT_MAX 260u
 
-_Static_assert(COLLECTION_BASE_MAX + 1 + COLLECTION_SUFFIX_MAX < JOURNAL_NAME_MAX, "messages can carry any derived name");
+static_assert(COLLECTION_BASE_MAX + 1 + COLLECTION_SUFFIX_MAX < JOURNAL_NAME_MAX, "messages can carry any derived name");
 
 /* The names that the gateway collections have, or that they would get now. */
 static struct journal_collections bases_of(struct policies *policies)

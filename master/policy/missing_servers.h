@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_POLICY_MISSING_SERVERS_H
 #define DFS_MASTER_POLICY_MISSING_SERVERS_H
 
-#include <stdbool.h>
-
 struct policies;
 
 /* Whether servers were lost recently, so that slots and volumes may return. */

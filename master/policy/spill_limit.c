@@ -6,7 +6,7 @@
 #include "master/topology/rack_census.h"
 #include "needle/err.h"
 
-_Static_assert(DISK_TYPES_MAX <= 64, "a spill_limit has a bit for each type");
+static_assert(DISK_TYPES_MAX <= 64, "a spill_limit has a bit for each type");
 
 static uint64_t bit_of(const struct disk_types *types, const char *name)
 {

@@ -4,8 +4,8 @@
 #include "net/previous_release.h"
 #include "net/sys/log.h"
 
-_Static_assert(FEATURE_REQUIRED == FEATURE_MACHINES,
-               "the step waits for no master, so the previous release must support it: see Upgrades in DESIGN.md");
+static_assert(FEATURE_REQUIRED == FEATURE_MACHINES,
+              "the step waits for no master, so the previous release must support it: see Upgrades in DESIGN.md");
 
 uint32_t feature_step_entries(const struct fsm *state, struct entry out[FEATURE_STEP_ENTRIES_MAX])
 {

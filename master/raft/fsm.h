@@ -12,7 +12,6 @@
 #ifndef DFS_MASTER_RAFT_FSM_H
 #define DFS_MASTER_RAFT_FSM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

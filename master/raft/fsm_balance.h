@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_RAFT_FSM_BALANCE_H
 #define DFS_MASTER_RAFT_FSM_BALANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/id_table.h"

@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_RAFT_FSM_JOURNALS_H
 #define DFS_MASTER_RAFT_FSM_JOURNALS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/raft/codec.h"

@@ -14,7 +14,6 @@
 #ifndef DFS_MASTER_RAFT_FSM_POLICIES_H
 #define DFS_MASTER_RAFT_FSM_POLICIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/raft/codec.h"

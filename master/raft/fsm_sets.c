@@ -23,7 +23,7 @@ struct row {
     uint8_t replication, flags, count;
     bool has_coding;
 };
-_Static_assert(sizeof(struct row) == 32, "there may be millions");
+static_assert(sizeof(struct row) == 32, "there may be millions");
 
 struct coding_row {
     uint32_t volume_id;

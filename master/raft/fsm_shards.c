@@ -130,7 +130,7 @@ void shard_change_code(struct codec *c, uint32_t *replaces, struct shard_record 
 
 /* ---- all of them ---- */
 
-_Static_assert(offsetof(struct shard_record, holders) == 36, "a record has no padding, so its bytes can be checksummed");
+static_assert(offsetof(struct shard_record, holders) == 36, "a record has no padding, so its bytes can be checksummed");
 
 static uint32_t used_bytes(const struct shard_record *r)
 {

@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_RAFT_LINK_H
 #define DFS_MASTER_RAFT_LINK_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 
 /* Limits the handshake, the silence on an accepted link, and the wait for TCP acknowledgements on a dialled one. */

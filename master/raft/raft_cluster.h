@@ -8,7 +8,6 @@
 #ifndef DFS_MASTER_RAFT_RAFT_CLUSTER_H
 #define DFS_MASTER_RAFT_RAFT_CLUSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/raft/fsm.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_RAFT_SUCCESSION_H
 #define DFS_MASTER_RAFT_SUCCESSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A failed check has already taken some seconds.  The wait only lets the others repeat it. */

@@ -3,8 +3,6 @@
 #ifndef DFS_MASTER_REPAIR_HISTORY_H
 #define DFS_MASTER_REPAIR_HISTORY_H
 
-#include <stdbool.h>
-
 #include "net/text/reporter.h"
 
 #define HISTORY_LINES_MAX 64u

@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_REPAIR_REPAIR_H
 #define DFS_MASTER_REPAIR_REPAIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/base/master_node.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_REPAIR_REPAIR_STATS_H
 #define DFS_MASTER_REPAIR_REPAIR_STATS_H
 
-#include <stdbool.h>
-
 #include "net/addr.h"
 #include "net/cluster/min_replicas.h"
 #include "net/text/reporter.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_MASTER_SETS_EVIDENCE_H
 #define DFS_MASTER_SETS_EVIDENCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

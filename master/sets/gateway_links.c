@@ -15,7 +15,7 @@
 /* A fault empties the lists of members, so the number of gateways from before it must last. */
 #define CENSUS_LIFE_MS 60000u
 
-_Static_assert(LINKED_GATEWAYS_MAX <= UINT8_MAX, "a fault names its peer in one byte");
+static_assert(LINKED_GATEWAYS_MAX <= UINT8_MAX, "a fault names its peer in one byte");
 
 /* ---- the table ---- */
 

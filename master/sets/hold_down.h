@@ -7,7 +7,6 @@
 #ifndef DFS_MASTER_SETS_HOLD_DOWN_H
 #define DFS_MASTER_SETS_HOLD_DOWN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HOLD_DOWN_MIN_MS     10000u

@@ -12,7 +12,6 @@
 #ifndef DFS_MASTER_SETS_LEADER_CHECK_H
 #define DFS_MASTER_SETS_LEADER_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct controller;

@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_SETS_SERVER_CLOCKS_H
 #define DFS_MASTER_SETS_SERVER_CLOCKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct controller;

@@ -4,7 +4,6 @@
 #ifndef DFS_MASTER_SETS_VERDICT_H
 #define DFS_MASTER_SETS_VERDICT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/journal_message.h"

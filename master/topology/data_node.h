@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_DATA_NODE_H
 #define DFS_MASTER_TOPOLOGY_DATA_NODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

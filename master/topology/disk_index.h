@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 #define DFS_MASTER_TOPOLOGY_DISK_INDEX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/placement_filter.h"

@@ -3,7 +3,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_NODE_CLAIM_H
 #define DFS_MASTER_TOPOLOGY_NODE_CLAIM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/uuid.h"

@@ -5,7 +5,6 @@
 #include "master/topology/packing.h"
 
 #include <math.h>
-#include <stdbool.h>
 
 #define PRECISION 1e-6
 

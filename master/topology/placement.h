@@ -7,7 +7,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_PLACEMENT_H
 #define DFS_MASTER_TOPOLOGY_PLACEMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/data_node.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_PLACEMENT_FILTER_H
 #define DFS_MASTER_TOPOLOGY_PLACEMENT_FILTER_H
 
-#include <stdbool.h>
-
 #include "master/topology/data_node.h"
 #include "needle/bytes.h"
 

@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_REJECTED_REPLICA_H
 #define DFS_MASTER_TOPOLOGY_REJECTED_REPLICA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

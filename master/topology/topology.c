@@ -22,7 +22,7 @@
 
 #define FILE_COUNT_MAX (((uint64_t)1 << 48) - 1) /* of struct replica */
 
-_Static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with one more byte malloc takes 16 MB more a million");
+static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with one more byte malloc takes 16 MB more a million");
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
 {

@@ -6,7 +6,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 #define DFS_MASTER_TOPOLOGY_TOPOLOGY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/data_node.h"

@@ -12,7 +12,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
 #define DFS_MASTER_TOPOLOGY_VOLUME_LAYOUT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "master/topology/disk_index.h"

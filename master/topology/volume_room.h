@@ -8,7 +8,6 @@
 #ifndef DFS_MASTER_TOPOLOGY_VOLUME_ROOM_H
 #define DFS_MASTER_TOPOLOGY_VOLUME_ROOM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What an id is expected to bring when nothing of its kind has arrived yet ... */

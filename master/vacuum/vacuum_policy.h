@@ -2,8 +2,6 @@
 #ifndef DFS_MASTER_VACUUM_VACUUM_POLICY_H
 #define DFS_MASTER_VACUUM_VACUUM_POLICY_H
 
-#include <stdbool.h>
-
 #include "net/pb/master.pb-c.h"
 
 struct data_node;

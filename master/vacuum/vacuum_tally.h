@@ -5,7 +5,6 @@
 #ifndef DFS_MASTER_VACUUM_VACUUM_TALLY_H
 #define DFS_MASTER_VACUUM_VACUUM_TALLY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/vacuum_backoff.h"

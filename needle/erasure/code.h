@@ -6,7 +6,6 @@
 #ifndef DFS_NEEDLE_ERASURE_CODE_H
 #define DFS_NEEDLE_ERASURE_CODE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

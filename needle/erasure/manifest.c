@@ -33,7 +33,7 @@ enum {
     AT_FOOTER_CRC = AT_TABLE_CRC + CRC_BYTES,
 };
 
-_Static_assert(AT_FOOTER_CRC + CRC_BYTES == SHARD_FOOTER_BYTES, "the fields fill the footer");
+static_assert(AT_FOOTER_CRC + CRC_BYTES == SHARD_FOOTER_BYTES, "the fields fill the footer");
 
 /* ---- geometry ---- */
 

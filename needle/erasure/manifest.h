@@ -12,7 +12,6 @@
 #ifndef DFS_NEEDLE_ERASURE_MANIFEST_H
 #define DFS_NEEDLE_ERASURE_MANIFEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_NEEDLE_ERASURE_STUB_H
 #define DFS_NEEDLE_ERASURE_STUB_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

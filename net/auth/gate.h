@@ -11,7 +11,6 @@
 #define DFS_NET_AUTH_GATE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "needle/bytes.h"
 #include "net/auth/node_identity.h"

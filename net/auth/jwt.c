@@ -15,7 +15,7 @@
 #define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* includes the terminator */
 
-_Static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(HMAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
+static_assert(sizeof USUAL_HEADER + ENCODED(CLAIMS_MAX) + ENCODED(HMAC_BYTES) <= JWT_TEXT_MAX, "a token fits");
 
 /* ---- signing ---- */
 

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_AUTH_JWT_H
 #define DFS_NET_AUTH_JWT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,7 +20,7 @@
 #define FIXED_BYTES (TIME_BYTES + DIGEST_BYTES)
 #define TAGS_BYTES_MAX (KEYRING_KEYS_MAX * KEYRING_TAG_BYTES)
 #define HEX_MAX (2 * (FIXED_BYTES + TAGS_BYTES_MAX))
-_Static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX, "a proof fits");
+static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX, "a proof fits");
 
 /* ---- node ids that challenges have named ---- */
 

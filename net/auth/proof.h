@@ -15,7 +15,6 @@
 #ifndef DFS_NET_AUTH_PROOF_H
 #define DFS_NET_AUTH_PROOF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

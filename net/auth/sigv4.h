@@ -2,8 +2,6 @@
 #ifndef DFS_NET_AUTH_SIGV4_H
 #define DFS_NET_AUTH_SIGV4_H
 
-#include <stdbool.h>
-
 #include "net/auth/hmac.h"
 #include "net/http/http_util.h"
 #include "net/text/text_buffer.h"

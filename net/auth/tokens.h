@@ -3,8 +3,6 @@
 #ifndef DFS_NET_AUTH_TOKENS_H
 #define DFS_NET_AUTH_TOKENS_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 #include "net/auth/jwt.h"
 #include "net/auth/security_options.h"

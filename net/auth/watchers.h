@@ -3,7 +3,6 @@
 #ifndef DFS_NET_AUTH_WATCHERS_H
 #define DFS_NET_AUTH_WATCHERS_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 #include "needle/bytes.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_AUTH_WHITELIST_H
 #define DFS_NET_AUTH_WHITELIST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

@@ -2,7 +2,6 @@
 #include "net/client/assign_reply.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "needle/err.h"

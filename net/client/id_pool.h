@@ -4,7 +4,6 @@
 #ifndef DFS_NET_CLIENT_ID_POOL_H
 #define DFS_NET_CLIENT_ID_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/fid.h"

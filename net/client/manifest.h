@@ -2,7 +2,6 @@
 #ifndef DFS_NET_CLIENT_MANIFEST_H
 #define DFS_NET_CLIENT_MANIFEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

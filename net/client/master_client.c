@@ -38,7 +38,7 @@
 #define SERVER_PAUSE ((struct backoff){.first_ms = MASTER_OUTAGE_MS, .limit_ms = 4 * MASTER_OUTAGE_MS})
 #define VOLUME_PAUSE ((struct backoff){.first_ms = MASTER_OUTAGE_MS, .limit_ms = MASTER_OUTAGE_MS})
 
-_Static_assert(MASTER_PLACES_MAX <= PEER_HEALTH_SORT_MAX, "all places of a volume can be sorted");
+static_assert(MASTER_PLACES_MAX <= PEER_HEALTH_SORT_MAX, "all places of a volume can be sorted");
 
 /* What is known of one volume, or being asked. */
 struct places {

@@ -9,7 +9,6 @@
 #ifndef DFS_NET_CLIENT_MASTER_CLIENT_H
 #define DFS_NET_CLIENT_MASTER_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

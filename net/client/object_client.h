@@ -33,7 +33,6 @@
 #ifndef DFS_NET_CLIENT_OBJECT_CLIENT_H
 #define DFS_NET_CLIENT_OBJECT_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

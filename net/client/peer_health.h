@@ -8,7 +8,6 @@
 #ifndef DFS_NET_CLIENT_PEER_HEALTH_H
 #define DFS_NET_CLIENT_PEER_HEALTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/addr.h"

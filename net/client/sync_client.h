@@ -11,7 +11,6 @@
 #define DFS_NET_CLIENT_SYNC_CLIENT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

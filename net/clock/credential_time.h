@@ -3,7 +3,6 @@
 #ifndef DFS_NET_CLOCK_CREDENTIAL_TIME_H
 #define DFS_NET_CLOCK_CREDENTIAL_TIME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* In Unix seconds.  Any values are accepted. */

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_CLUSTER_CODE_POLICY_H
 #define DFS_NET_CLUSTER_CODE_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -7,7 +7,6 @@
 #ifndef DFS_NET_CLUSTER_COLLECTION_ROLE_H
 #define DFS_NET_CLUSTER_COLLECTION_ROLE_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* The longest parts of a derived collection's name, before and after the '@'. */

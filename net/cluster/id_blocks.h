@@ -11,7 +11,6 @@
 #ifndef DFS_NET_CLUSTER_ID_BLOCKS_H
 #define DFS_NET_CLUSTER_ID_BLOCKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

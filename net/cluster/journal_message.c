@@ -21,9 +21,9 @@
         FIELD(owner, usage.stored_bytes, "storedBytes", U64), FIELD(owner, usage.pinned_bytes, "pinnedBytes", U64),                \
         FIELD(owner, usage.pins, "pins", U32)
 
-_Static_assert(sizeof(enum journal_kind) == sizeof(uint32_t) && sizeof(enum journal_request_kind) == sizeof(uint32_t),
+static_assert(sizeof(enum journal_kind) == sizeof(uint32_t) && sizeof(enum journal_request_kind) == sizeof(uint32_t),
                "the kinds are stored as FIELD_U32");
-_Static_assert(sizeof(enum attachment_event) == sizeof(uint32_t), "an event is stored as FIELD_U32");
+static_assert(sizeof(enum attachment_event) == sizeof(uint32_t), "an event is stored as FIELD_U32");
 
 static const struct field register_fields[] = {
     FIELD(journal_register, id, "id", ID),

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_CLUSTER_JOURNAL_MESSAGE_H
 #define DFS_NET_CLUSTER_JOURNAL_MESSAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/collection_room.h"

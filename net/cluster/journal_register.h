@@ -3,7 +3,6 @@
 #ifndef DFS_NET_CLUSTER_JOURNAL_REGISTER_H
 #define DFS_NET_CLUSTER_JOURNAL_REGISTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -3,8 +3,6 @@
 #ifndef DFS_NET_CLUSTER_NODE_VERSION_H
 #define DFS_NET_CLUSTER_NODE_VERSION_H
 
-#include <stdbool.h>
-
 #define NODE_VERSION_WORD_MAX 32u /* with the NUL */
 
 /* Both strings are printable UTF-8, padded with zeros.  A zeroed struct means that the node is not known to run dfs: it is a volume

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_CLUSTER_PLAN_SUMMARY_H
 #define DFS_NET_CLUSTER_PLAN_SUMMARY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PLAN_TEXT_MAX       72u

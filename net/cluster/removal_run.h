@@ -2,7 +2,6 @@
 #ifndef DFS_NET_CLUSTER_REMOVAL_RUN_H
 #define DFS_NET_CLUSTER_REMOVAL_RUN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_CLUSTER_SPACE_POLICY_H
 #define DFS_NET_CLUSTER_SPACE_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* However short space is, a cleaner leaves one byte in so many dead.  Freeing a byte then costs 31 writes. */

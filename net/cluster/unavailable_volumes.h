@@ -2,7 +2,6 @@
 #ifndef DFS_NET_CLUSTER_UNAVAILABLE_VOLUMES_H
 #define DFS_NET_CLUSTER_UNAVAILABLE_VOLUMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define UNAVAILABLE_VOLUMES_MAX 256u

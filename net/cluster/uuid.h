@@ -2,8 +2,6 @@
 #ifndef DFS_NET_CLUSTER_UUID_H
 #define DFS_NET_CLUSTER_UUID_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 
 #define UUID_BYTES 36u

@@ -6,7 +6,6 @@
 #ifndef DFS_NET_CLUSTER_VACUUM_BACKOFF_H
 #define DFS_NET_CLUSTER_VACUUM_BACKOFF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/text/jsonw.h"

@@ -12,7 +12,6 @@
 #define DFS_NET_GRPC_GRPC_H
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

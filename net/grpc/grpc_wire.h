@@ -3,7 +3,6 @@
 #ifndef DFS_NET_GRPC_GRPC_WIRE_H
 #define DFS_NET_GRPC_GRPC_WIRE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -11,7 +11,6 @@
 #define DFS_NET_GRPC_H2_H
 
 #include <nghttp2/nghttp2.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

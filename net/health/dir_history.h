@@ -4,7 +4,6 @@
 #ifndef DFS_NET_HEALTH_DIR_HISTORY_H
 #define DFS_NET_HEALTH_DIR_HISTORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct json_t;

@@ -3,8 +3,6 @@
 #ifndef DFS_NET_HEALTH_FILE_ERROR_H
 #define DFS_NET_HEALTH_FILE_ERROR_H
 
-#include <stdbool.h>
-
 struct file_error {
     char text[512];
 };

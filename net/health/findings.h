@@ -4,7 +4,6 @@
 #ifndef DFS_NET_HEALTH_FINDINGS_H
 #define DFS_NET_HEALTH_FINDINGS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/label.h"

@@ -396,7 +396,7 @@ void findings_metrics(const struct findings *all, const char *scope, uint64_t no
 
 #define LINE(id, name, words) name ": " words "\n"
 #define LINE_ROW(id, name, words) LINE(id, name, words),
-_Static_assert(sizeof("unreadable\n" FINDING_KINDS_EACH(LINE)) <= FINDINGS_BRIEF_MAX, "all lines fit");
+static_assert(sizeof("unreadable\n" FINDING_KINDS_EACH(LINE)) <= FINDINGS_BRIEF_MAX, "all lines fit");
 
 const char *findings_brief(const struct findings *all, char out[FINDINGS_BRIEF_MAX])
 {

@@ -17,9 +17,9 @@
  * and those about a server that has just returned are withdrawn. */
 #define PEER_CONFIRM_MS 1000u
 
-_Static_assert(PEER_PING_MS < PEER_TIMELY_MS, "a link on which pings succeed must count as reachable");
-_Static_assert(PEER_TIMELY_MS <= PEER_QUIET_MS + PEER_PING_MS, "a link on which writes time out must count as unreachable");
-_Static_assert(PEER_TIMELY_MS < PEER_CONFIRM_MS, "the other end of a broken link must have time to report it");
-_Static_assert(PEER_TIMELY_MS < PEER_HANDSHAKE_MS && PEER_HANDSHAKE_MS < PEER_PROBE_MS, "a probe must outlast its verdict");
+static_assert(PEER_PING_MS < PEER_TIMELY_MS, "a link on which pings succeed must count as reachable");
+static_assert(PEER_TIMELY_MS <= PEER_QUIET_MS + PEER_PING_MS, "a link on which writes time out must count as unreachable");
+static_assert(PEER_TIMELY_MS < PEER_CONFIRM_MS, "the other end of a broken link must have time to report it");
+static_assert(PEER_TIMELY_MS < PEER_HANDSHAKE_MS && PEER_HANDSHAKE_MS < PEER_PROBE_MS, "a probe must outlast its verdict");
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_HEALTH_QUOTA_ERROR_H
 #define DFS_NET_HEALTH_QUOTA_ERROR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

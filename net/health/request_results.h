@@ -8,7 +8,6 @@
 #ifndef DFS_NET_HEALTH_REQUEST_RESULTS_H
 #define DFS_NET_HEALTH_REQUEST_RESULTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/health/traffic.h"

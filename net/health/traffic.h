@@ -2,7 +2,6 @@
 #ifndef DFS_NET_HEALTH_TRAFFIC_H
 #define DFS_NET_HEALTH_TRAFFIC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The interval of the reports. */

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_HEALTH_VDISK_SUMMARY_H
 #define DFS_NET_HEALTH_VDISK_SUMMARY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/journal_register.h"

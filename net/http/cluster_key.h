@@ -8,7 +8,6 @@
 #define DFS_NET_HTTP_CLUSTER_KEY_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "net/http/http_parse.h"
 #include "net/sys/rand.h"

@@ -5,7 +5,6 @@
 #ifndef DFS_NET_HTTP_HTTP_CLIENT_H
 #define DFS_NET_HTTP_HTTP_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

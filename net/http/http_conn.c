@@ -11,7 +11,7 @@
 
 #define LONG_STEP_MS 2u
 
-_Static_assert(sizeof(struct http_conn) <= 512, "an idle connection must stay small");
+static_assert(sizeof(struct http_conn) <= 512, "an idle connection must stay small");
 
 /* ---- the read buffer ---- */
 

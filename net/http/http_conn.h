@@ -19,7 +19,6 @@
 #define DFS_NET_HTTP_HTTP_CONN_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/queue.h>
@@ -239,7 +238,7 @@ struct exchange_out {
 
 struct arena_block {
     struct arena_block *next;
-    _Alignas(16) char bytes[];
+    alignas(16) char bytes[];
 };
 
 struct exchange_arena {
@@ -266,7 +265,7 @@ struct http_exchange {
     char peer_text[INET6_ADDRSTRLEN + 1];
     char id_text[HTTP_OWN_ID_BYTES]; /* when the client gave none */
     char text_inline[REPLY_HEAD_INLINE];
-    _Alignas(16) char arena_inline[ARENA_INLINE];
+    alignas(16) char arena_inline[ARENA_INLINE];
 };
 
 static inline struct http_exchange *exchange_of(struct http_req *r)

@@ -273,7 +273,7 @@ struct http_exchange *lane_get_exchange(struct http_lane *lane)
 {
     struct http_exchange *x = lane->spare_exchanges;
     if (x == NULL)
-        return aligned_alloc(_Alignof(struct http_exchange), sizeof *x);
+        return aligned_alloc(alignof(struct http_exchange), sizeof *x);
     lane->spare_exchanges = x->next_spare;
     lane->spare_exchange_count--;
     return x;

@@ -6,7 +6,6 @@
 #ifndef DFS_NET_HTTP_HTTP_PARSE_H
 #define DFS_NET_HTTP_HTTP_PARSE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

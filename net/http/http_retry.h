@@ -2,7 +2,6 @@
 #ifndef DFS_NET_HTTP_HTTP_RETRY_H
 #define DFS_NET_HTTP_HTTP_RETRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/http/http_parse.h"

@@ -21,7 +21,6 @@
 #ifndef DFS_NET_HTTP_HTTP_SERVER_H
 #define DFS_NET_HTTP_HTTP_SERVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_HTTP_HTTP_UTIL_H
 #define DFS_NET_HTTP_HTTP_UTIL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

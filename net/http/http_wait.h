@@ -3,7 +3,6 @@
 #ifndef DFS_NET_HTTP_HTTP_WAIT_H
 #define DFS_NET_HTTP_HTTP_WAIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct http_req;

@@ -4,7 +4,6 @@
 #ifndef DFS_NET_LOAD_DELAY_WINDOW_H
 #define DFS_NET_LOAD_DELAY_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -9,7 +9,6 @@
 #ifndef DFS_NET_LOAD_FAIR_QUEUE_H
 #define DFS_NET_LOAD_FAIR_QUEUE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -4,7 +4,6 @@
 #ifndef DFS_NET_LOAD_PEER_SPEED_H
 #define DFS_NET_LOAD_PEER_SPEED_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PEER_SPEED_SAMPLES_MAX 4u

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_LOAD_RATE_LIMIT_H
 #define DFS_NET_LOAD_RATE_LIMIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* For reads and writes together.  0: no limit. */

@@ -23,7 +23,7 @@ struct entry {
 };
 
 struct shard {
-    _Alignas(64) pthread_mutex_t lock;
+    alignas(64) pthread_mutex_t lock;
     struct entry *entries;          /* NULL until it is used */
     struct tenant_counts displaced; /* what replaced entries had not drained */
 };
@@ -34,7 +34,7 @@ struct tenant_load {
 
 int tenant_load_new(struct tenant_load **out)
 {
-    struct tenant_load *load = aligned_alloc(_Alignof(struct tenant_load), sizeof *load);
+    struct tenant_load *load = aligned_alloc(alignof(struct tenant_load), sizeof *load);
 
     if (load == NULL)
         return DFS_ENOMEM;
@@ -119,7 +119,7 @@ static struct entry *find_or_replace(struct shard *s, const char *name, uint64_t
 static struct shard *shard_of_thread(struct tenant_load *load)
 {
     static atomic_uint threads;
-    static _Thread_local unsigned number;
+    static thread_local unsigned number;
 
     if (number == 0)
         number = atomic_fetch_add(&threads, 1) + 1;

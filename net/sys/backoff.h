@@ -2,7 +2,6 @@
 #ifndef DFS_NET_SYS_BACKOFF_H
 #define DFS_NET_SYS_BACKOFF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct backoff {

@@ -12,7 +12,7 @@ struct guard {
     sigjmp_buf resume;
 };
 
-static _Thread_local struct guard *volatile current;
+static thread_local struct guard *volatile current;
 static pthread_once_t install_once = PTHREAD_ONCE_INIT;
 static struct sigaction replaced;
 static bool is_installed;

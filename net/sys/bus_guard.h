@@ -3,8 +3,6 @@
 #ifndef DFS_NET_SYS_BUS_GUARD_H
 #define DFS_NET_SYS_BUS_GUARD_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 
 /* It may be abandoned at any access to `mapped`, so it must not lock, allocate, or change anything but its own variables and a

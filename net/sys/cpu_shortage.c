@@ -44,7 +44,7 @@ static _Atomic bool is_reported, is_acute;
 
 void cpu_shortage_measure_loop(void)
 {
-    static _Thread_local uint64_t began_ms, former_ns;
+    static thread_local uint64_t began_ms, former_ns;
     uint64_t now_ms = clock_mono_ms();
 
     if (now_ms < began_ms + LOOP_WINDOW_MS || getpriority(PRIO_PROCESS, 0) > getpriority(PRIO_PROCESS, (id_t)getpid()))

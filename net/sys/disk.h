@@ -8,7 +8,6 @@
 #ifndef DFS_NET_SYS_DISK_H
 #define DFS_NET_SYS_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -10,7 +10,6 @@
 #ifndef DFS_NET_SYS_DISK_HEALTH_H
 #define DFS_NET_SYS_DISK_HEALTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DISK_TICK_MS 500u

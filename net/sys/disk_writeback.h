@@ -2,8 +2,6 @@
 #ifndef DFS_NET_SYS_DISK_WRITEBACK_H
 #define DFS_NET_SYS_DISK_WRITEBACK_H
 
-#include <stdbool.h>
-
 /* False if disk_writeback_wait() on this file may return without having reached the device.  It may block; any thread. */
 bool disk_supports_writeback(int fd);
 

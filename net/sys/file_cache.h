@@ -12,7 +12,6 @@
 #ifndef DFS_NET_SYS_FILE_CACHE_H
 #define DFS_NET_SYS_FILE_CACHE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 

@@ -3,7 +3,6 @@
 #ifndef DFS_NET_SYS_FILE_SYSTEM_H
 #define DFS_NET_SYS_FILE_SYSTEM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct file_range {

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_SYS_GUARDED_CALL_H
 #define DFS_NET_SYS_GUARDED_CALL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct guarded_call {

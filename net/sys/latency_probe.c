@@ -65,7 +65,7 @@ struct read_counts {
 
 static bool time_read(const struct latency_probe *p, int fd, uint64_t pos, uint64_t *took_ns)
 {
-    _Alignas(BLOCK_BYTES) char block[BLOCK_BYTES];
+    alignas(BLOCK_BYTES) char block[BLOCK_BYTES];
     size_t got = 0;
 
     if (!p->on_call(p->arg, DISK_IO_READ))

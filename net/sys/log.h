@@ -3,7 +3,6 @@
 #ifndef DFS_NET_SYS_LOG_H
 #define DFS_NET_SYS_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

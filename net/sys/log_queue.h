@@ -5,7 +5,6 @@
 #ifndef DFS_NET_SYS_LOG_QUEUE_H
 #define DFS_NET_SYS_LOG_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -26,8 +26,8 @@
 
 #define LOOP_HOOKS_MAX 8u
 
-_Static_assert(sizeof(struct event) <= LOOP_TIMER_EVENT_BYTES, "struct loop_timer must hold a struct event");
-_Static_assert(_Alignof(struct event) <= 16, "struct loop_timer aligns its event to 16");
+static_assert(sizeof(struct event) <= LOOP_TIMER_EVENT_BYTES, "struct loop_timer must hold a struct event");
+static_assert(alignof(struct event) <= 16, "struct loop_timer aligns its event to 16");
 
 struct loop_hook {
     void (*fn)(void *arg);
@@ -55,7 +55,7 @@ struct loop {
     bool started;
 
     /* What other threads write; away from what only the loop touches. */
-    _Alignas(64) struct loop_msg *mailbox;
+    alignas(64) struct loop_msg *mailbox;
     bool stop;
     struct roll_member roll;
     struct loop_msg roll_call;
@@ -98,7 +98,7 @@ static void ignore_sigpipe(void)
 int loop_new(const char *name, struct loop **out)
 {
     int rc;
-    struct loop *loop = aligned_alloc(_Alignof(struct loop), sizeof *loop);
+    struct loop *loop = aligned_alloc(alignof(struct loop), sizeof *loop);
     if (loop == NULL)
         return DFS_ENOMEM;
     memset(loop, 0, sizeof *loop);

@@ -8,7 +8,6 @@
 #ifndef DFS_NET_SYS_LOOP_H
 #define DFS_NET_SYS_LOOP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,7 +31,7 @@ struct loop_timer {
     void (*fn)(void *arg);
     void *arg;
     bool armed;
-    _Alignas(16) char event[LOOP_TIMER_EVENT_BYTES]; /* libevent's struct event; kept out of this header */
+    alignas(16) char event[LOOP_TIMER_EVENT_BYTES]; /* libevent's struct event; kept out of this header */
 };
 
 /* name: at most 15 bytes, shown as the thread's name.  *out is the caller's until loop_free().  SIGPIPE is ignored by the

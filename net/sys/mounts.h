@@ -3,7 +3,6 @@
 #define DFS_NET_SYS_MOUNTS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #define MOUNTS_CURRENT "/proc/self/mounts"

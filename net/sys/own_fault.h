@@ -3,7 +3,6 @@
 #ifndef DFS_NET_SYS_OWN_FAULT_H
 #define DFS_NET_SYS_OWN_FAULT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OWN_FAULT_TEXT_MAX 128u

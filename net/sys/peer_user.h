@@ -2,7 +2,6 @@
 #ifndef DFS_NET_SYS_PEER_USER_H
 #define DFS_NET_SYS_PEER_USER_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/types.h>
 

@@ -10,7 +10,7 @@
 
 static LIST_HEAD(, roll_member) members = LIST_HEAD_INITIALIZER(members);
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static _Thread_local struct roll_member *this_thread;
+static thread_local struct roll_member *this_thread;
 
 void roll_call_join(struct roll_member *m, bool is_this_thread)
 {

@@ -7,7 +7,6 @@
 #define DFS_NET_SYS_ROLL_CALL_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 #include <time.h>

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_SYS_SOCK_SOURCE_H
 #define DFS_NET_SYS_SOCK_SOURCE_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 /* From now on, sock_connect() uses this address for every destination of its family, except for loopback.  It must be an address of

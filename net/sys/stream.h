@@ -2,7 +2,6 @@
 #ifndef DFS_NET_SYS_STREAM_H
 #define DFS_NET_SYS_STREAM_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "needle/bytes.h"

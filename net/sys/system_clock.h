@@ -2,8 +2,6 @@
 #ifndef DFS_NET_SYS_SYSTEM_CLOCK_H
 #define DFS_NET_SYS_SYSTEM_CLOCK_H
 
-#include <stdbool.h>
-
 #include "net/sys/clock.h"
 
 /* Two clocks agree if they differ by at most this.  Twice as much is less than the lifetime of a proof of the cluster key. */

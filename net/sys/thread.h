@@ -3,7 +3,6 @@
 #define DFS_NET_SYS_THREAD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Starts a thread with all signals blocked except synchronous ones such as SIGSEGV.  If those were blocked, the process would

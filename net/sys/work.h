@@ -6,7 +6,6 @@
 #ifndef DFS_NET_SYS_WORK_H
 #define DFS_NET_SYS_WORK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_TEXT_ASCII_H
 #define DFS_NET_TEXT_ASCII_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "needle/bytes.h"

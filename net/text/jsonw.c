@@ -11,7 +11,7 @@
 #include "needle/utf8.h"
 #include "net/text/number_text.h"
 
-_Static_assert(JSONW_DEPTH_MAX <= 32, "a bit per level");
+static_assert(JSONW_DEPTH_MAX <= 32, "a bit per level");
 
 void jsonw_init(struct jsonw *w, bool pretty)
 {

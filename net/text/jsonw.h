@@ -7,7 +7,6 @@
 #ifndef DFS_NET_TEXT_JSONW_H
 #define DFS_NET_TEXT_JSONW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #include "net/text/number_text.h"
 
 #include <math.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

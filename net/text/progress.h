@@ -5,7 +5,6 @@
 #ifndef DFS_NET_TEXT_PROGRESS_H
 #define DFS_NET_TEXT_PROGRESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

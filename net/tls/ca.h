@@ -3,7 +3,6 @@
 #ifndef DFS_NET_TLS_CA_H
 #define DFS_NET_TLS_CA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/tls/openssl.h"

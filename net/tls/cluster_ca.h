@@ -4,7 +4,6 @@
 #ifndef DFS_NET_TLS_CLUSTER_CA_H
 #define DFS_NET_TLS_CLUSTER_CA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/addr.h"

@@ -9,7 +9,7 @@
 #define PREFIX         "dfs node "
 #define PREFIX_BYTES   (sizeof PREFIX - 1)
 #define IDENTITY_BYTES (sizeof PREFIX "91c2-07be 5be10a77" - 1)
-_Static_assert(IDENTITY_BYTES < TLS_PSK_IDENTITY_MAX && KEYRING_KEY_BYTES == TLS_PSK_BYTES, "a derived key fits");
+static_assert(IDENTITY_BYTES < TLS_PSK_IDENTITY_MAX && KEYRING_KEY_BYTES == TLS_PSK_BYTES, "a derived key fits");
 
 int cluster_psk_index(struct bytes identity)
 {

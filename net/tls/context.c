@@ -25,7 +25,7 @@
 #define WARNING_MAX_S (60 * 86400)
 #define HOST_SLOT     0 /* the ex_data index that OpenSSL reserves for the application */
 
-static _Thread_local char last_error[1024];
+static thread_local char last_error[1024];
 
 const char *tls_error_text(void)
 {
@@ -164,7 +164,7 @@ static time_t time_to_verify(const X509 *cert)
     return (time_t)now_s;
 }
 
-static _Thread_local int64_t last_expiry_s;
+static thread_local int64_t last_expiry_s;
 
 uint64_t tls_last_expiry_s(void)
 {
@@ -368,7 +368,7 @@ static struct tls_context *allocate(const struct tls_plan *p)
     const char **texts[3 + 2 * ARRAY_LEN(settings)] = {&head.plan.host, &head.plan.names, &head.plan.domain};
     size_t bytes = 0;
 
-    _Static_assert(ARRAY_LEN(settings) == ARRAY_LEN(head.settings), "each setting of a plan has its copy");
+    static_assert(ARRAY_LEN(settings) == ARRAY_LEN(head.settings), "each setting of a plan has its copy");
     head.plan.names = p->names != NULL ? p->names : "";
     head.plan.domain = p->domain != NULL ? p->domain : "";
     for (size_t i = 0; i < ARRAY_LEN(settings); i++) {

@@ -2,7 +2,6 @@
 #ifndef DFS_NET_TLS_CONTEXT_H
 #define DFS_NET_TLS_CONTEXT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/auth/security_notes.h"

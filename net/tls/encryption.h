@@ -9,8 +9,6 @@
 #ifndef DFS_NET_TLS_ENCRYPTION_H
 #define DFS_NET_TLS_ENCRYPTION_H
 
-#include <stdbool.h>
-
 #include "net/addr.h"
 
 /* It has the announcement in a master's responses to holders of the key. */

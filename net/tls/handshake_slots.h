@@ -8,7 +8,6 @@
 #ifndef DFS_NET_TLS_HANDSHAKE_SLOTS_H
 #define DFS_NET_TLS_HANDSHAKE_SLOTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 #include <sys/socket.h>

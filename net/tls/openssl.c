@@ -2,7 +2,6 @@
 
 #include <malloc.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "net/sys/sanitizers.h"
@@ -15,7 +14,7 @@
 #define HAS_SECURE_HEAP (!HAS_ASAN)
 
 /* OpenSSL's decoders free their copies of a key without wiping them. */
-static _Thread_local bool wiping;
+static thread_local bool wiping;
 
 static void free_wiped(void *p, const char *file, int line)
 {

@@ -5,7 +5,6 @@
 #ifndef DFS_NET_TLS_SELF_CONNECTIONS_H
 #define DFS_NET_TLS_SELF_CONNECTIONS_H
 
-#include <stdbool.h>
 #include <sys/queue.h>
 
 #include "net/addr.h"

@@ -188,8 +188,8 @@ static void keep_waiting(struct session *s)
     wake_owner(s, true, true);
 }
 
-static _Thread_local enum tls_fault last_fault;
-static _Thread_local char last_host[ADDR_TEXT_MAX];
+static thread_local enum tls_fault last_fault;
+static thread_local char last_host[ADDR_TEXT_MAX];
 
 bool tls_take_expiry(const char *host, uint64_t *at_s)
 {

@@ -3,8 +3,6 @@
 #ifndef DFS_NET_TLS_TLS_H
 #define DFS_NET_TLS_TLS_H
 
-#include <stdbool.h>
-
 #include "net/addr.h"
 
 struct sock;

@@ -20,7 +20,6 @@
 #include <fuse3/fuse_lowlevel.h>
 #include <math.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -6,7 +6,7 @@ IDENT = re.compile(r'[A-Za-z_]\w*')
 COMMENT_OR_LITERAL = re.compile(r'''//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*[']''', re.S)
 CALL = re.compile(r'(?<![\w.>])(\w+)\s*\(')
 # Words before a parenthesis that name no function.
-NOT_A_NAME = {'if', 'for', 'while', 'switch', 'return', 'sizeof', '__attribute__', '_Atomic', '_Static_assert', '_Alignas',
+NOT_A_NAME = {'if', 'for', 'while', 'switch', 'return', 'sizeof', '__attribute__', '_Atomic', 'static_assert', 'alignas',
               'alignof', 'defined', 'typeof', '__typeof__'}
 
 
@@ -76,7 +76,7 @@ def items(text):
         elif c == ';' and depth == 0:
             head = code[start:i].strip()
             if '(' in head and '{' not in head and '=' not in head and not head.startswith('typedef') and \
-                    not head.startswith('_Static_assert'):
+                    not head.startswith('static_assert'):
                 out.append(_item(code, start, i, head, False))
             start = i + 1
     return [x for x in out if x.name and not x.name.isupper()]

@@ -211,7 +211,7 @@ DIRECTORY_MAY_INCLUDE = {
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.
 NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'isa-l/crc.h', 'isa-l.h', 'limits.h', 'nmmintrin.h',
                   'isa-l/erasure_code.h',
-                  'pthread.h', 'stdatomic.h', 'stdarg.h', 'stdbool.h', 'stddef.h', 'stdint.h', 'stdio.h', 'stdlib.h', 'string.h',
+                  'pthread.h', 'stdatomic.h', 'stdarg.h', 'stddef.h', 'stdint.h', 'stdio.h', 'stdlib.h', 'string.h',
                   'strings.h', 'sys/auxv.h', 'arm_acle.h', 'cpuid.h'}
 
 # The tests' variables that `dfs` itself obeys.

@@ -6,7 +6,6 @@
 #ifndef DFS_TESTS_MODEL_EXPLORE_H
 #define DFS_TESTS_MODEL_EXPLORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Something that a node may do, in one of several ways. */

@@ -2,7 +2,6 @@
 #ifndef DFS_TESTS_MODEL_REPLICAS_H
 #define DFS_TESTS_MODEL_REPLICAS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -2,7 +2,6 @@
  * It cannot be used with a sanitizer.  For the scripts only. */
 #include <errno.h>
 #include <malloc.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>

@@ -45,7 +45,7 @@ static void count_if_chosen(int fd, const char *description)
 
 static void reach(const char *call)
 {
-    static _Thread_local char previous[CALL_MAX];
+    static thread_local char previous[CALL_MAX];
     char description[LINE_BYTES];
     const char *path = getenv("STOP_AT");
     int saved_errno = errno, fd = path != NULL ? open(path, O_RDWR | O_APPEND | O_CLOEXEC) : -1;

@@ -3,7 +3,6 @@
 #ifndef DFS_TESTS_SCALE_FLEET_H
 #define DFS_TESTS_SCALE_FLEET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/addr.h"

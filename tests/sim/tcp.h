@@ -4,7 +4,6 @@
 #ifndef DFS_TESTS_SIM_TCP_H
 #define DFS_TESTS_SIM_TCP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

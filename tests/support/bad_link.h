@@ -15,7 +15,6 @@
 #define DFS_TESTS_SUPPORT_BAD_LINK_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum bad_link_end {

@@ -6,7 +6,6 @@
 #define DFS_TESTS_SUPPORT_ENGINE_H
 
 #include <semaphore.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/fid.h"

@@ -13,7 +13,6 @@
 #ifndef DFS_TESTS_SUPPORT_FAULT_H
 #define DFS_TESTS_SUPPORT_FAULT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/disk.h"

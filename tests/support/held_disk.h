@@ -5,7 +5,6 @@
 #ifndef DFS_TESTS_SUPPORT_HELD_DISK_H
 #define DFS_TESTS_SUPPORT_HELD_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

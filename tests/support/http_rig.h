@@ -6,7 +6,6 @@
 #ifndef DFS_TESTS_HTTP_RIG_H
 #define DFS_TESTS_HTTP_RIG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

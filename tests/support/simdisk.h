@@ -40,7 +40,6 @@
 #ifndef DFS_TESTS_SUPPORT_SIMDISK_H
 #define DFS_TESTS_SUPPORT_SIMDISK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/disk.h"

@@ -2,7 +2,6 @@
  * under ThreadSanitizer.  A test that forks does not get the line, because its child may start threads. */
 #if __has_include(<sys/single_threaded.h>)
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/single_threaded.h>
 

@@ -3,7 +3,6 @@
 #ifndef DFS_TESTS_SUPPORT_VOLUME_RIG_H
 #define DFS_TESTS_SUPPORT_VOLUME_RIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/idx.h"

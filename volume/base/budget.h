@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_BASE_BUDGET_H
 #define DFS_VOLUME_BASE_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct budget;

@@ -11,7 +11,6 @@
 #ifndef DFS_VOLUME_BASE_FENCE_H
 #define DFS_VOLUME_BASE_FENCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_BASE_OPTIONS_H
 #define DFS_VOLUME_BASE_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/needle_io.h"

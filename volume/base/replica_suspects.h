@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_BASE_REPLICA_SUSPECTS_H
 #define DFS_VOLUME_BASE_REPLICA_SUSPECTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/addr.h"

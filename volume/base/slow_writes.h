@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_BASE_SLOW_WRITES_H
 #define DFS_VOLUME_BASE_SLOW_WRITES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Such a write has just made progress. */

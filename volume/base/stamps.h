@@ -7,7 +7,6 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Later timestamps are invalid: SeaweedFS reads them as signed, and no write could follow them. */

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_BASE_TREND_H
 #define DFS_VOLUME_BASE_TREND_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define USAGE_HOURS 25u

@@ -10,7 +10,6 @@
 #ifndef DFS_VOLUME_BASE_VOLUME_LOOKUP_H
 #define DFS_VOLUME_BASE_VOLUME_LOOKUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/label.h"

@@ -12,7 +12,7 @@
 
 #define NO_SLOT UINT32_MAX
 
-_Static_assert(sizeof((struct dir_reload *)NULL)->why == DIR_WHY_MAX, "the reasons of the store are written into it");
+static_assert(sizeof((struct dir_reload *)NULL)->why == DIR_WHY_MAX, "the reasons of the store are written into it");
 
 struct plan {
     struct disks *disks;

@@ -10,7 +10,7 @@
 #include "needle/err.h"
 #include "volume/encoding/gather.h"
 
-_Static_assert(STRIPE_PIECE_BYTES <= GATHER_READ_MAX &&
+static_assert(STRIPE_PIECE_BYTES <= GATHER_READ_MAX &&
                    STRIPE_PIECE_BYTES / (STUB_WHOLE_RECORD_MAX + NEEDLE_ALIGN) + 2 <= GATHER_RANGES_MAX,
                "one gather can fill a piece");
 

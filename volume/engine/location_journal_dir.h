@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_LOCATION_JOURNAL_DIR_H
 #define DFS_VOLUME_ENGINE_LOCATION_JOURNAL_DIR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/store_directories.h"

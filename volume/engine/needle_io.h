@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_NEEDLE_IO_H
 #define DFS_VOLUME_ENGINE_NEEDLE_IO_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/erasure/stub.h"

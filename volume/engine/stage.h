@@ -10,7 +10,6 @@
 #ifndef DFS_VOLUME_ENGINE_STAGE_H
 #define DFS_VOLUME_ENGINE_STAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/chunkq.h"

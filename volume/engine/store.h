@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_H
 #define DFS_VOLUME_ENGINE_STORE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

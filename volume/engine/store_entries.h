@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_ENTRIES_H
 #define DFS_VOLUME_ENGINE_STORE_ENTRIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/store_replica.h"

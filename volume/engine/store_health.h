@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_HEALTH_H
 #define DFS_VOLUME_ENGINE_STORE_HEALTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_LOSS_H
 #define DFS_VOLUME_ENGINE_STORE_LOSS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct store;

@@ -9,7 +9,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_REPLICA_H
 #define DFS_VOLUME_ENGINE_STORE_REPLICA_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_SHARDS_H
 #define DFS_VOLUME_ENGINE_STORE_SHARDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_STORE_SPACE_H
 #define DFS_VOLUME_ENGINE_STORE_SPACE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_VOLUME_INFO_H
 #define DFS_VOLUME_ENGINE_VOLUME_INFO_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/collection.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_WRITER_CMD_H
 #define DFS_VOLUME_ENGINE_WRITER_CMD_H
 
-#include <stdbool.h>
-
 struct volume;
 
 /* Embedded in the object that the command acts on. Initialize it to zero, and set run. */

@@ -11,8 +11,6 @@
 #ifndef DFS_VOLUME_HEARTBEAT_HEARTBEAT_H
 #define DFS_VOLUME_HEARTBEAT_HEARTBEAT_H
 
-#include <stdbool.h>
-
 #include "net/grpc/grpc.h"
 #include "net/sys/loop.h"
 #include "net/text/jsonw.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_HEARTBEAT_HEARTBEAT_MESSAGE_H
 #define DFS_VOLUME_HEARTBEAT_HEARTBEAT_MESSAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/fencing_token.h"

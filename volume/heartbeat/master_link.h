@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_HEARTBEAT_MASTER_LINK_H
 #define DFS_VOLUME_HEARTBEAT_MASTER_LINK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/grpc/grpc.h"

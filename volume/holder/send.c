@@ -7,7 +7,7 @@
 /* An unverified range up to this length needs no allocation if it is in the page cache. */
 #define SMALL_BYTES 16384u
 
-_Static_assert(CHUNK_BYTES % SHARD_BLOCK_BYTES == 0, "a chunk holds whole blocks");
+static_assert(CHUNK_BYTES % SHARD_BLOCK_BYTES == 0, "a chunk holds whole blocks");
 
 static void begin_reply(struct http_req *r)
 {

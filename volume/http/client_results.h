@@ -3,8 +3,6 @@
 #ifndef DFS_VOLUME_HTTP_CLIENT_RESULTS_H
 #define DFS_VOLUME_HTTP_CLIENT_RESULTS_H
 
-#include <stdbool.h>
-
 struct http_req;
 
 /* Whether the path names a file, or the route that stores one without an id. */

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_HTTP_SERVER_METRICS_H
 #define DFS_VOLUME_HTTP_SERVER_METRICS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/http/http_parse.h"

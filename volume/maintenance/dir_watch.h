@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_MAINTENANCE_DIR_WATCH_H
 #define DFS_VOLUME_MAINTENANCE_DIR_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct store;

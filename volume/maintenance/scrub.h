@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

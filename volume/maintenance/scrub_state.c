@@ -16,7 +16,7 @@
 #define ROUND_SHARE 0.8
 #define WAIT_SHARE 0.9
 
-_Static_assert(CORRUPTION_BYTES == 8 + 8 * SCRUB_KEYS_REPORTED, "the file has room for the keys of a report");
+static_assert(CORRUPTION_BYTES == 8 + 8 * SCRUB_KEYS_REPORTED, "the file has room for the keys of a report");
 
 static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 

@@ -9,7 +9,6 @@
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/store_health.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_READ_IMAGE_SANDBOX_H
 #define DFS_VOLUME_READ_IMAGE_SANDBOX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Makes this process the first choice of the kernel's OOM killer, instead of inheriting the server's protection. */

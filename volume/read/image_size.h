@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_READ_IMAGE_SIZE_H
 #define DFS_VOLUME_READ_IMAGE_SIZE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_VOLUME_READ_RELAY_H
 #define DFS_VOLUME_READ_RELAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/http/http_client.h"

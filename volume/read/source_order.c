@@ -8,8 +8,8 @@
 #include "net/sys/rand.h"
 #include "volume/sets/sets_read.h"
 
-_Static_assert(VOLUME_LOOKUP_LOCATIONS_MAX <= PEER_HEALTH_SORT_MAX && SET_MEMBERS_MAX <= PEER_HEALTH_SORT_MAX,
-               "all locations of a volume can be sorted");
+static_assert(VOLUME_LOOKUP_LOCATIONS_MAX <= PEER_HEALTH_SORT_MAX && SET_MEMBERS_MAX <= PEER_HEALTH_SORT_MAX,
+              "all locations of a volume can be sorted");
 
 static const struct volume_location *location_of(const struct addr *addr)
 {

@@ -20,7 +20,7 @@
 /* Changes come in bursts, so after each scan the watcher sleeps 1 ms per this many volumes. */
 #define VOLUMES_PER_REST_MS 64u
 
-_Static_assert(STORE_LOCATIONS_MAX <= 64, "survey.backfilled_disks has a bit for each disk");
+static_assert(STORE_LOCATIONS_MAX <= 64, "survey.backfilled_disks has a bit for each disk");
 
 struct survey {
     uint64_t now_ms;

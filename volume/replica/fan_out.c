@@ -13,8 +13,8 @@
 
 #define REPORT_MS 1250u /* between the interim responses of a head that waits only for its recipients */
 
-_Static_assert(REPORT_MS > PEER_QUIET_MS + PEER_PING_MS, "the primary must get to ping the recipients");
-_Static_assert(2 * REPORT_MS <= REPLICA_DEADLINE_MS, "the primary must not give the head up");
+static_assert(REPORT_MS > PEER_QUIET_MS + PEER_PING_MS, "the primary must get to ping the recipients");
+static_assert(2 * REPORT_MS <= REPLICA_DEADLINE_MS, "the primary must not give the head up");
 
 /* ---- at the primary ---- */
 

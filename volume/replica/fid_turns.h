@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_REPLICA_FID_TURNS_H
 #define DFS_VOLUME_REPLICA_FID_TURNS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

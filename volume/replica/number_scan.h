@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_REPLICA_NUMBER_SCAN_H
 #define DFS_VOLUME_REPLICA_NUMBER_SCAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

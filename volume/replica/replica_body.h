@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_REPLICA_REPLICA_BODY_H
 #define DFS_VOLUME_REPLICA_REPLICA_BODY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle.h"

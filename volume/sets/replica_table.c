@@ -22,7 +22,7 @@
 #define LISTED(name) DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_##name
 #define MOVE(name)  DFS_PB__MOVE_STATE__MOVE_STATE_##name
 
-_Static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
+static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
 /* ---- state derived from an entry ---- */
 static bool is_full(const struct members *m)

@@ -8,7 +8,6 @@
 #ifndef DFS_VOLUME_SETS_SETS_H
 #define DFS_VOLUME_SETS_SETS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/min_replicas.h"

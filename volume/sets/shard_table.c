@@ -106,7 +106,7 @@ static void describe(const struct known_shard_set *set, struct shard_set_info *o
 }
 
 /* ---- the table; ids are random, so they need no hashing ---- */
-_Static_assert(SHARD_NOT_LOCAL == NOT_OURS, "a directory index is passed on as it is");
+static_assert(SHARD_NOT_LOCAL == NOT_OURS, "a directory index is passed on as it is");
 
 static struct known_shard_set **link_to(struct shard_table *t, uint64_t id)
 {

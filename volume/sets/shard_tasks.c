@@ -16,7 +16,7 @@
 #define BUSY_PAUSE_MS clock_interval_ms(1000u)
 
 #define SAME(family, name) ((int)TASK_##name == (int)DFS_PB__SHARD_TASK_##family##__SHARD_TASK_##family##_##name)
-_Static_assert(SAME(KIND, ENCODE) && SAME(KIND, RESTORE) && SAME(STATE, DONE) && SAME(STATE, OVER),
+static_assert(SAME(KIND, ENCODE) && SAME(KIND, RESTORE) && SAME(STATE, DONE) && SAME(STATE, OVER),
                "kinds and states are reported with the runner's numbers");
 
 struct task_entry {

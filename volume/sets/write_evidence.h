@@ -7,7 +7,6 @@
 #define DFS_VOLUME_SETS_WRITE_EVIDENCE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Failures count when they have lasted so long, which is more than one timeout and leaves the leader 10 s to act. */

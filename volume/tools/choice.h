@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_TOOLS_CHOICE_H
 #define DFS_VOLUME_TOOLS_CHOICE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -23,7 +23,7 @@
 struct tar_header {
     char name[100], mode[8], uid[8], gid[8], size[12], time[12], sum[8], type, link[100], magic[8], rest[247];
 };
-_Static_assert(sizeof(struct tar_header) == TAR_BLOCK, "a header is one block");
+static_assert(sizeof(struct tar_header) == TAR_BLOCK, "a header is one block");
 
 static const char zeros[2 * TAR_BLOCK];
 

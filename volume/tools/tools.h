@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_TOOLS_TOOLS_H
 #define DFS_VOLUME_TOOLS_TOOLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

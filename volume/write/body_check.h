@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_WRITE_BODY_CHECK_H
 #define DFS_VOLUME_WRITE_BODY_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/gzip.h"

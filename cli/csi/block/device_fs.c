@@ -64,7 +64,7 @@ static int errno_of(long result)
 
 int device_fs_probe(const char *device, const struct disk_format **out)
 {
-    _Alignas(VDISK_BLOCK_BYTES) char block[VDISK_BLOCK_BYTES] = "";
+    alignas(VDISK_BLOCK_BYTES) char block[VDISK_BLOCK_BYTES] = "";
     int fd = open(device, O_RDONLY | O_DIRECT);
 
     if (fd == -1)

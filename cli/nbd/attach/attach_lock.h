@@ -7,7 +7,6 @@
 #define DFS_CLI_NBD_ATTACH_ATTACH_LOCK_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

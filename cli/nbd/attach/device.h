@@ -6,7 +6,6 @@
 #ifndef DFS_CLI_NBD_ATTACH_DEVICE_H
 #define DFS_CLI_NBD_ATTACH_DEVICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DEVICE_PATH_MAX 32u

@@ -8,7 +8,6 @@
 #ifndef DFS_CLI_NBD_ATTACH_DISK_RELAY_H
 #define DFS_CLI_NBD_ATTACH_DISK_RELAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/loop.h"

@@ -2,8 +2,6 @@
 #ifndef DFS_CLI_NBD_ATTACH_OWN_UNIT_H
 #define DFS_CLI_NBD_ATTACH_OWN_UNIT_H
 
-#include <stdbool.h>
-
 /* Moves a relay into the scope dfs-attach-PID.scope.  A logout does not end that, a suspend does not freeze it before the file
  * systems are flushed, and a shutdown stops it before the network and this host's servers.  Returns false after a failure. */
 bool own_unit_enter(const char *disk, bool has_local_gateway);

@@ -4,7 +4,6 @@
 #define DFS_CLI_NBD_ATTACH_REEXEC_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

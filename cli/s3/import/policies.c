@@ -62,7 +62,7 @@ static const struct minio_action {
     {"s3:PutObjectRetention", {NULL}},
     {"s3:PutObjectTagging", {"s3:PutObjectTagging", "s3:PutObjectVersionTagging"}},
 };
-_Static_assert(ARRAY_LEN(minio_actions) < 64, "a set of actions is a uint64_t");
+static_assert(ARRAY_LEN(minio_actions) < 64, "a set of actions is a uint64_t");
 #define ALL_ACTIONS ((UINT64_C(1) << ARRAY_LEN(minio_actions)) - 1)
 
 /* One statement of MinIO, which is being translated. */

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_BASE_ACL_H
 #define DFS_GATEWAY_FS_BASE_ACL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -3,7 +3,6 @@
 #define DFS_GATEWAY_FS_BASE_CALL_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "needle/bytes.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_FS_BASE_FORMAT_H
 #define DFS_GATEWAY_FS_BASE_FORMAT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FS_NAME_MAX        255u /* of a directory entry or an xattr */

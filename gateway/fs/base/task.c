@@ -13,7 +13,7 @@ uint64_t fs_needle_proof(const Fs__Key *key, const Fs__Needle *needle)
 {
     uint8_t text[20], hash[crypto_shorthash_BYTES];
 
-    _Static_assert(FS_PROOF_SECRET_BYTES == crypto_shorthash_KEYBYTES && sizeof hash == sizeof(uint64_t), "those of SipHash");
+    static_assert(FS_PROOF_SECRET_BYTES == crypto_shorthash_KEYBYTES && sizeof hash == sizeof(uint64_t), "those of SipHash");
     CHECK(key->proof_secret.len == FS_PROOF_SECRET_BYTES);
     be32_put(text, needle->volume);
     be64_put(text + 4, needle->key);

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_FS_FUSE_FLAGS_H
 #define DFS_GATEWAY_FS_FUSE_FLAGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "needle/bytes.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_FS_FUSE_KERNEL_H
 #define DFS_GATEWAY_FS_FUSE_KERNEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The minor number of the device at this path, which names a FUSE connection.  0 if there is none.  It may send a request. */

@@ -4,7 +4,6 @@
 
 #define FUSE_USE_VERSION 35
 #include <fuse3/fuse_lowlevel.h>
-#include <stdbool.h>
 
 /* Version 3.17 has changed the ABI, and has made fuse_session_new() a macro. */
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 17)

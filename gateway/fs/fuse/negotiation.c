@@ -33,7 +33,7 @@ struct init_response {
         uint32_t unused[7];
     } body;
 };
-_Static_assert(sizeof(struct init_response) == sizeof(struct fuse_out_header) + sizeof(struct fuse_init_out), "same size");
+static_assert(sizeof(struct init_response) == sizeof(struct fuse_out_header) + sizeof(struct fuse_init_out), "same size");
 
 /* Has libfuse process the request while `file` takes the place of the device. */
 static int process_into(struct fuse_session *session, const struct fuse_buf *request, int file)

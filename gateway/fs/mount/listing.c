@@ -17,7 +17,7 @@
 #define LOG_BYTES_MAX (256u << 20) /* the older half is then dropped, and its offsets are invalid */
 
 enum { OFFSET_START, OFFSET_AFTER_DOT, OFFSET_AFTER_DOTS, OFFSET_LOG };
-_Static_assert(NAME_OFFSET_MIN == OFFSET_LOG, "the offsets of names follow those of the dots");
+static_assert(NAME_OFFSET_MIN == OFFSET_LOG, "the offsets of names follow those of the dots");
 
 struct listed_entry {
     uint64_t offset;

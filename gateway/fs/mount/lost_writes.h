@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_MOUNT_LOST_WRITES_H
 #define DFS_GATEWAY_FS_MOUNT_LOST_WRITES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOST_RANGES_MAX 65536u /* from half of that on, further ranges of a file widen one that it has */

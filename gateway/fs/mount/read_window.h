@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_MOUNT_READ_WINDOW_H
 #define DFS_GATEWAY_FS_MOUNT_READ_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define READ_LOAN_BYTES (24u << 20)

@@ -18,7 +18,7 @@
 #define TICKS_PER_SWEEP 256u
 #define READS_PER_RUN   512u /* small ones; then the next relay has its turn, so that many mounts still use all disks */
 
-_Static_assert(FS_ROUTE_RELAYS_MAX <= RELAY_CHOICES_MAX, "a task can go to any relay of a route");
+static_assert(FS_ROUTE_RELAYS_MAX <= RELAY_CHOICES_MAX, "a task can go to any relay of a route");
 
 struct route {
     struct routes *all;

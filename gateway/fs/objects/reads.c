@@ -9,7 +9,7 @@
 
 #define CHUNKS_MAX 256u /* of one result */
 
-_Static_assert(FS_NEEDLE_BYTES <= S3_CHUNK_BYTES, "every extent is one chunk");
+static_assert(FS_NEEDLE_BYTES <= S3_CHUNK_BYTES, "every extent is one chunk");
 
 /* ---- chunks ---- */
 

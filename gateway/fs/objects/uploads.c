@@ -9,7 +9,7 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/s3/base/parts.h"
 
-_Static_assert(S3_KEY_MAX <= FS_UPLOAD_KEY_MAX, "every key fits in a row's");
+static_assert(S3_KEY_MAX <= FS_UPLOAD_KEY_MAX, "every key fits in a row's");
 
 int object_load_upload(struct object_txn *o, uint64_t bucket, const char *key, uint64_t id, struct object_upload *out)
 {

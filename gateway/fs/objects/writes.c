@@ -20,7 +20,7 @@
     "The file has other hard links, whose metadata would change too. Copy the object onto itself, or upload it again, to give "    \
     "this key a file of its own."
 
-_Static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "every chunk is one needle");
+static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "every chunk is one needle");
 
 /* ---- checks ---- */
 

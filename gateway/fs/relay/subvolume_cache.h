@@ -3,8 +3,6 @@
 #ifndef DFS_GATEWAY_FS_RELAY_SUBVOLUME_CACHE_H
 #define DFS_GATEWAY_FS_RELAY_SUBVOLUME_CACHE_H
 
-#include <stdbool.h>
-
 #include "needle/hash_table.h"
 #include "net/load/rate_limit.h"
 #include "net/load/tenant.h"

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_CLEANING_PLAN_H
 #define DFS_GATEWAY_FS_STORE_CLEANING_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/fs/store/scanned_ranges.h"

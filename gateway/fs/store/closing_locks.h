@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_CLOSING_LOCKS_H
 #define DFS_GATEWAY_FS_STORE_CLOSING_LOCKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/pb/fs.pb-c.h"

@@ -14,7 +14,7 @@
 #define CONTENTS_MIN            8u
 #define QUEUE_BYTES_PER_CONTENT (32u << 10)
 
-_Static_assert(PLAN_BYTES + FS_INLINE_BYTES <= FS_NEEDLE_BYTES && PLAN_EXTENTS <= FS_LAYOUT_EXTENTS_MAX, "a drain is one Move");
+static_assert(PLAN_BYTES + FS_INLINE_BYTES <= FS_NEEDLE_BYTES && PLAN_EXTENTS <= FS_LAYOUT_EXTENTS_MAX, "a drain is one Move");
 
 struct amount {
     uint64_t bytes;

@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_FOREIGN_CHANGES_H
 #define DFS_GATEWAY_FS_STORE_FOREIGN_CHANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 

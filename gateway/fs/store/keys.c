@@ -198,7 +198,7 @@ struct key_list {
     size_t count;
     bool has_more;
 };
-_Static_assert(FS_KEYS_MAX <= FS_LIST_MAX, "one page has all keys of a subvolume, or of a file system of format 1");
+static_assert(FS_KEYS_MAX <= FS_LIST_MAX, "one page has all keys of a subvolume, or of a file system of format 1");
 
 /* Takes an FS_ROW_KEY, or a row of the index. */
 static int list_key(struct fs_txn *t, struct bytes row, struct bytes value, struct key_list *list)

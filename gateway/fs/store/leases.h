@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_LEASES_H
 #define DFS_GATEWAY_FS_STORE_LEASES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_LOCK_QUEUE_H
 #define DFS_GATEWAY_FS_STORE_LOCK_QUEUE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/pb/fs.pb-c.h"

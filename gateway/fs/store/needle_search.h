@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_NEEDLE_SEARCH_H
 #define DFS_GATEWAY_FS_STORE_NEEDLE_SEARCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/journal/collection_volumes.h"

@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_OPEN_FILES_H
 #define DFS_GATEWAY_FS_STORE_OPEN_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct fs_node;

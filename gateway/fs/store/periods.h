@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_PERIODS_H
 #define DFS_GATEWAY_FS_STORE_PERIODS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/fs/base/buffering.h"

@@ -12,7 +12,7 @@ struct progress {
     uint32_t count;
 };
 
-_Static_assert(sizeof(struct progress) <= sizeof(struct fs_report), "it fits the sums of the holder's sweep");
+static_assert(sizeof(struct progress) <= sizeof(struct fs_report), "it fits the sums of the holder's sweep");
 
 void fs_plan_scopes_poll(const struct fs_txn *t)
 {

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_SPACE_H
 #define DFS_GATEWAY_FS_STORE_SPACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/cluster/space_policy.h"

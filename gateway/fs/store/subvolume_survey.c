@@ -14,7 +14,7 @@
 #define PAUSE_MS               2000u
 #define PAUSE_PER_SUBVOLUME_MS 3u
 
-_Static_assert(sizeof((struct subvolume_usage *)NULL)->name > FS_SUBVOLUME_NAME_MAX, "a report has the whole name");
+static_assert(sizeof((struct subvolume_usage *)NULL)->name > FS_SUBVOLUME_NAME_MAX, "a report has the whole name");
 
 void fs_subvolume_survey_wake(const struct fs_txn *t)
 {
@@ -24,7 +24,7 @@ void fs_subvolume_survey_wake(const struct fs_txn *t)
 /* ---- the metrics ---- */
 
 /* The survey of a partition's subvolumes has its index, and that of the file system itself comes after all of those. */
-_Static_assert(2 * PARTITIONS_MAX <= TENANT_SURVEYS_MAX, "each partition has two surveys");
+static_assert(2 * PARTITIONS_MAX <= TENANT_SURVEYS_MAX, "each partition has two surveys");
 
 static struct tenant_sizes *sizes_of(const struct fs_holder *h)
 {

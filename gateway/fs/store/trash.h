@@ -7,7 +7,7 @@
 #define FS_TRASH_MIN_MS   3600000u /* the least retention; younger trash is also the last to go when space is low */
 #define FS_LAST_RESORT_MS 10000u   /* in a store that stays full so long, a removed file system or subvolume goes early */
 #define FS_UNFINISHED     ERESTART /* the transaction has no room for the rest; never the error of a call */
-_Static_assert(FS_UNFINISHED != FS_LEASED, "a call that must wait would go on");
+static_assert(FS_UNFINISHED != FS_LEASED, "a call that must wait would go on");
 
 /* Puts a name that the inode has just lost in the trash, and the inode too if it has no links left.  `lost` is of the kind INODE.
  */

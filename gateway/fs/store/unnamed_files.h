@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_FS_STORE_UNNAMED_FILES_H
 #define DFS_GATEWAY_FS_STORE_UNNAMED_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Further files are not counted. */

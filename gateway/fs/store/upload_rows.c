@@ -6,7 +6,7 @@
 #define UPLOAD_TAIL_BYTES 9u /* the NUL and the id */
 #define PART_KEY_BYTES    (ROW_HEAD_BYTES + 9u)
 
-_Static_assert(FS_PAIR_KEY_BYTES + FS_UPLOAD_KEY_MAX + UPLOAD_TAIL_BYTES < ROW_KEY_MAX, "a cursor can begin after any upload");
+static_assert(FS_PAIR_KEY_BYTES + FS_UPLOAD_KEY_MAX + UPLOAD_TAIL_BYTES < ROW_KEY_MAX, "a cursor can begin after any upload");
 
 struct bytes fs_upload_prefix(struct row_key *k, uint64_t subvolume, uint64_t bucket, struct bytes prefix)
 {

@@ -50,7 +50,7 @@ static uint64_t rank_of(const struct partition *part, struct bytes address)
 {
     uint8_t digest[crypto_shorthash_BYTES];
 
-    _Static_assert(sizeof part->forwarding.order == crypto_shorthash_KEYBYTES, "the order is the key of a hash");
+    static_assert(sizeof part->forwarding.order == crypto_shorthash_KEYBYTES, "the order is the key of a hash");
     if (bytes_eq(address, bytes_str(part->set->locator.asked)))
         return 1;
     crypto_shorthash(digest, (const uint8_t *)address.p, address.n, part->forwarding.order);

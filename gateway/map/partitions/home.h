@@ -6,7 +6,6 @@
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_HOME_H
 #define DFS_GATEWAY_MAP_PARTITIONS_HOME_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/label.h"

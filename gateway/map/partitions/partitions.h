@@ -5,7 +5,6 @@
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 #define DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/map/map.h"

@@ -78,7 +78,7 @@ struct partition_proxy {
     size_t cancelled_bytes;
 
     /* The owner's loop. */
-    _Alignas(64) struct outbox results;
+    alignas(64) struct outbox results;
     TAILQ_HEAD(, partition_envelope) parked;
     struct loop_timer repeat;
     LIST_ENTRY(partition_proxy) link;
@@ -307,7 +307,7 @@ struct partitions_view proxy_view(const struct partition_proxy *x)
 int partitions_new_proxy(struct partitions *owner, struct loop *loop, struct partitions **out)
 {
     struct partitions *front = calloc(1, sizeof *front);
-    struct partition_proxy *x = aligned_alloc(_Alignof(struct partition_proxy), sizeof *x);
+    struct partition_proxy *x = aligned_alloc(alignof(struct partition_proxy), sizeof *x);
     int rc = front != NULL && x != NULL ? 0 : DFS_ENOMEM;
 
     if (rc == 0 && LIST_EMPTY(&owner->proxies))

@@ -14,10 +14,10 @@
 #define NONCE_REST_BYTES (PEER_NONCE_BYTES - crypto_core_hchacha20_INPUTBYTES)
 #define AES_LABEL        "aes-gcm" /* with its NUL; no other key is derived from a text that begins so */
 
-_Static_assert(PEER_SECRET_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES &&
-                   PEER_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES &&
-                   PEER_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
-               "the sizes are those of libsodium");
+static_assert(PEER_SECRET_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES &&
+                  PEER_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES &&
+                  PEER_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
+              "the sizes are those of libsodium");
 
 struct text_key {
     const EVP_CIPHER *cipher;

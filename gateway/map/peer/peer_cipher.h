@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_MAP_PEER_PEER_CIPHER_H
 #define DFS_GATEWAY_MAP_PEER_PEER_CIPHER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

@@ -18,7 +18,7 @@
 
 #define ALLOCATE_RATIO_MAX 8u /* of the allocated bytes to the received ones, which are all that the server's limits count */
 
-_Static_assert(PEER_HEADER_BYTES == TAG_AT + PEER_TAG_BYTES, "the header ends with its tag");
+static_assert(PEER_HEADER_BYTES == TAG_AT + PEER_TAG_BYTES, "the header ends with its tag");
 
 /* The header and the body have a tag each, under nonces that differ in one bit. */
 enum part { PART_HEADER, PART_BODY };
@@ -28,7 +28,7 @@ static struct peer_cipher cipher_of(const uint8_t *secret, const uint8_t *head, 
 {
     struct peer_cipher c = {.secret = secret, .associated_bytes = TAG_AT, .uses_aes = (be32_get(head + 4) & USES_AES) != 0};
 
-    _Static_assert(sizeof c.associated >= TAG_AT + PEER_NONCE_BYTES, "both parts fit");
+    static_assert(sizeof c.associated >= TAG_AT + PEER_NONCE_BYTES, "both parts fit");
     memcpy(c.nonce, head + NONCE_AT, sizeof c.nonce);
     c.nonce[0] ^= (uint8_t)part;
     memcpy(c.associated, head, TAG_AT);
@@ -43,7 +43,7 @@ void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition
 {
     uint8_t text[16] = "key";
 
-    _Static_assert(PARTITION_KEY_BYTES == PEER_SECRET_BYTES, "a key seals messages");
+    static_assert(PARTITION_KEY_BYTES == PEER_SECRET_BYTES, "a key seals messages");
     be32_put(text + 4, partition);
     be64_put(text + 8, id);
     crypto_generichash(out, PEER_SECRET_BYTES, text, sizeof text, secret, PEER_SECRET_BYTES);
@@ -58,7 +58,7 @@ static void add_fields(struct peer_message *m, const struct peer_entry *entry)
     uint8_t fields[PEER_ENTRY_BYTES] = {(uint8_t)entry->kind, (uint8_t)-entry->rc, (uint8_t)entry->position,
                                         (uint8_t)entry->ticket.slot};
 
-    _Static_assert(MAP_SESSION_SLOTS == 256 && PEER_ENTRIES_MAX <= 256, "each is one byte");
+    static_assert(MAP_SESSION_SLOTS == 256 && PEER_ENTRIES_MAX <= 256, "each is one byte");
     be32_put(fields + 4, (uint32_t)(entry->payload.n + entry->data.n));
     be64_put(fields + 8, entry->ticket.session);
     be64_put(fields + 16, entry->ticket.counter);

@@ -40,7 +40,7 @@ static bool admit_locked(struct replay_filter *f, uint64_t window, struct bytes 
 {
     uint8_t digest[crypto_shorthash_BYTES];
 
-    _Static_assert(sizeof f->hash_key == crypto_shorthash_KEYBYTES, "senders choose the ids, so the hash has a key");
+    static_assert(sizeof f->hash_key == crypto_shorthash_KEYBYTES, "senders choose the ids, so the hash has a key");
     if (window != f->window && window != f->window - 1)
         return false;
     if (f->tables == NULL)

@@ -9,7 +9,7 @@
 enum { VERSION_FIRST = 1, VERSION_ROTATED = 2 };
 enum { AT_COUNT = 2, AT_CURRENT = 4, AT_STEP = AT_CURRENT + PEER_SECRET_BYTES, AT_TIME = AT_STEP + 4, AT_OTHER = AT_TIME + 8 };
 
-_Static_assert(AT_OTHER + PEER_SECRET_BYTES == LABEL_BYTES_MAX, "the other secret is the last field");
+static_assert(AT_OTHER + PEER_SECRET_BYTES == LABEL_BYTES_MAX, "the other secret is the last field");
 
 void secrets_init(struct peer_secrets *s, const uint8_t *secret)
 {

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_NBD_VDISK_BLOCK_MAP_H
 #define DFS_GATEWAY_NBD_VDISK_BLOCK_MAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A location has 63 bits.  These two are the same for all blocks of a run; any other rises by one from block to block. */

@@ -16,7 +16,7 @@
 #define IDLE_MS            1000u
 #define STALE_MS           5000u /* a capture that has got no block for this long ends */
 
-_Static_assert(WINDOW_BLOCKS *STORED_BLOCK_BYTES <= POOL_BUFFER_BYTES, "a buffer holds a window");
+static_assert(WINDOW_BLOCKS * STORED_BLOCK_BYTES <= POOL_BUFFER_BYTES, "a buffer holds a window");
 
 struct capture {
     uint64_t first_block;

@@ -12,7 +12,7 @@
 #define LOCATION_BUFFERED (UINT64_C(1) << 62)
 #define LOOKUPS_PER_RECORD 1024
 
-_Static_assert(SEGMENT_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a segment");
+static_assert(SEGMENT_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a segment");
 
 static void overlay_init(struct overlay *o)
 {

@@ -15,7 +15,7 @@ enum { AT_BLOCK = 2, AT_LAST_BLOCK = 6, UNMAPPED_BYTES = 10 };
 enum { AT_POSITION = 6, AT_LAST_POSITION = 7, MAPPED_BYTES = 8 };
 enum { AT_SEGMENT_BLOCKS = 8, AT_NEEDLE = 10, FIRST_USE_BYTES = MAP_EXTENT_BYTES_MAX };
 
-_Static_assert(MAP_BLOB_BYTES_MAX / FIRST_USE_BYTES <= UINT16_MAX, "a segment's number has 16 bits");
+static_assert(MAP_BLOB_BYTES_MAX / FIRST_USE_BYTES <= UINT16_MAX, "a segment's number has 16 bits");
 
 void map_blob_begin(struct map_blob_builder *b, char *buffer)
 {

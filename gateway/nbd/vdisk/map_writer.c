@@ -4,7 +4,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 
-_Static_assert(MAP_BLOB_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a map blob");
+static_assert(MAP_BLOB_BYTES_MAX <= POOL_BUFFER_BYTES, "a buffer holds a map blob");
 
 /* In a full store a blob ends at this size, so that it may use the last part of the reserve. */
 #define FULL_BLOB_BYTES (JOURNAL_LARGE_BYTES - (32u << 10))

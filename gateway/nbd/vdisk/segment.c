@@ -11,7 +11,7 @@
 enum { AT_VERSION = 4, AT_BLOCK_COUNT = 8, AT_EXTENT_COUNT = 10, AT_CRC = 12 };
 enum { EXTENT_AT_LAST = 4, EXTENT_AT_MAPPED = 8 };
 
-_Static_assert(SEGMENT_BYTES_MAX <= JOURNAL_PAYLOAD_MAX, "a segment must fit in a record");
+static_assert(SEGMENT_BYTES_MAX <= JOURNAL_PAYLOAD_MAX, "a segment must fit in a record");
 
 static uint32_t block_crc(const char *data, uint64_t block)
 {

@@ -7,7 +7,7 @@
 
 enum { LIST_NONE, LIST_FREE, LIST_DEAD, LIST_DEFERRED, LIST_EMPTIEST };
 
-_Static_assert(LIST_EMPTIEST + UTILIZATION_LISTS == ARRAY_LEN(((struct segment_table *)NULL)->heads), "a head for each list");
+static_assert(LIST_EMPTIEST + UTILIZATION_LISTS == ARRAY_LEN(((struct segment_table *)NULL)->heads), "a head for each list");
 
 static uint32_t cost_of(const struct segment_slot *s)
 {

@@ -3,7 +3,6 @@
 #ifndef DFS_GATEWAY_NBD_VDISK_VDISK_H
 #define DFS_GATEWAY_NBD_VDISK_VDISK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

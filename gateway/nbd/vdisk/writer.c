@@ -32,7 +32,7 @@
 #define STREAM_OVERLAYS_BYTES (80u << 20)              /* and so do writes that outrun the checkpoint, which would stall them */
 #define STREAM_MS 250u
 #define SPREAD_BLOCKS_MIN 4u /* a smaller share is not worth a request */
-_Static_assert(SEGMENT_BYTES_MAX - (SEGMENT_BLOCKS_MAX - SMALL_RECORD_BLOCKS) * STORED_BLOCK_BYTES < JOURNAL_LARGE_BYTES,
+static_assert(SEGMENT_BYTES_MAX - (SEGMENT_BLOCKS_MAX - SMALL_RECORD_BLOCKS) * STORED_BLOCK_BYTES < JOURNAL_LARGE_BYTES,
                "such a record is small");
 
 /* The blocks of the next record. */

@@ -32,7 +32,7 @@
 #define ID_PREFIX          "ASIA" /* of temporary keys in AWS */
 #define NOT_TRUSTED        "The role does not exist, or does not trust the caller."
 
-_Static_assert(SESSION_KEY_BYTES == PARTITIONS_KEY_BYTES, "tokens are sealed with a derived key");
+static_assert(SESSION_KEY_BYTES == PARTITIONS_KEY_BYTES, "tokens are sealed with a derived key");
 
 enum parameter { ACTION, VERSION, ROLE_ARN, SESSION_NAME, DURATION, POLICY, WEB_TOKEN, PARAMETERS };
 static const char *const parameter_names[PARAMETERS] = {

@@ -20,7 +20,7 @@
 
 #define CONDITION_KEY_INFO(id, name, types) {name, types},
 const struct condition_key_info condition_keys[CONDITION_KEYS] = {CONDITION_KEYS_EACH(CONDITION_KEY_INFO)};
-_Static_assert(CONDITION_KEYS <= 64, "a set of keys is a uint64_t");
+static_assert(CONDITION_KEYS <= 64, "a set of keys is a uint64_t");
 
 /* In the order of strcasecmp(). */
 const struct action s3_actions[] = {
@@ -210,7 +210,7 @@ const struct action s3_actions[] = {
     {"UpdateStorageLensGroup", OTHER, 0},
 };
 const size_t s3_action_count = ARRAY_LEN(s3_actions);
-_Static_assert(ARRAY_LEN(s3_actions) <= ACTIONS_MAX, "a policy keeps sets of actions");
+static_assert(ARRAY_LEN(s3_actions) <= ACTIONS_MAX, "a policy keeps sets of actions");
 
 static int compare_name(const void *name, const void *action)
 {

@@ -14,8 +14,8 @@ static const struct removed_header {
     {"expect", "100-continue"},      {"transfer-encoding", "chunked"},
 };
 
-_Static_assert(HTTP_HEADERS_MAX + ARRAY_LEN(removed_headers) + 1 <= ARRAY_LEN(((struct http_head *)NULL)->headers),
-               "a head has room for a request's headers, the restored ones and Host");
+static_assert(HTTP_HEADERS_MAX + ARRAY_LEN(removed_headers) + 1 <= ARRAY_LEN(((struct http_head *)NULL)->headers),
+              "a head has room for a request's headers, the restored ones and Host");
 
 /* nginx replaces Connection.  A chunked body has a length that is not known yet. */
 static bool is_removed(const struct http_head *head, const char *name)

@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_S3_AUTH_TRUST_H
 #define DFS_GATEWAY_S3_AUTH_TRUST_H
 
-#include <stdbool.h>
-
 #define TRUST_WHY_MAX 256u
 
 /* What an operator has given.  A text that was omitted is "". */

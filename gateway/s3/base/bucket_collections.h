@@ -3,8 +3,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_BUCKET_COLLECTIONS_H
 #define DFS_GATEWAY_S3_BASE_BUCKET_COLLECTIONS_H
 
-#include <stdbool.h>
-
 #include "net/pb/s3.pb-c.h"
 
 #define S3_STORAGE_CLASSES      6u

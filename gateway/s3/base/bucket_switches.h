@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_BUCKET_SWITCHES_H
 #define DFS_GATEWAY_S3_BASE_BUCKET_SWITCHES_H
 
-#include <stdbool.h>
-
 #include "gateway/s3/base/bucket_switch_table.h"
 #include "net/pb/s3.pb-c.h"
 

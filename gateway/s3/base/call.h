@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_CALL_H
 #define DFS_GATEWAY_S3_BASE_CALL_H
 
-#include <stdbool.h>
-
 #include "gateway/s3/base/error.h"
 #include "net/pb/s3.pb-c.h"
 

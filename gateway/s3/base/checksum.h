@@ -3,7 +3,6 @@
 #define DFS_GATEWAY_S3_BASE_CHECKSUM_H
 
 #include <openssl/sha.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

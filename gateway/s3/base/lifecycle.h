@@ -4,7 +4,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_LIFECYCLE_H
 #define DFS_GATEWAY_S3_BASE_LIFECYCLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/pb/s3.pb-c.h"

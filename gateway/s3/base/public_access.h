@@ -2,8 +2,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_PUBLIC_ACCESS_H
 #define DFS_GATEWAY_S3_BASE_PUBLIC_ACCESS_H
 
-#include <stdbool.h>
-
 #include "net/pb/s3.pb-c.h"
 
 #define S3_PUBLIC_ACL_BLOCKED    "The bucket's public access block forbids public ACLs (BlockPublicAcls)."

@@ -2,7 +2,6 @@
 #ifndef DFS_GATEWAY_S3_BASE_S3_OPTIONS_H
 #define DFS_GATEWAY_S3_BASE_S3_OPTIONS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define S3_CREDENTIAL_MAX 128u /* bytes of an access key's id, and of its secret */

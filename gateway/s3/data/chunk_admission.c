@@ -28,7 +28,7 @@
 #define REVIEW_MS (MEMORY_CLAIM_MS / 2) /* of an upload that waits for a buffer or for a write */
 
 /* The first buffer is never preempted.  So an inline body is never cut into chunks, for which it would have no grants. */
-_Static_assert(FS_INLINE_BYTES <= FIRST_BYTES_MAX, "an inline body fits into the first buffer");
+static_assert(FS_INLINE_BYTES <= FIRST_BYTES_MAX, "an inline body fits into the first buffer");
 
 static uint64_t now_ms(const struct upload *u)
 {

@@ -23,8 +23,8 @@
 #define INLINE_BYTES_MAX (64u << 10)  /* a body up to this size is hashed and encrypted on the loop */
 #define HASH_BYTES_MIN   (256u << 10) /* that are worth a job while more is arriving */
 
-_Static_assert(S3_CHUNK_BYTES / FRAME_BYTES * FRAME_STORED_BYTES <= S3_SUMMED_BYTES_MAX, "a full chunk has block checksums");
-_Static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "a chunk fits into the needle of a file");
+static_assert(S3_CHUNK_BYTES / FRAME_BYTES * FRAME_STORED_BYTES <= S3_SUMMED_BYTES_MAX, "a full chunk has block checksums");
+static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "a chunk fits into the needle of a file");
 
 static bool may_follow(enum slot_state from, enum slot_state to)
 {

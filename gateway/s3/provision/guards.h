@@ -4,8 +4,6 @@
 #ifndef DFS_GATEWAY_S3_PROVISION_GUARDS_H
 #define DFS_GATEWAY_S3_PROVISION_GUARDS_H
 
-#include <stdbool.h>
-
 #include "gateway/service/arena.h"
 #include "net/pb/s3.pb-c.h"
 

@@ -1,6 +1,6 @@
 #include "gateway/s3/store/grants.h"
 
-_Static_assert(ROW_GRANT == GRANT_ROW, "the letter of a grant's row");
+static_assert(ROW_GRANT == GRANT_ROW, "the letter of a grant's row");
 
 int grants_take(struct s3_txn *t, S3__Chunk *const *chunks, size_t count)
 {

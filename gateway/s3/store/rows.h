@@ -47,7 +47,7 @@ enum row_type {
     ROW_LIFECYCLE = 'l', /* (no fields)  LifecyclePass */
 };
 
-_Static_assert(S3_KEY_MAX <= ROW_TEXT_MAX, "a row's key has room for that of an object");
+static_assert(S3_KEY_MAX <= ROW_TEXT_MAX, "a row's key has room for that of an object");
 
 /* When a row went to the trash.  The number is from map_unique(), so it orders rows even if a clock was set back. */
 struct trash_stamp {

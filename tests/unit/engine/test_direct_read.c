@@ -33,7 +33,7 @@ static int count_open(const char *path, int flags, mode_t mode)
     return fault_ops()->open(path, flags & ~O_DIRECT, mode);
 }
 
-static _Thread_local uint64_t stopped_ns; /* 0: this thread's clock runs */
+static thread_local uint64_t stopped_ns; /* 0: this thread's clock runs */
 
 static uint64_t stoppable_clock(void *arg)
 {

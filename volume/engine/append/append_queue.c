@@ -83,7 +83,7 @@ struct append_queue {
     struct rollback_log rollbacks;
 
     /* what other threads write */
-    _Alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
+    alignas(64) struct writer_cmd cleaner_cmd; /* "less is dirty" */
     atomic_bool cleaner_sent;
 };
 
@@ -797,7 +797,7 @@ static void *writer_main(void *arg)
 
 int append_queue_new(struct disk_location *loc, struct append_queue **out)
 {
-    struct append_queue *q = aligned_alloc(_Alignof(struct append_queue), sizeof *q);
+    struct append_queue *q = aligned_alloc(alignof(struct append_queue), sizeof *q);
     int rc;
 
     if (q == NULL)

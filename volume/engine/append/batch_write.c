@@ -16,8 +16,8 @@
 #include "volume/engine/location/preallocate.h"
 #include "volume/engine/records/file_check.h"
 
-_Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
-_Static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");
+static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
+static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");
 
 /* ---- the batch as a byte stream ---- */
 

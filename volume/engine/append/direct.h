@@ -12,7 +12,6 @@
 #ifndef DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 #define DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -23,7 +23,6 @@
 #ifndef DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
 #define DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct append_batch;

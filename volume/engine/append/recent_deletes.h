@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_APPEND_RECENT_DELETES_H
 #define DFS_VOLUME_ENGINE_APPEND_RECENT_DELETES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RECENT_DELETES_SETS 256u

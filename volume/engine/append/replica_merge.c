@@ -114,7 +114,7 @@ static int look_at_old(const struct replica_view *view, struct merged *m)
 
     if (old->revision != view->gen->revision)
         return 0; /* the writer will request it again */
-    _Static_assert(CHUNK_BYTES >= NEEDLE_TRAILER_MAX, "one buffer serves for both");
+    static_assert(CHUNK_BYTES >= NEEDLE_TRAILER_MAX, "one buffer serves for both");
     buf = malloc(CHUNK_BYTES);
     if (buf == NULL)
         return DFS_ENOMEM;

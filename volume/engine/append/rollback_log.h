@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 #define DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ROLLBACK_LOG_ENTRIES 32768u

@@ -11,7 +11,6 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,7 +23,7 @@
 #define FIRST_EPOCH 2u
 
 struct epoch_slot {
-    _Alignas(64) _Atomic uint64_t seen;
+    alignas(64) _Atomic uint64_t seen;
     struct epoch *epoch;
     bool used; /* under the lock */
 };
@@ -37,8 +36,8 @@ struct retired {
 };
 
 struct epoch {
-    _Alignas(64) _Atomic uint64_t now;
-    _Alignas(64) pthread_mutex_t lock;
+    alignas(64) _Atomic uint64_t now;
+    alignas(64) pthread_mutex_t lock;
     struct retired *head, **tail; /* tags rise */
     _Atomic uint32_t waiting;
     uint32_t slots_high; /* slots below this have been used */
@@ -47,7 +46,7 @@ struct epoch {
 
 int epoch_new(struct epoch **out)
 {
-    struct epoch *e = aligned_alloc(_Alignof(struct epoch), sizeof *e);
+    struct epoch *e = aligned_alloc(alignof(struct epoch), sizeof *e);
     if (e == NULL)
         return DFS_ENOMEM;
     memset(e, 0, sizeof *e);

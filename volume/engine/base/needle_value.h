@@ -3,7 +3,6 @@
 #define DFS_VOLUME_ENGINE_BASE_NEEDLE_VALUE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/idx.h"

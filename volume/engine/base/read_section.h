@@ -8,7 +8,6 @@
 #define DFS_VOLUME_ENGINE_BASE_READ_SECTION_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "volume/engine/base/needle_value.h"

@@ -4,7 +4,6 @@
 #define DFS_VOLUME_ENGINE_BASE_TRASH_GUARD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct trash_guard {

@@ -9,7 +9,6 @@
 #ifndef DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
 #define DFS_VOLUME_ENGINE_CACHE_BLOCK_SUMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
 

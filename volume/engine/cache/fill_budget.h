@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
 #define DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* So many bytes fit into an unused budget, whatever they cost. */

@@ -7,7 +7,6 @@
 #define DFS_VOLUME_ENGINE_CACHE_HEADER_CACHE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle.h"

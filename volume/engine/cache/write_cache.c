@@ -92,7 +92,7 @@ void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, 
 #define TICK_BITS 29u
 #define TICK_MASK ((1u << TICK_BITS) - 1)
 
-_Static_assert(CACHE_KIND_COUNT <= 1u << (32 - TICK_BITS), "a slot has room for the kind");
+static_assert(CACHE_KIND_COUNT <= 1u << (32 - TICK_BITS), "a slot has room for the kind");
 
 static uint64_t hash_of(uint32_t volume_id, uint64_t key)
 {

@@ -12,7 +12,6 @@
 #ifndef DFS_VOLUME_ENGINE_CACHE_WRITEBACK_H
 #define DFS_VOLUME_ENGINE_CACHE_WRITEBACK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/metrics.h"

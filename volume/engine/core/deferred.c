@@ -141,7 +141,7 @@ int deferred_load(struct deferred *d, const struct superblock *sb, uint64_t dat_
     uint64_t file_bytes = 0;
     int rc = disk_size(fd, &file_bytes);
 
-    _Static_assert(sizeof *d->extents == DEFERRED_EXTENT_BYTES, "the extents are decoded in place");
+    static_assert(sizeof *d->extents == DEFERRED_EXTENT_BYTES, "the extents are decoded in place");
     if (rc == 0)
         rc = file_bytes > HEADER_BYTES ? disk_read(fd, head, sizeof head, 0, NULL) : DFS_ECORRUPT;
     if (rc != 0)

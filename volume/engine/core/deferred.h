@@ -16,7 +16,6 @@
 #define DFS_VOLUME_ENGINE_CORE_DEFERRED_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

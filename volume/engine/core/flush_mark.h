@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
 #define DFS_VOLUME_ENGINE_CORE_FLUSH_MARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct volume;

@@ -8,7 +8,6 @@
 #ifndef DFS_VOLUME_ENGINE_CORE_HOT_WINDOWS_H
 #define DFS_VOLUME_ENGINE_CORE_HOT_WINDOWS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/bus_guard.h"

@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 #define DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct store;

@@ -26,7 +26,7 @@ struct waker {
 };
 
 struct writer_inbox {
-    _Alignas(64) _Atomic(struct writer_cmd *) newest;
+    alignas(64) _Atomic(struct writer_cmd *) newest;
     atomic_bool closed;
     atomic_bool sleeping; /* set before the writer's last check of the inbox */
     pthread_mutex_t lock; /* for sleeping only */
@@ -36,11 +36,11 @@ struct writer_inbox {
     struct waker wakers[WAKERS_MAX];
 };
 
-static _Thread_local const struct writer_inbox *claimed;
+static thread_local const struct writer_inbox *claimed;
 
 int writer_inbox_new(struct writer_inbox **out)
 {
-    struct writer_inbox *in = aligned_alloc(_Alignof(struct writer_inbox), sizeof *in);
+    struct writer_inbox *in = aligned_alloc(alignof(struct writer_inbox), sizeof *in);
 
     if (in == NULL)
         return DFS_ENOMEM;

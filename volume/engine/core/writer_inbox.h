@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_CORE_WRITER_INBOX_H
 #define DFS_VOLUME_ENGINE_CORE_WRITER_INBOX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/writer_cmd.h"

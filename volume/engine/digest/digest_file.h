@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 #define DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/digest/meta_sums.h"

@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
 #define DFS_VOLUME_ENGINE_DIGEST_META_SUMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle.h"

@@ -2,7 +2,6 @@
 #include "volume/engine/digest/time_marks.h"
 
 #include <float.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "needle/array.h"

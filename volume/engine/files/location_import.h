@@ -4,8 +4,6 @@
 #ifndef DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
 #define DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
 
-#include <stdbool.h>
-
 #include "needle/bytes.h"
 
 struct disk_location;

@@ -5,7 +5,6 @@
 #define DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/base/epoch.h"

@@ -10,7 +10,6 @@
 #ifndef DFS_VOLUME_ENGINE_FILES_VERSION_TABLE_H
 #define DFS_VOLUME_ENGINE_FILES_VERSION_TABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/records/version_id.h"

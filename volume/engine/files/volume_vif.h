@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_FILES_VOLUME_VIF_H
 #define DFS_VOLUME_ENGINE_FILES_VOLUME_VIF_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

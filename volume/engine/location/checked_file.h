@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_LOCATION_CHECKED_FILE_H
 #define DFS_VOLUME_ENGINE_LOCATION_CHECKED_FILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

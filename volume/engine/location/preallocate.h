@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_LOCATION_PREALLOCATE_H
 #define DFS_VOLUME_ENGINE_LOCATION_PREALLOCATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/core/disk_location.h"

@@ -31,7 +31,7 @@ int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count)
     store_volumes_free(list, all);
     if (infos == NULL)
         return DFS_ENOMEM;
-    _Static_assert(offsetof(struct volume_info, id) == 0, "sorted by it");
+    static_assert(offsetof(struct volume_info, id) == 0, "sorted by it");
     qsort(infos, n, sizeof *infos, order_by_u32);
     *out = infos;
     *count = n;

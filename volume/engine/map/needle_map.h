@@ -9,7 +9,6 @@
 #ifndef DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_H
 #define DFS_VOLUME_ENGINE_MAP_NEEDLE_MAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/idx.h"

@@ -57,7 +57,7 @@ struct table {
     _Atomic bool zero_used;
     _Atomic uint8_t zero_high;
     _Atomic uint32_t zero_low, zero_size;
-    _Alignas(8) char groups[];
+    alignas(8) char groups[];
 };
 
 /* Where one entry's value stands. */

@@ -11,7 +11,6 @@
 #ifndef DFS_VOLUME_ENGINE_MOVE_MOVE_MARK_H
 #define DFS_VOLUME_ENGINE_MOVE_MOVE_MARK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/bytes.h"

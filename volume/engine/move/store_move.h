@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 #define DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct store;

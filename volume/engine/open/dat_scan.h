@@ -5,7 +5,6 @@
 #ifndef DFS_VOLUME_ENGINE_OPEN_DAT_SCAN_H
 #define DFS_VOLUME_ENGINE_OPEN_DAT_SCAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle_scan.h"

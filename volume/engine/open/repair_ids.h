@@ -2,8 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_OPEN_REPAIR_IDS_H
 #define DFS_VOLUME_ENGINE_OPEN_REPAIR_IDS_H
 
-#include <stdbool.h>
-
 #include "needle/needle_scan.h"
 #include "volume/engine/open/repair_rows.h"
 

@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_OPEN_REPAIR_ROWS_H
 #define DFS_VOLUME_ENGINE_OPEN_REPAIR_ROWS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/open/volume_load.h"

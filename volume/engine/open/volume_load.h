@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_ENGINE_OPEN_VOLUME_LOAD_H
 #define DFS_VOLUME_ENGINE_OPEN_VOLUME_LOAD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/idx.h"

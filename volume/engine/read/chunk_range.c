@@ -8,8 +8,8 @@
 #include "needle/s3_chunk.h"
 #include "volume/engine/records/gen_read.h"
 
-_Static_assert(CHUNK_BYTES % S3_SUM_BLOCK_BYTES == 0, "a buffer holds whole blocks");
-_Static_assert(S3_SUM_BLOCK_BYTES % SUM_BLOCK_BYTES == 0, "the blocks also cover those of computed sums");
+static_assert(CHUNK_BYTES % S3_SUM_BLOCK_BYTES == 0, "a buffer holds whole blocks");
+static_assert(S3_SUM_BLOCK_BYTES % SUM_BLOCK_BYTES == 0, "the blocks also cover those of computed sums");
 
 struct extent {
     uint64_t first, end; /* in the data */

@@ -53,7 +53,7 @@
 /* The hot windows may cover this multiple of -poolMB. */
 #define WINDOWS_POOL_TIMES 2u
 
-_Static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
+static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
 
 /* Where the copy of a piece comes from. */
 enum piece_source {

@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_RECORDS_DIRECT_READER_H
 #define DFS_VOLUME_ENGINE_RECORDS_DIRECT_READER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/sys/memory.h"

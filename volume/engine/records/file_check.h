@@ -2,7 +2,6 @@
 #ifndef DFS_VOLUME_ENGINE_RECORDS_FILE_CHECK_H
 #define DFS_VOLUME_ENGINE_RECORDS_FILE_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/core/volume.h"

@@ -7,8 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_RECORDS_GEN_READ_H
 #define DFS_VOLUME_ENGINE_RECORDS_GEN_READ_H
 
-#include <stdbool.h>
-
 #include "volume/engine/core/volume.h"
 
 #define VOLUME_READ_ERRORS_MAX 5u

@@ -7,7 +7,6 @@
 #ifndef DFS_VOLUME_ENGINE_RECORDS_STORE_EXPIRY_H
 #define DFS_VOLUME_ENGINE_RECORDS_STORE_EXPIRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "needle/needle.h"

@@ -6,7 +6,6 @@
 #ifndef DFS_VOLUME_ENGINE_REPLICA_FILE_LISTING_H
 #define DFS_VOLUME_ENGINE_REPLICA_FILE_LISTING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #ifndef DFS_VOLUME_ENGINE_SCRUB_SCRUB_RUN_H
 #define DFS_VOLUME_ENGINE_SCRUB_SCRUB_RUN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/digest/meta_sums.h"

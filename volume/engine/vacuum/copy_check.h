@@ -3,8 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_VACUUM_COPY_CHECK_H
 #define DFS_VOLUME_ENGINE_VACUUM_COPY_CHECK_H
 
-#include <stdbool.h>
-
 #include "needle/superblock.h"
 
 #define COPY_CHECK_DAMAGED_MAX 64u

@@ -25,7 +25,6 @@
 #ifndef DFS_VOLUME_ENGINE_VACUUM_VACUUM_H
 #define DFS_VOLUME_ENGINE_VACUUM_VACUUM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "volume/engine/core/volume.h"
