@@ -139,11 +139,10 @@ static enum load_next next_write(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static void write_done(void *arg, uint32_t slot, const struct load_op *op, int rc, uint64_t end_ns)
+static void write_done(void *arg, uint32_t, const struct load_op *op, int rc, uint64_t end_ns)
 {
     struct benchmark_source *s = arg;
 
-    (void)slot;
     if (s->kept != NULL && op->fid.key != 0 && (op->kind == LOAD_DELETE ? rc != 0 : object_list_doubts(rc))) {
         char fid[FID_TEXT_MAX];
 

@@ -170,12 +170,11 @@ static void reap_orphans(void)
         continue;
 }
 
-static void on_signal(evutil_socket_t fd, short what, void *arg)
+static void on_signal(evutil_socket_t fd, short, void *arg)
 {
     struct daemon *d = arg;
     struct signalfd_siginfo info;
 
-    (void)what;
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
             roll_call_begin_blocking();

@@ -14,13 +14,11 @@
 
 /* ---- the daemon ---- */
 
-static void on_probe(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void on_probe(void *arg, struct loop *, int fd, const struct sockaddr_storage *)
 {
     const struct probe_socket *s = arg;
     char line[LINE_MAX_BYTES] = SERVES, silent[ROLL_CALL_NAME_BYTES];
 
-    (void)loop;
-    (void)peer;
     if (watchdog_find_silent(s->watchdog, silent))
         snprintf(line, sizeof line, "the daemon's thread '%s' is not responding", silent);
     (void)send(fd, line, strlen(line), MSG_NOSIGNAL); /* the prober may have given up */

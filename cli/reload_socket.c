@@ -83,13 +83,12 @@ static void on_predicted(const struct reload_prediction *p, void *arg)
     event_add(&s->event, NULL);
 }
 
-static void on_client(evutil_socket_t listening, short what, void *arg)
+static void on_client(evutil_socket_t listening, short, void *arg)
 {
     static const struct reload_prediction denied = {.unknown = "only root and the daemon's user may ask it"};
     struct reload_socket *s = arg;
     int fd = accept4(listening, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
-    (void)what;
     if (fd == -1 && (errno == EMFILE || errno == ENFILE)) /* the connection stays in the queue, and would keep the loop busy */
         reload_socket_close(s);
     if (fd == -1)

@@ -19,16 +19,14 @@ static void on_request(struct http_req *r)
     http_reply_json_text(r, 503, bytes_str(body));
 }
 
-static int on_body(struct http_req *r, struct bytes in, size_t *taken)
+static int on_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)r;
     *taken = in.n;
     return 0;
 }
 
-static void do_nothing(struct http_req *r)
+static void do_nothing(struct http_req *)
 {
-    (void)r;
 }
 
 struct http_handler waiting_master_handler(void (*respond)(struct http_req *r))

@@ -253,11 +253,10 @@ static int security_pair(struct ini_walk *w, const char *name, const char *value
     return w->config != NULL ? config_error(NULL, NULL, "%s", w->security->error) : -1;
 }
 
-static int on_pair(void *user, const char *section, const char *name, const char *value)
+static int on_pair(void *user, const char *, const char *name, const char *value)
 {
     struct ini_walk *w = user;
 
-    (void)section;
     if (!join(w, &value))
         return 1;
     if (w->on_line != NULL) {

@@ -186,12 +186,11 @@ uint32_t own_address_list(char out[OWN_ADDRESS_LIST_MAX])
     return count;
 }
 
-static int is_not_loopback(struct bytes entry, void *arg)
+static int is_not_loopback(struct bytes entry, void *)
 {
     char host[ADDR_HOST_MAX + 1];
     struct bytes address = entry;
 
-    (void)arg;
     bytes_split(&entry, '/', &address);
     snprintf(host, sizeof host, "%.*s", BYTES_SHOWN(address, ADDR_HOST_MAX));
     return !addr_text_is_loopback(host);

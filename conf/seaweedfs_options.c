@@ -51,12 +51,11 @@ static const struct global_option *find_global(const char *word)
     return NULL;
 }
 
-static int on_global_line(void *arg, const char *name, const char *value, const char *where)
+static int on_global_line(void *arg, const char *name, const char *value, const char *)
 {
     static char config_dir[PATH_MAX];
     struct global_options *g = arg;
 
-    (void)where;
     if (strcmp(name, "config_dir") == 0 && g->config_dir == NULL) {
         snprintf(config_dir, sizeof config_dir, "%s", value);
         g->config_dir = config_dir;

@@ -180,9 +180,8 @@ static void print_warning(const char *line)
     config_error(NULL, NULL, "warning: %s", line);
 }
 
-static void print_nothing(const char *line)
+static void print_nothing(const char *)
 {
-    (void)line;
 }
 
 int security_check_https(const struct config *c, enum command_id cmd)

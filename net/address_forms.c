@@ -136,9 +136,8 @@ char *address_list_complete(const char *list, uint16_t default_port)
     return is_written ? strdup(list) : NULL;
 }
 
-static int is_https(struct bytes entry, void *unused)
+static int is_https(struct bytes entry, void *)
 {
-    (void)unused;
     return bytes_has_iprefix(entry, BYTES_LIT("https://"));
 }
 

@@ -209,10 +209,8 @@ static bool accept_one(struct endpoint *e)
     }
 }
 
-static void on_acceptable(evutil_socket_t fd, short what, void *arg)
+static void on_acceptable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     struct endpoint *e = arg;
     for (int i = 0; i < ACCEPT_BURST && accept_one(e); i++)
         ;

@@ -240,13 +240,12 @@ static ssize_t channel_recv(struct sock_layer *layer, void *buf, size_t n, int f
     return (ssize_t)n;
 }
 
-static ssize_t channel_sendv(struct sock_layer *layer, const struct iovec *iov, size_t count, bool more)
+static ssize_t channel_sendv(struct sock_layer *layer, const struct iovec *iov, size_t count, bool)
 {
     struct mux_channel *c = channel_of(layer);
     struct mux *m = c->mux;
     size_t total = 0;
 
-    (void)more;
     for (size_t i = 0; i < count; i++)
         total += iov[i].iov_len;
     if (total > m->send_max)
@@ -262,9 +261,8 @@ static ssize_t channel_sendv(struct sock_layer *layer, const struct iovec *iov, 
 }
 
 /* A channel cannot be half closed. It need not be, because a close never discards what was sent before it. */
-static int channel_end_sending(struct sock_layer *layer)
+static int channel_end_sending(struct sock_layer *)
 {
-    (void)layer;
     return fail(EOPNOTSUPP);
 }
 
@@ -508,18 +506,14 @@ static void read_socket(struct mux *m, bool send_failed)
     unref(m);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     read_socket(arg, false);
 }
 
 /* A server that has closed the connection may have sent its last responses before. */
-static void on_writable(evutil_socket_t fd, short what, void *arg)
+static void on_writable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     if (!send_output(arg))
         read_socket(arg, true);
 }

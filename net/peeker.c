@@ -65,10 +65,8 @@ static void peek(void *arg)
     }
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     peek(arg);
 }
 

@@ -65,15 +65,13 @@ static void write_group(struct http_req *r, struct bytes path)
         vs_group_request(r, path);
 }
 
-static void read_ranges(struct http_req *r, struct bytes path)
+static void read_ranges(struct http_req *r, struct bytes)
 {
-    (void)path;
     range_list_request(r);
 }
 
-static void submit_file(struct http_req *r, const struct health_sources *s)
+static void submit_file(struct http_req *r, const struct health_sources *)
 {
-    (void)s;
     if (!rejected_as_write(r))
         vs_submit_request(r);
 }
@@ -84,9 +82,8 @@ static void delete_file(struct http_req *r, struct bytes path)
         vs_delete_request(r, path);
 }
 
-static void delete_batch(struct http_req *r, const struct health_sources *s)
+static void delete_batch(struct http_req *r, const struct health_sources *)
 {
-    (void)s;
     vs_batch_delete_request(r);
 }
 
@@ -101,9 +98,8 @@ static void reply_no_admin(struct http_req *r, struct bytes path)
     vs_reply_error(r, 501, "'%.*s' is not implemented: volumes are managed over gRPC", BYTES_SHOWN(path, 100));
 }
 
-static void reply_no_query(struct http_req *r, const struct health_sources *s)
+static void reply_no_query(struct http_req *r, const struct health_sources *)
 {
-    (void)s;
     vs_reply_error(r, 501, "'/query' is not implemented: files can only be read whole or in ranges");
 }
 

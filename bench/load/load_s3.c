@@ -63,11 +63,10 @@ static bool is_right_page(const struct load_slot *s)
     return count == LOAD_S3_PAGE || (count != 0 && bytes_eq(find_element(s, BYTES_LIT("<IsTruncated>")), BYTES_LIT("false")));
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct load_slot *s = arg;
 
-    (void)call;
     s->is_content &= head->status == 200;
     load_sample_head(s, head);
     if (s->op.kind != LOAD_READ && s->op.version_id == NULL)
@@ -75,11 +74,10 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
                  BYTES_SHOWN(http_header_get(head, "x-amz-version-id"), sizeof s->version_id - 1));
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct load_slot *s = arg;
 
-    (void)call;
     if (s->is_content)
         load_slot_compare(s, s->got_bytes, in);
     else if (s->response.len < (s->op.target == LOAD_S3_LIST ? PAGE_BYTES_MAX : ERROR_BYTES_MAX))
@@ -178,11 +176,10 @@ static void report_failure(const struct load_slot *s, int rc, int status)
         load_phase_give_up(s->worker->phase);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct load_slot *s = arg;
 
-    (void)call;
     rc = rc != 0 ? rc : judge(s, status);
     if (rc != 0)
         report_failure(s, rc, status);

@@ -89,12 +89,11 @@ static void slot_wait_for_due(struct load_slot *s)
         set_due_timer(w);
 }
 
-static void on_due(evutil_socket_t fd, short what, void *arg)
+static void on_due(evutil_socket_t fd, short, void *arg)
 {
     struct load_worker *w = arg;
     uint64_t times, now = clock_mono_ns();
 
-    (void)what;
     (void)!read(fd, &times, sizeof times);
     if (w->phase != NULL && __atomic_load_n(&w->phase->stopped, __ATOMIC_RELAXED))
         now = UINT64_MAX; /* wakes all: they end */

@@ -215,14 +215,12 @@ static bool clean_up(struct mix *m)
     return object_cleanup("mix", &m->list, m->load) == 0;
 }
 
-int mode_mix(const struct mode_options *o, int argc, char **argv)
+int mode_mix(const struct mode_options *o, int, char **)
 {
     struct mix m = {.o = o};
     bool good;
     int rc;
 
-    (void)argc;
-    (void)argv;
     object_list_init(&m.list);
     load_result_init(&m.result);
     rc = prepare(&m);

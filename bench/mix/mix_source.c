@@ -127,10 +127,9 @@ static bool give_delete(struct mix_source *s, struct load_op *op)
     return false;
 }
 
-static enum load_next next_preload(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_preload(void *arg, uint32_t, struct load_op *op)
 {
     struct mix_source *s = arg;
-    (void)slot;
     if (s->rc != 0 || s->next >= s->preload)
         return LOAD_NO_MORE;
     s->next++;
@@ -138,12 +137,11 @@ static enum load_next next_preload(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static enum load_next next_mixed(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_mixed(void *arg, uint32_t, struct load_op *op)
 {
     struct mix_source *s = arg;
     uint64_t draw = dice_u64(&s->dice) % (s->shares[READ] + s->shares[WRITE] + s->shares[DELETE]);
 
-    (void)slot;
     if (s->rc != 0)
         return LOAD_NO_MORE;
     s->next++;
@@ -155,11 +153,9 @@ static enum load_next next_mixed(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static void mixed_done(void *arg, uint32_t slot, const struct load_op *op, int rc, uint64_t end_ns)
+static void mixed_done(void *arg, uint32_t, const struct load_op *op, int rc, uint64_t)
 {
     struct mix_source *s = arg;
-    (void)slot;
-    (void)end_ns;
     switch (op->kind) {
     case LOAD_WRITE:
     case LOAD_OVERWRITE:

@@ -389,13 +389,11 @@ static int each_run(const struct mode_options *o, const char *folder)
     return status;
 }
 
-int mode_cleanup(const struct mode_options *o, int argc, char **argv)
+int mode_cleanup(const struct mode_options *o, int, char **)
 {
     char error[LIST_FILE_ERROR_MAX];
     struct object_list named;
 
-    (void)argc;
-    (void)argv;
     if (o->plain_list[0] != '\0' && !o->all_runs)
         return clean_list(o, o->plain_list, true);
     object_list_init(&named);

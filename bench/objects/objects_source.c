@@ -11,10 +11,9 @@ static uint64_t objects_blocks(const struct objects_source *s)
 
 /* ---- write ---- */
 
-static enum load_next next_write(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_write(void *arg, uint32_t, struct load_op *op)
 {
     struct objects_source *s = arg;
-    (void)slot;
     if (s->list_rc != 0 || (s->max_objects > 0 && s->next >= s->max_objects))
         return LOAD_NO_MORE;
     s->next++;
@@ -23,11 +22,9 @@ static enum load_next next_write(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static void write_done(void *arg, uint32_t slot, const struct load_op *op, int rc, uint64_t end_ns)
+static void write_done(void *arg, uint32_t, const struct load_op *op, int rc, uint64_t)
 {
     struct objects_source *s = arg;
-    (void)slot;
-    (void)end_ns;
     if (rc == 0 && s->list_rc == 0)
         s->list_rc = object_list_add(s->list, &op->fid);
     if ((rc == 0 && s->list_rc != 0) || object_list_doubts(rc))
@@ -53,11 +50,10 @@ static void read_block(const struct objects_source *s, uint64_t object, uint64_t
     op->length_bytes = s->block_bytes >= s->object_bytes ? 0 : left < s->block_bytes ? left : s->block_bytes;
 }
 
-static enum load_next next_seq(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_seq(void *arg, uint32_t, struct load_op *op)
 {
     struct objects_source *s = arg;
     uint64_t blocks = objects_blocks(s);
-    (void)slot;
     if (s->next / blocks >= s->list->ids.count)
         return LOAD_NO_MORE;
     read_block(s, s->next / blocks, s->next % blocks, op);
@@ -65,11 +61,10 @@ static enum load_next next_seq(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static enum load_next next_rand(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_rand(void *arg, uint32_t, struct load_op *op)
 {
     struct objects_source *s = arg;
     uint64_t blocks = objects_blocks(s), which;
-    (void)slot;
     which = dice_u64(&s->dice) % (s->list->ids.count * blocks);
     read_block(s, which / blocks, which % blocks, op);
     s->next++;
@@ -88,10 +83,9 @@ struct load_source objects_rand_source(struct objects_source *s)
 
 /* ---- delete ---- */
 
-static enum load_next next_delete(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_delete(void *arg, uint32_t, struct load_op *op)
 {
     struct objects_source *s = arg;
-    (void)slot;
     const struct list *ids = &s->list->ids, *maybe = &s->list->maybe;
     if (s->next >= ids->count + maybe->count)
         return LOAD_NO_MORE;
@@ -102,11 +96,9 @@ static enum load_next next_delete(void *arg, uint32_t slot, struct load_op *op)
     return LOAD_DO;
 }
 
-static void delete_done(void *arg, uint32_t slot, const struct load_op *op, int rc, uint64_t end_ns)
+static void delete_done(void *arg, uint32_t, const struct load_op *op, int rc, uint64_t)
 {
     struct objects_source *s = arg;
-    (void)slot;
-    (void)end_ns;
     if (op->token) {
         s->maybe_removed += rc == 0;
         s->maybe_gone += rc == DFS_ENOTFOUND;

@@ -134,9 +134,8 @@ static bool get_sum(const json_t *json, const char *key, unsigned __int128 *out)
 
 typedef int put_bucket(struct latency *into, uint64_t bucket, uint64_t samples, uint64_t *long_budget);
 
-static int put_fine(struct latency *into, uint64_t bucket, uint64_t samples, uint64_t *long_budget)
+static int put_fine(struct latency *into, uint64_t bucket, uint64_t samples, uint64_t *)
 {
-    (void)long_budget;
     if (bucket >= LATENCY_FINE_BUCKETS)
         return DFS_ECORRUPT;
     into->fine[bucket] = samples;

@@ -143,10 +143,8 @@ static int read_settings(struct s3_benchmark *b)
     return read_endpoints(b);
 }
 
-static enum load_next next_creation(void *arg, uint32_t slot, struct load_op *op)
+static enum load_next next_creation(void *, uint32_t, struct load_op *op)
 {
-    (void)arg;
-    (void)slot;
     *op = (struct load_op){.kind = LOAD_OVERWRITE, .target = LOAD_S3_BUCKET};
     return LOAD_DO;
 }

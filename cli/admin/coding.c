@@ -71,12 +71,11 @@ static enum admin_progress judge_adopt(const json_t *response)
 }
 
 /* The request itself is repeated, because a new leader does not know of it. */
-int tool_ec_adopt(const struct tool_options *o, int argc, char **argv)
+int tool_ec_adopt(const struct tool_options *o, int argc, char **)
 {
     struct admin_target request = admin_target("/ec/adopt");
     struct admin a;
 
-    (void)argv;
     if (argc != 0 || !o->names_collection)
         return tool_usage("ec adopt", "name the collection with -collection; \"\" is the default collection");
     admin_target_text(&request, "collection", o->collection);

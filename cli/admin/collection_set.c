@@ -188,12 +188,10 @@ int tool_collection_set(const struct tool_options *o, int argc, char **argv)
     return set_policy(tool, o, argv[0], !o->dry_run, o->wait);
 }
 
-int tool_ec_policy(const struct tool_options *o, int argc, char **argv)
+int tool_ec_policy(const struct tool_options *o, int, char **)
 {
     const char *tool = "ec policy";
 
-    (void)argc;
-    (void)argv;
     if (!o->names_collection)
         return tool_usage(tool, "give -collection; the default collection is \"\"");
     if (o->apply && o->code[0] == '\0')

@@ -35,14 +35,12 @@ static struct admin_target filtered(const char *path, const struct tool_options 
 
 /* ---- nodes and disks ---- */
 
-int tool_node_ls(const struct tool_options *o, int argc, char **argv)
+int tool_node_ls(const struct tool_options *o, int, char **)
 {
     struct admin_target target = filtered("/node/ls", o, "");
     struct list_reader r;
     int status = list_reader_open(&r, "node ls", o, &node_format);
 
-    (void)argc;
-    (void)argv;
     return status != 0 ? status : list_reader_close(&r, list_reader_fetch(&r, &target, list_reader_print, &r));
 }
 

@@ -4,9 +4,8 @@
 #include "cli/admin/list_walk.h"
 #include "cli/admin/tool_run.h"
 
-static bool note_found(void *is_found, const json_t *volume)
+static bool note_found(void *is_found, const json_t *)
 {
-    (void)volume;
     *(bool *)is_found = true;
     return false;
 }

@@ -105,16 +105,14 @@ static void serve_metrics(struct http_req *req)
     text_release(&text);
 }
 
-static int skip_body(struct http_req *req, struct bytes in, size_t *taken)
+static int skip_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)req;
     *taken = in.n;
     return 0;
 }
 
-static void do_nothing(struct http_req *req)
+static void do_nothing(struct http_req *)
 {
-    (void)req;
 }
 
 static int listen_for_metrics(struct lag_reporter *r, const char *ip, uint32_t port)

@@ -38,12 +38,11 @@ struct journal_restore {
 
 /* ---- the journals ---- */
 
-static int probe_backup(void *restore, const struct journal_root *owner, const struct fid_list *needles, bool *is_whole)
+static int probe_backup(void *restore, const struct journal_root *, const struct fid_list *needles, bool *is_whole)
 {
     const struct journal_restore *r = restore;
     int rc = 0;
 
-    (void)owner;
     for (size_t i = 0; i < needles->count && rc == 0; i++)
         rc = restore_source_find(r->source, &needles->v[i]);
     *is_whole = rc == 0;
@@ -63,11 +62,10 @@ static const struct restore_volume *volume_for_roots(const struct journal_restor
 }
 
 /* The content has the cookies of other needles, so a checksum of it is as hard to guess as a random cookie. */
-static int add_needle(void *restore, const struct journal_root *owner, struct bytes *content, struct fid *out)
+static int add_needle(void *restore, const struct journal_root *, struct bytes *content, struct fid *out)
 {
     struct journal_restore *r = restore;
 
-    (void)owner;
     if (!ARRAY_RESERVE(r->needles, r->cap, r->count + 1)) {
         needle_bytes_free(content);
         return DFS_ENOMEM;

@@ -135,7 +135,7 @@ static bool lacks_content(const struct survey *s, const Fs__InodeRow *row)
            bsearch(&row->content, s->contents, s->content_count, sizeof *s->contents, order_by_u64) != NULL;
 }
 
-static int take_inode(void *survey, struct bytes key, struct bytes value)
+static int take_inode(void *survey, struct bytes, struct bytes value)
 {
     const struct survey *s = survey;
     struct arena arena = {0};
@@ -143,7 +143,6 @@ static int take_inode(void *survey, struct bytes key, struct bytes value)
     Fs__InodeRow *row;
     int rc = fs_inode_decode(&arena, value, &row);
 
-    (void)key;
     if (rc == 0 && lacks_content(s, row))
         t = tenants_find(s->tenants, row->inode->subvolume);
     if (t != NULL)

@@ -229,12 +229,10 @@ static void on_half_close(struct grpc_call *grpc)
         grpc_call_finish(grpc, GRPC_INVALID_ARGUMENT, "the call has no request");
 }
 
-static void on_closed(struct grpc_call *grpc, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *grpc, enum grpc_status, struct bytes)
 {
     struct job *job = grpc_call_user(grpc);
 
-    (void)status;
-    (void)message;
     if (job == NULL)
         return;
     job->grpc = NULL;

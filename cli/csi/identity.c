@@ -24,9 +24,8 @@ static enum grpc_status get_plugin_capabilities(struct csi_call *call)
 }
 
 /* The cluster is not asked, because restarting the driver would not end an outage. */
-static enum grpc_status probe(struct csi_call *call)
+static enum grpc_status probe(struct csi_call *)
 {
-    (void)call;
     return GRPC_OK;
 }
 

@@ -323,11 +323,10 @@ static void report_no_match(struct listing *l)
         l->status = tool_complain(TOOL, "collection '%.100s' has no volumes; `dfs collection ls` lists the names", o->collection);
 }
 
-int tool_ls(const struct tool_options *o, int argc, char **argv)
+int tool_ls(const struct tool_options *o, int, char **)
 {
     struct listing l = {.o = o, .volumes = o->volumes};
 
-    (void)argc, (void)argv;
     if (o->json && o->only_ids)
         return tool_usage(TOOL, "-json and -ids exclude each other");
     struct time_range range;

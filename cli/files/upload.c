@@ -308,11 +308,10 @@ static void on_chunks_stored(struct chunk_writer *w, int rc)
 }
 
 /* Includes chunks whose write has failed: they may have arrived nevertheless. */
-static bool prepare_rollback(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+static bool prepare_rollback(struct delete_batch *b, uint32_t index, uint32_t, struct object_request *req)
 {
     const struct chunk_writer *w = &CONTAINER_OF(b, struct upload, rollback)->chunks;
 
-    (void)slot;
     req->fid = w->list.chunks[index].fid;
     req->addr = w->servers[index];
     return req->addr != NULL;
@@ -396,9 +395,8 @@ static size_t read_input(struct upload *u, char *out, size_t n)
     return got;
 }
 
-static void on_chunk_room(struct chunk_writer *w)
+static void on_chunk_room(struct chunk_writer *)
 {
-    (void)w;
     loop_stop(loop_current());
 }
 

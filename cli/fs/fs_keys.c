@@ -115,11 +115,10 @@ static bool may_write_in(const Fs__Key *key, const Fs__Inode *directory)
     return directory->uid == key->uid || (group_writes && directory->gid == key->gid);
 }
 
-static int reject_other_than_loopback(struct bytes address, void *arg)
+static int reject_other_than_loopback(struct bytes address, void *)
 {
     struct addr parsed;
 
-    (void)arg;
     return addr_parse(address, &parsed) == 0 && addr_text_is_loopback(parsed.host) ? 0 : DFS_EINVAL;
 }
 

@@ -273,9 +273,8 @@ static void take_restored(struct command *c, const Fs__Change *change)
         print_restored(c, change);
 }
 
-static void note_match(struct command *c, const Fs__Change *change)
+static void note_match(struct command *c, const Fs__Change *)
 {
-    (void)change;
     c->has_match = true;
 }
 

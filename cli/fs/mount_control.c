@@ -73,14 +73,13 @@ static void on_committed(struct mount_request *r, int error)
         drop(client);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t fd, short, void *arg)
 {
     struct control_client *client = arg;
     struct mount_control *c = client->control;
     struct mount_message message;
     int error = mount_socket_receive(fd, &message);
 
-    (void)what;
     if (error == EAGAIN)
         return;
     if (error != 0 || client->is_waiting || (message.kind != MOUNT_COMMIT && message.kind != MOUNT_STOP_BUFFERING)) {
@@ -145,12 +144,10 @@ static bool accept_one(struct mount_control *c)
 }
 
 /* Without a free descriptor the listener would stay readable, so it pauses until the next tick. */
-static void on_connection(evutil_socket_t fd, short what, void *arg)
+static void on_connection(evutil_socket_t, short, void *arg)
 {
     struct mount_control *c = arg;
 
-    (void)fd;
-    (void)what;
     if (accept_one(c))
         return;
     (void)event_del(c->listener);

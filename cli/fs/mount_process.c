@@ -64,12 +64,11 @@ int mount_process_start(struct mount_process *p, bool detaches)
     return rc != 0 ? rc : key_agent_start();
 }
 
-static void on_signal(evutil_socket_t fd, short what, void *arg)
+static void on_signal(evutil_socket_t fd, short, void *arg)
 {
     const struct mount_process *p = arg;
     struct signalfd_siginfo info;
 
-    (void)what;
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info)
         p->signalled(p->arg, (int)info.ssi_signo);
 }

@@ -31,11 +31,10 @@ struct listing {
     int rc;
 };
 
-static void on_needle(void *arg, const struct journal_needle *needle, bool is_inherited)
+static void on_needle(void *arg, const struct journal_needle *needle, bool)
 {
     struct listing *l = arg;
 
-    (void)is_inherited;
     if (fid_list_add(l->needles, needle->fid, 1) != 0)
         l->rc = journal_admin_fail(l->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
 }

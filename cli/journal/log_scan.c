@@ -44,11 +44,10 @@ static int compare_needles(const void *a, const void *b)
     return (x->number < y->number) - (x->number > y->number);
 }
 
-static int take_volume(void *arg, uint32_t id, const char *collection)
+static int take_volume(void *arg, uint32_t id, const char *)
 {
     struct log_scan *scan = arg;
 
-    (void)collection;
     if (!ARRAY_RESERVE(scan->volumes, scan->volume_cap, scan->volume_count + 1))
         return DFS_ENOMEM;
     scan->volumes[scan->volume_count++] = id;

@@ -144,9 +144,8 @@ struct put {
 };
 
 /* The cleanup deletes what a failed attempt leaves. */
-static void on_abandoned(struct writer_put *p, const struct fid *fid)
+static void on_abandoned(struct writer_put *, const struct fid *)
 {
-    (void)p, (void)fid;
 }
 
 static void on_put(struct writer_put *p, int rc)

@@ -69,9 +69,8 @@ static int run_transaction(struct map_call *call, struct map_txn *t)
     return r->run(r->arg, t);
 }
 
-static void on_transaction_done(struct map_call *call, int rc, struct bytes response)
+static void on_transaction_done(struct map_call *call, int rc, struct bytes)
 {
-    (void)response;
     sync_finish(&CONTAINER_OF(call, struct reader, call)->step, rc);
 }
 

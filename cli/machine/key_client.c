@@ -257,11 +257,10 @@ static int add_master(struct bytes address, void *arg)
     return 0;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct asked *a = arg;
 
-    (void)call;
     if (in.n > sizeof a->body - a->body_bytes)
         return DFS_ETOOBIG;
     memcpy(a->body + a->body_bytes, in.p, in.n);
@@ -269,12 +268,11 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct asked *a = arg;
     struct fetch *f = a->fetch;
 
-    (void)call;
     a->status = rc == 0 ? status : 0;
     f->is_hasty &= a->status != 200; /* every master must get the chance to contradict a grant */
     if ((--f->pending == 0 || (f->is_hasty && a->status == 204)) && !f->responses.is_done)

@@ -45,12 +45,11 @@ static struct address address_of(uint16_t port, unsigned number)
 
 /* ---- the daemon ---- */
 
-static void on_client(evutil_socket_t listening, short what, void *arg)
+static void on_client(evutil_socket_t listening, short, void *arg)
 {
     struct key_socket *s = arg;
     int fd = accept4(listening, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
-    (void)what;
     if (fd == -1 && (errno == EMFILE || errno == ENFILE)) /* the connection stays in the queue, and would keep the loop busy */
         key_socket_close(s);
     if (fd == -1)

@@ -116,13 +116,12 @@ static struct admin_target status_target(bool with_machines)
     return target;
 }
 
-int tool_key_status(const struct tool_options *o, int argc, char **argv)
+int tool_key_status(const struct tool_options *o, int, char **)
 {
     const struct admin_target target = status_target(true);
     struct admin a;
     int status = admin_open(&a, "key status", o);
 
-    (void)argc, (void)argv;
     if (status != 0)
         return status;
     status = print_status(&a, admin_post(&a, &target));
@@ -230,11 +229,10 @@ static int change_key(const char *tool, const struct tool_options *o, struct adm
     return status;
 }
 
-int tool_key_rotate(const struct tool_options *o, int argc, char **argv)
+int tool_key_rotate(const struct tool_options *o, int, char **)
 {
     struct admin_target target = admin_target("/cluster/key");
 
-    (void)argc, (void)argv;
     admin_target_text(&target, "action", "rotate");
     admin_target_flag(&target, "all", o->rotates_all);
     admin_target_flag(&target, "adopt", o->adopts_key);

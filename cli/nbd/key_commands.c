@@ -189,9 +189,8 @@ static bool is_pattern(const char *text)
     return text[0] == '*' || (disk_name_parse(name, &parsed) && parsed.snapshot[0] == '\0');
 }
 
-static int reject_invalid_address(struct bytes address, void *arg)
+static int reject_invalid_address(struct bytes address, void *)
 {
-    (void)arg;
     return addr_parse(address, &(struct addr){0});
 }
 

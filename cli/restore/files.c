@@ -705,11 +705,10 @@ static size_t count_names(const struct tree_restore *t, const struct name *first
     return count;
 }
 
-static int take_postponed(void *arg, struct worker *w, void **item)
+static int take_postponed(void *arg, struct worker *, void **item)
 {
     struct tree_restore *t = arg;
 
-    (void)w;
     if (t->next_name == t->names.count)
         return DFS_ENOTFOUND;
     *item = &t->names.v[t->next_name];
@@ -729,11 +728,10 @@ static int restore_postponed(void *arg, struct worker *w, void *item)
     return restore_file(w, t, saved, first, count_names(t, first));
 }
 
-static int take_unfinished(void *arg, struct worker *w, void **item)
+static int take_unfinished(void *arg, struct worker *, void **item)
 {
     struct tree_restore *t = arg;
 
-    (void)w;
     while (visit_next_directory(t)) {
         *item = t->visited;
         if (t->visited->is_unfinished)

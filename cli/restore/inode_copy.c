@@ -99,13 +99,12 @@ static int copy_attributes(const struct inode_pair *p)
     return tree_call(p->worker, p->tree, FS_CALL(COMMIT, commit, commit), 0, NULL);
 }
 
-static int copy_xattr(void *arg, struct arena *a, struct saved_row row)
+static int copy_xattr(void *arg, struct arena *, struct saved_row row)
 {
     const struct inode_pair *p = arg;
     struct bytes name = bytes_of(row.key.p + ROW_HEAD_BYTES, row.key.n - ROW_HEAD_BYTES);
     Fs__SetXattr *set = FS_MESSAGE(SetXattr, set_xattr, .inode = p->id, .name = fs_binary(name), .value = fs_binary(row.value));
 
-    (void)a;
     return tree_call(p->worker, p->tree, FS_CALL(SET_XATTR, set_xattr, set), 0, NULL);
 }
 
@@ -119,7 +118,7 @@ static int copy_xattrs(struct inode_pair *p)
 }
 
 /* ENODATA: it differs. */
-static int compare_xattr(void *arg, struct arena *a, struct saved_row row)
+static int compare_xattr(void *arg, struct arena *, struct saved_row row)
 {
     const struct inode_pair *p = arg;
     struct bytes name = bytes_of(row.key.p + ROW_HEAD_BYTES, row.key.n - ROW_HEAD_BYTES);
@@ -127,7 +126,6 @@ static int compare_xattr(void *arg, struct arena *a, struct saved_row row)
     Fs__Result *result;
     int rc = tree_call(p->worker, p->tree, FS_CALL(GET_XATTR, get_xattr, get), ENODATA, &result);
 
-    (void)a;
     if (rc != 0)
         return rc;
     return bytes_eq(fs_bytes(result->value), row.value) ? 0 : ENODATA;

@@ -21,11 +21,10 @@ struct content_visit {
     struct needle_visitor *visitor;
 };
 
-static int visit_row(void *visit, struct arena *a, struct saved_row row)
+static int visit_row(void *visit, struct arena *, struct saved_row row)
 {
     const struct content_visit *v = visit;
 
-    (void)a;
     return saved_row_visit_content(v->kind, row, v->visitor);
 }
 

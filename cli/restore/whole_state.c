@@ -13,11 +13,10 @@ struct row_visit {
     void *arg;
 };
 
-static int visit_row(void *visit, struct arena *a, struct saved_row row)
+static int visit_row(void *visit, struct arena *, struct saved_row row)
 {
     const struct row_visit *v = visit;
 
-    (void)a;
     return v->take(v->arg, row.key, row.value);
 }
 

@@ -37,9 +37,8 @@ static int show_policy(struct command_run *run)
     return 0;
 }
 
-static void warn(void *unused, const char *sentences)
+static void warn(void *, const char *sentences)
 {
-    (void)unused;
     tool_complain("s3 policy", "warning: %s", sentences);
 }
 

@@ -145,9 +145,8 @@ static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_
 }
 
 /* For a dry run that only asks whether there is any change. */
-static bool take_first(struct command *c, const S3__Change *change)
+static bool take_first(struct command *c, const S3__Change *)
 {
-    (void)change;
     c->done++;
     return false;
 }

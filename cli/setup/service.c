@@ -115,18 +115,14 @@ static void format_settings(const struct config *options, const char *ip, struct
     text_printf(out, "\n[nbd]\nlisten = %s\nkeysOnly = true\n", nbd);
 }
 
-static int ignore_section(void *arg, const char *title, const char *where)
+static int ignore_section(void *, const char *, const char *)
 {
-    (void)arg;
-    (void)title;
-    (void)where;
     return 0;
 }
 
 /* The file of the package has one line that is no comment. */
-static int note_setting(void *has_settings, const char *name, const char *value, const char *where)
+static int note_setting(void *has_settings, const char *name, const char *value, const char *)
 {
-    (void)where;
     *(bool *)has_settings |= strcmp(name, "dir") != 0 || strcmp(value, SERVICE_DATA) != 0;
     return 0;
 }
@@ -315,9 +311,8 @@ const char *service_used_dir(const struct service *s)
     return NULL;
 }
 
-static int is_content(const char *name, void *arg)
+static int is_content(const char *name, void *)
 {
-    (void)arg;
     return strcmp(name, "lost+found") != 0;
 }
 

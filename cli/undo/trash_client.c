@@ -259,14 +259,13 @@ static int take_legacy(struct trash_client *client, const MasterPb__DataNodeInfo
     return rc;
 }
 
-static int query_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
+static int query_server(void *arg, const MasterPb__DataNodeInfo *node, bool)
 {
     struct trash_client *client = arg;
     DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
-    (void)is_near;
     if (s == NULL || addr_parse(bytes_str(url), &s->addr) != 0) {
         TRASH_FAIL(client, "cannot query the server '%.100s'", url);
         free(s);

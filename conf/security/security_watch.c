@@ -150,11 +150,10 @@ static void look(struct watch *w)
     security_obstacle_publish(w->failures >= PATIENCE_PERIODS || has_bad_settings ? text : "");
 }
 
-static void *watch_files(void *unused)
+static void *watch_files(void *)
 {
     struct watch w = {0};
 
-    (void)unused;
     pthread_setname_np(pthread_self(), "dfs-key-files");
     for (;;) {
         clock_sleep_ms(PERIOD_MS);

@@ -123,16 +123,14 @@ static void serve_metrics(struct http_req *r)
     text_release(&text);
 }
 
-static int skip_body(struct http_req *r, struct bytes in, size_t *taken)
+static int skip_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)r;
     *taken = in.n;
     return 0;
 }
 
-static void do_nothing(struct http_req *r)
+static void do_nothing(struct http_req *)
 {
-    (void)r;
 }
 
 /* As in the other daemons, the metrics port is not worth failing the start. */

@@ -40,13 +40,10 @@ static void put_field(struct text_buffer *form, const char *name, const char *va
 
 /* A lost report needs no retry: the next verdict follows in a second, and the leader forgets one that is not repeated.  Its traffic
  * is missing from the charts. */
-static void on_response(struct master_call *call, int rc, int status, struct bytes body)
+static void on_response(struct master_call *call, int, int, struct bytes)
 {
     struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
 
-    (void)rc;
-    (void)status;
-    (void)body;
     r->is_sending = false;
 }
 

@@ -129,9 +129,8 @@ void closing_step(struct journal *j)
     }
 }
 
-static void on_handed_back(struct repeated_call *c, int rc)
+static void on_handed_back(struct repeated_call *c, int)
 {
-    (void)rc;
     journal_wake(CONTAINER_OF(c, struct journal, closing.call));
 }
 

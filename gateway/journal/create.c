@@ -57,21 +57,19 @@ static void end_creation(struct journal_creator *s, int rc)
     create->done(create, rc);
 }
 
-static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t, struct object_request *req)
 {
     struct journal_creator *s = CONTAINER_OF(b, struct journal_creator, rollback);
 
-    (void)slot;
     req->is_of_gateway = true;
     req->fid = index == 0 ? s->call.request.reg.root : index == 1 ? s->root.manifest.fid : s->root.dead.v[index - 2].first;
     return req->fid.volume_id != 0;
 }
 
-static void on_rolled_back(struct delete_batch *b, int rc)
+static void on_rolled_back(struct delete_batch *b, int)
 {
     struct journal_creator *s = CONTAINER_OF(b, struct journal_creator, rollback);
 
-    (void)rc;
     if (s->create->state != NULL) /* not cancelled */
         end_creation(s, s->rc);
 }

@@ -21,12 +21,11 @@ static void exchange_free(struct failure_exchange *x)
     free(x);
 }
 
-static void on_response(struct master_call *call, int rc, int status, struct bytes body)
+static void on_response(struct master_call *call, int, int, struct bytes)
 {
     struct failure_exchange *x = CONTAINER_OF(call, struct failure_exchange, call);
     struct failure_report *r = x->report;
 
-    (void)rc, (void)status, (void)body;
     exchange_free(x);
     if (r->done != NULL)
         r->done(r);

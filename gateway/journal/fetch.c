@@ -16,11 +16,10 @@ static void free_needle(struct fetch *f)
     f->needle = BYTES_NONE;
 }
 
-static int on_head(struct object_op *op, const struct http_head *head)
+static int on_head(struct object_op *op, const struct http_head *)
 {
     struct fetch *f = op->req.arg;
 
-    (void)head;
     if (op->size_bytes > JOURNAL_HEADER_BYTES + JOURNAL_MANIFEST_MAX)
         return DFS_ECORRUPT;
     free_needle(f);

@@ -189,12 +189,11 @@ static void limit_requests(struct garbage *g)
 }
 
 /* The batch has an index for each id, so those that are left over in the end are skipped. */
-static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+static bool prepare_delete(struct delete_batch *b, uint32_t, uint32_t slot, struct object_request *req)
 {
     struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
     struct garbage *g = &j->garbage;
 
-    (void)index;
     CHECK(g->state == GARBAGE_DELETING);
     if (g->next_run == g->chosen_count)
         return false;
@@ -245,7 +244,7 @@ static void count_deleted(struct garbage *g, uint32_t ids, uint64_t taken_ms)
     g->window = window_adjusted(g->window, rule, (struct window_sample){ids * ID_COST, service_ms, g->next_run < g->chosen_count});
 }
 
-static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *op)
+static bool on_deleted(struct delete_batch *b, uint32_t, const struct object_op *op)
 {
     struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
     struct garbage *g = &j->garbage;
@@ -255,7 +254,6 @@ static bool on_deleted(struct delete_batch *b, uint32_t index, const struct obje
     uint32_t further_count = (uint32_t)__builtin_popcountll(further_keys);
     bool has_failed = op->rc != 0 && !op->is_gone, is_unconfirmed = !has_failed && further_keys != 0 && !op->deletes_runs;
 
-    (void)index;
     g->further_in_flight -= further_count;
     if (has_failed) {
         if (!chosen->has_failed && g->failed_count < ARRAY_LEN(g->failed_volumes))

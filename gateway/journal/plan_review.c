@@ -291,9 +291,8 @@ int plan_review_run(struct plan_review *in)
 
 /* ---- what a change of a plan removes ---- */
 
-static uint64_t given_time_s(void *arg, uint64_t span_s)
+static uint64_t given_time_s(void *arg, uint64_t)
 {
-    (void)span_s;
     return *(const uint64_t *)arg;
 }
 

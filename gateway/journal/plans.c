@@ -168,9 +168,8 @@ static bool has_scopes(struct journal *j)
 
 /* ---- reviews ---- */
 
-static uint64_t certain_s(void *arg, uint64_t span_s)
+static uint64_t certain_s(void *, uint64_t span_s)
 {
-    (void)arg;
     return cluster_clock_expiry_for_ns(min_u64(span_s, UINT32_MAX) * NS_PER_S) / NS_PER_S;
 }
 

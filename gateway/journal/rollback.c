@@ -7,13 +7,12 @@
 #include "gateway/journal/state.h"
 #include "needle/err.h"
 
-static void on_load(void *arg, struct bytes manifest)
+static void on_load(void *arg, struct bytes)
 {
     struct journal_rollback *r = arg;
     struct journal *j = r->journal;
     const struct journal_pin *pin = journal_pins_find(&j->root.pins, r->pin);
 
-    (void)manifest;
     if (pin != NULL)
         j->rollback.usage = (struct journal_usage){.size_bytes = pin->size_bytes, .live_bytes = pin->live_bytes};
     for (size_t i = 0; i < r->target.count; i++)
@@ -37,14 +36,12 @@ static void on_report(void *arg, struct journal_report *report)
     report->usage = ((const struct journal_rollback *)arg)->journal->rollback.usage;
 }
 
-static void ignore_event(void *arg)
+static void ignore_event(void *)
 {
-    (void)arg;
 }
 
-static void ignore_request(void *arg, const struct journal_request *request)
+static void ignore_request(void *, const struct journal_request *)
 {
-    (void)arg, (void)request;
 }
 
 static void on_closed(void *arg, int rc, const char *error)

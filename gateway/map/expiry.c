@@ -12,11 +12,10 @@ static int expire(struct map_call *call, struct map_txn *t)
     return lsm_sessions_expire(t, &CONTAINER_OF(call, struct lsm_expiry, call)->has_more);
 }
 
-static void on_expired(struct map_call *call, int rc, struct bytes response)
+static void on_expired(struct map_call *call, int rc, struct bytes)
 {
     struct map *m = CONTAINER_OF(call, struct map, expiry.call);
 
-    (void)response;
     m->expiry.is_running = false;
     if (rc == 0 && m->expiry.has_more)
         m->expiry.next_ms = loop_now_ms(m->loop);

@@ -177,9 +177,8 @@ static bool needs_too_much(struct map_txn *t)
     return t == t->map->txns.large && t->holds.is_at_limit && t->holds.limit_bytes == HOLD_BYTES_MAX;
 }
 
-static int reject(struct map_call *call, struct map_txn *t)
+static int reject(struct map_call *, struct map_txn *)
 {
-    (void)call, (void)t;
     return DFS_ETOOBIG;
 }
 

@@ -751,24 +751,20 @@ static size_t receive(struct connection *c)
 
 /* ---- events ---- */
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
     struct connection *c = arg;
 
-    (void)fd;
-    (void)what;
     for (size_t total = 0, got = 1; got != 0 && total < STEP_BYTES_MAX && c->state == CONNECTION_READING; total += got)
         got = receive(c);
     if (c->has_disconnect && c->state == CONNECTION_READING)
         schedule(c);
 }
 
-static void on_send(evutil_socket_t fd, short what, void *arg)
+static void on_send(evutil_socket_t, short, void *arg)
 {
     struct connection *c = arg;
 
-    (void)fd;
-    (void)what;
     if (!TAILQ_EMPTY(&c->replies))
         send_replies(c);
     if (c->state != CONNECTION_READING)

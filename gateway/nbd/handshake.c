@@ -576,12 +576,10 @@ static void advance(struct handshake *h)
         handshake_free(h);
 }
 
-static void on_socket(evutil_socket_t fd, short what, void *arg)
+static void on_socket(evutil_socket_t, short, void *arg)
 {
     struct handshake *h = arg;
 
-    (void)fd;
-    (void)what;
     if (h->output.text.len == 0 && h->state == HANDSHAKE_READ)
         receive(h);
     advance(h);

@@ -212,9 +212,8 @@ static void end_visit(void *arg)
     vdisk_close(ic->disk);
 }
 
-static void on_release_requested(void *arg, bool is_for_guest)
+static void on_release_requested(void *arg, bool)
 {
-    (void)is_for_guest;
     end_visit(arg);
 }
 

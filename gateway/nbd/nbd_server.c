@@ -103,13 +103,12 @@ static const char *judge_local_user(int fd, const struct sockaddr_storage *peer)
     return NULL;
 }
 
-static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void on_tcp_client(void *arg, struct loop *, int fd, const struct sockaddr_storage *peer)
 {
     struct nbd_server *s = arg;
     const struct sockaddr *from = (const struct sockaddr *)peer;
     char client[SOCK_ADDRESS_TEXT_MAX] = "?";
 
-    (void)loop;
     getnameinfo(from, sizeof *peer, client, sizeof client, NULL, 0, NI_NUMERICHOST);
     if (!whitelist_allows(&s->allowlist, from)) {
         nbd_metrics_drop(&s->metrics, NBD_DROP_ALLOWLIST, client, "the address is not in the gateway's -whiteList");
@@ -123,10 +122,8 @@ static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct soc
 }
 
 /* The mode of the socket decides who may connect. */
-static void on_local_client(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void on_local_client(void *arg, struct loop *, int fd, const struct sockaddr_storage *)
 {
-    (void)loop;
-    (void)peer;
     sock_set_send_buffer(fd, NBD_LOCAL_SEND_BUFFER_BYTES);
     admit(arg, fd, "a client of the Unix socket", ACCESS_LOCAL, NULL);
 }

@@ -105,10 +105,8 @@ static void *protobuf_alloc(void *arena, size_t bytes)
     return take(arena, bytes);
 }
 
-static void protobuf_free(void *arena, void *p)
+static void protobuf_free(void *, void *)
 {
-    (void)arena;
-    (void)p;
 }
 
 void *arena_unpack(struct arena *a, const ProtobufCMessageDescriptor *type, struct bytes packed)

@@ -128,12 +128,11 @@ static void sweep_verify(const struct sweep *s)
     CHECK(has_work == loop_timer_pending(&s->timer));
 }
 
-static void on_step_done(struct map_call *call, int rc, struct bytes response)
+static void on_step_done(struct map_call *call, int rc, struct bytes)
 {
     struct sweep *s = CONTAINER_OF(call, struct sweep, call);
     struct job *job = &s->jobs[s->job];
 
-    (void)response;
     CHECK(s->is_running && job->is_in_pass);
     s->is_running = false;
     if (rc == DFS_ESTALE || s->is_stopped)

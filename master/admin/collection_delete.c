@@ -78,12 +78,11 @@ static void end_step(struct deletion *d)
     assign_retry(deleter->assigner); /* growths were refused */
 }
 
-static void on_deleted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_deleted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     struct deletion_call *c = arg;
     struct deletion *d = c->deletion;
 
-    (void)response;
     if (status == GRPC_OK) {
         forget_all(d, c->node);
     } else if (d->logged && (!c->node->up || status == GRPC_UNAVAILABLE || status == GRPC_DEADLINE_EXCEEDED)) {

@@ -286,19 +286,17 @@ static int assess(struct policies *policies, const struct loss *loss, struct los
     return rc;
 }
 
-static bool is_target(const struct data_node *n, uint8_t disk_type, const void *check)
+static bool is_target(const struct data_node *n, uint8_t, const void *check)
 {
     const struct check *c = check;
 
-    (void)disk_type;
     return stop_targets_have_server(c->targets, n);
 }
 
-static bool is_absent(const struct data_node *n, uint8_t disk_type, const void *check)
+static bool is_absent(const struct data_node *n, uint8_t, const void *check)
 {
     const struct check *c = check;
 
-    (void)disk_type;
     return stop_targets_have_server(&c->absent, n);
 }
 

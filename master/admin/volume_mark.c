@@ -58,12 +58,11 @@ static void stop_assigns(const struct mark_call *c)
     topology_amend(t, v, &now);
 }
 
-static void on_marked(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_marked(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     const struct mark_call *c = arg;
     struct marking *k = c->marking;
 
-    (void)response;
     if (status != GRPC_OK)
         fail(k, c->node, DFS_EIO, message);
     else if (k->seal)

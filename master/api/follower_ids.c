@@ -75,11 +75,10 @@ static void on_response(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes)
 {
     struct block_call *c = grpc_call_user(call);
 
-    (void)message;
     if (c == NULL)
         return;
     id_order_settle(c->api->id_blocks, &c->order, status == GRPC_OK && c->is_granted ? &c->grant : NULL, loop_now_ms(c->api->loop));

@@ -12,11 +12,8 @@ struct master_api *api_of_call(struct grpc_call *call)
     return grpc_receivers_of(call)->api;
 }
 
-void grpc_ignore_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+void grpc_ignore_closed(struct grpc_call *, enum grpc_status, struct bytes)
 {
-    (void)call;
-    (void)status;
-    (void)message;
 }
 
 void *grpc_request(struct grpc_call *call, const ProtobufCMessageDescriptor *type, struct bytes message)
@@ -83,12 +80,10 @@ struct pending_call *pending_new(struct grpc_call *call, struct bytes message)
     return p;
 }
 
-void pending_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+void pending_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct pending_call *p = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (p != NULL)
         p->call = NULL;
 }

@@ -275,12 +275,10 @@ static void on_half_close(struct grpc_call *call)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct subscriber *s = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (s == NULL)
         return;
     LIST_REMOVE(s, link);

@@ -211,12 +211,10 @@ static void on_stream_half_close(struct grpc_call *call)
         grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_assign_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_assign_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct grpc_assign *g = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (g == NULL)
         return;
     assign_cancel(&g->assign);
@@ -366,13 +364,12 @@ static void on_lookup(struct grpc_call *call, struct bytes message)
 
 /* ---- small ones ---- */
 
-static void on_configuration(struct grpc_call *call, struct bytes message)
+static void on_configuration(struct grpc_call *call, struct bytes)
 {
     MasterPb__GetMasterConfigurationResponse resp = MASTER_PB__GET_MASTER_CONFIGURATION_RESPONSE__INIT;
     struct master_api *api = api_of_call(call);
     char rp[4];
 
-    (void)message;
     replica_placement_format(api->self->default_placement, rp);
     resp.default_replication = rp;
     resp.leader = (char *)(uintptr_t)raft_view(api->raft)->leader;

@@ -115,12 +115,11 @@ static bool refused_while_starting(struct grpc_call *call)
     return true;
 }
 
-static void on_collection_list(struct grpc_call *call, struct bytes message)
+static void on_collection_list(struct grpc_call *call, struct bytes)
 {
     MasterPb__CollectionListResponse resp = MASTER_PB__COLLECTION_LIST_RESPONSE__INIT;
     struct collection_names c = {0};
 
-    (void)message;
     if (refused_while_starting(call))
         return;
     if (collect_names(api_of_call(call), &c)) {
@@ -166,14 +165,13 @@ static void on_collection_delete(struct grpc_call *call, struct bytes message)
     grpc_request_free(req);
 }
 
-static void on_collection_statistics(struct grpc_call *call, struct bytes message)
+static void on_collection_statistics(struct grpc_call *call, struct bytes)
 {
     MasterPb__CollectionStatisticsResponse resp = MASTER_PB__COLLECTION_STATISTICS_RESPONSE__INIT;
     struct master_api *api = api_of_call(call);
     struct collection_names c = {0};
     MasterPb__CollectionStatistics *storage = NULL, **list = NULL;
 
-    (void)message;
     if (refused_while_starting(call))
         return;
     if (collect_names(api, &c)) {
@@ -517,11 +515,10 @@ static void on_disable_vacuum(struct grpc_call *call, struct bytes message)
     grpc_call_reply(call, &resp.base);
 }
 
-static void on_enable_vacuum(struct grpc_call *call, struct bytes message)
+static void on_enable_vacuum(struct grpc_call *call, struct bytes)
 {
     MasterPb__EnableVacuumResponse resp = MASTER_PB__ENABLE_VACUUM_RESPONSE__INIT;
 
-    (void)message;
     vacuum_policy_enable(api_of_call(call)->vacuums, true);
     grpc_call_reply(call, &resp.base);
 }

@@ -5,14 +5,13 @@
 #include "master/raft/members.h"
 #include "needle/err.h"
 
-static void on_list(struct grpc_call *call, struct bytes message)
+static void on_list(struct grpc_call *call, struct bytes)
 {
     MasterPb__RaftListClusterServersResponse resp = MASTER_PB__RAFT_LIST_CLUSTER_SERVERS_RESPONSE__INIT;
     MasterPb__RaftListClusterServersResponse__ClusterServers servers[RAFT_MEMBERS_MAX], *list[RAFT_MEMBERS_MAX];
     const struct raft_view *v = raft_view(api_of_call(call)->raft);
     struct master_name names[RAFT_MEMBERS_MAX];
 
-    (void)message;
     for (uint32_t i = 0; i < v->member_count; i++) {
         const struct raft_member *member = &v->members[i];
 

@@ -186,12 +186,10 @@ static void on_ping(struct grpc_call *call, struct bytes message)
     grpc_request_free(req);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct ping *p = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (p == NULL)
         return;
     p->call = NULL;

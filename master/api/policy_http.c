@@ -235,9 +235,8 @@ static void reply(const struct policy_request *r, bool is_applied)
     master_reply_json(r->req, 200, &w);
 }
 
-static void log_sentence(void *arg, const char *text)
+static void log_sentence(void *, const char *text)
 {
-    (void)arg;
     log_info("%s", text);
 }
 

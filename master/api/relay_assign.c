@@ -39,12 +39,10 @@ static void on_response(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct assign_task *s = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (s != NULL)
         relay_task_retry(&s->relay_task, false);
 }

@@ -85,11 +85,10 @@ static void on_leader_closed(struct grpc_call *call, enum grpc_status status, st
     relay_task_retry(&g->relay_task, untouched);
 }
 
-static void on_connected(void *arg, struct grpc_channel *ch)
+static void on_connected(void *arg, struct grpc_channel *)
 {
     struct grpc_task *g = arg;
 
-    (void)ch;
     g->connected = true;
 }
 
@@ -158,12 +157,10 @@ static void fail(struct relay_task *task, enum relay_task_failure failure, const
     free(g);
 }
 
-static void on_client_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_client_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct grpc_task *g = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     recall(&g->relay_task);
     relay_task_end(&g->relay_task);
     free(g);

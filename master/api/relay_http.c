@@ -40,7 +40,7 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 /* ---- the response ---- */
 
 /* Nothing goes to the client before the body is complete, so the response can be started again after a failure. */
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
                                        "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER};
@@ -48,7 +48,6 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
     struct bytes token = http_header_get(head, "Authorization"), announcement = http_header_get(head, ENCRYPTION_HEADER);
 
-    (void)call;
     h->response_length = head->has_length ? head->content_length : 0;
     h->sent_back = bytes_eq(reason, BYTES_LIT("follower")) || bytes_eq(reason, BYTES_LIT("stopping"));
     if (h->sent_back)
@@ -68,11 +67,10 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
         http_reply_header(h->request.http, ENCRYPTION_HEADER, announcement);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct http_task *h = arg;
 
-    (void)call;
     if (h->sent_back || in.n == 0)
         return 0;
     if (in.n > h->response_length - h->response_bytes) /* a master always says the length */
@@ -86,12 +84,11 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *call, int rc, int)
 {
     struct http_task *h = arg;
     bool recalled = h->call != call, responded = rc == 0 && !h->sent_back;
 
-    (void)status;
     if (responded)
         http_reply_bytes(h->request.http, bytes_of(h->response, h->response_bytes));
     else if (rc == DFS_ENOMEM)

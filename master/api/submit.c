@@ -317,12 +317,11 @@ struct batch {
     } items[];
 };
 
-static void end_batch(struct delete_batch *deletes, int rc)
+static void end_batch(struct delete_batch *deletes, int)
 {
     struct batch *b = CONTAINER_OF(deletes, struct batch, deletes);
     struct jsonw w;
 
-    (void)rc;
     jsonw_init(&w, master_req_pretty(b->req));
     jsonw_object(&w);
     jsonw_key(&w, "Errors");

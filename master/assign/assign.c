@@ -242,12 +242,10 @@ static void try_again(struct assign *a)
     a->done(a, rc);
 }
 
-static void on_grown(struct job_waiter *w, int rc, const char *why)
+static void on_grown(struct job_waiter *w, int, const char *)
 {
     struct assign *a = CONTAINER_OF(w, struct assign, growth_wait);
 
-    (void)rc;
-    (void)why;
     try_again(a);
 }
 

@@ -387,11 +387,10 @@ static const struct topo_volume *find_removable(struct empty_volumes *e)
     return knows_all_replicas(e->assigner->controller, v, &generation) && generation == e->generation ? v : NULL;
 }
 
-static void on_recorded(void *arg, int rc, const char *why)
+static void on_recorded(void *arg, int rc, const char *)
 {
     struct empty_volumes *e = arg;
 
-    (void)why;
     e->is_rejected = rc != 0;
     if (rc != DFS_ECANCELLED && !e->assigner->self->draining)
         loop_timer_set(&e->timer, 0);

@@ -79,11 +79,10 @@ static bool load(struct locations *p)
     return true;
 }
 
-static void on_entered(void *arg, int rc, const char *why)
+static void on_entered(void *arg, int rc, const char *)
 {
     struct locations *p = arg;
 
-    (void)why;
     p->proposed--;
     if (rc != 0) /* later numbers would leave a gap */
         locations_clear(p);

@@ -109,12 +109,10 @@ static bool is_ours_to_close(const struct plan *p)
 }
 
 /* If it has failed, the plan is still in the log when it is next looked at. */
-static void on_closed(void *arg, int rc, const char *why)
+static void on_closed(void *arg, int, const char *)
 {
     struct plan *p = arg;
 
-    (void)rc;
-    (void)why;
     p->pending--;
     let_settle(p);
 }
@@ -232,11 +230,10 @@ static bool lacks_a_replica(const struct plan *p, struct topo_volume *v)
     return false;
 }
 
-static void on_replica_made(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_replica_made(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     struct plan *p = arg;
 
-    (void)response;
     if (status != GRPC_OK)
         log_warning("cannot finish volume %u: %s %.*s", p->volume_id, grpc_status_name(status), BYTES_SHOWN(message, 120));
     p->pending--;
@@ -265,12 +262,10 @@ static bool make_missing_replicas(struct plan *p, struct topo_volume *v)
 }
 
 /* SeaweedFS has one status for "no such volume" and "not empty": heartbeats tell which it was. */
-static void on_rolled_back(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_rolled_back(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
     struct plan_replica *c = arg;
 
-    (void)message;
-    (void)response;
     c->rolled_back = !replica_call_is_lost(status) && status != GRPC_FAILED_PRECONDITION;
     c->plan->pending--;
     let_settle(c->plan);

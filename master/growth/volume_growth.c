@@ -78,12 +78,8 @@ static void end_growth(struct volume_growth *g)
     job_end(&g->job, g->made > 0 ? 0 : deposed ? DFS_ESTALE : DFS_ENOSPC, why);
 }
 
-static void on_removed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_removed(void *, enum grpc_status, struct bytes, const ProtobufCMessage *)
 {
-    (void)arg;
-    (void)status;
-    (void)message;
-    (void)response;
 }
 
 /* Takes back the copies of a volume that could not be made everywhere; its number is never used again.  That goes for copies, too,
@@ -182,13 +178,12 @@ static bool go_elsewhere(struct allocation *a)
     return true;
 }
 
-static void on_allocated(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_allocated(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     struct allocate_call *c = arg;
     struct allocation *a = c->allocation;
     struct data_node *n = a->nodes[c->index];
 
-    (void)response;
     data_node_allocation_answered(n, loop_now_ms(a->growth->grower->loop));
     if (status == GRPC_OK) {
         a->copies[c->index] = WORKED;

@@ -424,11 +424,10 @@ static struct write_dry_run make_list(struct health *h)
 
 /* ---- the leader's list ---- */
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct health *h = arg;
 
-    (void)call;
     text_append(&h->response, in);
     return h->response.len > FINDINGS_JSON_MAX ? DFS_ETOOBIG : 0;
 }
@@ -477,11 +476,10 @@ static void take_response(struct health *h)
     json_decref(document);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct health *h = arg;
 
-    (void)call;
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch)
         take_response(h);
     else if (rc != 0 && rc != DFS_ECANCELLED)

@@ -147,11 +147,10 @@ static bool has_journal_dirs(const struct topology *t)
     return sums.max_volumes > 0;
 }
 
-static int has_data_on_hdd(struct volume_layout *l, void *arg)
+static int has_data_on_hdd(struct volume_layout *l, void *)
 {
     enum collection_role role = volume_layout_role(l);
 
-    (void)arg;
     return l->disk_type == DISK_TYPE_HDD && l->volume_count > 0 && role != COLLECTION_USER && role != COLLECTION_JOURNAL_LOG;
 }
 

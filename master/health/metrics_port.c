@@ -78,16 +78,14 @@ static void on_request(struct http_req *r)
     health_serve(monitor, r, render);
 }
 
-static int on_body(struct http_req *r, struct bytes in, size_t *taken)
+static int on_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)r;
     *taken = in.n;
     return 0;
 }
 
-static void on_end(struct http_req *r)
+static void on_end(struct http_req *)
 {
-    (void)r;
 }
 
 static void on_close(struct http_req *r)

@@ -84,15 +84,13 @@ static void report_racks(struct monitor *monitor, struct rack_census *c, const s
 
 /* ---- single servers ---- */
 
-static bool is_in_maintenance(const struct data_node *n, const struct data_node *example)
+static bool is_in_maintenance(const struct data_node *n, const struct data_node *)
 {
-    (void)example;
     return n->maintenance;
 }
 
-static bool has_no_slot(const struct data_node *n, const struct data_node *example)
+static bool has_no_slot(const struct data_node *n, const struct data_node *)
 {
-    (void)example;
     return data_node_takes_data(n) && n->named_all && n->max_volumes == 0 && n->volume_count == 0;
 }
 

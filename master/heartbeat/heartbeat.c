@@ -573,12 +573,10 @@ static void on_half_close(struct grpc_call *call)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct data_node *n = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (n == NULL)
         registration_queue_forget(grpc_receivers_of(call)->heartbeats->registration_queue, call);
     else if (n->stream == call)

@@ -92,13 +92,11 @@ static void ping(struct heartbeats *heartbeats, struct data_node *n)
 }
 
 /* Any response counts as success: a server reports its own faults. */
-static void on_http_response(void *arg, struct http_call *call, int rc, int status)
+static void on_http_response(void *arg, struct http_call *, int rc, int)
 {
     struct data_node *n = arg;
     struct node_probe *p = &n->health->probe;
 
-    (void)call;
-    (void)status;
     p->http.running = false;
     if (p->http.discard || rc == DFS_ECANCELLED)
         return;

@@ -275,9 +275,8 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
     jsonw_object_end(w);
 }
 
-static void put_disks(struct list_page *p, const char *url, const struct data_node *n)
+static void put_disks(struct list_page *p, const char *, const struct data_node *n)
 {
-    (void)url;
     for (uint32_t i = 0; n != NULL && i < n->disk_count; i++)
         put_disk(p, n, &n->disks[i]);
     for (uint32_t i = 0; n != NULL && n->disk_count == 0 && i < n->uuid_count; i++) {

@@ -87,11 +87,10 @@ uint32_t unseen_volumes_count_unknown(const struct lookups *lookups)
 
 /* ---- the flag in the log ---- */
 
-static void on_cleared(void *arg, int rc, const char *why)
+static void on_cleared(void *arg, int, const char *why)
 {
     struct lookups *lookups = arg;
 
-    (void)rc;
     (void)why; /* the Raft view reports a log that cannot be written */
     lookups->unseen.proposed--;
 }

@@ -196,12 +196,11 @@ static int add_layout(struct volume_layout *l, void *arg)
     return 0;
 }
 
-static void on_committed(void *arg, int rc, const char *why)
+static void on_committed(void *arg, int rc, const char *)
 {
     struct policies *policies = arg;
 
     (void)rc; /* the next sweep tries again, and the Raft view reports a log that cannot be written */
-    (void)why;
     policies->is_choosing_replication = false;
 }
 

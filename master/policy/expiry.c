@@ -140,13 +140,12 @@ static void on_all_responded(struct policies *policies)
     end_volume(policies);
 }
 
-static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     struct expire_call *c = arg;
     struct policies *policies = c->policies;
     struct expiry *x = &policies->expiry;
 
-    (void)response;
     if (status == GRPC_UNIMPLEMENTED)
         message = BYTES_LIT("it runs SeaweedFS");
     if (status != GRPC_OK && x->why[0] == '\0')

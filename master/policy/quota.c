@@ -54,12 +54,11 @@ bool quota_is_reached(struct policies *policies, const struct collection_policy 
     return policy_enforces(policies->topology, p, POLICY_QUOTA) && quota_usage(policies, p) >= p->quota_bytes;
 }
 
-static void on_recorded(void *arg, int rc, const char *why)
+static void on_recorded(void *arg, int rc, const char *)
 {
     struct policies *policies = arg;
 
     (void)rc; /* the next sweep tries again */
-    (void)why;
     policies->usage_entries--;
 }
 

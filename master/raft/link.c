@@ -76,10 +76,8 @@ static void flush(struct link *l)
         loop_timer_set(&l->timer, 0);
 }
 
-static void on_send(evutil_socket_t fd, short what, void *arg)
+static void on_send(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     flush(arg);
 }
 
@@ -111,13 +109,11 @@ static int receive(struct link *l)
     return l->in.rc != 0 ? l->in.rc : take_frames(l);
 }
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
     struct link *l = arg;
     int rc = receive(l);
 
-    (void)fd;
-    (void)what;
     if (l->seal.state == SEAL_RECEIVES)
         loop_timer_set(&l->timer, LINK_TIMEOUT_MS);
     else if (l->seal.state == SEAL_SENDS)

@@ -344,12 +344,11 @@ static bool on_frame(void *arg, struct link *l, struct bytes frame)
     return true;
 }
 
-static void on_accepted_ended(void *arg, struct link *l, int rc)
+static void on_accepted_ended(void *arg, struct link *l, int)
 {
     struct peers *ps = arg;
     struct peer *p = sender_of(ps, l);
 
-    (void)rc;
     if (p != NULL) {
         p->in = NULL;
         return;
@@ -358,13 +357,12 @@ static void on_accepted_ended(void *arg, struct link *l, int rc)
     ps->rejected++;
 }
 
-static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *from)
+static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *)
 {
     static const struct link_ops ops = {.on_frame = on_frame, .on_ended = on_accepted_ended};
     struct peers *ps = arg;
     struct link **slot = &ps->unknown[++ps->accepted % PEERS_UNKNOWN_MAX];
 
-    (void)from;
     ps->rejected += *slot != NULL;
     link_free(*slot);
     *slot = link_new(loop, fd, false, ps->options->key, &ops, ps);

@@ -180,10 +180,8 @@ static void fail(struct unmanaged_repair *f, struct bytes why)
     finish(f);
 }
 
-static void on_progress(struct grpc_call *call, struct bytes message)
+static void on_progress(struct grpc_call *, struct bytes)
 {
-    (void)call;
-    (void)message;
 }
 
 /* A leaver that has accepted changes since the copy began must go on showing that. */
@@ -525,10 +523,8 @@ void unmanaged_repairs_cancel(struct repair *r)
     }
 }
 
-static void on_unmounted(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_unmounted(void *, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
-    (void)arg;
-    (void)response;
     if (status != GRPC_OK)
         log_warning("cannot unmount a replica that gets no writes: %.*s", BYTES_SHOWN(message, 120));
 }

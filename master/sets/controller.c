@@ -44,12 +44,11 @@ struct drop {
     uint32_t volume_id;
 };
 
-static void on_dropped(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_dropped(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *)
 {
     struct drop *d = arg;
     struct session *session = d->session;
 
-    (void)response;
     session->dropping = false;
     if (status == GRPC_OK) {
         topology_forget(session->controller->topology, session->node, d->volume_id);

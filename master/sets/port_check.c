@@ -47,12 +47,10 @@ static void end_call(struct port_check *c, struct port *p, bool has_response)
         loop_timer_set(&c->timer, 0);
 }
 
-static void on_http_done(void *arg, struct http_call *call, int rc, int status)
+static void on_http_done(void *arg, struct http_call *, int rc, int)
 {
     struct port_check *c = arg;
 
-    (void)call;
-    (void)status;
     end_call(c, &c->http, rc == 0);
 }
 
@@ -70,18 +68,14 @@ static int call_http(struct port_check *c)
                            NULL);
 }
 
-static void on_grpc_message(struct grpc_call *call, struct bytes message)
+static void on_grpc_message(struct grpc_call *, struct bytes)
 {
-    (void)call;
-    (void)message;
 }
 
-static void on_grpc_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_grpc_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct port_check *c = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     if (c != NULL)
         end_call(c, &c->grpc, grpc_call_has_peer_status(call));
 }
@@ -98,22 +92,18 @@ static int call_grpc(struct port_check *c)
 
 /* ---- the connection without data ---- */
 
-static void on_bare_readable(evutil_socket_t fd, short what, void *arg)
+static void on_bare_readable(evutil_socket_t, short, void *arg)
 {
     struct port *p = arg;
 
-    (void)fd;
-    (void)what;
     p->was_closed = true;
     sock_close(&p->bare, false);
 }
 
-static void on_bare_connected(evutil_socket_t fd, short what, void *arg)
+static void on_bare_connected(evutil_socket_t, short, void *arg)
 {
     struct port *p = arg;
 
-    (void)fd;
-    (void)what;
     p->has_connected = sock_connect_error(&p->bare) == 0;
     sock_wait_send(&p->bare, false);
     if (!p->has_connected || sock_end_sending(&p->bare) == -1 || !sock_wait_recv(&p->bare, true))

@@ -90,15 +90,13 @@ void session_review_links(struct controller *controller)
     links_review(controller, review_server);
 }
 
-static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_pinged(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
     struct session *session = arg;
     /* Without a peer's complaint, a late response from a server whose heartbeats arrive may only show a full link. */
     bool is_doubted = session->is_suspected || session->silent || session->heartbeat_ms < session->pinged_ms;
     bool silent = replica_call_is_lost(status) && is_doubted && !(status == GRPC_DEADLINE_EXCEEDED && links_excuses(session));
 
-    (void)message;
-    (void)response;
     if (!session->pinged) /* the session was reset meanwhile */
         return;
     if (silent != session->silent)
@@ -451,10 +449,8 @@ static void on_last_heartbeat(struct grpc_call *call)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
-    (void)status;
-    (void)message;
     if (grpc_call_user(call) != NULL)
         forget_stream(grpc_call_user(call));
 }

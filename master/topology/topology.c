@@ -89,9 +89,8 @@ static void free_volume(struct topo_volume *v)
 }
 
 /* The keys of the trees are parts of the nodes. */
-static void keep_key(void *key)
+static void keep_key(void *)
 {
-    (void)key;
 }
 
 void topology_release(struct topology *t)

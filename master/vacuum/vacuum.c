@@ -170,13 +170,10 @@ static int unary(struct vacuum_replica *rep, const char *path, const ProtobufCMe
 
 /* ---- cleanup ---- */
 
-static void on_cleaned(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_cleaned(void *arg, enum grpc_status, struct bytes, const ProtobufCMessage *)
 {
     struct vacuum_replica *rep = arg;
 
-    (void)status;
-    (void)message;
-    (void)response;
     if (--rep->try->pending == 0)
         end_volume(rep->try);
 }
@@ -266,10 +263,8 @@ static void commit_next(struct vacuum_try *t)
 
 /* ---- compact ---- */
 
-static void on_progress(struct grpc_call *call, struct bytes message)
+static void on_progress(struct grpc_call *, struct bytes)
 {
-    (void)call;
-    (void)message;
 }
 
 static bool says_busy(enum grpc_status status, struct bytes message)

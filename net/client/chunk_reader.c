@@ -31,11 +31,10 @@ static uint64_t wanted_bytes(const struct chunk_reader *r)
     return (chunk_end < end ? chunk_end : end) - r->position;
 }
 
-static int on_head(struct object_op *op, const struct http_head *head)
+static int on_head(struct object_op *op, const struct http_head *)
 {
     struct chunk_reader *r = CONTAINER_OF(op, struct chunk_reader, op);
 
-    (void)head;
     return op->req.length != 0 || op->size_bytes == OBJECT_SIZE_UNKNOWN || op->size_bytes == wanted_bytes(r) ? 0 : DFS_ECORRUPT;
 }
 

@@ -71,11 +71,10 @@ static void drop_running(struct delete_batch *b)
     b->done(b, b->is_cancelled ? DFS_ECANCELLED : 0);
 }
 
-static void on_deleted(struct object_op *op, int rc)
+static void on_deleted(struct object_op *op, int)
 {
     struct delete_slot *s = CONTAINER_OF(op, struct delete_slot, op);
 
-    (void)rc;
     report(s);
     s->is_busy = false;
     fill_slots(s->batch, 1);

@@ -188,20 +188,18 @@ static void take_time(const struct http_head *head)
     }
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct master_question *q = arg;
-    (void)call;
     q->answer_n = 0;
     q->retry_after_ms = http_retry_after_ms(head);
     if (q->post != NULL && head->status == 200 && loop_now_ms(q->client->o.loop) - q->started_ms <= CLOCK_READING_AGE_MAX_MS)
         take_time(head);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct master_question *q = arg;
-    (void)call;
     if (in.n > q->answer_cap - q->answer_n)
         return DFS_ETOOBIG;
     memcpy(q->answer + q->answer_n, in.p, in.n);
@@ -358,11 +356,10 @@ static bool ask_after_rejection(struct master_question *q)
     return loop_now_ms(m->o.loop) < q->give_up_ms && question_send(q) == 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct master_question *q = arg;
     struct master_client *m = q->client;
-    (void)call;
     q->call = NULL;
     if (q->is_cancelled)
         return;

@@ -90,22 +90,20 @@ static size_t members_of(const struct probe *p, const char *names[MASTER_MAP_MEM
     return count;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct probe *p = arg;
 
-    (void)call;
     if (p->body.len + in.n > SURVEY_RESPONSE_MAX)
         return DFS_ETOOBIG;
     text_append(&p->body, in);
     return p->body.failed ? DFS_ENOMEM : 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct probe *p = arg;
 
-    (void)call;
     if (rc == 0 && status == 200 && p->body.len != 0)
         p->status = json_loadb(p->body.data, p->body.len, 0, NULL);
     text_release(&p->body);

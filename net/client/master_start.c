@@ -37,12 +37,11 @@ static bool refuses(const union addr_socket *to)
 }
 
 /* Waiting does not help an entry that is invalid or does not resolve. */
-static int needs_no_wait(struct bytes entry, void *arg)
+static int needs_no_wait(struct bytes entry, void *)
 {
     struct addr_sockets sockets;
     struct addr a;
 
-    (void)arg;
     if (addr_parse(entry, &a) != 0 || addr_look_up(&a) != 0 || addr_sockets(&a, false, &sockets) != 0)
         return 1;
     for (uint32_t i = 0; i < sockets.count; i++)

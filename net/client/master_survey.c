@@ -42,11 +42,10 @@ static bool has_leader_responded(const struct survey *s)
     return false;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct surveyed *m = arg;
 
-    (void)call;
     if (in.n > sizeof m->response - m->response_bytes)
         return DFS_ETOOBIG;
     memcpy(m->response + m->response_bytes, in.p, in.n);
@@ -65,11 +64,10 @@ static const char *take_rejection(struct surveyed *m)
     return m->response[0] != '\0' ? m->response : "it requires the cluster key or an address on its allowlist";
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct surveyed *m = arg;
 
-    (void)call;
     if (rc == 0 && status == 200)
         m->status = json_loadb(m->response, m->response_bytes, 0, NULL);
     bool is_withheld = json_object_get(m->status, "error") != NULL; /* the minimal response for probes */

@@ -135,12 +135,11 @@ static int check_read_response(struct object_op *op, const struct http_head *hea
     return 0;
 }
 
-void object_attempt_on_head(void *arg, struct http_call *call, const struct http_head *head)
+void object_attempt_on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct object_op *op = arg;
     bool is_start = false, ended = false;
 
-    (void)call;
     op->is_wanted = head->status >= 200 && head->status <= 299;
     if (!op->is_wanted) {
         struct bytes reason = http_header_get(head, "X-Dfs-Reason");
@@ -218,12 +217,11 @@ static int deliver(struct object_op *op, struct bytes in)
     return rc;
 }
 
-int object_attempt_on_body(void *arg, struct http_call *call, struct bytes in)
+int object_attempt_on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct object_op *op = arg;
     struct bytes *response = op->req.response;
 
-    (void)call;
     if (op->rejected_rc != 0)
         return op->rejected_rc != DFS_EAGAIN ? op->rejected_rc : DFS_ECANCELLED;
     if (op->is_wanted && op->req.kind == OBJECT_READ)
@@ -294,12 +292,11 @@ static void on_produce_failed(void *arg)
     http_call_cancel(((struct object_op *)arg)->call);
 }
 
-static int on_more(void *arg, struct http_call *call, uint64_t at, struct bytes *out)
+static int on_more(void *arg, struct http_call *, uint64_t at, struct bytes *out)
 {
     struct object_op *op = arg;
     int rc = op->abort_rc != 0 ? DFS_EAGAIN : op->req.produce(op, at, out);
 
-    (void)call;
     if (rc != 0 && rc != DFS_EAGAIN) { /* a call cannot be cancelled while it sends */
         op->abort_rc = rc;
         loop_timer_init(&op->timer, op->client->loop, on_produce_failed, op);

@@ -141,11 +141,10 @@ bool peer_health_is_avoided(const struct peer_health *h, uint64_t key, uint64_t 
     return now_ms < view_row(h, key)->avoided_until_ms;
 }
 
-static void on_probed(void *arg, struct http_call *call, int rc, int status)
+static void on_probed(void *arg, struct http_call *, int rc, int status)
 {
     struct peer_row *r = arg;
 
-    (void)call;
     r->probe = NULL;
     if (rc == 0 && status == 200)
         r->avoided_until_ms = 0;

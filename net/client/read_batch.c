@@ -60,21 +60,19 @@ static bool is_served(const struct list_call *l, uint32_t index)
     return !l->is_rejected && (l->served >> index & 1) != 0;
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct list_call *l = arg;
 
-    (void)call;
     l->is_rejected = head->status != 200 || !head->has_length || head->content_length != l->list.bytes ||
                      !bytes_u64(http_header_get(head, RANGE_LIST_SERVED_HEADER), &l->served);
 }
 
 /* The HTTP client passes on no more than Content-Length, which is the sum of the ranges. */
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct list_call *l = arg;
 
-    (void)call;
     if (l->is_rejected)
         return DFS_EPROTO; /* a server that knows no lists would send the whole needle */
     while (in.n > 0 && l->index < l->list.count) {
@@ -91,11 +89,10 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
 }
 
 /* The done() of one read may cancel the others. */
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *call, int rc, int)
 {
     struct list_call *l = arg;
 
-    (void)status;
     l->call = NULL;
     for (uint32_t i = 0; i < l->list.count; i++) {
         if (l->reads[i] == NULL)

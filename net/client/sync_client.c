@@ -96,9 +96,8 @@ const struct object_client *sync_client_objects(struct sync_client *c)
     return &c->objects;
 }
 
-static void on_object_done(struct object_op *op, int rc)
+static void on_object_done(struct object_op *op, int)
 {
-    (void)rc;
     loop_stop(op->client->loop);
 }
 
@@ -131,9 +130,8 @@ void sync_objects(struct sync_client *c, struct object_op *const *ops, size_t co
         loop_run(c->objects.loop);
 }
 
-static void on_batch_done(struct delete_batch *b, int rc)
+static void on_batch_done(struct delete_batch *b, int)
 {
-    (void)rc;
     loop_stop(b->client->loop);
 }
 
@@ -162,10 +160,9 @@ int sync_read_chunks(struct sync_client *c, struct chunk_reader *r)
 
 /* ---- a call ---- */
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct wait *w = arg;
-    (void)call;
     w->answer->status = head->status;
 }
 
@@ -182,21 +179,18 @@ static int keep(struct sync_answer *a, struct bytes in)
     return 0;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct wait *w = arg;
     int status = w->answer->status;
-    (void)call;
     if (w->req->sink == NULL || status < 200 || status > 299)
         return keep(w->answer, in);
     return w->req->sink(w->req->arg, in);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int)
 {
     struct wait *w = arg;
-    (void)call;
-    (void)status;
     sync_finish(&w->outcome, rc);
 }
 

@@ -147,10 +147,8 @@ static size_t out_take(struct grpc_call *call, uint8_t *p, size_t cap)
 
 /* nghttp2 asks for the next DATA frame's bytes. */
 ssize_t call_fill(nghttp2_session *session, int32_t stream_id, uint8_t *p, size_t cap, uint32_t *flags,
-                  nghttp2_data_source *source, void *user_data)
+                  nghttp2_data_source *, void *)
 {
-    (void)source;
-    (void)user_data;
     struct grpc_call *call = nghttp2_session_get_stream_user_data(session, stream_id);
     if (call == NULL)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;

@@ -8,27 +8,23 @@
 /* Calls whose users are told of room or given held messages in one pass. */
 #define READY_PER_PASS 256
 
-static void on_header_server(void *arg, void *stream, struct bytes name, struct bytes value)
+static void on_header_server(void *, void *stream, struct bytes name, struct bytes value)
 {
-    (void)arg;
     server_header(stream, name, value);
 }
 
-static void on_header_client(void *arg, void *stream, struct bytes name, struct bytes value)
+static void on_header_client(void *, void *stream, struct bytes name, struct bytes value)
 {
-    (void)arg;
     client_header(stream, name, value);
 }
 
-static void on_headers_server(void *arg, void *stream)
+static void on_headers_server(void *, void *stream)
 {
-    (void)arg;
     server_headers(stream);
 }
 
-static void on_headers_client(void *arg, void *stream)
+static void on_headers_client(void *, void *stream)
 {
-    (void)arg;
     client_headers(stream);
 }
 
@@ -41,21 +37,18 @@ static void *on_request(void *arg, int32_t stream_id)
     return call;
 }
 
-static void on_data(void *arg, void *stream, struct bytes data)
+static void on_data(void *, void *stream, struct bytes data)
 {
-    (void)arg;
     call_data(stream, data);
 }
 
-static void on_end(void *arg, void *stream)
+static void on_end(void *, void *stream)
 {
-    (void)arg;
     call_peer_ended(stream);
 }
 
-static void on_stream_closed(void *arg, void *stream, uint32_t code)
+static void on_stream_closed(void *, void *stream, uint32_t code)
 {
-    (void)arg;
     call_stream_closed(stream, code);
 }
 
@@ -69,9 +62,8 @@ static void on_down_client(void *arg, int rc)
     client_conn_down(arg, rc);
 }
 
-static void on_down_server(void *arg, int rc)
+static void on_down_server(void *arg, int)
 {
-    (void)rc;
     server_conn_down(arg);
 }
 

@@ -20,9 +20,8 @@ static void *budget_alloc(void *arg, size_t n)
     return malloc(n);
 }
 
-static void budget_free(void *arg, void *p)
+static void budget_free(void *, void *p)
 {
-    (void)arg;
     free(p);
 }
 

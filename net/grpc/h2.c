@@ -212,10 +212,8 @@ void h2_touch(struct h2 *h)
         event_active(&h->touch_ev, EV_TIMEOUT, 0);
 }
 
-static void on_touch(evutil_socket_t fd, short what, void *arg)
+static void on_touch(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     h2_enter(arg);
     h2_leave(arg);
 }
@@ -269,10 +267,8 @@ static void __attribute__((noinline)) receive(struct h2 *h)
     }
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     struct h2 *h = arg;
     h2_enter(h);
     receive(h);
@@ -298,10 +294,8 @@ static void on_connected(struct h2 *h)
     h->ops->on_up(h->arg);
 }
 
-static void on_writable(evutil_socket_t fd, short what, void *arg)
+static void on_writable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     struct h2 *h = arg;
     h2_enter(h);
     sock_wait_send(&h->sock, false);

@@ -35,9 +35,8 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
 }
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_n,
-                     const uint8_t *value, size_t value_n, uint8_t flags, void *user_data)
+                     const uint8_t *value, size_t value_n, uint8_t, void *user_data)
 {
-    (void)flags;
     struct h2 *h = user_data;
     h->header_bytes += (uint32_t)(name_n + value_n + 32);
     if (h->header_bytes > H2_HEADER_LIST_MAX)
@@ -48,10 +47,9 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return stop_or(h, 0);
 }
 
-static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream_id, const uint8_t *p, size_t n,
+static int on_data_chunk(nghttp2_session *session, uint8_t, int32_t stream_id, const uint8_t *p, size_t n,
                          void *user_data)
 {
-    (void)flags;
     struct h2 *h = user_data;
     void *stream = nghttp2_session_get_stream_user_data(session, stream_id);
     nghttp2_session_consume_connection(session, n);
@@ -170,29 +168,25 @@ static int submit_settings(struct h2 *h, uint32_t streams_max)
 
 /* ---- memory ---- */
 
-static void *on_malloc(size_t n, void *user_data)
+static void *on_malloc(size_t n, void *)
 {
-    (void)user_data;
     return malloc(n);
 }
 
-static void on_free(void *p, void *user_data)
+static void on_free(void *p, void *)
 {
-    (void)user_data;
     free(p);
 }
 
-static void *on_calloc(size_t count, size_t n, void *user_data)
+static void *on_calloc(size_t count, size_t n, void *)
 {
-    (void)user_data;
     return calloc(count, n);
 }
 
 /* Each session has a buffer for a whole frame, of which heartbeats use a few hundred bytes.  The heap supplies pages that were in
  * use before, so those inside a new buffer are returned to the kernel.  This saves a master 7 KB for each server. */
-static void *on_realloc(void *old, size_t n, void *user_data)
+static void *on_realloc(void *old, size_t n, void *)
 {
-    (void)user_data;
     bool is_new_frame = old == NULL && n >= FRAME_BYTES;
     char *p = realloc(old, n);
     size_t page = memory_page_bytes(), before = -(uintptr_t)p % page;

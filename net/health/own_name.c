@@ -16,21 +16,19 @@ static struct {
 static struct finding note;
 static atomic_bool has_note; /* `note` no longer changes */
 
-static int is_not_loopback(struct bytes address, void *arg)
+static int is_not_loopback(struct bytes address, void *)
 {
     char text[ADDR_HOST_MAX + 1];
 
-    (void)arg;
     snprintf(text, sizeof text, "%.*s", BYTES_SHOWN(address, ADDR_HOST_MAX));
     return !addr_text_is_loopback(text);
 }
 
-static void examine(void *arg)
+static void examine(void *)
 {
     const char *name = own.name, *bind = own.bind;
     struct addr a = {0};
 
-    (void)arg;
     snprintf(a.host, sizeof a.host, "%s", name);
     if (addr_look_up(&a) != 0 || addr_list_each(bytes_str(a.host), is_not_loopback, NULL) != 0)
         return;

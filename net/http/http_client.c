@@ -237,11 +237,8 @@ static void call_detach(struct http_call *call)
     }
 }
 
-static void on_late_response(void *arg, struct http_call *call, int rc, int status)
+static void on_late_response(void *, struct http_call *call, int, int)
 {
-    (void)arg;
-    (void)rc;
-    (void)status;
     call->peer->late_conns--;
 }
 

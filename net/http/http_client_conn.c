@@ -529,11 +529,9 @@ static void run_step(struct client_conn *conn, void (*step)(struct client_conn *
         conn_recycle(conn);
 }
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
     struct client_conn *conn = arg;
-    (void)fd;
-    (void)what;
     /* With TLS, an event may follow the read that has completed a response. */
     if (conn->state == CONN_IDLE && sock_peek(&conn->sock) == -1 && errno == EAGAIN)
         return;
@@ -541,13 +539,11 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
     run_step(conn, conn->state == CONN_IDLE ? client_conn_close : client_answer_readable);
 }
 
-static void on_send(evutil_socket_t fd, short what, void *arg)
+static void on_send(evutil_socket_t, short, void *arg)
 {
     struct client_conn *conn = arg;
     struct client_peer *peer = conn->peer;
     bool was_in_handshake = conn->in_handshake;
-    (void)fd;
-    (void)what;
     peer->ignores_syn &= !was_in_handshake;
     if (conn->state == CONN_ABANDONED)
         run_step(conn, end_abandoned_handshake);

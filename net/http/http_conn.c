@@ -284,10 +284,8 @@ static bool read_some(struct http_conn *c)
     return conn_buffered(c) > 0 || body_read(c, c->x);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     struct http_conn *c = arg;
     c->running = true; /* handlers are called while reading: their replies must not drive us */
     bool changed = read_some(c);
@@ -296,12 +294,10 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         conn_run(c);
 }
 
-static void on_writable(evutil_socket_t fd, short what, void *arg)
+static void on_writable(evutil_socket_t, short, void *arg)
 {
     struct http_conn *c = arg;
 
-    (void)fd;
-    (void)what;
     if (c->x != NULL)
         c->x->out.awaits_room = false;
     conn_run(c);

@@ -179,11 +179,10 @@ static void end_call(struct foreign_call *call, int rc, const char *error)
     loop_timer_set(&call->timer, 0);
 }
 
-static int on_body(void *arg, struct http_call *http, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct foreign_call *call = arg;
 
-    (void)http;
     if (in.n > call->response_max - call->response.len)
         return DFS_ETOOBIG;
     text_append(&call->response, in);
@@ -199,11 +198,10 @@ static const char *error_text(const struct foreign_host *h, int rc)
     return rc == DFS_ETOOBIG ? "the response is too large" : dfs_err_text(rc);
 }
 
-static void on_done(void *arg, struct http_call *http, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct foreign_call *call = arg;
 
-    (void)http;
     call->http = NULL;
     call->status = status;
     end_call(call, rc, rc != 0 ? error_text(call->host, rc) : NULL);

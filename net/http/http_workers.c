@@ -126,23 +126,21 @@ static struct http_head *copy_head(const struct http_head *head)
     return copy;
 }
 
-static void on_inner_head(void *arg, struct http_call *inner, const struct http_head *head)
+static void on_inner_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct http_transfer *t = arg;
 
-    (void)inner;
     t->head = copy_head(head);
     t->fills_buffer = t->offload->buffer != NULL && head->status >= 200 && head->status <= 299;
 }
 
-static int on_inner_body(void *arg, struct http_call *inner, struct bytes in)
+static int on_inner_body(void *arg, struct http_call *, struct bytes in)
 {
     struct http_transfer *t = arg;
     char *to = (t->fills_buffer ? t->offload->buffer : t->short_body) + t->body_bytes;
     size_t room_bytes = (t->fills_buffer ? t->offload->buffer_bytes : sizeof t->short_body) - t->body_bytes;
     size_t n = min_u64(in.n, room_bytes);
 
-    (void)inner;
     if (t->fills_buffer && n < in.n)
         return DFS_ECORRUPT;
     if (in.p != to)

@@ -63,10 +63,8 @@ struct loop {
 
 static __thread struct loop *current;
 
-static void on_mail(evutil_socket_t fd, short what, void *arg)
+static void on_mail(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     loop_run_posted(arg);
 }
 
@@ -326,10 +324,8 @@ static struct event *timer_event(struct loop_timer *t)
     return (struct event *)(void *)t->event;
 }
 
-static void on_timer(evutil_socket_t fd, short what, void *arg)
+static void on_timer(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     struct loop_timer *t = arg;
     t->armed = false;
     t->loop->has_run_timer = true;

@@ -199,13 +199,12 @@ static struct bytes protocols(const struct tls_context *c)
     return c->plan.grpc ? BYTES_LIT("\002h2") : BYTES_LIT("\010http/1.1\010http/1.0");
 }
 
-static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_n, const unsigned char *offered, unsigned n,
+static int choose_protocol(SSL *, const unsigned char **out, unsigned char *out_n, const unsigned char *offered, unsigned n,
                            void *context)
 {
     struct bytes ours = protocols(context);
     unsigned char *chosen;
 
-    (void)ssl;
     if (SSL_select_next_proto(&chosen, out_n, (const void *)ours.p, (unsigned)ours.n, offered, n) != OPENSSL_NPN_NEGOTIATED)
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     *out = chosen;

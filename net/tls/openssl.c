@@ -16,9 +16,8 @@
 /* OpenSSL's decoders free their copies of a key without wiping them. */
 static thread_local bool wiping;
 
-static void free_wiped(void *p, const char *file, int line)
+static void free_wiped(void *p, const char *, int)
 {
-    (void)file, (void)line;
     if (wiping && p != NULL)
         explicit_bzero(p, malloc_usable_size(p));
     free(p);

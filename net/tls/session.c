@@ -487,12 +487,11 @@ static void begin_handshake(struct session *s)
     continue_handshake(s);
 }
 
-static void on_wire(evutil_socket_t fd, short what, void *arg)
+static void on_wire(evutil_socket_t, short what, void *arg)
 {
     struct session *s = arg;
     enum direction d = (what & EV_READ) != 0 ? IN : OUT;
 
-    (void)fd;
     if (s->phase == OPEN) {
         wake_owner(s, s->recv_needs == d, s->send_needs == d);
         return;
@@ -504,11 +503,10 @@ static void on_wire(evutil_socket_t fd, short what, void *arg)
     keep_waiting(s);
 }
 
-static void on_timer(evutil_socket_t fd, short what, void *arg)
+static void on_timer(evutil_socket_t, short, void *arg)
 {
     struct session *s = arg;
 
-    (void)fd, (void)what;
     if (s->phase < OPEN)
         watch_time(s);
     else if (has_pending_event(s))

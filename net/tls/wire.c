@@ -116,9 +116,8 @@ static int wire_write(BIO *bio, const char *p, int n)
     return -1;
 }
 
-static long wire_control(BIO *bio, int command, long number, void *arg)
+static long wire_control(BIO *bio, int command, long, void *)
 {
-    (void)number, (void)arg;
     if (command == BIO_CTRL_EOF)
         return ((const struct tls_wire *)BIO_get_data(bio))->ended;
     return command == BIO_CTRL_FLUSH;

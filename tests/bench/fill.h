@@ -30,33 +30,26 @@ static inline void await_event(const char *what)
     must(sync_wait_for(admin.sync, &event, FILL_TIMEOUT_MS) ? event.rc : DFS_ETIMEOUT, what);
 }
 
-static inline void on_event(void *arg)
+static inline void on_event(void *)
 {
-    (void)arg;
     sync_finish(&event, 0);
 }
 
-static inline void on_progress(void *arg)
+static inline void on_progress(void *)
 {
-    (void)arg;
 }
 
-static inline int on_replay(void *arg, struct bytes payload)
+static inline int on_replay(void *, struct bytes)
 {
-    (void)arg;
-    (void)payload;
     return DFS_EBUSY; /* its gateway must have stopped cleanly */
 }
 
-static inline void on_request(void *arg, const struct journal_request *request)
+static inline void on_request(void *, const struct journal_request *)
 {
-    (void)arg;
-    (void)request;
 }
 
-static inline void on_closed(void *arg, int rc, const char *error)
+static inline void on_closed(void *, int rc, const char *error)
 {
-    (void)arg;
     if (rc != 0)
         must(journal_admin_fail(&admin, rc, "%s", error), "keep the journal");
     sync_finish(&event, 0);

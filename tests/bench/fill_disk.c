@@ -22,11 +22,10 @@ static struct vdisk_context context;
 static struct vdisk_checkpoint checkpoint;
 static struct map_loader *loader;
 
-static void step(struct loop_msg *msg)
+static void step(struct loop_msg *)
 {
     char error[JOURNAL_ERROR_MAX] = "";
 
-    (void)msg;
     context.has_step = false;
     int rc = loader != NULL ? map_loader_step(loader, error) : DFS_EAGAIN;
     if (rc != DFS_EAGAIN) {
@@ -38,22 +37,19 @@ static void step(struct loop_msg *msg)
     must(context.failure, context.error);
 }
 
-static void on_load(void *arg, struct bytes manifest)
+static void on_load(void *, struct bytes manifest)
 {
-    (void)arg;
     context.journal = journal;
     must(map_loader_new(&context, manifest, false, &loader), "load the manifest");
 }
 
-static void on_checkpoint(void *arg)
+static void on_checkpoint(void *)
 {
-    (void)arg;
     vdisk_checkpoint_begin(&checkpoint, context.manifest.size_bytes);
 }
 
-static void on_report(void *arg, struct journal_report *report)
+static void on_report(void *, struct journal_report *report)
 {
-    (void)arg;
     report->usage.size_bytes = context.manifest.size_bytes;
     report->usage.live_bytes = layers_live_blocks(&context.layers) * VDISK_BLOCK_BYTES;
 }

@@ -128,16 +128,13 @@ static void write_volumes(const char *directory)
 static struct lsm_manifest tree;
 static struct lsm_builder builder = {.block_bytes = BLOCK_BYTES};
 
-static void on_load(void *arg, struct bytes manifest)
+static void on_load(void *, struct bytes manifest)
 {
-    (void)arg;
     journal_loaded(journal, lsm_manifest_decode(manifest, &tree), NULL);
 }
 
-static void on_report(void *arg, struct journal_report *report)
+static void on_report(void *, struct journal_report *)
 {
-    (void)arg;
-    (void)report;
 }
 
 static void on_stored(struct journal_write *write)
@@ -195,10 +192,8 @@ static void ingest(uint64_t id, void (*add_rows)(void))
     lsm_manifest_release(&tree);
 }
 
-static void on_transacted(struct map_call *call, int rc, struct bytes response)
+static void on_transacted(struct map_call *, int rc, struct bytes)
 {
-    (void)call;
-    (void)response;
     must(rc, "set the counters");
 }
 
@@ -211,7 +206,7 @@ static void transact(uint64_t id, int (*run)(struct map_call *call, struct map_t
 
 static uint64_t bucket;
 
-static int count_objects(struct map_call *call, struct map_txn *t)
+static int count_objects(struct map_call *, struct map_txn *t)
 {
     S3__Usage usage = S3__USAGE__INIT;
     struct map_cursor *cursor;
@@ -219,7 +214,6 @@ static int count_objects(struct map_call *call, struct map_txn *t)
     struct bytes key, value;
     int rc = map_scan(t, row_begin(&k, ROW_BUCKET), BYTES_NONE, &cursor);
 
-    (void)call;
     if (rc == 0)
         rc = map_next(cursor, &key, &value);
     if (rc != 0 || key.p[0] != ROW_BUCKET)
@@ -318,7 +312,7 @@ static void add_files(void)
     }
 }
 
-static int count_files(struct map_call *call, struct map_txn *t)
+static int count_files(struct map_call *, struct map_txn *t)
 {
     Fs__Counters counters = FS__COUNTERS__INIT;
     struct arena arena = {0};
@@ -327,7 +321,6 @@ static int count_files(struct map_call *call, struct map_txn *t)
     struct bytes value;
     int rc = map_get(t, row_of_number(&k, FS_ROW_INODE, FS_ROOT_ID), &value);
 
-    (void)call;
     if (rc != 0)
         return rc;
     must(fs_inode_decode(&arena, value, &root), "decode the root directory");

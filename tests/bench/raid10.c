@@ -388,32 +388,24 @@ static bool submit(fuse_req_t fuse, enum operation operation, off_t offset, off_
 
 /* ---- FUSE ---- */
 
-static void on_read(fuse_req_t request, fuse_ino_t inode, size_t bytes, off_t offset, struct fuse_file_info *file)
+static void on_read(fuse_req_t request, fuse_ino_t, size_t bytes, off_t offset, struct fuse_file_info *)
 {
-    (void)inode;
-    (void)file;
     if (submit(request, READ, offset, (off_t)bytes))
         sizes[FILE_READ] += (off_t)bytes;
 }
 
-static void on_write(fuse_req_t request, fuse_ino_t inode, const char *data, size_t bytes, off_t offset,
-                     struct fuse_file_info *file)
+static void on_write(fuse_req_t request, fuse_ino_t, const char *data, size_t bytes, off_t offset, struct fuse_file_info *)
 {
     off_t end = offset + (off_t)bytes;
 
-    (void)inode;
-    (void)file;
     if (!submit(request, WRITE, offset, (off_t)bytes))
         return;
     for (off_t at = offset; at < end; at += bytes_in_chunk(at, end))
         memcpy(content_at(at), data + (at - offset), (size_t)bytes_in_chunk(at, end));
 }
 
-static void on_fsync(fuse_req_t request, fuse_ino_t inode, int is_data_only, struct fuse_file_info *file)
+static void on_fsync(fuse_req_t request, fuse_ino_t, int, struct fuse_file_info *)
 {
-    (void)inode;
-    (void)is_data_only;
-    (void)file;
     if (submit(request, FLUSH, 0, 0))
         sizes[FILE_FLUSHES]++;
 }
@@ -425,9 +417,8 @@ static struct stat attributes_of(fuse_ino_t inode)
     return (struct stat){.st_ino = inode, .st_mode = mode, .st_nlink = 1, .st_size = sizes[inode]};
 }
 
-static void on_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
+static void on_lookup(fuse_req_t request, fuse_ino_t, const char *name)
 {
-    (void)parent;
     for (fuse_ino_t inode = FILE_DISK; inode < FILE_END; inode++) {
         if (strcmp(name, names[inode]) == 0) {
             fuse_reply_entry(request, &(struct fuse_entry_param){.ino = inode, .attr = attributes_of(inode)});
@@ -437,11 +428,10 @@ static void on_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     fuse_reply_err(request, ENOENT);
 }
 
-static void on_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
+static void on_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *)
 {
     struct stat attributes = attributes_of(inode);
 
-    (void)file;
     fuse_reply_attr(request, &attributes, inode == FILE_DISK ? 3600 : 0);
 }
 
@@ -462,9 +452,8 @@ static void on_setattr(fuse_req_t request, fuse_ino_t inode, struct stat *attrib
     on_getattr(request, inode, file);
 }
 
-static void on_init(void *context, struct fuse_conn_info *connection)
+static void on_init(void *, struct fuse_conn_info *connection)
 {
-    (void)context;
     connection->max_background = QUEUE_DEPTH;
     connection->congestion_threshold = QUEUE_DEPTH;
 }

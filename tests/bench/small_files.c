@@ -48,11 +48,10 @@ static bool remove_name(const char *name)
     return unlink(name) == 0;
 }
 
-static bool list_next(const char *name)
+static bool list_next(const char *)
 {
     static DIR *directory;
 
-    (void)name;
     return (directory != NULL || (directory = opendir(".")) != NULL) && readdir(directory) != NULL;
 }
 

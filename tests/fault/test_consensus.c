@@ -98,11 +98,8 @@ static void on_send(void *arg, uint64_t to, struct bytes message)
     codec_bytes(&m->to[to - 1], &message);
 }
 
-static void on_applied(void *arg, struct bytes entries, bool reset)
+static void on_applied(void *, struct bytes, bool)
 {
-    (void)arg;
-    (void)entries;
-    (void)reset;
 }
 
 /* Begins a write, or ends the one under way.  False: there is nothing to do. */
@@ -240,9 +237,8 @@ static int change(int leader, int i, uint8_t role)
     return consensus_change(at(leader), &r);
 }
 
-static int end_group(void **state)
+static int end_group(void **)
 {
-    (void)state;
     lose_messages();
     for (int i = 0; i < MASTERS; i++) {
         consensus_release(&sim.m[i].c);
@@ -300,13 +296,12 @@ static int they_agree(unsigned among)
 /* ---- scripted ---- */
 
 /* An entry of an old term that a majority has is not committed by that, and may still be overwritten. */
-static void figure_8_of_the_paper(void **state)
+static void figure_8_of_the_paper(void **)
 {
     struct raft_wire has_it = {.message.type = RAFT_APPEND_ENTRIES_RESULT};
     struct codec bytes = {0};
     uint64_t index, old_term;
 
-    (void)state;
     make_group(5, NO_SNAPSHOTS);
     assert_int_equal(propose(A), 0);
     index = last(A);
@@ -337,9 +332,8 @@ static void figure_8_of_the_paper(void **state)
     assert_true(raftlog_get(&sim.m[A].raftlog, index)->term > old_term);
 }
 
-static void the_only_voter_restarts_in_a_new_term(void **state)
+static void the_only_voter_restarts_in_a_new_term(void **)
 {
-    (void)state;
     make_group(1, NO_SNAPSHOTS);
     sim.m[A].disk_stands = true;
     assert_int_equal(propose(A), 0);
@@ -350,9 +344,8 @@ static void the_only_voter_restarts_in_a_new_term(void **state)
     they_agree(ALL);
 }
 
-static void no_vote_is_told_before_the_disk_has_it(void **state)
+static void no_vote_is_told_before_the_disk_has_it(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     sim.m[C].disk_stands = true;
     run(BIT(B), BIT(B) | BIT(C), 3 * TIMEOUT_MS);
@@ -362,9 +355,8 @@ static void no_vote_is_told_before_the_disk_has_it(void **state)
     they_agree(BIT(B) | BIT(C));
 }
 
-static void who_has_not_heard_that_it_votes_does_so(void **state)
+static void who_has_not_heard_that_it_votes_does_so(void **)
 {
-    (void)state;
     make_group(1, NO_SNAPSHOTS);
     assert_int_equal(change(A, B, MEMBER_VOTER), 0);
     flush(A);
@@ -373,9 +365,8 @@ static void who_has_not_heard_that_it_votes_does_so(void **state)
     they_agree(ALL);
 }
 
-static void the_better_log_wins_from_an_older_term(void **state)
+static void the_better_log_wins_from_an_older_term(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     assert_int_equal(propose(A), 0);
     flush(A);
@@ -388,9 +379,8 @@ static void the_better_log_wins_from_an_older_term(void **state)
     assert_int_equal(they_agree(BIT(A) | BIT(B)), A);
 }
 
-static void a_roster_may_stand_anywhere_in_a_message(void **state)
+static void a_roster_may_stand_anywhere_in_a_message(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     assert_int_equal(propose(A), 0);
     assert_int_equal(change(A, E, REMOVED), 0);
@@ -399,9 +389,8 @@ static void a_roster_may_stand_anywhere_in_a_message(void **state)
     assert_int_equal(change(they_agree(BIT(B) | BIT(C)), D, REMOVED), 0);
 }
 
-static void an_overwritten_roster_leaves_the_one_before(void **state)
+static void an_overwritten_roster_leaves_the_one_before(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     assert_int_equal(change(A, E, REMOVED), 0);
     while (talk(ALL))
@@ -414,9 +403,8 @@ static void an_overwritten_roster_leaves_the_one_before(void **state)
     assert_null(member_list_find(&at(D)->member_list, ID(E)));
 }
 
-static void entries_that_the_snapshot_covers_are_acknowledged(void **state)
+static void entries_that_the_snapshot_covers_are_acknowledged(void **)
 {
-    (void)state;
     make_group(3, 24);
     while (last(A) < 22)
         they_agree(ALL);
@@ -435,11 +423,10 @@ static void entries_that_the_snapshot_covers_are_acknowledged(void **state)
     assert_int_equal(consensus_matched(at(A), ID(C)), last(A));
 }
 
-static void a_late_pre_vote_deposes_nobody(void **state)
+static void a_late_pre_vote_deposes_nobody(void **)
 {
     uint64_t term;
 
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     term = sim.m[A].raftlog.term;
     run(BIT(A), BIT(A) | BIT(C), 3 * TIMEOUT_MS);
@@ -448,9 +435,8 @@ static void a_late_pre_vote_deposes_nobody(void **state)
     assert_int_equal(sim.m[B].raftlog.term, term);
 }
 
-static void a_leader_that_is_gone_is_replaced_before_the_timeout(void **state)
+static void a_leader_that_is_gone_is_replaced_before_the_timeout(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     consensus_leader_gone(at(B)); /* one that is mistaken disturbs nobody */
     run(ALL, ALL & ~BIT(A), TIMEOUT_MS / 2);
@@ -462,9 +448,8 @@ static void a_leader_that_is_gone_is_replaced_before_the_timeout(void **state)
     assert_true(consensus_serves(at(B)));
 }
 
-static void a_transfer_takes_no_time(void **state)
+static void a_transfer_takes_no_time(void **)
 {
-    (void)state;
     make_group(3, NO_SNAPSHOTS);
     assert_int_equal(propose(A), 0);
     assert_int_equal(consensus_transfer(at(A), ID(B)), DFS_EBUSY);
@@ -475,11 +460,10 @@ static void a_transfer_takes_no_time(void **state)
     assert_true(consensus_serves(at(B)));
 }
 
-static void an_entry_of_a_newer_program_is_never_skipped(void **state)
+static void an_entry_of_a_newer_program_is_never_skipped(void **)
 {
     uint64_t applied;
 
-    (void)state;
     make_group(1, NO_SNAPSHOTS);
     applied = at(A)->applied;
     assert_int_equal(consensus_propose(at(A), &(struct entry){.op = ENTRY_FEATURE + 100}), 0);

@@ -190,9 +190,8 @@ static bool cut_power_at(struct direction d, uint64_t step, unsigned *marked)
     return cut;
 }
 
-static void test_a_power_cut_at_each_call(void **state)
+static void test_a_power_cut_at_each_call(void **)
 {
-    (void)state;
     for (size_t i = 0; i < DIRECTIONS; i++) {
         unsigned marked = 0;
 
@@ -229,18 +228,16 @@ static bool fail_call(struct direction d, uint64_t nth)
     return failed;
 }
 
-static void test_an_error_at_each_call(void **state)
+static void test_an_error_at_each_call(void **)
 {
-    (void)state;
     fault_install(NULL);
     for (uint64_t nth = 1; fail_call(directions[1], nth);)
         nth++;
     fault_remove();
 }
 
-static int add_to_crc(void *crc, struct bytes piece, uint64_t modified_ns)
+static int add_to_crc(void *crc, struct bytes piece, uint64_t)
 {
-    (void)modified_ns;
     *(uint32_t *)crc = crc32c(*(uint32_t *)crc, piece.p, piece.n);
     return 0;
 }
@@ -259,9 +256,8 @@ static uint32_t exported_crc(struct crig *c)
 }
 
 /* The copy stops after its first step, and the replica is served in that state. */
-static void test_late_records_need_no_room_of_their_own(void **state)
+static void test_late_records_need_no_room_of_their_own(void **)
 {
-    (void)state;
     for (const struct direction *whole = directions; !whole->seeds; whole++) {
         struct direction d = {whole->from, whole->to, .in_place = true};
         char dir[PATH_MAX];
@@ -288,12 +284,11 @@ static void test_late_records_need_no_room_of_their_own(void **state)
 }
 
 /* The call that creates the new .dat fails, which shows what had been done before. */
-static void test_a_full_disk_gives_its_reserve_before_the_table_is_written(void **state)
+static void test_a_full_disk_gives_its_reserve_before_the_table_is_written(void **)
 {
     char dir[PATH_MAX];
     struct crig c;
 
-    (void)state;
     assert_int_equal(disk_mkdir(new_path(dir)), 0);
     make_history(&c, dir, directions[0]);
     struct disk_location *loc = c.r.e.store->locations[0];

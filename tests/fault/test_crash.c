@@ -452,13 +452,12 @@ static uint64_t from_env(const char *name, uint64_t otherwise)
     return text != NULL && text[0] != '\0' ? strtoull(text, NULL, 10) : otherwise;
 }
 
-static void nothing_promised_is_lost(void **state)
+static void nothing_promised_is_lost(void **)
 {
     uint64_t runs = from_env("DFS_CRASH_RUNS", 200), first = from_env("DFS_CRASH_SEED", 1);
     struct totals t = {0};
     uint32_t wrong = 0;
 
-    (void)state;
     for (uint64_t i = 0; i < runs; i++)
         wrong += run_once(first + i, 0, false, true, &t);
     print_message("%llu cuts from seed %llu on, %u writes acknowledged, %u vacuums committed, %u volumes read-only after it\n",
@@ -481,21 +480,18 @@ static void must_be_seen(unsigned lies, bool publish_early)
     fail_msg("%d runs without that promise, and nothing was lost: the test is blind", BLIND_RUNS);
 }
 
-static void a_missing_sync_is_seen(void **state)
+static void a_missing_sync_is_seen(void **)
 {
-    (void)state;
     must_be_seen(SIMDISK_LIE_FDATASYNC, false);
 }
 
-static void a_missing_sync_of_the_folder_is_seen(void **state)
+static void a_missing_sync_of_the_folder_is_seen(void **)
 {
-    (void)state;
     must_be_seen(SIMDISK_LIE_FOLDER_FSYNC, false);
 }
 
-static void publishing_before_the_flush_is_seen(void **state)
+static void publishing_before_the_flush_is_seen(void **)
 {
-    (void)state;
     must_be_seen(0, true);
 }
 

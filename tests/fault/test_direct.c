@@ -280,9 +280,8 @@ static void hold_flush_and_pieces(void)
 
 /* ---- order ---- */
 
-static void eight_pieces_are_under_way_and_land_backwards(void **state)
+static void eight_pieces_are_under_way_and_land_backwards(void **)
 {
-    (void)state;
     for (int staged = 0; staged < 2; staged++) {
         prepare();
         s.o.stage_bytes = staged ? CHUNK_BYTES : sizeof noise;
@@ -306,9 +305,8 @@ static void eight_pieces_are_under_way_and_land_backwards(void **state)
     }
 }
 
-static void batches_written_during_a_flush_wait_for_the_next(void **state)
+static void batches_written_during_a_flush_wait_for_the_next(void **)
 {
-    (void)state;
     for (int mode = WRITE_CACHE_ON; mode <= WRITE_CACHE_OFF; mode++) {
         prepare();
         s.o.write_cache = mode;
@@ -330,9 +328,8 @@ static void batches_written_during_a_flush_wait_for_the_next(void **state)
     }
 }
 
-static void nothing_is_written_during_a_flush_that_seeks(void **state)
+static void nothing_is_written_during_a_flush_that_seeks(void **)
 {
-    (void)state;
     for (int flushes = DISK_LATENCY_FAST; flushes <= DISK_LATENCY_SLOW; flushes++) {
         prepare();
         s.o.disk_reads = DISK_LATENCY_SLOW;
@@ -356,9 +353,8 @@ static void nothing_is_written_during_a_flush_that_seeks(void **state)
     }
 }
 
-static void many_small_records_are_written_during_a_flush(void **state)
+static void many_small_records_are_written_during_a_flush(void **)
 {
-    (void)state;
     begin(HELD_FLUSHED);
     put(1, ONE_PIECE);
     await_held(HELD_FLUSHED, 1);
@@ -370,9 +366,8 @@ static void many_small_records_are_written_during_a_flush(void **state)
     end_with_failures(0);
 }
 
-static void a_key_stands_in_one_batch_at_a_time(void **state)
+static void a_key_stands_in_one_batch_at_a_time(void **)
 {
-    (void)state;
     begin(0);
     hold_flush_and_pieces();
     struct write *stranger = new_write(1, ONE_PIECE);
@@ -393,9 +388,8 @@ static void a_key_stands_in_one_batch_at_a_time(void **state)
     end();
 }
 
-static void the_seal_truncates_nothing_in_flight(void **state)
+static void the_seal_truncates_nothing_in_flight(void **)
 {
-    (void)state;
     prepare();
     s.o.size_limit_bytes = 5 * MIB; /* with room for blocks asked for ahead, which a seal gives back */
     open_store(0);
@@ -408,11 +402,10 @@ static void the_seal_truncates_nothing_in_flight(void **state)
     end_with_failures(1);
 }
 
-static void more_volumes_are_busy_than_there_are_batches(void **state)
+static void more_volumes_are_busy_than_there_are_batches(void **)
 {
     const uint32_t volumes = 72;
 
-    (void)state;
     begin(HELD_PIECE);
     location_queues_drain(s.e.store->locations[0]); /* their windows reach this size only after a while of load */
     for (uint32_t i = 1; i < volumes; i++)
@@ -432,12 +425,11 @@ static void more_volumes_are_busy_than_there_are_batches(void **state)
 }
 
 /* The device can merge only flushes that are waiting at the same time.  Still, each write depends on the flush of its own file alone. */
-static void fifty_volumes_are_flushed_at_once(void **state)
+static void fifty_volumes_are_flushed_at_once(void **)
 {
     const uint32_t volumes = 50, good = 30;
     uint32_t stored = 0, failed = 0;
 
-    (void)state;
     begin(0);
     for (uint32_t i = 1; i < volumes; i++)
         assert_int_equal(engine_allocate(&s.e, VOLUME + i), 0);
@@ -480,7 +472,7 @@ static void fifty_volumes_are_flushed_at_once(void **state)
 }
 
 /* Records begin and end on a boundary, and right before and after one. */
-static void pieces_are_whole_blocks_or_there_are_none(void **state)
+static void pieces_are_whole_blocks_or_there_are_none(void **)
 {
     static const struct {
         uint32_t bytes;
@@ -488,7 +480,6 @@ static void pieces_are_whole_blocks_or_there_are_none(void **state)
     } blocks[] = {{512, true}, {BLOCK, true}, {DISK_DIRECT_BLOCK_MAX, true}, {3 * BLOCK, false}, {5000, false}, {MIB, false}};
     static const int ends[] = {0, 0, -8, 8, 16, 0};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(blocks); i++) {
         prepare();
         s.block_bytes = blocks[i].bytes;
@@ -507,7 +498,7 @@ static void pieces_are_whole_blocks_or_there_are_none(void **state)
 
 /* ---- errors ---- */
 
-static void a_failed_open_or_fallocate_fails_no_write(void **state)
+static void a_failed_open_or_fallocate_fails_no_write(void **)
 {
     static const struct {
         enum fault_call call;
@@ -515,7 +506,6 @@ static void a_failed_open_or_fallocate_fails_no_write(void **state)
         uint64_t pieces; /* with one of the next write */
     } cases[] = {{FAULT_OPEN, EMFILE, 1}, {FAULT_OPEN, EINVAL, 0}, {FAULT_FALLOCATE, EOPNOTSUPP, 4}, {FAULT_FALLOCATE, ENOSPC, 4}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         begin(0);
         int rule = fault_add(&(struct fault_rule){.calls = FAULT(cases[i].call), .path_has = DAT, .every = 1, .err = cases[i].err});
@@ -528,9 +518,8 @@ static void a_failed_open_or_fallocate_fails_no_write(void **state)
     }
 }
 
-static void a_head_that_the_disk_rejects_is_a_failed_flush(void **state)
+static void a_head_that_the_disk_rejects_is_a_failed_flush(void **)
 {
-    (void)state;
     begin(0);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_SYNC_FILE_RANGE), .path_has = DAT, .every = 1, .err = EIO});
     assert_int_equal(response_to(put(1, THREE_PIECES)), DFS_EIO);
@@ -538,7 +527,7 @@ static void a_head_that_the_disk_rejects_is_a_failed_flush(void **state)
     end_with_failures(1);
 }
 
-static void a_middle_piece_fails(void **state)
+static void a_middle_piece_fails(void **)
 {
     static const struct {
         struct held_fate fate;
@@ -547,7 +536,6 @@ static void a_middle_piece_fails(void **state)
         {{EIO, BLOCK}, DFS_EIO}, {{ENOSPC, BLOCK}, DFS_ENOSPC}, {{EINVAL, 0}, 0}, {{ENOMEM, 0}, 0}, {{0, BLOCK}, 0}, {{0, 700}, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
         int rc = cases[i / 2].rc;
 
@@ -570,9 +558,8 @@ static void a_middle_piece_fails(void **state)
     }
 }
 
-static void a_failed_flush_waits_for_the_pieces_after_it(void **state)
+static void a_failed_flush_waits_for_the_pieces_after_it(void **)
 {
-    (void)state;
     begin(0);
     assert_int_equal(response_to(put(9, ONE_PIECE)), 0);
     hold_flush_and_pieces();
@@ -587,9 +574,8 @@ static void a_failed_flush_waits_for_the_pieces_after_it(void **state)
     end_with_failures(2);
 }
 
-static void a_staging_file_fails_between_two_pieces(void **state)
+static void a_staging_file_fails_between_two_pieces(void **)
 {
-    (void)state;
     prepare();
     s.o.stage_bytes = MIB;
     open_store(HELD_PIECE);
@@ -625,11 +611,10 @@ static void *stop_main(void *arg)
     return arg;
 }
 
-static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **state)
+static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **)
 {
     void *(*const mains[])(void *) = {vacuum_main, remount_main, stop_main};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(mains); i++) {
         pthread_t thread;
 
@@ -651,15 +636,13 @@ static void vacuum_unmount_and_stop_wait_for_what_is_under_way(void **state)
     }
 }
 
-static int scrub_pace(void *arg, uint64_t bytes)
+static int scrub_pace(void *, uint64_t)
 {
-    (void)arg, (void)bytes;
     return 0;
 }
 
-static void scrub_found(void *arg, uint64_t key, bool repaired, const char *what)
+static void scrub_found(void *, uint64_t key, bool repaired, const char *)
 {
-    (void)arg, (void)what;
     CHECK(key == 1 && repaired);
 }
 
@@ -681,12 +664,11 @@ static void *scrub_main(void *record)
     return NULL;
 }
 
-static void the_scrub_writes_between_runs(void **state)
+static void the_scrub_writes_between_runs(void **)
 {
     pthread_t thread;
     size_t n;
 
-    (void)state;
     begin(0);
     assert_int_equal(response_to(put(1, ONE_PIECE)), 0);
     char *intact = vrig_read_file(s.dir, DAT, &n);
@@ -864,12 +846,11 @@ static uint64_t setting(const char *name, uint64_t otherwise)
     return text == NULL ? otherwise : strtoull(text, NULL, 10);
 }
 
-static void nothing_is_lost_or_made_up(void **state)
+static void nothing_is_lost_or_made_up(void **)
 {
     static const enum durability durabilities[] = {DURABILITY_GROUP, DURABILITY_PACED, DURABILITY_GROUP, DURABILITY_NONE};
     uint64_t first = setting("DFS_CRASH_SEED", 1), runs = setting("DFS_CRASH_RUNS", 80);
 
-    (void)state;
     for (seed = first; seed < first + runs; seed++) {
         if (!vrig_is_tried())
             continue;
@@ -916,11 +897,10 @@ static void cut_power_and_judge(void)
 }
 
 /* The power fails within the piece, before the flush, and after it, while a second client waits. */
-static void a_lone_client_loses_nothing(void **state)
+static void a_lone_client_loses_nothing(void **)
 {
     static const unsigned steps[] = {HELD_PIECE, HELD_FLUSH, HELD_FLUSHED};
 
-    (void)state;
     for (seed = 0; seed < 2 * ARRAY_LEN(steps); seed++) {
         unsigned step = steps[seed % ARRAY_LEN(steps)];
 
@@ -946,11 +926,10 @@ static void a_lone_client_loses_nothing(void **state)
 }
 
 /* A direct batch follows a cached one that has not been flushed yet. */
-static void the_end_of_the_budget_loses_nothing(void **state)
+static void the_end_of_the_budget_loses_nothing(void **)
 {
     const uint64_t far_ms = (uint64_t)1 << 44; /* so that the budget does not return */
 
-    (void)state;
     for (seed = 0; seed < 6; seed++) {
         prepare();
         s.o.write_cache = WRITE_CACHE_AUTO;
@@ -972,9 +951,8 @@ static void the_end_of_the_budget_loses_nothing(void **state)
 }
 
 /* One batch of three blobs that contain records, and every choice of its four pieces. */
-static void a_kill_makes_no_files_of_the_records_in_a_blob(void **state)
+static void a_kill_makes_no_files_of_the_records_in_a_blob(void **)
 {
-    (void)state;
     for (seed = 0; seed < 1u << 4; seed++) {
         if (!vrig_is_tried())
             continue;

@@ -98,9 +98,8 @@ static bool interrupt(bool is_kill, uint64_t n)
     return !written;
 }
 
-static void every_step_is_survived(void **state)
+static void every_step_is_survived(void **)
 {
-    (void)state;
     for (int is_kill = 0; is_kill <= 1; is_kill++) {
         uint64_t n = 1;
 
@@ -112,14 +111,13 @@ static void every_step_is_survived(void **state)
 }
 
 /* The seeds above need not produce each of these. */
-static void a_superblock_that_was_not_flushed_is_quarantined(void **state)
+static void a_superblock_that_was_not_flushed_is_quarantined(void **)
 {
     static const struct {
         const char *content;
         size_t n;
     } torn[] = {{"", 0}, {"\3\0\0", 3}, {"\0\0\0\0\0\0\0\0", SUPERBLOCK_BYTES}, {"garbage!", SUPERBLOCK_BYTES}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(torn); i++) {
         char *root = tmpdir_new("first"), *dir = tmpdir_path(root, "data"), *dat = tmpdir_path(dir, "1.dat");
 

@@ -18,10 +18,8 @@ static void on_message(struct grpc_call *call, struct bytes m)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
-    (void)status;
-    (void)text;
     ((struct pair *)grpc_call_server_arg(call))->closed++;
 }
 
@@ -71,23 +69,20 @@ static void end_everywhere(enum bad_link_end end, uint64_t step, uint32_t deadli
     }
 }
 
-static void test_cut_at_every_byte(void **state)
+static void test_cut_at_every_byte(void **)
 {
-    (void)state;
     end_everywhere(LINK_CUT, 1, DEADLINE_MS, GRPC_UNAVAILABLE);
 }
 
-static void test_silent(void **state)
+static void test_silent(void **)
 {
-    (void)state;
     end_everywhere(LINK_SILENT, 17, SILENCE_MS, GRPC_DEADLINE_EXCEEDED);
 }
 
 /* Without a deadline, the missing response to a ping ends the call. */
-static void test_silent_without_deadline(void **state)
+static void test_silent_without_deadline(void **)
 {
     struct h2_times usual = h2_times;
-    (void)state;
     h2_times.ping_after_ms = 40;
     h2_times.ping_wait_ms = 60;
     h2_times.tick_ms = 10;
@@ -95,31 +90,27 @@ static void test_silent_without_deadline(void **state)
     h2_times = usual;
 }
 
-static void test_refused(void **state)
+static void test_refused(void **)
 {
-    (void)state;
     assert_int_equal(call_over((struct bad_link){.refused = true}, 30, DEADLINE_MS), GRPC_UNAVAILABLE);
 }
 
-static void test_torn(void **state)
+static void test_torn(void **)
 {
-    (void)state;
     assert_int_equal(call_over((struct bad_link){.step_bytes = 1, .stutter = 2}, 30, DEADLINE_MS), GRPC_OK);
     assert_int_equal(call_over((struct bad_link){.dialed = true, .step_bytes = 777, .stutter = 3}, LARGE_BYTES, DEADLINE_MS), GRPC_OK);
     assert_int_equal(call_over((struct bad_link){.accepted = true, .step_bytes = 777, .stutter = 3}, LARGE_BYTES, DEADLINE_MS), GRPC_OK);
     assert_int_equal(call_over((struct bad_link){.step_bytes = 50, .pause_ms = 2}, 30, DEADLINE_MS), GRPC_OK);
 }
 
-static int install(void **state)
+static int install(void **)
 {
-    (void)state;
     bad_link_install();
     return 0;
 }
 
-static int clean_up(void **state)
+static int clean_up(void **)
 {
-    (void)state;
     bad_link_remove();
     return 0;
 }

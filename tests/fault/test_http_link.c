@@ -30,35 +30,30 @@ struct told {
     size_t bytes, wrong;
 };
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *)
 {
-    (void)call;
-    (void)head;
     ((struct told *)arg)->heads++;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct told *t = arg;
-    (void)call;
     for (size_t i = 0; i < in.n; i++)
         t->wrong += in.p[i] != rig_pattern(t->bytes++);
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct told *t = arg;
-    (void)call;
     t->rc = rc;
     t->status = status;
     t->dones++;
     loop_stop(loop);
 }
 
-static void too_late(void *arg)
+static void too_late(void *)
 {
-    (void)arg;
     fail_msg("a call did not end");
 }
 
@@ -89,10 +84,9 @@ static struct told ask(const char *path, size_t n, size_t want, uint32_t deadlin
     return t;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     struct http_client_options o;
-    (void)state;
     bad_link_install();
     rig_init(&rig, 1);
     rig.opts.head_timeout_ms = rig.opts.body_timeout_ms = rig.opts.idle_timeout_ms = 500;
@@ -106,9 +100,8 @@ static int setup(void **state)
 }
 
 /* The server lets go of what the client knows nothing of any more, and has closed each request once: rig_stop(). */
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_client_free(client);
     loop_timer_release(&patience);
     loop_free(loop);
@@ -141,21 +134,18 @@ static void end_everywhere(enum bad_link_end end, uint64_t step, uint32_t deadli
     }
 }
 
-static void test_cut_at_every_byte(void **state)
+static void test_cut_at_every_byte(void **)
 {
-    (void)state;
     end_everywhere(LINK_CUT, 1, DEADLINE_MS, DFS_ECLOSED);
 }
 
-static void test_silent(void **state)
+static void test_silent(void **)
 {
-    (void)state;
     end_everywhere(LINK_SILENT, 23, SILENCE_MS, DFS_ETIMEOUT);
 }
 
-static void test_refused(void **state)
+static void test_refused(void **)
 {
-    (void)state;
     bad_link_add(&(struct bad_link){.port = rig.port, .refused = true});
     assert_int_equal(ask("/hello", 0, 0, DEADLINE_MS).rc, DFS_EUNAVAILABLE);
     bad_link_clear();
@@ -178,9 +168,8 @@ static const struct {
 };
 #define BODIES (sizeof bodies / sizeof bodies[0])
 
-static void test_cut_in_bodies(void **state)
+static void test_cut_in_bodies(void **)
 {
-    (void)state;
     for (size_t k = 0; k < BODIES * 4; k++) {
         size_t up = bodies[k / 4].up, down = bodies[k / 4].down, most = up > down ? up : down;
         struct bad_link link = {.port = rig.port, .dialed = k % 2 == 0, .accepted = k % 2 != 0, .end = LINK_CUT, .of_sent = k / 2 % 2 != 0};
@@ -195,9 +184,8 @@ static void test_cut_in_bodies(void **state)
 }
 
 /* Sockets that move a few bytes at a time, and mostly nothing. */
-static void test_torn(void **state)
+static void test_torn(void **)
 {
-    (void)state;
     for (int i = 0; i < 6; i++) {
         bad_link_add(&(struct bad_link){.port = rig.port, .dialed = i % 2 != 0, .accepted = i % 3 != 0,
                                         .step_bytes = i < 3 ? 7 : 1499, .stutter = i < 3 ? 1 : 5});
@@ -207,9 +195,8 @@ static void test_torn(void **state)
     }
 }
 
-static void test_slow(void **state)
+static void test_slow(void **)
 {
-    (void)state;
     bad_link_add(&(struct bad_link){.port = rig.port, .step_bytes = 50, .pause_ms = 2});
     assert_int_equal(ask("/echo", UPLOAD_BYTES, UPLOAD_BYTES, DEADLINE_MS).rc, 0);
     bad_link_clear();

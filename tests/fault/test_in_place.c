@@ -175,13 +175,12 @@ static char *read_dat(const struct scene *s, size_t *n)
 
 /* ---- while the volume is served ---- */
 
-static void the_result_is_that_of_a_whole_copy(void **state)
+static void the_result_is_that_of_a_whole_copy(void **)
 {
     struct scene s, whole;
     char command[3 * PATH_MAX];
     size_t n, whole_n;
 
-    (void)state;
     write_volume(&s);
     (void)snprintf(command, sizeof command, "cp -r '%s' '%s'", s.dir, new_dir(&whole));
     assert_int_equal(system(command), 0);
@@ -205,14 +204,13 @@ static void the_result_is_that_of_a_whole_copy(void **state)
 }
 
 /* A whole copy, or a single step, would fit in half of the free space, but the directory would then reject writes. */
-static void it_leaves_the_room_that_writes_need(void **state)
+static void it_leaves_the_room_that_writes_need(void **)
 {
     const uint64_t reserve_bytes = DISK_BYTES / 4;
     struct store_options o;
     struct scene s;
     struct stat st;
 
-    (void)state;
     write_volume(&s);
     engine_options(&o, s.dir);
     store_options_min_free(&o, (struct min_free){.bytes = reserve_bytes});
@@ -235,25 +233,22 @@ struct collected {
     size_t n;
 };
 
-static int collect(void *arg, struct bytes piece, uint64_t modified_ns)
+static int collect(void *arg, struct bytes piece, uint64_t)
 {
     struct collected *c = arg;
 
-    (void)modified_ns;
     c->bytes = realloc(c->bytes, c->n + piece.n + 1);
     memcpy(c->bytes + c->n, piece.p, piece.n);
     c->n += piece.n;
     return 0;
 }
 
-static int no_pause(void *arg, uint64_t bytes)
+static int no_pause(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     return 0;
 }
 
-static void an_unfinished_one_serves_everything_and_goes_on(void **state)
+static void an_unfinished_one_serves_everything_and_goes_on(void **)
 {
     struct scrub_pass pass = {.volume_id = VOLUME, .pace = no_pause};
     struct collected copy = {0};
@@ -262,7 +257,6 @@ static void an_unfinished_one_serves_everything_and_goes_on(void **state)
     struct scene s;
     size_t n;
 
-    (void)state;
     stop_halfway(&s);
     char *dat = read_dat(&s, &n);
     assert_int_equal(superblock_decode(bytes_of(dat, n), &sb), DFS_EVERSION); /* for earlier releases and SeaweedFS */
@@ -294,12 +288,11 @@ static void *run_vacuum(void *s)
 }
 
 /* A read of the old file is held until that part of it has been truncated. */
-static void a_read_that_is_overtaken_is_repeated(void **state)
+static void a_read_that_is_overtaken_is_repeated(void **)
 {
     struct engine_op op = {.kind = ENGINE_GET, .fid = fid_of(1)};
     struct scene s;
 
-    (void)state;
     stop_halfway(&s);
     fault_install(NULL);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .delay_ms = FAULT_UNTIL_RELEASED});
@@ -316,14 +309,13 @@ static void a_read_that_is_overtaken_is_repeated(void **state)
     engine_close(&s.e);
 }
 
-static void a_reader_of_the_old_file_keeps_it_whole(void **state)
+static void a_reader_of_the_old_file_keeps_it_whole(void **)
 {
     struct scene s;
     struct stat st;
     pthread_t thread;
     void *result;
 
-    (void)state;
     write_volume(&s);
     open_store(&s);
     struct volume *v = store_get(s.e.store, VOLUME);
@@ -345,12 +337,11 @@ static void a_reader_of_the_old_file_keeps_it_whole(void **state)
     expect_recovery(&s);
 }
 
-static void a_file_with_another_link_is_not_truncated(void **state)
+static void a_file_with_another_link_is_not_truncated(void **)
 {
     char backup[2 * PATH_MAX];
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     (void)snprintf(backup, sizeof backup, "%s/backup", s.dir);
     open_store(&s);
@@ -369,12 +360,11 @@ static bool allow_steps(const void *count)
     return fault_count(FAULT_FTRUNCATE) < *(const uint64_t *)count;
 }
 
-static void a_stop_does_not_wait_for_the_copy(void **state)
+static void a_stop_does_not_wait_for_the_copy(void **)
 {
     uint64_t steps = 1;
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     open_store(&s);
     store_on_vacuum_step(s.e.store, allow_steps, &steps);
@@ -389,19 +379,17 @@ static void a_stop_does_not_wait_for_the_copy(void **state)
 
 /* ---- the trash ---- */
 
-static int forget_trash(void **state)
+static int forget_trash(void **)
 {
-    (void)state;
     keeps_trash = false;
     return 0;
 }
 
-static void undo_is_endangered_only_before_writes_need_the_space(void **state)
+static void undo_is_endangered_only_before_writes_need_the_space(void **)
 {
     const uint64_t evicting_below = DISK_BYTES / 20;
     struct scene s;
 
-    (void)state;
     keeps_trash = true;
     write_volume(&s);
     open_store(&s);
@@ -418,11 +406,10 @@ static void undo_is_endangered_only_before_writes_need_the_space(void **state)
     engine_close(&s.e);
 }
 
-static void deletes_leave_the_ballast_to_an_unfinished_copy(void **state)
+static void deletes_leave_the_ballast_to_an_unfinished_copy(void **)
 {
     struct scene s;
 
-    (void)state;
     stop_halfway(&s);
     fill_disk(disk_system_ops());
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FTRUNCATE), .first = 1, .every = 1, .err = ENOSPC});
@@ -452,9 +439,8 @@ static int tell_room_after_evictions(const char *path, struct statvfs *out)
     return tell_little_space(path, out);
 }
 
-static void a_dropped_volume_is_whole_or_gone(void **state)
+static void a_dropped_volume_is_whole_or_gone(void **)
 {
-    (void)state;
     keeps_trash = true;
     for (evictions = 0; evictions < 3; evictions++) {
         uint64_t dropped_ns = 0;
@@ -479,11 +465,10 @@ static void a_dropped_volume_is_whole_or_gone(void **state)
 
 /* ---- recovery ---- */
 
-static void a_start_serves_it_while_the_copy_cannot_go_on(void **state)
+static void a_start_serves_it_while_the_copy_cannot_go_on(void **)
 {
     enum { FULL, FULL_WITHOUT_INDEX, PROTECTED, CASES };
 
-    (void)state;
     for (int i = 0; i < CASES; i++) {
         struct scene s;
 
@@ -518,11 +503,10 @@ static void maintain(struct scene *s)
     store_load_wait(s->e.store);
 }
 
-static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **state)
+static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **)
 {
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     assert_int_equal(unlink(path_of(&s, ".idx")), 0);
     fill_disk(disk_system_ops());
@@ -548,11 +532,10 @@ static void a_repair_that_lacked_space_is_repeated_when_there_is_more(void **sta
 }
 
 /* The last tombstones have filled the disk, and their entries were never written. */
-static void missing_entries_need_no_room_for_a_second_index(void **state)
+static void missing_entries_need_no_room_for_a_second_index(void **)
 {
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     fill_disk(disk_system_ops());
     open_store(&s);
@@ -578,11 +561,10 @@ static void missing_entries_need_no_room_for_a_second_index(void **state)
     expect_recovery(&s);
 }
 
-static void a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum(void **state)
+static void a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum(void **)
 {
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     int fd = open(path_of(&s, ".dat"), O_WRONLY | O_APPEND);
 
@@ -599,12 +581,11 @@ static void a_torn_tail_that_cannot_be_saved_does_not_prevent_a_vacuum(void **st
     expect_recovery(&s);
 }
 
-static void a_damaged_map_changes_nothing(void **state)
+static void a_damaged_map_changes_nothing(void **)
 {
     struct scene s;
     uint8_t byte;
 
-    (void)state;
     stop_halfway(&s);
     engine_close(&s.e);
     int fd = open(path_of(&s, ".cpm"), O_RDWR);
@@ -621,11 +602,10 @@ static void a_damaged_map_changes_nothing(void **state)
     expect_recovery(&s);
 }
 
-static void a_torn_version_byte_is_restored(void **state)
+static void a_torn_version_byte_is_restored(void **)
 {
     static const uint8_t torn[] = {0, NEEDLE_V2, NEEDLE_V2 | DEFERRED_FLAG, 0xff};
 
-    (void)state;
     for (size_t i = 0; i < sizeof torn; i++) {
         struct scene s;
 
@@ -644,11 +624,10 @@ static void a_torn_version_byte_is_restored(void **state)
     }
 }
 
-static void any_failing_call_leaves_a_right_volume(void **state)
+static void any_failing_call_leaves_a_right_volume(void **)
 {
     bool failed = true;
 
-    (void)state;
     for (uint64_t call = 1; failed; call += stride) {
         struct scene s;
 
@@ -703,9 +682,8 @@ static bool interrupt_at(uint64_t call, bool kills)
     return reached;
 }
 
-static void a_power_failure_or_a_kill_at_any_call_loses_nothing(void **state)
+static void a_power_failure_or_a_kill_at_any_call_loses_nothing(void **)
 {
-    (void)state;
     for (int kills = 0; kills < 2; kills++) {
         uint64_t call = 1 + kills % stride;
 
@@ -734,12 +712,11 @@ static void exhaust_disk(const struct disk_ops *ops)
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = ".cpx", .err = ENOSPC});
 }
 
-static void the_old_index_is_restored_if_its_space_does_not_suffice(void **state)
+static void the_old_index_is_restored_if_its_space_does_not_suffice(void **)
 {
     struct scrub_pass pass = {.volume_id = VOLUME, .pace = no_pause};
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     open_store(&s);
     exhaust_disk(disk_system_ops());
@@ -759,11 +736,10 @@ static void the_old_index_is_restored_if_its_space_does_not_suffice(void **state
     expect_recovery(&s);
 }
 
-static void an_old_index_that_cannot_be_restored_is_rebuilt(void **state)
+static void an_old_index_that_cannot_be_restored_is_rebuilt(void **)
 {
     struct scene s;
 
-    (void)state;
     write_volume(&s);
     exhaust_disk(disk_system_ops());
     open_store(&s);
@@ -778,11 +754,10 @@ static void an_old_index_that_cannot_be_restored_is_rebuilt(void **state)
     expect_recovery(&s);
 }
 
-static void a_power_failure_without_the_old_index_loses_nothing(void **state)
+static void a_power_failure_without_the_old_index_loses_nothing(void **)
 {
     bool has_swapped = false;
 
-    (void)state;
     for (uint64_t call = 1; !has_swapped; call += (stride + 1) / 2) {
         struct scene s, after;
 

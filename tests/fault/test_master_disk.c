@@ -147,23 +147,20 @@ static void end_at_each_call(bool has_old_state)
     }
 }
 
-static void the_end_comes_at_each_call(void **state)
+static void the_end_comes_at_each_call(void **)
 {
-    (void)state;
     end_at_each_call(false);
 }
 
-static void the_end_comes_at_each_call_of_an_import(void **state)
+static void the_end_comes_at_each_call_of_an_import(void **)
 {
-    (void)state;
     end_at_each_call(true);
 }
 
-static void each_call_fails_once(void **state)
+static void each_call_fails_once(void **)
 {
     uint64_t n = 1;
 
-    (void)state;
     for (bool struck = true; struck; n++) {
         char *dir = tmpdir_new("master");
         struct issued_ids l = {0};
@@ -181,12 +178,11 @@ static void each_call_fails_once(void **state)
     assert_true(n > 50);
 }
 
-static void the_reserve_bridges_a_full_disk(void **state)
+static void the_reserve_bridges_a_full_disk(void **)
 {
     struct lone_master m = {.dir = tmpdir_new("master")};
     int rule;
 
-    (void)state;
     fault_install(NULL);
     assert_int_equal(lone_master_open(&m), 0);
     assert_int_equal(lone_master_written(&m), 0);
@@ -199,13 +195,12 @@ static void the_reserve_bridges_a_full_disk(void **state)
     tmpdir_free(m.dir);
 }
 
-static void a_log_that_is_removed_in_use_is_written_again(void **state)
+static void a_log_that_is_removed_in_use_is_written_again(void **)
 {
     struct lone_master m = {.dir = tmpdir_new("master")};
     char *raft = tmpdir_path(m.dir, "raft");
     struct issued_ids l = {0};
 
-    (void)state;
     assert_int_equal(lone_master_open(&m), 0);
     assert_int_equal(lone_master_written(&m), 0);
     tmpdir_remove(raft);
@@ -216,14 +211,13 @@ static void a_log_that_is_removed_in_use_is_written_again(void **state)
     tmpdir_free(m.dir);
 }
 
-static void every_damage_is_noticed(void **state)
+static void every_damage_is_noticed(void **)
 {
     char *dir = tmpdir_new("master"), *path = tmpdir_path(dir, "raft/log"), *file = NULL;
     struct issued_ids l = {0};
     struct raftlog j = {0};
     size_t n;
 
-    (void)state;
     assert_true(live(dir, &l));
     assert_int_equal(disk_read_file(path, RAFTLOG_FILE_MAX, &file, &n), 0);
     for (size_t at = 0; at < n; at++) {

@@ -40,22 +40,19 @@ static char *root;
 /* Only the simulated disk can tell whether a flush was made, so the real one is spared them, and the ballast too. */
 static struct disk_ops quick_ops;
 
-static int skip_flush(int fd)
+static int skip_flush(int)
 {
-    (void)fd;
     return 0;
 }
 
-static int reject_fallocate(int fd, int mode, off_t pos, off_t n)
+static int reject_fallocate(int, int, off_t, off_t)
 {
-    (void)fd, (void)mode, (void)pos, (void)n;
     errno = EOPNOTSUPP;
     return -1;
 }
 
-static int use_quick_disk(void **state)
+static int use_quick_disk(void **)
 {
-    (void)state;
     quick_ops = *disk_system_ops();
     quick_ops.fsync = quick_ops.fdatasync = skip_flush;
     quick_ops.fallocate = reject_fallocate;
@@ -167,11 +164,10 @@ static void write_history(struct rig *r)
     assert_int_equal(disk_list(template.top, copy_entry, &(struct tree_copy){template.top, r->top}), 0);
 }
 
-static int pace(void *arg, uint32_t dir_index, uint64_t bytes)
+static int pace(void *arg, uint32_t, uint64_t bytes)
 {
     struct rig *r = arg;
 
-    (void)dir_index;
     if (bytes > 0 && r->writes_during) {
         r->writes_during = false;
         r->has_during = put(r, DURING) == 0;
@@ -179,9 +175,8 @@ static int pace(void *arg, uint32_t dir_index, uint64_t bytes)
     return r->cancel_at != 0 && --r->cancel_at == 0 ? DFS_ECANCELLED : 0;
 }
 
-static uint32_t generation(void *arg)
+static uint32_t generation(void *)
 {
-    (void)arg;
     return GENERATION;
 }
 
@@ -301,12 +296,11 @@ static bool serve_alone(struct rig *r, enum dirs dirs)
     return wrote;
 }
 
-static void test_a_power_cut_at_each_step(void **state)
+static void test_a_power_cut_at_each_step(void **)
 {
     enum { CRASHES = 2 };
     uint64_t step = 0;
 
-    (void)state;
     for (bool cut = true; cut;) {
         struct rig r = {0}, after[CRASHES];
 
@@ -338,11 +332,10 @@ static void test_a_power_cut_at_each_step(void **state)
     print_message("%u steps\n", (unsigned)step);
 }
 
-static void test_each_call_fails(void **state)
+static void test_each_call_fails(void **)
 {
     uint64_t nth = 0;
 
-    (void)state;
     for (bool hit = true; hit;) {
         struct rig r = {0};
 
@@ -364,12 +357,11 @@ static void test_each_call_fails(void **state)
     print_message("%u calls\n", (unsigned)nth);
 }
 
-static void test_a_cancelled_move_leaves_nothing(void **state)
+static void test_a_cancelled_move_leaves_nothing(void **)
 {
     struct rig r = {0};
     int rc = DFS_ECANCELLED;
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     for (unsigned at = 1; rc == DFS_ECANCELLED; at++) {
@@ -383,11 +375,10 @@ static void test_a_cancelled_move_leaves_nothing(void **state)
     engine_close(&r.e);
 }
 
-static void test_a_source_that_cannot_be_removed(void **state)
+static void test_a_source_that_cannot_be_removed(void **)
 {
     struct rig r = {0};
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     fault_add(&(struct fault_rule){.calls = FAULT_MUTATING, .path_has = "/source/7.", .every = 1, .err = EROFS});
@@ -417,11 +408,10 @@ static void change_byte(const char *dir, const char *name, uint64_t pos)
     free(path);
 }
 
-static void test_a_corrupt_record_stays_corrupt(void **state)
+static void test_a_corrupt_record_stays_corrupt(void **)
 {
     struct rig r = {0};
 
-    (void)state;
     write_history(&r);
     change_byte(r.dirs[SOURCE], "7.dat", SUPERBLOCK_BYTES + needle_data_offset(NEEDLE_V3));
     open_dirs(&r, BOTH);
@@ -440,11 +430,10 @@ static int spoil_copy(void *arg, uint32_t dir_index, uint64_t bytes)
     return 0;
 }
 
-static void test_a_target_that_changes_bytes_is_rejected(void **state)
+static void test_a_target_that_changes_bytes_is_rejected(void **)
 {
     struct rig r = {0};
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     r.move = (struct store_move){VOLUME, TARGET, true, spoil_copy, generation, .arg = &r};
@@ -465,12 +454,11 @@ static int move_with_a_bad_page(struct rig *r)
     return rc;
 }
 
-static void test_an_unreadable_page_matters_only_in_a_live_record(void **state)
+static void test_an_unreadable_page_matters_only_in_a_live_record(void **)
 {
     static char large[LARGE_BYTES];
     struct rig r = {0};
 
-    (void)state;
     if (memory_page_bytes() * 4 > LARGE_BYTES)
         skip();
     write_history(&r);
@@ -485,12 +473,11 @@ static void test_an_unreadable_page_matters_only_in_a_live_record(void **state)
     engine_close(&r.e);
 }
 
-static void test_the_state_moves_with_the_volume(void **state)
+static void test_the_state_moves_with_the_volume(void **)
 {
     struct rig r = {.index_kind = NEEDLE_MAP_LEVELDB};
     struct replica_facts before, after;
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     assert_int_equal(store_replica_agree(r.e.store, VOLUME, 0, 12345), 0);
@@ -514,14 +501,13 @@ static void *move_main(void *rig)
 }
 
 /* A slow reader delays the removal of the source's files, and a backfill creates the volume there again. */
-static void test_a_new_replica_in_the_source_directory_is_kept(void **state)
+static void test_a_new_replica_in_the_source_directory_is_kept(void **)
 {
     struct rig r = {0};
     pthread_t mover;
     char reason[256];
     void *moved;
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     struct volume *source = store_get(r.e.store, VOLUME);
@@ -569,12 +555,11 @@ static void *write_files(void *arg)
     return NULL;
 }
 
-static void test_no_request_fails_during_moves(void **state)
+static void test_no_request_fails_during_moves(void **)
 {
     struct writer writers[WRITERS];
     struct rig r = {0};
 
-    (void)state;
     write_history(&r);
     open_dirs(&r, BOTH);
     for (uint64_t i = 0; i < WRITERS; i++) {

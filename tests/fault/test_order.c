@@ -463,26 +463,23 @@ static void runs(uint32_t replicas, uint64_t count)
     assert_true((uint64_t)t.read_only * READ_ONLY_ONE_IN <= (uint64_t)openings * replicas);
 }
 
-static void one_store(void **state)
+static void one_store(void **)
 {
-    (void)state;
     runs(1, 150);
 }
 
-static void two_replicas(void **state)
+static void two_replicas(void **)
 {
-    (void)state;
     runs(2, 50);
 }
 
 /* The power goes as a vacuum is committed, so that the checkpoint is of before it.  Then a write is cut short: by a kill, after which
  * the next flush fails, or by the power. */
-static void just_after_a_vacuum(void **state)
+static void just_after_a_vacuum(void **)
 {
     uint64_t count = from_env("DFS_CRASH_RUNS", 200);
     struct totals t[ENDINGS];
 
-    (void)state;
     memset(t, 0, sizeof t);
     for (uint64_t i = 0; i < count; i++) {
         enum ending ending = i % 2 == 0 ? KILL : POWER_CUT;
@@ -514,11 +511,10 @@ static void just_after_a_vacuum(void **state)
     assert_int_equal(t[POWER_CUT].read_only, 0); /* a flush that fails permanently leaves no other choice */
 }
 
-static void an_opening_that_flushes_nothing_is_seen(void **state)
+static void an_opening_that_flushes_nothing_is_seen(void **)
 {
     struct totals t = {0};
 
-    (void)state;
     for (int i = 0; i < BLIND_RUNS; i++) {
         run_once(from_env("DFS_CRASH_SEED", 1) + (uint64_t)i, 1, true, &t);
         if (t.wrong > 0) {

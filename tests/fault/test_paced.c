@@ -295,12 +295,11 @@ static uint64_t from_env(const char *name, uint64_t otherwise)
     return text != NULL && text[0] != '\0' ? strtoull(text, NULL, 10) : otherwise;
 }
 
-static void a_cut_takes_one_window_at_most(void **state)
+static void a_cut_takes_one_window_at_most(void **)
 {
     uint64_t runs = from_env("DFS_CRASH_RUNS", 200) / 10 + 5, first = from_env("DFS_CRASH_SEED", 1), most = 0, acked = 0;
     uint32_t wrong = 0;
 
-    (void)state;
     for (uint64_t i = 0; i < runs; i++)
         wrong += run_once(first + i, 0, &most, &acked, true);
     print_message("%llu cuts, %llu MB acknowledged, %llu KB lost at most\n", (unsigned long long)runs,
@@ -309,11 +308,10 @@ static void a_cut_takes_one_window_at_most(void **state)
     assert_true(most > 0); /* else it was not `paced` that was looked at */
 }
 
-static void a_window_that_is_never_flushed_is_seen(void **state)
+static void a_window_that_is_never_flushed_is_seen(void **)
 {
     uint64_t most = 0, acked = 0;
 
-    (void)state;
     for (uint64_t i = 0; i < 20; i++)
         if (run_once(1 + i, SIMDISK_LIE_FDATASYNC, &most, &acked, false) > 0)
             return;
@@ -344,13 +342,12 @@ static void wait_until_flushed(struct run *r)
 }
 
 /* However few bytes they are: after a moment without a write everything is on the disk. */
-static void a_moment_later_nothing_is_lost(void **state)
+static void a_moment_later_nothing_is_lost(void **)
 {
     char *base = tmpdir_new("paced"), *root = tmpdir_path(base, "disk"), *bare = tmpdir_path(base, "bare");
     struct run *r = run_new(1, root, 0);
     uint64_t most = 0;
 
-    (void)state;
     put_in_each_volume(r, 1000);
     wait_until_flushed(r);
     simdisk_crash(r->sim, 1, SIMDISK_DROP_ALL, bare);
@@ -363,12 +360,11 @@ static void a_moment_later_nothing_is_lost(void **state)
     tmpdir_free(base);
 }
 
-static void an_overwrite_never_makes_a_flushed_file_unreadable(void **state)
+static void an_overwrite_never_makes_a_flushed_file_unreadable(void **)
 {
     char *base = tmpdir_new("paced"), *root = tmpdir_path(base, "disk"), *images[OVERWRITE_CUTS];
     struct run *r = run_new(1, root, 0);
 
-    (void)state;
     put_in_each_volume(r, 1000);
     wait_until_flushed(r);
     put_in_each_volume(r, SMALL_MAX);
@@ -409,7 +405,7 @@ static void *store_long(void *arg)
 }
 
 /* It comes from its staging file, not through the gate: the writer itself has to stop. */
-static void a_long_file_is_held_to_the_window(void **state)
+static void a_long_file_is_held_to_the_window(void **)
 {
     char *base = tmpdir_new("paced"), *root = tmpdir_path(base, "disk");
     struct run *r = run_new(2, root, 0);
@@ -417,7 +413,6 @@ static void a_long_file_is_held_to_the_window(void **state)
     uint64_t most = 0;
     pthread_t thread;
 
-    (void)state;
     atomic_store(&stored, false);
     assert_int_equal(pthread_create(&thread, NULL, store_long, &r->clients[0]), 0);
     while (!atomic_load(&stored)) {

@@ -142,21 +142,18 @@ static double garbage_of(struct scene *s)
     return ratio;
 }
 
-static int no_pause(void *arg, uint64_t bytes)
+static int no_pause(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     return 0;
 }
 
 /* ---- space and accounting ---- */
 
-static void holes_free_space_and_are_no_garbage(void **state)
+static void holes_free_space_and_are_no_garbage(void **)
 {
     struct scene s;
     struct stat st;
 
-    (void)state;
     set_up(&s, "data");
     delete_some(&s);
     uint64_t length = info_of(&s).dat_bytes;
@@ -176,11 +173,10 @@ static void holes_free_space_and_are_no_garbage(void **state)
     engine_close(&s.e);
 }
 
-static void only_a_disk_with_room_shortens_a_volume(void **state)
+static void only_a_disk_with_room_shortens_a_volume(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up_punched(&s);
     assert_int_equal(engine_put(&s.e, fid_of(KEYS + 1), data, LARGE_BYTES), 0);
     assert_int_equal(engine_delete(&s.e, fid_of(KEYS + 1)), 0);
@@ -197,12 +193,11 @@ static void only_a_disk_with_room_shortens_a_volume(void **state)
     engine_close(&s.e);
 }
 
-static void a_detached_directory_forgets_the_collections(void **state)
+static void a_detached_directory_forgets_the_collections(void **)
 {
     char path[2 * PATH_MAX];
     struct scene s;
 
-    (void)state;
     set_up(&s, "data");
     engine_close(&s.e);
     (void)snprintf(path, sizeof path, "%s/" LOCATION_CLUSTER_NAME, s.dir);
@@ -216,12 +211,11 @@ static void a_detached_directory_forgets_the_collections(void **state)
 }
 
 /* The masters reject such a server, but the operator's next step is to detach the foreign directory and keep the others. */
-static void a_directory_of_another_cluster_names_no_collections(void **state)
+static void a_directory_of_another_cluster_names_no_collections(void **)
 {
     struct scene foreign, s;
     struct store_options o;
 
-    (void)state;
     set_up(&foreign, "log");
     engine_close(&foreign.e);
     assert_int_equal(mkdir(new_dir(&s, "data"), 0700), 0);
@@ -239,11 +233,10 @@ static void a_directory_of_another_cluster_names_no_collections(void **state)
     engine_close(&s.e);
 }
 
-static void other_collections_get_no_holes(void **state)
+static void other_collections_get_no_holes(void **)
 {
     static const char *const collections[] = {"log", "dfs-data"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(collections); i++) {
         struct engine_op undelete = {.kind = ENGINE_GET, .fid = fid_of(FIRST_DEAD), .read.read_deleted = true};
         struct scene s;
@@ -259,11 +252,10 @@ static void other_collections_get_no_holes(void **state)
     }
 }
 
-static void vacuum_takes_over_where_holes_are_unsupported(void **state)
+static void vacuum_takes_over_where_holes_are_unsupported(void **)
 {
     struct scene s;
 
-    (void)state;
     fault_install(NULL);
     set_up(&s, "data");
     delete_some(&s);
@@ -301,12 +293,11 @@ static void start_held_read(struct loop_msg *msg)
         on_held_read(&h->read, rc);
 }
 
-static void a_read_keeps_its_record(void **state)
+static void a_read_keeps_its_record(void **)
 {
     struct scene s;
     struct held_read h = {.msg.run = start_held_read};
 
-    (void)state;
     set_up(&s, "data");
     assert_int_equal(engine_put(&s.e, fid_of(KEYS + 1), data, LARGE_BYTES), 0);
     h.read = (struct needle_read){.store = s.e.store, .loop = s.e.loops[0], .fid = fid_of(KEYS + 1), .done = on_held_read};
@@ -324,12 +315,11 @@ static void a_read_keeps_its_record(void **state)
 }
 
 /* A backup has copied an index in which the records are live, and returns for the .dat in another call. */
-static void a_raw_copy_keeps_its_records(void **state)
+static void a_raw_copy_keeps_its_records(void **)
 {
     struct raw_volume *raw;
     struct scene s;
 
-    (void)state;
     set_up(&s, "data");
     assert_int_equal(raw_open(s.e.store, VOLUME, &raw), 0);
     delete_some(&s);
@@ -355,11 +345,10 @@ static void visit_raw(struct scene *s, bool begins_copy)
     raw_close(raw);
 }
 
-static void punching_goes_on_when_the_last_copy_has_ended(void **state)
+static void punching_goes_on_when_the_last_copy_has_ended(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, "data");
     visit_raw(&s, true);
     visit_raw(&s, true);
@@ -385,11 +374,10 @@ static uint32_t restorable_count(struct scene *s)
     return count;
 }
 
-static void content_is_punched_only_when_its_space_is_needed(void **state)
+static void content_is_punched_only_when_its_space_is_needed(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, "objects");
     delete_some(&s);
     assert_int_equal(store_punch_content(s.e.store, VOLUME, false), 0);
@@ -490,33 +478,29 @@ static void punch_content_and_restart(bool on_zfs)
     disk_set_ops(NULL);
 }
 
-static void a_restart_finds_holes_of_large_blocks(void **state)
+static void a_restart_finds_holes_of_large_blocks(void **)
 {
-    (void)state;
     punch_content_and_restart(false);
 }
 
 /* Each such search would wait for a commit of the pool. */
-static void zfs_is_not_asked_for_the_holes_of_a_changed_file(void **state)
+static void zfs_is_not_asked_for_the_holes_of_a_changed_file(void **)
 {
-    (void)state;
     data_seeks = 0;
     punch_content_and_restart(true);
     assert_int_equal(data_seeks, 0);
 }
 
-static bool never(void *arg)
+static bool never(void *)
 {
-    (void)arg;
     return false;
 }
 
-static void a_copy_may_have_holes_only_in_dead_records(void **state)
+static void a_copy_may_have_holes_only_in_dead_records(void **)
 {
     struct scene s;
     struct index_check k = {.version = NEEDLE_V3, .cancelled = never};
 
-    (void)state;
     set_up(&s, "data");
     for (uint64_t key = KEYS + 1; key <= KEYS + BAD_KEYS_MAX; key++)
         assert_int_equal(engine_put(&s.e, fid_of(key), data, DATA_BYTES), 0);
@@ -546,19 +530,15 @@ struct watched_pass {
     unsigned calls, delete_at, faults;
 };
 
-static void count_fault(void *arg, uint64_t key, bool repaired, const char *what)
+static void count_fault(void *arg, uint64_t, bool, const char *)
 {
-    (void)key;
-    (void)repaired;
-    (void)what;
     ((struct watched_pass *)arg)->faults++;
 }
 
-static int delete_and_punch(void *arg, uint64_t bytes)
+static int delete_and_punch(void *arg, uint64_t)
 {
     struct watched_pass *w = arg;
 
-    (void)bytes;
     if (++w->calls == w->delete_at) {
         delete_some(w->scene);
         (void)punch(w->scene);
@@ -576,9 +556,8 @@ static int punch_all_along(void *arg, uint64_t bytes)
     return 0;
 }
 
-static void scrub_finds_no_fault_in_holes(void **state)
+static void scrub_finds_no_fault_in_holes(void **)
 {
-    (void)state;
     for (unsigned delete_at = 1; delete_at <= 4; delete_at++) {
         struct scene s;
         struct watched_pass w = {.scene = &s, .delete_at = delete_at};
@@ -599,7 +578,7 @@ static void scrub_finds_no_fault_in_holes(void **state)
     }
 }
 
-static void scrub_still_finds_a_hole_in_a_live_record(void **state)
+static void scrub_still_finds_a_hole_in_a_live_record(void **)
 {
     struct scene s;
     struct watched_pass w = {0};
@@ -607,7 +586,6 @@ static void scrub_still_finds_a_hole_in_a_live_record(void **state)
     struct needle_hole hole = needle_hole_of(SUPERBLOCK_BYTES, DATA_BYTES);
     int fd = -1;
 
-    (void)state;
     set_up_punched(&s);
     assert_int_equal(disk_open(path_of(&s, ".dat"), O_RDWR, &fd), 0);
     assert_int_equal(disk_punch_hole(fd, hole.pos, hole.bytes), 0);
@@ -626,13 +604,12 @@ static uint64_t allocated_bytes(int fd)
     return (uint64_t)st.st_blocks * S_BLKSIZE;
 }
 
-static void holes_hide_no_preallocated_blocks_on_a_full_disk(void **state)
+static void holes_hide_no_preallocated_blocks_on_a_full_disk(void **)
 {
     const uint64_t ahead_bytes = DEAD * HOLE_MIN_BYTES / 2;
     struct scene s;
     int fd = -1;
 
-    (void)state;
     set_up_punched(&s);
     disk_location_set_low(s.e.store->locations[0], &(struct disk_space){0}, UINT64_MAX / 2);
     store_maintain(s.e.store);
@@ -646,13 +623,12 @@ static void holes_hide_no_preallocated_blocks_on_a_full_disk(void **state)
     engine_close(&s.e);
 }
 
-static void vacuum_copies_no_hole_and_fills_no_trash(void **state)
+static void vacuum_copies_no_hole_and_fills_no_trash(void **)
 {
     struct scene s;
     struct watched_pass w = {.scene = &s, .delete_at = 1};
     struct location_info loc;
 
-    (void)state;
     set_up(&s, "data");
     assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, delete_and_punch, &w, NULL), 0);
     assert_true(w.calls >= 1);
@@ -675,11 +651,10 @@ static void vacuum_copies_no_hole_and_fills_no_trash(void **state)
 
 /* ---- recovery ---- */
 
-static void the_index_is_rebuilt_across_holes(void **state)
+static void the_index_is_rebuilt_across_holes(void **)
 {
     static const char *const lost[][3] = {{".idx"}, {".ckp"}, {".idx", ".ckp", ".vif"}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(lost); i++) {
         struct scene s;
 
@@ -695,13 +670,12 @@ static void the_index_is_rebuilt_across_holes(void **state)
 }
 
 /* An entry with the key of a dead record and the offset of a live one must not cost the live one its data. */
-static void a_corrupt_index_entry_punches_nothing_live(void **state)
+static void a_corrupt_index_entry_punches_nothing_live(void **)
 {
     struct scene s;
     uint8_t key[8];
     int fd = -1;
 
-    (void)state;
     set_up(&s, "data");
     delete_some(&s);
     be64_put(key, FIRST_DEAD);
@@ -714,11 +688,10 @@ static void a_corrupt_index_entry_punches_nothing_live(void **state)
 }
 
 /* With the key of a live record, a later entry replaces that record in the map, and a tombstone's entry deletes it. */
-static void bit_rot_in_a_closed_index_punches_nothing_live(void **state)
+static void bit_rot_in_a_closed_index_punches_nothing_live(void **)
 {
     static const unsigned entries[] = {KEYS - 1, KEYS};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(entries); i++) {
         struct scene s;
         uint64_t idx_bytes;
@@ -757,9 +730,8 @@ static void expect_whole_or_deleted(struct scene *s)
     engine_close(&s->e);
 }
 
-static int checkpoint(struct volume *v, void *arg)
+static int checkpoint(struct volume *v, void *)
 {
-    (void)arg;
     return volume_index_checkpoint(v);
 }
 
@@ -789,9 +761,8 @@ static bool cut_power_at(uint64_t call, bool has_checkpoint)
     return failed;
 }
 
-static void a_power_failure_leaves_no_live_record_with_a_hole(void **state)
+static void a_power_failure_leaves_no_live_record_with_a_hole(void **)
 {
-    (void)state;
     for (int has_checkpoint = 0; has_checkpoint < 2; has_checkpoint++) {
         uint64_t call = 1;
 

@@ -114,11 +114,10 @@ static bool crash_at(uint64_t call)
     return !p.ended;
 }
 
-static void a_crash_at_each_call_leaves_a_true_digest_state(void **state)
+static void a_crash_at_each_call_leaves_a_true_digest_state(void **)
 {
     uint64_t call = 1;
 
-    (void)state;
     while (crash_at(call))
         assert_true(++call < 1000);
     printf("%" PRIu64 " calls\n", call);

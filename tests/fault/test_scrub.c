@@ -83,10 +83,8 @@ static void tear_down(struct scene *s)
     vrig_without_flushes();
 }
 
-static int no_pause(void *arg, uint64_t bytes)
+static int no_pause(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     return 0;
 }
 
@@ -149,11 +147,10 @@ static void check_served(struct scene *s, uint64_t but)
             assert_int_equal(engine_check(&s->e, fid_of(key), data + key, bytes_of_key(s, key)), key == DELETED ? DFS_ENOTFOUND : 0);
 }
 
-static void every_byte_of_a_live_record_is_repaired(void **state)
+static void every_byte_of_a_live_record_is_repaired(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, 9);
     for (uint64_t key = EMPTY - 1; key <= EMPTY; key++)
         for (size_t at = s.live[key].pos; at < s.live[key].used; at++) {
@@ -170,11 +167,10 @@ static void every_byte_of_a_live_record_is_repaired(void **state)
     tear_down(&s);
 }
 
-static void a_flipped_field_of_the_peer_never_wins(void **state)
+static void a_flipped_field_of_the_peer_never_wins(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, 9);
     s.peer[s.live[1].pos] ^= 1;      /* cookie */
     s.peer[s.live[2].pos + 32] ^= 1; /* name */
@@ -187,12 +183,11 @@ static void a_flipped_field_of_the_peer_never_wins(void **state)
     tear_down(&s);
 }
 
-static void another_version_is_not_taken(void **state)
+static void another_version_is_not_taken(void **)
 {
     struct scene s;
     const struct place *p = &s.live[OVERWRITTEN];
 
-    (void)state;
     set_up(&s, 9);
     memcpy(s.peer + p->pos, s.intact + SUPERBLOCK_BYTES, p->end - p->pos);
     flip(&s, p->pos + 22);
@@ -202,11 +197,10 @@ static void another_version_is_not_taken(void **state)
     tear_down(&s);
 }
 
-static void names_are_guarded_again_after_a_vacuum(void **state)
+static void names_are_guarded_again_after_a_vacuum(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, 9);
     assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
     assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), 0);
@@ -221,9 +215,8 @@ static void names_are_guarded_again_after_a_vacuum(void **state)
 }
 
 /* Without its index, so that all of the .dat is scanned. */
-static void damage_in_dead_records_does_not_show_at_an_opening(void **state)
+static void damage_in_dead_records_does_not_show_at_an_opening(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 8; i++) {
         struct scene s;
         char garbage[200] = {0}, *idx;
@@ -252,11 +245,10 @@ static void damage_in_dead_records_does_not_show_at_an_opening(void **state)
     }
 }
 
-static void a_changed_index_is_named_and_not_believed(void **state)
+static void a_changed_index_is_named_and_not_believed(void **)
 {
     struct scene s;
 
-    (void)state;
     set_up(&s, 9);
     vrig_overwrite(s.dir, "3.idx", vrig_file_bytes(s.dir, "3.idx") / (KEYS + 2) + 7, "\x04", 1);
     assert_int_equal(scrub(&s), 0);
@@ -287,12 +279,11 @@ static ssize_t write_bad(int fd, const struct iovec *iov, int n, off_t pos)
     return meets_bad_page(iov, pos) ? -1 : disk_system_ops()->pwritev(fd, iov, n, pos);
 }
 
-static void an_unreadable_page_is_written_only_when_all_in_it_can_be_had(void **state)
+static void an_unreadable_page_is_written_only_when_all_in_it_can_be_had(void **)
 {
     static struct disk_ops ops;
     struct scene s;
 
-    (void)state;
     ops = *disk_system_ops();
     ops.preadv2 = read_bad;
     ops.pwritev = write_bad;
@@ -354,11 +345,10 @@ static bool cut_power_at(uint64_t call)
     return cut;
 }
 
-static void a_power_cut_harms_nothing_else_and_the_next_pass_repairs(void **state)
+static void a_power_cut_harms_nothing_else_and_the_next_pass_repairs(void **)
 {
     uint64_t call = 1;
 
-    (void)state;
     while (cut_power_at(call))
         assert_true(++call < 100);
     assert_true(call > 4);

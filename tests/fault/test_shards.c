@@ -42,15 +42,13 @@ struct rig {
     char dir[PATH_MAX];
 };
 
-static int skip_flush(int fd)
+static int skip_flush(int)
 {
-    (void)fd;
     return 0;
 }
 
-static int reject_fallocate(int fd, int mode, off_t pos, off_t n)
+static int reject_fallocate(int, int, off_t, off_t)
 {
-    (void)fd, (void)mode, (void)pos, (void)n;
     errno = EOPNOTSUPP;
     return -1;
 }
@@ -71,9 +69,8 @@ static void make_file(char *out, const char *cluster_id, uint64_t set_id, unsign
     shard_manifest_release(&m);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     quick_ops = *disk_system_ops();
     quick_ops.fsync = quick_ops.fdatasync = skip_flush;
     quick_ops.fallocate = reject_fallocate;
@@ -194,13 +191,12 @@ static const char *with_flipped_bit(size_t offset)
     return file;
 }
 
-static void test_only_an_intact_own_shard_is_committed(void **state)
+static void test_only_an_intact_own_shard_is_committed(void **)
 {
     static const size_t offsets[] = {0, SHARD_BYTES - 1, SHARD_BYTES, FILE_BYTES - SHARD_FOOTER_BYTES - 1, FILE_BYTES - 1};
     static char other[FILE_BYTES];
     struct rig r;
 
-    (void)state;
     new_store(&r);
     for (size_t i = 0; i < sizeof offsets / sizeof offsets[0]; i++)
         assert_int_equal(send_file(&r, with_flipped_bit(offsets[i]), 0), DFS_ECORRUPT);
@@ -230,13 +226,12 @@ static uint64_t reserve_bytes(struct rig *r)
     return info.min_free.coded_bytes;
 }
 
-static void test_a_journal_directory_takes_no_shard(void **state)
+static void test_a_journal_directory_takes_no_shard(void **)
 {
     const struct shard_place anywhere = {.set_id = SET, .index = 1, .dir_index = SHARD_ANY_DIR};
     struct store_options o;
     struct rig r;
 
-    (void)state;
     name_dir(&r);
     engine_options(&o, r.dir);
     disk_type_name(BYTES_LIT(DISK_TYPE_JOURNAL_NAME), o.disk_types[0]);
@@ -246,13 +241,12 @@ static void test_a_journal_directory_takes_no_shard(void **state)
     engine_close(&r.e);
 }
 
-static void test_a_reencode_is_not_reserved_for_twice(void **state)
+static void test_a_reencode_is_not_reserved_for_twice(void **)
 {
     static char file[FILE_BYTES];
     const struct shard_place next = {SET + 1, 1, 0};
     struct rig r;
 
-    (void)state;
     new_store(&r);
     make_file(file, CLUSTER, next.set_id, 1);
     assert_int_equal(send_file(&r, good, 0), 0);
@@ -275,18 +269,16 @@ static void test_a_reencode_is_not_reserved_for_twice(void **state)
     engine_close(&r.e);
 }
 
-static int report_one_gib_free(const char *path, struct statvfs *out)
+static int report_one_gib_free(const char *, struct statvfs *out)
 {
-    (void)path;
     *out = (struct statvfs){.f_bsize = 4096, .f_frsize = 4096, .f_blocks = 1u << 20, .f_bfree = 1u << 18, .f_bavail = 1u << 18};
     return 0;
 }
 
-static void test_a_full_directory_recovers_during_a_reencode(void **state)
+static void test_a_full_directory_recovers_during_a_reencode(void **)
 {
     struct rig r;
 
-    (void)state;
     quick_ops.statvfs = report_one_gib_free;
     new_store(&r);
     assert_int_equal(send_file(&r, good, 0), 0);
@@ -300,14 +292,13 @@ static void test_a_full_directory_recovers_during_a_reencode(void **state)
     quick_ops.statvfs = disk_system_ops()->statvfs;
 }
 
-static void test_a_bad_block_is_found_and_repaired(void **state)
+static void test_a_bad_block_is_found_and_repaired(void **)
 {
     static char block_data[SHARD_BLOCK_BYTES];
     struct stored_shard *f;
     uint64_t block = 0;
     struct rig r;
 
-    (void)state;
     new_store(&r);
     assert_int_equal(send_file(&r, with_flipped_bit(SHARD_BYTES - 1), 1), 0);
     assert_int_equal(confirm(&r), DFS_ECORRUPT);
@@ -327,12 +318,11 @@ static void test_a_bad_block_is_found_and_repaired(void **state)
     engine_close(&r.e);
 }
 
-static void test_a_changed_file_is_not_trusted(void **state)
+static void test_a_changed_file_is_not_trusted(void **)
 {
     static char other[FILE_BYTES];
     struct rig r;
 
-    (void)state;
     new_store(&r);
     assert_int_equal(send_file(&r, good, 0), 0);
     make_file(other, CLUSTER, SET + 1, 1);
@@ -375,13 +365,12 @@ static int count_volume(void *count, const struct trash_volume *v)
     return 0;
 }
 
-static void test_a_retired_shard_is_served_until_it_is_purged(void **state)
+static void test_a_retired_shard_is_served_until_it_is_purged(void **)
 {
     struct shard_file_info info;
     struct rig r;
     int trashed = 0;
 
-    (void)state;
     new_store(&r);
     assert_int_equal(send_file(&r, good, 0), 0);
     assert_int_equal(store_shard_retire(r.e.store, place, SHARD_TO_TRASH), 0);
@@ -408,12 +397,11 @@ static void test_a_retired_shard_is_served_until_it_is_purged(void **state)
     engine_close(&r.e);
 }
 
-static void test_each_call_fails(void **state)
+static void test_each_call_fails(void **)
 {
     struct rig r;
     bool struck = true;
 
-    (void)state;
     new_store(&r);
     for (uint64_t n = 1; struck; n++) {
         int rule = fault_add(&(struct fault_rule){.calls = FAULT_ANY, .path_has = SHARD_DIRECTORY, .first = n, .err = EIO});
@@ -432,11 +420,10 @@ static void test_each_call_fails(void **state)
 }
 
 /* After the commit has returned, the shard is in place or in the trash. */
-static void test_a_power_cut_at_each_step(void **state)
+static void test_a_power_cut_at_each_step(void **)
 {
     bool cut = true;
 
-    (void)state;
     for (uint64_t step = 1; cut; step++) {
         struct rig r, after[2];
 

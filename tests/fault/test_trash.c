@@ -115,12 +115,11 @@ static void expect_history(const char *dir, bool purged)
     tmpdir_remove(dir);
 }
 
-static void test_a_power_cut_at_each_step(void **state)
+static void test_a_power_cut_at_each_step(void **)
 {
     char dir[PATH_MAX], into[CRASHES][PATH_MAX];
     uint64_t step = 0;
 
-    (void)state;
     for (bool cut = true; cut;) {
         struct engine e;
 
@@ -155,12 +154,11 @@ static int spoil_middle_row(const char *name, void *trash)
     return 0;
 }
 
-static void test_a_damaged_row_costs_one_version(void **state)
+static void test_a_damaged_row_costs_one_version(void **)
 {
     char dir[PATH_MAX], *trash = tmpdir_path(new_path(dir), "dfs.attic");
     struct engine e;
 
-    (void)state;
     write_history(&e, dir, MANY);
     assert_int_equal(vacuum(e.store), 0);
     for (uint64_t key = 1; key <= MANY; key++)
@@ -172,13 +170,12 @@ static void test_a_damaged_row_costs_one_version(void **state)
     free(trash);
 }
 
-static void test_a_read_error_fails_a_purge_and_costs_nothing(void **state)
+static void test_a_read_error_fails_a_purge_and_costs_nothing(void **)
 {
     char dir[PATH_MAX];
     struct engine e;
     uint64_t nth = 0;
 
-    (void)state;
     fault_install(NULL);
     write_history(&e, new_path(dir), MANY);
     assert_int_equal(vacuum(e.store), 0);
@@ -206,21 +203,19 @@ static int statvfs_as_taken(const char *path, struct statvfs *out)
     return rc;
 }
 
-static void give_room(void *arg)
+static void give_room(void *)
 {
-    (void)arg;
     atomic_store(&room_is_taken, false);
 }
 
 /* As the old .dat of a vacuum does, when a loop was slow to let go of it. */
-static void test_what_is_retired_makes_room_first(void **state)
+static void test_what_is_retired_makes_room_first(void **)
 {
     struct disk_ops ops = *disk_system_ops();
     struct epoch_slot *reader;
     char dir[PATH_MAX];
     struct engine e;
 
-    (void)state;
     ops.statvfs = statvfs_as_taken;
     disk_set_ops(&ops);
     write_history(&e, new_path(dir), DELETED);
@@ -238,13 +233,12 @@ static void test_what_is_retired_makes_room_first(void **state)
     disk_set_ops(NULL);
 }
 
-static void test_a_small_write_evicts_trash_without_a_free_byte(void **state)
+static void test_a_small_write_evicts_trash_without_a_free_byte(void **)
 {
     struct disk_ops ops = *disk_system_ops();
     char dir[PATH_MAX];
     struct engine e;
 
-    (void)state;
     ops.statvfs = statvfs_as_taken;
     disk_set_ops(&ops);
     write_history(&e, new_path(dir), DELETED);

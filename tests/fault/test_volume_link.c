@@ -48,19 +48,17 @@ static void *run_main(void *arg)
     return NULL;
 }
 
-static void too_late(void *arg)
+static void too_late(void *)
 {
-    (void)arg;
     fail_msg("a call did not end");
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     struct replica_placement pair = {0, 0, 1};
     struct http_client_options client;
     struct volume_options o;
     char reason[256];
-    (void)state;
     bad_link_install();
     dir = tmpdir_new("replica-link");
     volume_options_init(&o);
@@ -103,9 +101,8 @@ static bool nothing_in_flight(void)
     return none;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     put_groups_stop(l.put_groups);
     http_client_free(l.client);
     put_groups_free(l.put_groups);
@@ -121,9 +118,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(struct replica_call *s)
+static void on_done(struct replica_call *)
 {
-    (void)s;
     loop_stop(l.loop);
 }
 
@@ -187,21 +183,18 @@ static void end_everywhere(enum bad_link_end end, uint64_t step, uint32_t deadli
     }
 }
 
-static void test_cut_at_every_byte(void **state)
+static void test_cut_at_every_byte(void **)
 {
-    (void)state;
     end_everywhere(LINK_CUT, 1, DEADLINE_MS, DFS_ECLOSED);
 }
 
-static void test_silent(void **state)
+static void test_silent(void **)
 {
-    (void)state;
     end_everywhere(LINK_SILENT, 41, SILENCE_MS, DFS_ETIMEOUT);
 }
 
-static void test_refused(void **state)
+static void test_refused(void **)
 {
-    (void)state;
     bad_link_add(&(struct bad_link){.port = port, .refused = true});
     assert_int_equal(tell(1, false, DEADLINE_MS), DFS_EUNAVAILABLE);
     assert_false(was_in_doubt);
@@ -221,14 +214,13 @@ static void *take_and_go(void *arg)
 }
 
 /* It may have stored the file before it went: "connection refused", as the second try says, does not mean that it did nothing. */
-static void test_gone_after_the_request(void **state)
+static void test_gone_after_the_request(void **)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t at_n = sizeof at;
     int listening = socket(AF_INET, SOCK_STREAM, 0);
     uint16_t real = port;
     pthread_t other;
-    (void)state;
     assert_int_equal(bind(listening, (struct sockaddr *)&at, sizeof at), 0);
     assert_int_equal(listen(listening, 1), 0);
     assert_int_equal(getsockname(listening, (struct sockaddr *)&at, &at_n), 0);
@@ -240,9 +232,8 @@ static void test_gone_after_the_request(void **state)
     pthread_join(other, NULL);
 }
 
-static void test_torn(void **state)
+static void test_torn(void **)
 {
-    (void)state;
     bad_link_add(&(struct bad_link){.port = port, .step_bytes = 3, .stutter = 2});
     for (uint64_t key = 1; key < 20; key++) {
         assert_int_equal(tell(key, false, DEADLINE_MS), 0);
@@ -258,19 +249,17 @@ struct response {
     size_t bytes, wrong;
 };
 
-static int on_bytes(void *arg, struct http_call *call, struct bytes in)
+static int on_bytes(void *arg, struct http_call *, struct bytes in)
 {
     struct response *a = arg;
-    (void)call;
     for (size_t i = 0; i < in.n; i++)
         a->wrong += in.p[i] != large[a->bytes++ % sizeof large];
     return 0;
 }
 
-static void on_response(void *arg, struct http_call *call, int rc, int status)
+static void on_response(void *arg, struct http_call *, int rc, int status)
 {
     struct response *a = arg;
-    (void)call;
     a->rc = rc;
     a->status = status;
     loop_stop(l.loop);
@@ -298,10 +287,9 @@ static struct response ask(enum http_method method, uint64_t key)
 }
 
 /* Large files whose connection is cut anywhere: the whole of them is stored or nothing, and no room is lost for those to come. */
-static void test_cut_in_large_files(void **state)
+static void test_cut_in_large_files(void **)
 {
     uint64_t key = 1;
-    (void)state;
     for (size_t i = 0; i < sizeof large; i++)
         large[i] = (char)(i * 7 + i / 251);
     for (int i = 0; i < 2; i++) {

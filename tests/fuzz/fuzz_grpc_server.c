@@ -18,16 +18,13 @@ static uint16_t port;
 static long open_calls;
 static bool seen;
 
-static void on_open(struct grpc_call *call)
+static void on_open(struct grpc_call *)
 {
-    (void)call;
     open_calls++;
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void on_closed(struct grpc_call *, enum grpc_status status, struct bytes)
 {
-    (void)call;
-    (void)text;
     CHECK(status <= GRPC_UNAUTHENTICATED);
     open_calls--;
 }
@@ -74,9 +71,8 @@ static uint16_t free_port(void)
 }
 
 /* Until the connection has come and gone. */
-static void on_step(void *arg)
+static void on_step(void *)
 {
-    (void)arg;
     if (grpc_server_connections(server) > 0)
         seen = true;
     else if (seen)

@@ -15,14 +15,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static struct loop *loop;
 static uint32_t owners;
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
     struct sock *s = arg;
     char buf[512];
     ssize_t n = sock_recv(s, buf, sizeof buf);
 
-    (void)fd;
-    (void)what;
     CHECK(n != -1 || errno != EAGAIN);
     if (n > 0)
         (void)sock_send(s, buf, (size_t)n);
@@ -42,10 +40,8 @@ static struct sock *new_owner(void)
     return s;
 }
 
-static bool on_accept(void *arg, const struct sock *carrier, struct mux_channel *channel)
+static bool on_accept(void *, const struct sock *, struct mux_channel *channel)
 {
-    (void)arg;
-    (void)carrier;
     if (owners == MUX_CHANNELS_MAX / 2)
         return false;
     struct sock *s = new_owner();

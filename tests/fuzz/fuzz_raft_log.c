@@ -16,11 +16,8 @@ static void on_send(void *arg, uint64_t to, struct bytes message)
     CHECK(arg == NULL && to != 0 && message.n != 0);
 }
 
-static void on_applied(void *arg, struct bytes entries, bool reset)
+static void on_applied(void *, struct bytes, bool)
 {
-    (void)arg;
-    (void)entries;
-    (void)reset;
 }
 
 static void fix_checksums(struct codec *file)

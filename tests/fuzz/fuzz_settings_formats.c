@@ -4,9 +4,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char *on_entry(void *arg, const char *name, const char *value, unsigned line)
+static const char *on_entry(void *, const char *name, const char *value, unsigned)
 {
-    (void)arg, (void)line;
     CHECK(strlen(name) < TOML_NAME_MAX && strlen(value) < TOML_VALUE_MAX);
     return NULL;
 }

@@ -47,11 +47,10 @@ static bool find_key(struct bytes identity, struct tls_psk *out)
     return identity.n % 2 == 0;
 }
 
-static void on_recv(evutil_socket_t fd, short what, void *sock)
+static void on_recv(evutil_socket_t, short, void *sock)
 {
     char byte;
 
-    (void)fd, (void)what;
     CHECK(sock_recv(sock, &byte, 1) == -1 && !tls_is_certified(sock) && tls_psk_identity(sock) == NULL);
     if (errno != EAGAIN)
         sock_close(sock, false);

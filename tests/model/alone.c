@@ -70,11 +70,10 @@ static bool append(void *state, int i, int set)
     return true;
 }
 
-static bool flush(void *state, int i, int way)
+static bool flush(void *state, int i, int)
 {
     struct master *a = &((struct state *)state)->m[i];
 
-    (void)way;
     return a->on_disk++ < a->length;
 }
 
@@ -103,13 +102,12 @@ static bool send_entry(void *state, int i, int to)
     return true;
 }
 
-static bool elect(void *state, int i, int way)
+static bool elect(void *state, int i, int)
 {
     struct state *z = state;
     struct master *a = &z->m[i], *b = &z->m[1 - i];
     uint8_t mine = a->log[a->length - 1].term, other = b->log[b->length - 1].term;
 
-    (void)way;
     if (a->leads || !(voters(a) >> i & 1) || a->term >= TERM_MAX)
         return false;
     if (voters(a) == BOTH) {
@@ -125,12 +123,11 @@ static bool elect(void *state, int i, int way)
     return true;
 }
 
-static bool restart(void *state, int i, int way)
+static bool restart(void *state, int i, int)
 {
     struct state *z = state;
     struct master *a = &z->m[i];
 
-    (void)way;
     if (z->restarts_left == 0)
         return false;
     z->restarts_left--;

@@ -196,12 +196,11 @@ static void change_data(struct state *z, int writer)
 
 /* ---- gateways and guests ---- */
 
-static bool connect_guest(void *state, int g, int way)
+static bool connect_guest(void *state, int g, int)
 {
     struct state *z = state;
     uint8_t loser = is_active(z) && !z->has_arrived && z->attached != g + 1 && z->target != g + 1 ? z->attached : NOBODY;
 
-    (void)way;
     if (z->is_connected[g] || z->fence[g] != UNFENCED || !has_guests(g) || protects_client(z) || mistake >= WITH_MIGRATION)
         return false;
     check_client_is_gone(z);
@@ -224,11 +223,10 @@ static bool connect_guest(void *state, int g, int way)
 }
 
 /* At another gateway, a probe is a guest that connects and ends. */
-static bool probe(void *state, int g, int way)
+static bool probe(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->is_connected[g] || !is_attached(z, g) || z->detach[g] != NO_DETACH)
         return false;
     z->holder = NOBODY;
@@ -236,11 +234,10 @@ static bool probe(void *state, int g, int way)
     return increment_serial(z);
 }
 
-static bool resume(void *state, int g, int way)
+static bool resume(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->is_connected[g] || z->holder == g + 1)
         return false;
     if (!is_attached(z, g) && !(z->is_target[g] && has_arrived(z, g)) && mistake != RESUMES_WITHOUT_ROLE) {
@@ -251,21 +248,19 @@ static bool resume(void *state, int g, int way)
     return increment_serial(z);
 }
 
-static bool read_block(void *state, int g, int way)
+static bool read_block(void *state, int g, int)
 {
     struct state *z = state;
     bool may_read = z->holder == g + 1 || (mistake == TARGET_READS_WITHOUT_LEASE && has_arrived(z, g));
 
-    (void)way;
     z->is_broken = z->is_connected[g] && may_read && (z->has_old_map[g] || z->guest[g] == OUTDATED);
     return true;
 }
 
-static bool write_block(void *state, int g, int way)
+static bool write_block(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->is_connected[g] || z->holder != g + 1 || (z->is_target[g] && mistake != TARGET_WRITES_UNCLAIMED))
         return false;
     z->is_broken = z->guest[g] == OUTDATED;
@@ -275,11 +270,10 @@ static bool write_block(void *state, int g, int way)
     return true;
 }
 
-static bool claim(void *state, int g, int way)
+static bool claim(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->is_connected[g] || z->holder != g + 1 || !z->is_target[g] || !(has_arrived(z, g) || is_attached(z, g)))
         return false;
     if (!is_attached(z, g))
@@ -292,11 +286,10 @@ static bool claim(void *state, int g, int way)
 }
 
 /* The gateway crashes or stops, or it closes the connection.  The guest keeps reconnecting. */
-static bool lose_connection(void *state, int g, int way)
+static bool lose_connection(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->is_connected[g])
         return false;
     z->is_connected[g] = z->is_target[g] = z->has_old_map[g] = false;
@@ -325,11 +318,10 @@ static bool end_guest(void *state, int g, int is_orderly)
     return true;
 }
 
-static bool detach(void *state, int g, int way)
+static bool detach(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->detach[g] == NO_DETACH)
         return false;
     z->detach[g] = NO_DETACH;
@@ -553,11 +545,10 @@ static bool fall_silent(void *state, int node, int way)
     return true;
 }
 
-static bool release_client(void *state, int node, int way)
+static bool release_client(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || !has_client(z) || z->has_arrived)
         return false;
     z->holder = NOBODY;
@@ -594,11 +585,10 @@ static bool is_settled(const void *state)
 /* ---- the operator and tools ---- */
 
 /* The operator lifts a fence only after the old guest has been stopped. */
-static bool admit(void *state, int g, int way)
+static bool admit(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (has_client(z) || !has_guests(g))
         return false;
     if (is_attached(z, g) || (z->has_arrived && z->target != g + 1) || (z->guest[g] != NO_GUEST && !has_arrived(z, g)))
@@ -609,11 +599,10 @@ static bool admit(void *state, int g, int way)
     return increment_serial(z);
 }
 
-static bool cancel(void *state, int g, int way)
+static bool cancel(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->target != g + 1)
         return false;
     if (z->has_arrived)
@@ -623,11 +612,10 @@ static bool cancel(void *state, int g, int way)
 }
 
 /* The operator may be wrong that the guest has ended. */
-static bool release(void *state, int g, int way)
+static bool release(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!is_attached(z, g) || z->has_arrived)
         return false;
     z->is_released = z->is_displaced[g] = true;
@@ -635,11 +623,10 @@ static bool release(void *state, int g, int way)
     return increment_serial(z);
 }
 
-static bool borrow(void *state, int g, int way)
+static bool borrow(void *state, int g, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->holder = NOBODY;
     if (mistake == TOOL_DETACHES)
         z->attached = NOBODY;
@@ -665,9 +652,8 @@ static bool broken(const void *state)
     return ((const struct state *)state)->is_broken;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool wide)
 {
-    (void)state;
     mistake = chosen;
     numbers_max[0] = wide ? 4 : 3;
     numbers_max[1] = wide ? 2 : 1;

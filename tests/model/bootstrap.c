@@ -114,11 +114,10 @@ static bool become(struct state *z, int i, int incarnation, uint8_t cluster, boo
     return true;
 }
 
-static bool found(void *state, int i, int way)
+static bool found(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!would_found(&z->m[i], i) || z->clusters == CLUSTERS_MAX)
         return false;
     if (mistake != ASKS_ONCE && __builtin_popcount(z->m[i].again) < others_needed())
@@ -143,11 +142,10 @@ static bool join(void *state, int i, int j)
     return own(z, i)->cluster == 0 && has_majority(z, cluster) && become(z, i, own(z, i)->incarnation, cluster, false);
 }
 
-static bool promote(void *state, int i, int way)
+static bool promote(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!has_majority(z, own(z, i)->cluster))
         return false;
     z->m[i].voter = true;

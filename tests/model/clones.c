@@ -123,12 +123,11 @@ static bool unpin(struct journal *a, int pin)
 
 /* ---- a disk ---- */
 
-static bool overwrite(void *state, int i, int way)
+static bool overwrite(void *state, int i, int)
 {
     struct state *z = state;
     struct journal *a = &z->j[i];
 
-    (void)way;
     if (!is_disk(a) || a->generation == GENERATIONS || z->overwrites_left == 0)
         return false;
     z->overwrites_left--;
@@ -136,11 +135,10 @@ static bool overwrite(void *state, int i, int way)
     return true;
 }
 
-static bool leave_stray_root(void *state, int i, int way)
+static bool leave_stray_root(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!is_disk(&z->j[i]) || z->strays_left == 0)
         return false;
     z->strays_left--;
@@ -148,11 +146,10 @@ static bool leave_stray_root(void *state, int i, int way)
     return true;
 }
 
-static bool snapshot(void *state, int i, int way)
+static bool snapshot(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (!is_disk(a) || a->pins[SNAPSHOT] != 0 || a->snapshots_left == 0)
         return false;
     a->snapshots_left--;
@@ -160,18 +157,16 @@ static bool snapshot(void *state, int i, int way)
     return true;
 }
 
-static bool remove_snapshot(void *state, int i, int way)
+static bool remove_snapshot(void *state, int i, int)
 {
-    (void)way;
     return unpin(&((struct state *)state)->j[i], SNAPSHOT);
 }
 
-static bool collect_garbage(void *state, int i, int way)
+static bool collect_garbage(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
     uint8_t keep = a->removed ? 0 : bit(a->generation);
 
-    (void)way;
     for (int pin = 0; pin < PINS; pin++)
         keep |= bit(a->pins[pin]);
     a->stored &= keep;
@@ -180,11 +175,10 @@ static bool collect_garbage(void *state, int i, int way)
 
 /* ---- cloning ---- */
 
-static bool clone_step(void *state, int i, int way)
+static bool clone_step(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i == 0)
         return false;
     struct journal *a = &z->j[i], *parent = a - 1;
@@ -206,11 +200,10 @@ static bool clone_step(void *state, int i, int way)
 }
 
 /* The command also ends by itself after an hour, so it has ended when its pin or its root is a day old. */
-static bool clone_crashes(void *state, int i, int way)
+static bool clone_crashes(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (a->command == NOT_STARTED)
         return false;
     a->command = ENDED;
@@ -219,11 +212,10 @@ static bool clone_crashes(void *state, int i, int way)
 
 /* ---- removing; any tool may take the next step ---- */
 
-static bool remove_name(void *state, int i, int way)
+static bool remove_name(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (!is_disk(a))
         return false;
     a->removed = true;
@@ -231,30 +223,27 @@ static bool remove_name(void *state, int i, int way)
     return true;
 }
 
-static bool unpin_parent(void *state, int i, int way)
+static bool unpin_parent(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     return i > 0 && a->removed && (!has_pins(a) || mistake == UNPIN_WITH_NAME) && unpin(a - 1, CLONE);
 }
 
-static bool remove_register(void *state, int i, int way)
+static bool remove_register(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (!a->has_register || !a->removed || ((has_pins(a) || a->stored != 0) && mistake != REMOVE_WITH_PINS))
         return false;
     a->has_register = false;
     return true;
 }
 
-static bool delete_marked_root(void *state, int i, int way)
+static bool delete_marked_root(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (!a->removed || (a->has_register && (mistake != MARK_DELETED_EARLY || has_pins(a))))
         return false;
     a->has_root = false;
@@ -263,11 +252,10 @@ static bool delete_marked_root(void *state, int i, int way)
 
 /* ---- dfs journal check and rebuild ---- */
 
-static bool drop_unused_pin(void *state, int i, int way)
+static bool drop_unused_pin(void *state, int i, int)
 {
     struct journal *a = &((struct state *)state)->j[i];
 
-    (void)way;
     if (i == 0 || a->has_register || mistake == CHECK_KEEPS_OLD_PIN)
         return false;
     return (a->command == ENDED || mistake == CHECK_DROPS_NEW_PIN) && unpin(a - 1, CLONE);
@@ -285,11 +273,10 @@ static bool delete_stray_root(void *state, int i, int is_first)
 }
 
 /* Parents come first.  A command that was running fails, because the masters reject its calls. */
-static bool rebuild(void *state, int node, int way)
+static bool rebuild(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->rebuilds_left == 0)
         return false;
     z->rebuilds_left--;
@@ -314,12 +301,11 @@ static bool rebuild(void *state, int node, int way)
 static int pin_of_run(const struct backup *b) { return BACKUP + b->run - 1; }
 
 /* A run that is in progress is interrupted. */
-static bool begin_run(void *state, int node, int way)
+static bool begin_run(void *state, int node, int)
 {
     struct state *z = state;
     struct backup *b = &z->backup;
 
-    (void)way;
     if (node != 0 || z->runs_left == 0)
         return false;
     z->runs_left--;
@@ -383,13 +369,12 @@ static void end_stage(struct state *z)
     }
 }
 
-static bool backup_step(void *state, int i, int way)
+static bool backup_step(void *state, int i, int)
 {
     struct state *z = state;
     struct backup *b = &z->backup;
     struct journal *a = &z->j[i];
 
-    (void)way;
     if (!(b->pending & bit(i)))
         return false;
     if (b->stage == LISTING)
@@ -406,9 +391,8 @@ static bool backup_step(void *state, int i, int way)
     return true;
 }
 
-static bool other_backup_ends(void *state, int i, int way)
+static bool other_backup_ends(void *state, int i, int)
 {
-    (void)way;
     return mistake == DROPS_OTHERS_PINS && unpin(&((struct state *)state)->j[i], BACKUP);
 }
 

@@ -64,11 +64,10 @@ static bool runs_dfs(const struct holder *h)
 }
 
 /* A delete in SeaweedFS is acknowledged by one holder. */
-static bool delete_in_seaweedfs(void *state, int i, int way)
+static bool delete_in_seaweedfs(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->holders[i].run != SEAWEEDFS)
         return false;
     z->holders[i].has_delete = z->was_deleted_before = true;
@@ -77,22 +76,20 @@ static bool delete_in_seaweedfs(void *state, int i, int way)
 
 /* ---- a holder ---- */
 
-static bool stop(void *state, int i, int way)
+static bool stop(void *state, int i, int)
 {
     struct holder *h = &((struct state *)state)->holders[i];
 
-    (void)way;
     h->run = STOPPED;
     h->forwards &= mistake != NOTE_IN_MEMORY;
     return true;
 }
 
-static bool start(void *state, int i, int way)
+static bool start(void *state, int i, int)
 {
     struct state *z = state;
     struct holder *h = &z->holders[i];
 
-    (void)way;
     if (h->run == STOPPED) {
         h->run = STARTED;
     } else if (h->run == STARTED) {
@@ -110,11 +107,10 @@ static bool exchange(void *state, int i, int way)
     return ((struct state *)state)->holders[i].run == SEAWEEDFS && stop(state, i, way);
 }
 
-static bool drain(void *state, int i, int way)
+static bool drain(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->holders[i].run != STOPPED || z->has_drained || z->has_lost_log)
         return false;
     z->holders[i].is_drained = z->has_drained = true;
@@ -122,20 +118,18 @@ static bool drain(void *state, int i, int way)
     return true;
 }
 
-static bool note(void *state, int i, int way)
+static bool note(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->holders[i].forwards = true;
     return z->is_adopted && runs_dfs(&z->holders[i]);
 }
 
-static bool retire_shards(void *state, int i, int way)
+static bool retire_shards(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->is_adopted || !z->holders[i].forwards || !runs_dfs(&z->holders[i]))
         return false;
     z->holders[i].has_shards = false;
@@ -166,11 +160,10 @@ static bool decode(void *state, int adopter, int attempt)
     return true;
 }
 
-static bool commit_copy(void *state, int attempt, int way)
+static bool commit_copy(void *state, int attempt, int)
 {
     struct state *z = state;
 
-    (void)way;
     if ((z->copies[attempt] != WITH_FILE && z->copies[attempt] != WITHOUT_FILE) || (z->is_adopted && mistake != ADMITS_LATE_COPY))
         return false;
     z->has_file = z->copies[attempt] == WITH_FILE;
@@ -180,11 +173,10 @@ static bool commit_copy(void *state, int attempt, int way)
     return true;
 }
 
-static bool accept_deletes(void *state, int node, int way)
+static bool accept_deletes(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     for (int i = 0; i < HOLDERS; i++)
         if (!z->holders[i].forwards && !z->holders[i].is_drained && mistake != DELETES_EARLY)
             return false;
@@ -192,11 +184,10 @@ static bool accept_deletes(void *state, int node, int way)
     return node == 0 && z->is_adopted;
 }
 
-static bool replicate(void *state, int node, int way)
+static bool replicate(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || !z->is_adopted || z->replicas == 0)
         return false;
     z->replicas = REPLICAS;
@@ -222,11 +213,10 @@ static bool delete_in_dfs(void *state, int node, int whole_volume)
 /* ---- faults ---- */
 
 /* The attempts end with their leader. */
-static bool lose_log(void *state, int node, int way)
+static bool lose_log(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->has_lost_log || z->has_drained || z->replicas == 0)
         return false;
     z->has_lost_log = true;
@@ -236,11 +226,10 @@ static bool lose_log(void *state, int node, int way)
     return true;
 }
 
-static bool find_replicas(void *state, int node, int way)
+static bool find_replicas(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->is_adopted = true;
     return node == 0 && z->replicas > 0;
 }
@@ -270,11 +259,10 @@ static bool is_settled(const void *state)
            !z->holders[1].has_shards;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *state, int chosen, bool)
 {
     struct state *z = state;
 
-    (void)wide;
     mistake = chosen;
     z->holders[0].has_shards = z->holders[1].has_shards = true;
 }

@@ -276,12 +276,11 @@ static bool propose(struct state *z, enum entry entry, uint8_t set)
     return true;
 }
 
-static bool commit_entry(void *state, int node, int way)
+static bool commit_entry(void *state, int node, int)
 {
     struct state *z = state;
     int id = id_of(z->entry_set);
 
-    (void)way;
     if (node != 0 || z->entry == NO_ENTRY)
         return false;
     if (z->entry == PROMOTE && z->sets[1 - id].listing == CURRENT)
@@ -301,11 +300,10 @@ static bool commit_entry(void *state, int node, int way)
     return raise_generation(z);
 }
 
-static bool elect(void *state, int node, int way)
+static bool elect(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     for (struct replica *r = z->replicas; r < z->replicas + servers; r++)
         r->has_reported = r->reported_sets = r->reported_ready = 0;
     return node == 0;
@@ -403,47 +401,43 @@ static bool mark_out(struct state *z, struct replica *r)
     return raise_generation(z);
 }
 
-static bool remove_member(void *state, int i, int way)
+static bool remove_member(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
     bool is_useless =
         r->is_wiped || (r->has_reported && r->uses == DELETED_SET) || (r->role == IN_SYNC && r->version != z->version);
 
-    (void)way;
     return is_useless && (r->role == BACKFILLING || (r->role == IN_SYNC && count(z, IN_SYNC) > 1)) && mark_out(z, r);
 }
 
-static bool backfill(void *state, int i, int way)
+static bool backfill(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (r->role != OUTSIDE || r->run != STARTED || !(lacks_replica(z) || (z->has_lost_set && !is_served(z) && can_read(z, r))))
         return false;
     r->role = BACKFILLING;
     return raise_generation(z);
 }
 
-static bool propose_for_replica(void *state, int i, int way)
+static bool propose_for_replica(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     r->is_in_entry = true;
     if (r->role == BACKFILLING)
         return r->reported_ready && (!(r->reported_sets & ~usable(z)) || mistake == ADMITS_ANY_SET) && propose(z, ADMIT, NO_SET);
     return r->role == IN_SYNC && count(z, IN_SYNC) > REPLICAS && may_remove_copy(z) && propose(z, TRIM, NO_SET);
 }
 
-static bool quarantine(void *state, int i, int way)
+static bool quarantine(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (r->role != OUTSIDE || !(r->uses == DELETED_SET || (count(z, IN_SYNC) >= REPLICAS && may_remove_copy(z))))
         return false;
     *r = (struct replica){0};
@@ -500,11 +494,10 @@ static bool swap_files(struct replica *r)
     return end_conversion(r);
 }
 
-static bool start(void *state, int i, int way)
+static bool start(void *state, int i, int)
 {
     struct replica *r = &((struct state *)state)->replicas[i];
 
-    (void)way;
     if (r->role == NO_COPY || r->is_wiped || r->run != STOPPED)
         return false;
     if (r->conversion == CONFIRMED && mistake == SWAPS_AT_START)
@@ -522,12 +515,11 @@ static bool may_swap(const struct state *z, const struct replica *r)
            (!needs_shards || can_read(z, r) || (r->version == z->version && is_served(z)));
 }
 
-static bool convert(void *state, int i, int way)
+static bool convert(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (r->run == STOPPED)
         return false;
     if (r->conversion == CONFIRMED)
@@ -544,11 +536,10 @@ static bool convert(void *state, int i, int way)
     return true;
 }
 
-static bool abandon_conversion(void *state, int i, int way)
+static bool abandon_conversion(void *state, int i, int)
 {
     struct replica *r = &((struct state *)state)->replicas[i];
 
-    (void)way;
     return r->conversion == COPYING && end_conversion(r);
 }
 
@@ -557,12 +548,11 @@ static bool is_running_member(const struct replica *r)
     return r->role >= BACKFILLING && r->run != STOPPED;
 }
 
-static bool learn(void *state, int i, int way)
+static bool learn(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (!is_running_member(r) || r->has_generation)
         return false;
     r->has_generation = true;
@@ -571,12 +561,11 @@ static bool learn(void *state, int i, int way)
     return true;
 }
 
-static bool report(void *state, int i, int way)
+static bool report(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (!is_running_member(r) || !r->has_generation)
         return false;
     r->has_reported = true;
@@ -638,11 +627,10 @@ static bool store_record(const struct state *z, struct replica *r, uint8_t form)
     return true;
 }
 
-static bool fetch_record(void *state, int i, int way)
+static bool fetch_record(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     return needs_record(z, &z->replicas[i]) && is_served(z) && store_record(z, &z->replicas[i], WHOLE);
 }
 
@@ -680,21 +668,19 @@ static bool write_file(void *state, int node, int deletes)
     return is_accepted;
 }
 
-static bool change_policy(void *state, int node, int way)
+static bool change_policy(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->wants_code = !z->wants_code;
     return node == 0 && spend(&z->plans_left);
 }
 
-static bool crash(void *state, int i, int way)
+static bool crash(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (r->run == STOPPED || !spend(&z->faults_left))
         return false;
     r->run = STOPPED;
@@ -719,20 +705,18 @@ static bool count_fault(struct state *z, int i)
     return others > 0;
 }
 
-static bool cut_off(void *state, int i, int way)
+static bool cut_off(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     return count_fault(z, i) && mark_out(z, &z->replicas[i]);
 }
 
-static bool lose_disk(void *state, int i, int way)
+static bool lose_disk(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (!count_fault(z, i))
         return false;
     r->is_wiped = true;
@@ -770,12 +754,11 @@ static bool restore_second(void *state, int i, int way)
     return ((struct state *)state)->version != FIRST && restore(state, i, way, SECOND);
 }
 
-static bool corrupt(void *state, int i, int way)
+static bool corrupt(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (!count_fault(z, i) || r->version == NO_FILE || r->run != SERVING || r->conversion == CONFIRMED)
         return false;
     r->form = CORRUPT;

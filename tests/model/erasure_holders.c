@@ -112,23 +112,20 @@ static bool write_blocks(struct state *z, int n, uint8_t intact)
     return true;
 }
 
-static bool write_shard(void *state, int n, int way)
+static bool write_shard(void *state, int n, int)
 {
-    (void)way;
     return write_blocks(state, n, ALL_BLOCKS);
 }
 
-static bool write_wrong_shard(void *state, int n, int way)
+static bool write_wrong_shard(void *state, int n, int)
 {
-    (void)way;
     return write_blocks(state, n, 1);
 }
 
-static bool verify_or_promote(void *state, int node, int way)
+static bool verify_or_promote(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->phase == CURRENT)
         return false;
     for (int n = 0; n < SHARDS; n++) {
@@ -152,11 +149,10 @@ static void begin_encoding(struct state *z)
     z->phase = WRITING;
 }
 
-static bool encode_again(void *state, int node, int way)
+static bool encode_again(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->phase == CURRENT)
         return false;
     begin_encoding(z);
@@ -375,11 +371,10 @@ static bool corrupt(void *state, int n, int way)
     return count_fault(z, n, block);
 }
 
-static bool cut_power(void *state, int node, int way)
+static bool cut_power(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     for (int n = 0; n < SHARDS; n++)
         for (int dir = 0; dir < DIRS; dir++)
             if (!z->shards[n].holders[dir].is_flushed)
@@ -387,9 +382,8 @@ static bool cut_power(void *state, int node, int way)
     return node == 0;
 }
 
-static bool elect(void *state, int node, int way)
+static bool elect(void *state, int node, int)
 {
-    (void)way;
     return node == 0 && forget_reports(state);
 }
 

@@ -116,11 +116,10 @@ static void order_retirement(struct state *z, int id)
 
 /* ---- the leader; the node is a shard set ---- */
 
-static bool begin_set(void *state, int id, int way)
+static bool begin_set(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->shards[id] != UNBEGUN || (id > 0 && z->shards[id - 1] == UNBEGUN) || !has_room(z) || listed_as(z, NEXT) != 0)
         return false;
     z->shards[id] = UNWRITTEN;
@@ -135,11 +134,10 @@ static bool make_current(struct state *z, int id)
     return commit(z, id, CURRENT);
 }
 
-static bool promote(void *state, int id, int way)
+static bool promote(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->log[id] != NEXT || (z->shards[id] != UNWRITTEN && z->shards[id] != IN_PLACE))
         return false;
     if (z->shards[id] == UNWRITTEN) {
@@ -149,11 +147,10 @@ static bool promote(void *state, int id, int way)
     return make_current(z, id);
 }
 
-static bool give_up(void *state, int id, int way)
+static bool give_up(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->log[id] == CURRENT)
         return z->shards[id] != IN_PLACE && commit(z, id, OLD);
     if (z->log[id] != NEXT)
@@ -163,21 +160,19 @@ static bool give_up(void *state, int id, int way)
     return commit(z, id, UNLISTED);
 }
 
-static bool retire(void *state, int id, int way)
+static bool retire(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if ((z->log[id] != OLD && z->log[id] != CLOSED) || !is_reported_unused(z, id))
         return false;
     return commit(z, id, z->log[id] == OLD ? CLOSED : UNLISTED);
 }
 
-static bool relist(void *state, int id, int way)
+static bool relist(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!is_reported_used(z, id) || usable(z) >> id & 1)
         return false;
     if (z->log[id] != UNLISTED)
@@ -192,11 +187,10 @@ static bool relist(void *state, int id, int way)
     return sound == 0 ? make_current(z, id) : commit(z, id, OLD);
 }
 
-static bool remove_shards(void *state, int id, int way)
+static bool remove_shards(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->shards[id] != RETIRING)
         return false;
     z->shards[id] = RETIRED;
@@ -205,11 +199,10 @@ static bool remove_shards(void *state, int id, int way)
 
 /* ---- a replica ---- */
 
-static bool learn(void *state, int i, int way)
+static bool learn(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i >= REPLICAS)
         return false;
     z->replicas[i].sees_current = listed_as(z, CURRENT);
@@ -219,11 +212,10 @@ static bool learn(void *state, int i, int way)
     return true;
 }
 
-static bool report(void *state, int i, int way)
+static bool report(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i >= REPLICAS)
         return false;
     struct replica *r = &z->replicas[i];
@@ -260,11 +252,10 @@ static bool convert(void *state, int i, int step)
     return true;
 }
 
-static bool replace(void *state, int i, int way)
+static bool replace(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i >= REPLICAS || !(z->replicas[i].reported & z->replicas[i].uses & listed_as(z, UNLISTED)))
         return false;
     const struct replica *peer = &z->replicas[1 - i];
@@ -279,41 +270,37 @@ static bool replace(void *state, int i, int way)
 
 /* ---- operators and faults ---- */
 
-static bool decode(void *state, int id, int way)
+static bool decode(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     return z->log[id] == CURRENT && commit(z, id, OLD);
 }
 
 /* The leader does this by itself if the log has the record, and otherwise for an operator. */
-static bool discard(void *state, int id, int way)
+static bool discard(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->log[id] != UNLISTED || z->shards[id] == UNBEGUN || !is_reported_unused(z, id))
         return false;
     order_retirement(z, id);
     return true;
 }
 
-static bool elect(void *state, int node, int way)
+static bool elect(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     forget_reports(z);
     return node == 0;
 }
 
 /* Without this move, the backup is an empty log. */
-static bool back_up(void *state, int node, int way)
+static bool back_up(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     memcpy(z->backup, z->log, sizeof z->log);
     return node == 0 && z->losses_left > 0;
 }

@@ -60,23 +60,21 @@ static uint8_t listed(const struct state *z)
 
 /* ---- shard sets ---- */
 
-static bool begin_set(void *state, int id, int way)
+static bool begin_set(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->sets[id].listing != UNBEGUN || (id > 0 && z->sets[id - 1].listing == UNBEGUN) || listed(z) != listed_as(z, CURRENT))
         return false;
     z->sets[id].listing = NEXT;
     return true;
 }
 
-static bool advance(void *state, int id, int way)
+static bool advance(void *state, int id, int)
 {
     struct state *z = state;
     struct shard_set *s = &z->sets[id];
 
-    (void)way;
     if (s->listing != NEXT)
         return false;
     if (!s->is_written) {
@@ -90,12 +88,11 @@ static bool advance(void *state, int id, int way)
     return true;
 }
 
-static bool give_up(void *state, int id, int way)
+static bool give_up(void *state, int id, int)
 {
     struct state *z = state;
     struct shard_set *s = &z->sets[id];
 
-    (void)way;
     if (s->listing == CURRENT)
         s->listing = OLD;
     else if (s->listing == NEXT || (s->listing == OLD && !((z->replicas[0].uses | z->replicas[1].uses) >> id & 1)))
@@ -103,11 +100,10 @@ static bool give_up(void *state, int id, int way)
     return true;
 }
 
-static bool move_shard(void *state, int id, int way)
+static bool move_shard(void *state, int id, int)
 {
     struct shard_set *s = &((struct state *)state)->sets[id];
 
-    (void)way;
     if (s->listing != CURRENT || s->holder != 0)
         return false;
     s->holder = 1;
@@ -141,11 +137,10 @@ static void vacuum(const struct state *z, struct replica *r)
     }
 }
 
-static bool convert(void *state, int i, int way)
+static bool convert(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i >= REPLICAS || z->replicas[i].uses == listed_as(z, CURRENT))
         return false;
     struct replica *r = &z->replicas[i];
@@ -157,9 +152,8 @@ static bool convert(void *state, int i, int way)
     return true;
 }
 
-static bool delete_file(void *state, int node, int way)
+static bool delete_file(void *state, int node, int)
 {
-    (void)way;
     ((struct state *)state)->is_deleted = true;
     return node == 0;
 }
@@ -167,22 +161,20 @@ static bool delete_file(void *state, int node, int way)
 /* ---- the purge ---- */
 
 /* It also begins again in this way after an election. */
-static bool begin_purge(void *state, int node, int way)
+static bool begin_purge(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->is_purging = true;
     z->doomed = listed(z) & ~(mistake == SPARES_NEXT ? listed_as(z, NEXT) : mistake == SPARES_OLD ? listed_as(z, OLD) : 0);
     z->purged_replicas = z->purged_holders = 0;
     return node == 0 && z->is_deleted;
 }
 
-static bool purge_replica(void *state, int i, int way)
+static bool purge_replica(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i >= REPLICAS || !z->is_purging || ((z->doomed & listed(z)) && mistake != REPLICAS_FIRST))
         return false;
     if (z->replicas[i].record == WHOLE)
@@ -192,11 +184,10 @@ static bool purge_replica(void *state, int i, int way)
     return true;
 }
 
-static bool purge_holder(void *state, int holder, int way)
+static bool purge_holder(void *state, int holder, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (holder >= HOLDERS || !z->is_purging || (z->doomed & listed(z)))
         return false;
     for (int id = 0; id < SETS; id++) {

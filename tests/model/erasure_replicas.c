@@ -114,13 +114,12 @@ static bool encode(void *state, int i, int id)
     return true;
 }
 
-static bool convert(void *state, int i, int way)
+static bool convert(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
     uint8_t current = listed_as(z, CURRENT);
 
-    (void)way;
     if (r->role != IN_SYNC || r->uses == current)
         return false;
     r->uses = current;
@@ -129,11 +128,10 @@ static bool convert(void *state, int i, int way)
     return true;
 }
 
-static bool retire(void *state, int id, int way)
+static bool retire(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (id >= SETS)
         return false;
     if (z->listings[id] == CURRENT && z->policy_replicas == 0) {
@@ -169,11 +167,10 @@ static bool backfill(void *state, int i, int source)
     return true;
 }
 
-static bool trim(void *state, int i, int way)
+static bool trim(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!is_quiet(z) || count(z, IN_SYNC) - (z->replicas[i].role == IN_SYNC) < replicas_wanted(z))
         return false;
     z->replicas[i] = (struct replica){0};
@@ -181,11 +178,10 @@ static bool trim(void *state, int i, int way)
 }
 
 /* A failed write that some replica could not roll back takes effect. */
-static bool reconcile(void *state, int i, int way)
+static bool reconcile(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->replicas[i].is_unverified || z->write != NO_WRITE)
         return false;
     z->version = z->replicas[i].record.version;
@@ -211,12 +207,11 @@ static bool begin_write(void *state, int node, int deletes)
     return true;
 }
 
-static bool append(void *state, int i, int way)
+static bool append(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (z->write != WRITING || r->role != IN_SYNC || r->has_appended)
         return false;
     r->has_appended = true;
@@ -231,11 +226,10 @@ static void end_append(struct replica *r)
     r->previous = (struct record){0};
 }
 
-static bool fail_write(void *state, int node, int way)
+static bool fail_write(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->write != WRITING)
         return false;
     z->write = FAILING;
@@ -259,11 +253,10 @@ static bool roll_back(void *state, int i, int reaches_holders)
     return true;
 }
 
-static bool end_write(void *state, int node, int way)
+static bool end_write(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->write == NO_WRITE)
         return false;
     for (int i = 0; i < SERVERS; i++) {
@@ -290,12 +283,11 @@ static bool set_policy(void *state, int node, int replicas)
     return true;
 }
 
-static bool go_away(void *state, int i, int way)
+static bool go_away(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (r->role != IN_SYNC || count(z, IN_SYNC) == 1 || count(z, AWAY) > 0 || z->faults_left == 0)
         return false;
     z->faults_left--;

@@ -101,11 +101,10 @@ static void delete_set(struct state *z, int id)
 
 /* ---- a live volume ---- */
 
-static bool encode(void *state, int id, int way)
+static bool encode(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!is_complete(z) || z->sets[id].listing != UNBEGUN || (id > 0 && z->sets[0].listing == UNBEGUN))
         return false;
     if (z->sets[0].listing == CURRENT)
@@ -136,22 +135,20 @@ static bool convert(void *state, int i, int encodes_young)
     return true;
 }
 
-static bool retire(void *state, int id, int way)
+static bool retire(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->sets[id].listing != OLD || !is_complete(z) || used(z) >> id & 1)
         return false;
     delete_set(z, id);
     return true;
 }
 
-static bool repair(void *state, int i, int way)
+static bool repair(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->phase != LIVE || z->replicas[i].place == IN_PLACE)
         return false;
     z->replicas[i] = z->replicas[1 - i];
@@ -185,12 +182,11 @@ static bool order_deletion(void *state, int node, int is_expiry)
     return true;
 }
 
-static bool trash_replica(void *state, int i, int way)
+static bool trash_replica(void *state, int i, int)
 {
     struct state *z = state;
     struct replica *r = &z->replicas[i];
 
-    (void)way;
     if (!r->is_ordered_out)
         return false;
     r->is_ordered_out = false;
@@ -201,11 +197,10 @@ static bool trash_replica(void *state, int i, int way)
     return true;
 }
 
-static bool end_expiry(void *state, int node, int way)
+static bool end_expiry(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (node != 0 || z->phase != EXPIRING || z->replicas[0].is_ordered_out || z->replicas[1].is_ordered_out)
         return false;
     z->phase = replicas_in_place(z) > 0 ? LIVE : GONE;
@@ -214,22 +209,20 @@ static bool end_expiry(void *state, int node, int way)
     return true;
 }
 
-static bool trash_shards(void *state, int id, int way)
+static bool trash_shards(void *state, int id, int)
 {
     struct shard_set *s = &((struct state *)state)->sets[id];
 
-    (void)way;
     if (s->is_ordered_out && s->place == IN_PLACE)
         s->place = IN_TRASH;
     s->is_ordered_out = false;
     return true;
 }
 
-static bool drop_from_trash(void *state, int id, int way)
+static bool drop_from_trash(void *state, int id, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->sets[id].place != IN_TRASH)
         return false;
     z->sets[id].place = NOWHERE;
@@ -238,11 +231,10 @@ static bool drop_from_trash(void *state, int id, int way)
 
 /* ---- undo ---- */
 
-static bool restore_replica(void *state, int i, int way)
+static bool restore_replica(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->phase != GONE || replicas_in_place(z) > 0)
         return false;
     z->replicas[i].place = IN_PLACE;
@@ -250,12 +242,11 @@ static bool restore_replica(void *state, int i, int way)
     return true;
 }
 
-static bool restore_shards(void *state, int id, int way)
+static bool restore_shards(void *state, int id, int)
 {
     struct state *z = state;
     struct shard_set *s = &z->sets[id];
 
-    (void)way;
     if (!(used(z) >> id & 1) || s->place != IN_TRASH || (mistake == ONLY_CURRENT_RETURNS && !s->was_current) ||
         (mistake == RETURNS_ONLY_ONCE && s->listing == CURRENT))
         return false;
@@ -263,12 +254,11 @@ static bool restore_shards(void *state, int id, int way)
     return true;
 }
 
-static bool relist(void *state, int id, int way)
+static bool relist(void *state, int id, int)
 {
     struct state *z = state;
     struct shard_set *s = &z->sets[id];
 
-    (void)way;
     if (!(used(z) >> id & 1) || s->listing != DELETED || s->place != IN_PLACE)
         return false;
     s->listing = listed_as(z, CURRENT) == 0 ? CURRENT : OLD;

@@ -77,41 +77,37 @@ static bool become_faulty(void *state, int i, int fault)
     return is_first;
 }
 
-static bool stop(void *state, int i, int way)
+static bool stop(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->stopped |= bit(i);
     z->serving &= (uint8_t)~bit(i);
     return z->faulty == 0 && z->excluded == 0 && (z->in_sync & ~z->stopped) != 0;
 }
 
-static bool exclude_wrongly(void *state, int i, int way)
+static bool exclude_wrongly(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->excluded = bit(i);
     return z->in_sync == ALL && (z->lost | z->stopped) == 0;
 }
 
 /* ---- the leader and the servers ---- */
 
-static bool judge(void *state, int i, int way)
+static bool judge(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->excluded = z->fault == DEAF ? z->faulty : 0;
     return i == z->leader;
 }
 
-static bool lose(void *state, int i, int way)
+static bool lose(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (is_heard(z, i) || among(z->lost, i))
         return false;
     z->lost |= bit(i);
@@ -120,61 +116,55 @@ static bool lose(void *state, int i, int way)
     return true;
 }
 
-static bool hear(void *state, int i, int way)
+static bool hear(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->lost &= (uint8_t)~bit(i);
     return is_heard(z, i);
 }
 
-static bool pass_check(void *state, int i, int way)
+static bool pass_check(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->confirmed = ALL;
     return i == z->leader && !is_cut_off(z, i);
 }
 
-static bool take_over(void *state, int i, int way)
+static bool take_over(void *state, int i, int)
 {
     struct state *z = state;
     bool is_better = among(z->faulty, z->leader) && i != z->leader;
 
-    (void)way;
     z->leader = (uint8_t)i;
     z->lost = z->fault == CUT_OFF ? z->faulty : 0;
     z->confirmed = z->excluded = 0;
     return is_better;
 }
 
-static bool end_serving(void *state, int i, int way)
+static bool end_serving(void *state, int i, int)
 {
     struct state *z = state;
     bool steps_down = among(z->excluded, i) && is_heard(z, i) && !is_deaf(z, i);
 
-    (void)way;
     z->serving &= (uint8_t)~bit(i);
     return gets_no_lease(z, i) || steps_down;
 }
 
-static bool get_lease(void *state, int i, int way)
+static bool get_lease(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->serving |= bit(i);
     return among(z->in_sync, i) && is_heard(z, i) && !gets_no_lease(z, i);
 }
 
-static bool go_out(void *state, int i, int way)
+static bool go_out(void *state, int i, int)
 {
     struct state *z = state;
     int staying = __builtin_popcount(z->in_sync & ~z->lost & ~z->excluded);
 
-    (void)way;
     if (!among(z->in_sync & (z->lost | z->excluded), i) || staying == 0)
         return false;
     if (among(z->serving, i) && !(among(z->excluded, i) && mistake == VERDICT_ENDS_LEASE))
@@ -202,11 +192,10 @@ static bool deletes_work(const void *state)
     return (z->in_sync & (z->faulty | z->stopped)) == 0;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *state, int chosen, bool)
 {
     struct state *z = state;
 
-    (void)wide;
     z->in_sync = z->serving = ALL;
     mistake = chosen;
 }

@@ -96,11 +96,10 @@ static void age(int8_t *time) { *time = (int8_t)(*time > LONG_AGO && allows(CLOC
 
 /* ---- time ---- */
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     for (struct server *s = z->servers; s < z->servers + SERVERS; s++) {
         age(&s->times.modified);
         age(&s->times_of_move.modified);
@@ -152,11 +151,10 @@ static bool end_write(void *state, int node, int succeeds)
     return node == LEADER && !(succeeds && is_deleted(z));
 }
 
-static bool undo(void *state, int i, int way)
+static bool undo(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i == LEADER || !is_deleted(z) || z->servers[i].trash == 0 || z->writing != 0 || z->was_restored)
         return false;
     uint8_t content = z->servers[i].trash;
@@ -272,11 +270,10 @@ static bool call_replicas(void *state, int node, int applies)
     return true;
 }
 
-static bool elect(void *state, int node, int way)
+static bool elect(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     for (struct server *s = z->servers; s < z->servers + SERVERS; s++) {
         s->call = s->call >= ORDERED ? s->call : NO_CALL;
         s->knows_term = s->knows_term && s->is_call_deposed;
@@ -285,22 +282,20 @@ static bool elect(void *state, int node, int way)
     return node == LEADER && allows(ELECTIONS);
 }
 
-static bool remove_ttl(void *state, int node, int way)
+static bool remove_ttl(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->has_ttl = false;
     return node == LEADER && allows(REMOVAL);
 }
 
 /* ---- a server ---- */
 
-static bool hear_leader(void *state, int i, int way)
+static bool hear_leader(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i == LEADER || z->servers[i].call == CHECKED) /* a deletion that has begun is completed */
         return false;
     z->servers[i].knows_ttl = z->has_ttl;
@@ -319,11 +314,10 @@ static bool has_expired(const struct state *z, int i)
            (s->times.modified < s->cutoff || mistake == IGNORES_CUTOFF);
 }
 
-static bool execute(void *state, int i, int way)
+static bool execute(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i == LEADER)
         return false;
     struct server *s = &z->servers[i];
@@ -343,11 +337,10 @@ static bool execute(void *state, int i, int way)
     return true;
 }
 
-static bool fail_call(void *state, int i, int way)
+static bool fail_call(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != LEADER)
         z->servers[i].call = NO_CALL;
     return true;

@@ -287,11 +287,10 @@ static bool must_wait(struct state *z, uint8_t directories, bool changes)
     return waits || (changes && z->inherited > 0);
 }
 
-static bool try_read(void *state, int node, int d)
+static bool try_read(void *state, int, int d)
 {
     struct state *z = state;
 
-    (void)node;
     if (d >= scene.directories || (d == 1 && z->stored.lacks_second))
         return false;
     if (must_wait(z, bit(d), false))
@@ -303,14 +302,13 @@ static bool try_read(void *state, int node, int d)
 }
 
 /* A change that is rejected has read its directories. */
-static bool try_change(void *state, int node, int way)
+static bool try_change(void *state, int, int way)
 {
     struct state *z = state;
     int kind = way / DIRECTORIES, d = way % DIRECTORIES;
     uint8_t directories = directories_of(kind, d);
     bool succeeds = is_possible(&z->stored, kind, d);
 
-    (void)node;
     if (!is_in_scene(kind, d) || z->rivals_changes == scene.rivals_changes || (z->stored.lacks_second && directories != bit(0)))
         return false;
     if ((succeeds || mistake != REJECTS_WITHOUT_RECALL) && must_wait(z, directories, succeeds))
@@ -331,11 +329,10 @@ static bool try_change(void *state, int node, int way)
     return true;
 }
 
-static bool try_snapshot(void *state, int node, int way)
+static bool try_snapshot(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!scene.has_takeover)
         return false;
     z->is_period_recalled |= z->open_period != 0 && mistake != SNAPSHOT_PASSES;
@@ -345,11 +342,10 @@ static bool try_snapshot(void *state, int node, int way)
 }
 
 /* The new holder knows only from the client's row that it buffers. */
-static bool take_over(void *state, int node, int way)
+static bool take_over(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!scene.has_takeover || z->has_had_takeover)
         return false;
     z->has_had_takeover = true;
@@ -516,12 +512,11 @@ static void take_read(struct state *z)
         z->call.updates &= (uint8_t)~bit(r->subject);
 }
 
-static bool advance_read(void *state, int node, int subject)
+static bool advance_read(void *state, int, int subject)
 {
     struct state *z = state;
     struct read *r = &z->read;
 
-    (void)node;
     if (r->stage != IDLE && subject != r->subject)
         return false;
     if (r->stage == IDLE && subject != POLL) {
@@ -566,12 +561,11 @@ static void buffer(struct state *z, int kind, int d)
     }
 }
 
-static bool begin_change(void *state, int node, int way)
+static bool begin_change(void *state, int, int way)
 {
     struct state *z = state;
     int kind = way / DIRECTORIES, d = way % DIRECTORIES;
 
-    (void)node;
     if (!is_in_scene(kind, d) || z->changes == scene.changes || z->call.stage != IDLE)
         return false;
     z->changes++;
@@ -602,11 +596,10 @@ static void take_call(struct state *z)
         z->exclusive |= c->grants & z->cached & (uint8_t)~c->overtaken;
 }
 
-static bool advance_call(void *state, int node, int way)
+static bool advance_call(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->call.stage == SENT) {
         serve_call(z);
         z->call.stage = SERVED;
@@ -637,12 +630,11 @@ static void take_batch(struct state *z)
         leave_period(z);
 }
 
-static bool advance_batch(void *state, int node, int is_cut_short)
+static bool advance_batch(void *state, int, int is_cut_short)
 {
     struct state *z = state;
     struct batch *b = &z->batch;
 
-    (void)node;
     if (is_cut_short && (b->stage != SENT || b->count < 2))
         return false;
     if (b->stage == IDLE && z->pending == 0 && !z->is_ending)
@@ -668,11 +660,10 @@ static uint8_t changes_before_return(const struct state *z, int d)
 }
 
 /* The mount gets a notice, or the holder its return. */
-static bool advance_recall(void *state, int node, int d)
+static bool advance_recall(void *state, int, int d)
 {
     struct state *z = state;
 
-    (void)node;
     if ((z->recalled & bit(d)) == 0 || z->returning[d] > 1)
         return false;
     if (z->returning[d] == 1) {
@@ -686,11 +677,10 @@ static bool advance_recall(void *state, int node, int d)
     return true;
 }
 
-static bool become_idle(void *state, int node, int way)
+static bool become_idle(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!scene.has_grants || z->period >= LAST_PERIOD || z->is_ending)
         return false;
     if (!z->has_grant && mistake == SKIPS_END_OF_PERIOD)
@@ -701,12 +691,11 @@ static bool become_idle(void *state, int node, int way)
 }
 
 /* An unlock waits in the same way. */
-static bool return_from_fsync(void *state, int node, int way)
+static bool return_from_fsync(void *state, int, int)
 {
     struct state *z = state;
     uint8_t sent = mistake == FSYNC_PASSES_BACKLOG ? z->batch.count : 0;
 
-    (void)node, (void)way;
     if (z->pending > sent || z->call.stage != IDLE)
         return false;
     z->is_broken |= z->stored_changes != z->changes || (z->has_conflict && !z->has_error);
@@ -721,11 +710,10 @@ static void count_down(uint8_t *ticks)
         (*ticks)--;
 }
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     for (int d = 0; d < DIRECTORIES; d++) {
         count_down(&z->until[d]);
         count_down(&z->name[d]);

@@ -181,28 +181,25 @@ static bool write_block(struct state *z, int block, bool defers)
     return true;
 }
 
-static bool defer_block(void *state, int node, int block)
+static bool defer_block(void *state, int, int block)
 {
     struct state *z = state;
 
-    (void)node;
     if (count_inline(&z->rows) >= BUDGET && mistake != NO_BUDGET)
         return false;
     return write_block(z, block, true);
 }
 
-static bool store_block(void *state, int node, int block)
+static bool store_block(void *state, int, int block)
 {
-    (void)node;
     return write_block(state, block, false);
 }
 
 /* The cleaner's Move does not cross an undo. */
-static bool exchange_contents(void *state, int node, int is_undo)
+static bool exchange_contents(void *state, int, int is_undo)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->rows.current != is_undo || has_happened(z, PURGE))
         return false;
     z->rows.contents[z->rows.current].queue_knows_trash = mistake != OWNER_STAYS;
@@ -211,33 +208,30 @@ static bool exchange_contents(void *state, int node, int is_undo)
     return happen(z, is_undo ? UNDO : TRUNCATION);
 }
 
-static bool purge(void *state, int node, int way)
+static bool purge(void *state, int, int)
 {
     struct state *z = state;
     uint16_t named = named_needles(&z->rows);
 
-    (void)node, (void)way;
     z->rows.contents[1 - z->rows.current] = (struct content){0};
     retire_unnamed(&z->rows, named);
     return has_happened(z, TRUNCATION) && happen(z, PURGE);
 }
 
-static bool begin_cleaning(void *state, int node, int way)
+static bool begin_cleaning(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->cleaning = (struct plan){.version = z->version, .content = z->rows.current};
     for (int b = 0; b < BLOCKS; b++)
         z->cleaning.values[b] = z->rows.contents[z->rows.current].extents[b].value;
     return z->version != 0 && happen(z, CLEANING);
 }
 
-static bool finish_cleaning(void *state, int node, int way)
+static bool finish_cleaning(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->cleaning.version == 0)
         return false;
     z->cleaning.needle = new_needle(z);
@@ -248,29 +242,26 @@ static bool finish_cleaning(void *state, int node, int way)
     return true;
 }
 
-static bool expire_grants(void *state, int node, int way)
+static bool expire_grants(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->rows.granted == 0)
         return false;
     close_grants(z);
     return happen(z, GRANTS_CLOSE);
 }
 
-static bool checkpoint(void *state, int node, int way)
+static bool checkpoint(void *state, int, int)
 {
-    (void)node, (void)way;
     take_checkpoint(state);
     return happen(state, CHECKPOINT);
 }
 
-static bool kill_holder(void *state, int node, int way)
+static bool kill_holder(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->drain = (struct plan){0};
     if (mistake == QUEUE_IN_MEMORY)
         dequeue(&z->rows.contents[z->rows.current]);
@@ -278,11 +269,10 @@ static bool kill_holder(void *state, int node, int way)
 }
 
 /* The operator accepts the loss.  The gateway that drains may survive it. */
-static bool lose_ssds(void *state, int node, int way)
+static bool lose_ssds(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->rows = z->checkpoint;
     z->drain.is_of_earlier_holder = z->drain.version != 0;
     z->cleaning = (struct plan){0};
@@ -291,12 +281,11 @@ static bool lose_ssds(void *state, int node, int way)
 
 /* ---- the gateway ---- */
 
-static bool plan_drain(void *state, int node, int content)
+static bool plan_drain(void *state, int, int content)
 {
     struct state *z = state;
     struct content *c = &z->rows.contents[content];
 
-    (void)node;
     if (z->drain.version != 0 || (content != z->rows.current && !c->queue_knows_trash))
         return false;
     z->drain.content = (uint16_t)content;
@@ -312,11 +301,10 @@ static bool plan_drain(void *state, int node, int content)
     return z->drain.version != 0;
 }
 
-static bool take_id(void *state, int node, int way)
+static bool take_id(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->drain.version == 0 || z->drain.needle != 0)
         return false;
     z->drain.needle = new_needle(z);
@@ -324,21 +312,19 @@ static bool take_id(void *state, int node, int way)
     return true;
 }
 
-static bool flush_needle(void *state, int node, int way)
+static bool flush_needle(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->stored |= z->drain.needle;
     return z->drain.needle != 0;
 }
 
-static bool finish_drain(void *state, int node, int way)
+static bool finish_drain(void *state, int, int)
 {
     struct state *z = state;
     struct plan p = z->drain;
 
-    (void)node, (void)way;
     if (p.needle == 0 || ((z->stored & p.needle) == 0 && mistake != FINISHES_BEFORE_STORED))
         return false;
     z->drain = (struct plan){0};
@@ -359,11 +345,10 @@ static bool finish_drain(void *state, int node, int way)
     return true;
 }
 
-static bool delete_dead(void *state, int node, int way)
+static bool delete_dead(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->stored &= (uint16_t)~z->dead;
     if (mistake == DELETES_BEFORE_CHECKPOINT)
         z->stored &= (uint16_t)~z->rows.retired;
@@ -395,9 +380,8 @@ static bool is_settled(const void *state)
     return has_happened(&z, LOSS) || (z.stored & ~z.dead) == named_needles(&z.rows);
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool wide)
 {
-    (void)state;
     mistake = chosen;
     events_max = wide ? 4 : 2;
 }

@@ -171,13 +171,12 @@ static bool must_wait(struct state *z, enum change change)
     return waits || (breaks_name && z->forced > 0);
 }
 
-static bool try_change(void *state, int node, int way)
+static bool try_change(void *state, int, int way)
 {
     struct state *z = state;
     enum change change = (enum change)way;
     bool waits = must_wait(z, change);
 
-    (void)node;
     if (change == CREATE_IN_0)
         z->is_waiting = waits && !scene.has_renames;
     if (waits)
@@ -222,11 +221,10 @@ static void serve_read(struct state *z)
 }
 
 /* The first way is a takeover, and the second an eviction from a full table. */
-static bool end_all_leases(void *state, int node, int way)
+static bool end_all_leases(void *state, int, int way)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->has_had_fault || !scene.has_faults)
         return false;
     z->has_had_fault = true;
@@ -273,12 +271,11 @@ static void take_read(struct state *z)
         z->outdated |= bit(r->subject);
 }
 
-static bool advance_read(void *state, int node, int subject)
+static bool advance_read(void *state, int, int subject)
 {
     struct state *z = state;
     struct read *r = &z->read;
 
-    (void)node;
     if (subject == 1 && !scene.leases_both)
         return false;
     if (r->stage == IDLE) {
@@ -307,11 +304,10 @@ static void take_return(struct state *z)
         z->lease[d] = RETURNED;
 }
 
-static bool advance_notice(void *state, int node, int is_lost)
+static bool advance_notice(void *state, int, int is_lost)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->notice == IDLE)
         return false;
     if (z->notice == SERVED && !is_lost)
@@ -341,11 +337,10 @@ static void serve_rename(struct state *z)
 }
 
 /* The cached names follow it.  The kernel's entry keeps its timeout. */
-static bool advance_rename(void *state, int node, int way)
+static bool advance_rename(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!scene.has_renames || (z->rename == SENT && z->inherited > 0))
         return false;
     if (z->rename == IDLE && z->read.precedes_rename) /* one flag could not tell two renames apart */
@@ -376,11 +371,10 @@ static bool may_use_file(const struct state *z)
 }
 
 /* The ways are a lookup, an open, and a close that a census reports. */
-static bool use_file(void *state, int node, int way)
+static bool use_file(void *state, int, int way)
 {
     struct state *z = state;
 
-    (void)node;
     if (way == 0 ? !scene.has_kernel : !scene.has_opens)
         return false;
     if (way == 2 && (z->has_new_epoch || z->read.has_new_epoch)) /* a report needs the number from a result */
@@ -410,11 +404,10 @@ static void count_down(uint8_t *ticks)
         (*ticks)--;
 }
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->is_waiting && (z->lease[0] == STANDING || z->lease[0] == RECALLED))
         z->waited++;
     for (int d = 0; d < DIRECTORIES; d++)
@@ -483,13 +476,12 @@ static bool broken(const void *state)
     return (may_use_file(z) && z->is_file_outdated) || (z->name > 0 && z->is_name_outdated) || z->is_gone || z->waited > TERM;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *state, int chosen, bool)
 {
     bool has_opens = chosen == NONE_WITH_OPENS || chosen == FORGETS_OPENS || chosen == FORGETS_OPENS_OF_MOVED;
     bool has_renames = chosen == NONE_WITH_RENAMES || chosen == LISTS_BEFORE_OWN_CHANGE || chosen == NO_LEASE_AFTER_RENAME ||
                        chosen == USES_LEASE_DURING_RENAME;
 
-    (void)wide;
     if (has_opens)
         scene = (struct scene){.has_opens = true, .has_renames = true};
     else if (chosen == NONE_WITH_TWO_LEASES || chosen == RECALLS_ONLY_SOURCE)

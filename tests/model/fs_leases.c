@@ -45,11 +45,10 @@ static void extend(uint8_t *ticks, int least)
         *ticks = (uint8_t)least;
 }
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     count_down(&z->lease);
     count_down(&z->others);
     count_down(&z->inherited);
@@ -61,11 +60,10 @@ static bool tick(void *state, int node, int way)
     return node == 0;
 }
 
-static bool send_lookup(void *state, int node, int way)
+static bool send_lookup(void *state, int node, int)
 {
     struct mount *m = &((struct state *)state)->mounts[node];
 
-    (void)way;
     if (m->lookup != NO_LOOKUP)
         return false;
     m->lookup = SENT;
@@ -105,12 +103,11 @@ static bool take_response(void *state, int node, int rounding)
 }
 
 /* The kernel of the mount that makes the change updates its own cache. */
-static bool replace_name(void *state, int node, int way)
+static bool replace_name(void *state, int node, int)
 {
     struct state *z = state;
     struct mount *other = &z->mounts[1 - node];
 
-    (void)way;
     if (z->inherited > 0 || z->others > 0 || (z->client != node && z->lease > 0))
         return false;
     other->is_cache_outdated = true;
@@ -118,11 +115,10 @@ static bool replace_name(void *state, int node, int way)
     return true;
 }
 
-static bool take_over(void *state, int node, int way)
+static bool take_over(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->lease = 0;
     z->others = 0;
     z->inherited = mistake == NEW_HOLDER_FORGETS ? 0 : LEASE + MARGIN;
@@ -139,10 +135,8 @@ static bool broken(const void *state)
     return false;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool)
 {
-    (void)state;
-    (void)wide;
     mistake = chosen;
 }
 

@@ -35,12 +35,11 @@ struct state {
     bool has_failed;
 };
 
-static bool act(void *state, int node, int action)
+static bool act(void *state, int, int action)
 {
     struct state *z = state;
     bool is_fenced = z->is_lost && mistake != NO_JOB_FENCE;
 
-    (void)node;
     if (z->phase != WORKING || z->sent[RENAME] != 0)
         return false;
     if (action == OPENS && !is_fenced)
@@ -54,21 +53,19 @@ static bool act(void *state, int node, int action)
     return true;
 }
 
-static bool write_page(void *state, int node, int way)
+static bool write_page(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->has_batch |= z->has_dirty_page && z->has_handle;
     z->has_dirty_page = false;
     return true;
 }
 
-static bool commit(void *state, int node, int way)
+static bool commit(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!z->has_batch || z->sent[COMMIT] != 0)
         return false;
     z->has_batch = false;
@@ -88,11 +85,10 @@ static bool must_wait(const struct state *z)
 }
 
 /* If the first step comes during a rename, the job was killed.  A lost lock needs no barrier. */
-static bool unlock(void *state, int node, int way)
+static bool unlock(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->phase == LEAVING || (!z->is_lost && must_wait(z)))
         return false;
     z->phase++;
@@ -101,11 +97,10 @@ static bool unlock(void *state, int node, int way)
     return true;
 }
 
-static bool serve(void *state, int node, int call)
+static bool serve(void *state, int, int call)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->sent[call] != z->registered)
         return false;
     z->sent[call] = 0;
@@ -116,21 +111,19 @@ static bool serve(void *state, int node, int call)
     return true;
 }
 
-static bool expire(void *state, int node, int way)
+static bool expire(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->registered = 2;
     z->is_held = false;
     return true;
 }
 
-static bool register_again(void *state, int node, int way)
+static bool register_again(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->client == z->registered)
         return false;
     z->client = z->registered;
@@ -150,9 +143,8 @@ static bool broken(const void *state)
     return ((const struct state *)state)->has_failed;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *state, int chosen, bool)
 {
-    (void)wide;
     mistake = chosen;
     *(struct state *)state = (struct state){.registered = 1, .client = 1, .is_held = true};
 }

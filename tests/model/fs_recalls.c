@@ -40,11 +40,10 @@ static void count_down(uint8_t *ticks)
         (*ticks)--;
 }
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->lookup == DELIVERED && z->age == MARGIN) /* a thread runs within the margin */
         return false;
     if (z->is_waiting && z->lease > 0)
@@ -75,11 +74,10 @@ static void deliver_response(struct state *z)
         z->unexpired |= (uint8_t)(1 << z->name);
 }
 
-static bool advance_lookup(void *state, int node, int way)
+static bool advance_lookup(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->lookup == NO_LOOKUP) {
         z->age = 0;
         z->is_overtaken = false;
@@ -96,12 +94,11 @@ static bool advance_lookup(void *state, int node, int way)
 }
 
 /* The kernel's entry keeps its timeout.  A lookup that a rename overtakes gets none, because the mount knows a later change. */
-static bool rename_locally(void *state, int node, int way)
+static bool rename_locally(void *state, int, int)
 {
     struct state *z = state;
     bool is_tracked = (z->unexpired & 1 << z->name) != 0;
 
-    (void)node, (void)way;
     z->name = !z->name;
     z->is_overtaken = true;
     if (is_tracked && mistake != IGNORES_RENAME)
@@ -109,11 +106,10 @@ static bool rename_locally(void *state, int node, int way)
     return true;
 }
 
-static bool expire_name(void *state, int node, int name)
+static bool expire_name(void *state, int, int name)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->recall != RECEIVED || (z->lookup == DELIVERED && z->granted > 0 && mistake != OVERTAKES_THREAD))
         return false;
     z->unexpired &= (uint8_t) ~(1 << name);
@@ -122,11 +118,10 @@ static bool expire_name(void *state, int node, int name)
     return true;
 }
 
-static bool advance_recall(void *state, int node, int is_lost)
+static bool advance_recall(void *state, int, int is_lost)
 {
     struct state *z = state;
 
-    (void)node;
     if (is_lost) {
         z->recall = NO_RECALL;
     } else if (z->recall == ANNOUNCED) {
@@ -142,11 +137,10 @@ static bool advance_recall(void *state, int node, int is_lost)
     return true;
 }
 
-static bool try_change(void *state, int node, int way)
+static bool try_change(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->is_waiting = z->lease > 0;
     if (z->is_waiting && z->recall == NO_RECALL) {
         z->recall = ANNOUNCED;
@@ -159,11 +153,10 @@ static bool try_change(void *state, int node, int way)
     return true;
 }
 
-static bool take_over(void *state, int node, int way)
+static bool take_over(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     z->lease = 0;
     z->inherited = LEASE + MARGIN;
     z->is_recall_current = false;
@@ -187,9 +180,8 @@ static bool broken(const void *state)
     return (z->cached > 0 && z->is_cache_outdated) || z->waited > LEASE + MARGIN;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool)
 {
-    (void)state, (void)wide;
     mistake = chosen;
 }
 

@@ -113,12 +113,11 @@ static void move_to_trash(struct state *z, struct file *f, bool was_replaced)
 
 /* ---- the mount ---- */
 
-static bool create(void *state, int node, int name)
+static bool create(void *state, int, int name)
 {
     struct state *z = state;
     struct file *f = z->files;
 
-    (void)node;
     while (f < z->files + FILES && f->place != UNUSED)
         f++;
     if (f == z->files + FILES || named(z, name) != NULL || z->used >= z->quota)
@@ -128,12 +127,11 @@ static bool create(void *state, int node, int name)
     return true;
 }
 
-static bool remove_file(void *state, int node, int name)
+static bool remove_file(void *state, int, int name)
 {
     struct state *z = state;
     struct file *f = named(z, name);
 
-    (void)node;
     if (f == NULL || z->entries >= LOSSES)
         return false;
     move_to_trash(z, f, false);
@@ -141,11 +139,10 @@ static bool remove_file(void *state, int node, int name)
     return true;
 }
 
-static bool write_file(void *state, int node, int name)
+static bool write_file(void *state, int, int name)
 {
     struct file *f = named(state, name);
 
-    (void)node;
     if (f == NULL)
         return false;
     f->is_written = true;
@@ -154,11 +151,10 @@ static bool write_file(void *state, int node, int name)
     return true;
 }
 
-static bool open_or_close(void *state, int node, int n)
+static bool open_or_close(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->open != bit(n) && (z->open != 0 || z->files[n].place != NAMED))
         return false;
     z->open ^= bit(n);
@@ -167,11 +163,10 @@ static bool open_or_close(void *state, int node, int n)
     return true;
 }
 
-static bool send_report(void *state, int node, int way)
+static bool send_report(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->is_reporting || z->has_reported || (z->purge_at == 0 && z->purges_left == 0))
         return false;
     z->is_reporting = true;
@@ -182,11 +177,10 @@ static bool send_report(void *state, int node, int way)
 
 /* ---- the holder ---- */
 
-static bool take_report(void *state, int node, int way)
+static bool take_report(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!z->is_reporting)
         return false;
     if (z->purge_at != 0 && (z->report_is_for_census || mistake == TAKES_OLD_REPORT)) {
@@ -198,11 +192,10 @@ static bool take_report(void *state, int node, int way)
     return true;
 }
 
-static bool take_over(void *state, int node, int way)
+static bool take_over(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->takeovers_left == 0 || z->purge_at == 0)
         return false;
     z->takeovers_left--;
@@ -212,12 +205,11 @@ static bool take_over(void *state, int node, int way)
     return true;
 }
 
-static bool step_purge(void *state, int node, int way)
+static bool step_purge(void *state, int, int)
 {
     struct state *z = state;
     struct file *f = in_trash(z, z->purge_at);
 
-    (void)node, (void)way;
     if (z->purge_at == 0) {
         if (z->purges_left == 0 || z->entries == 0)
             return false;
@@ -266,12 +258,11 @@ static bool restore(struct state *z, struct file *f)
     return true;
 }
 
-static bool step_undo(void *state, int node, int way)
+static bool step_undo(void *state, int, int)
 {
     struct state *z = state;
     struct file *f = in_trash(z, z->undo_at);
 
-    (void)node, (void)way;
     if (z->undo_at == 0) {
         if (z->undos_left == 0 || z->entries == 0)
             return false;
@@ -284,22 +275,20 @@ static bool step_undo(void *state, int node, int way)
     return true;
 }
 
-static bool take_snapshot(void *state, int node, int way)
+static bool take_snapshot(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->snapshot != 0 || z->files[0].place != NAMED)
         return false;
     z->snapshot = bit(0); /* one file stands for all */
     return true;
 }
 
-static bool delete_needle(void *state, int node, int n)
+static bool delete_needle(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->files[n].place != PURGED || ((z->snapshot & bit(n)) != 0 && mistake != IGNORES_SNAPSHOT))
         return false;
     z->files[n].place = DELETED;
@@ -308,11 +297,10 @@ static bool delete_needle(void *state, int node, int n)
 
 /* ---- low space ---- */
 
-static bool answer_census(void *state, int node, int way)
+static bool answer_census(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (mistake < LOW_SPACE)
         return false;
     z->report = z->open;
@@ -320,11 +308,10 @@ static bool answer_census(void *state, int node, int way)
     return true;
 }
 
-static bool take_answer(void *state, int node, int way)
+static bool take_answer(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (mistake < LOW_SPACE)
         return false;
     if (z->report_is_for_census) {
@@ -336,11 +323,10 @@ static bool take_answer(void *state, int node, int way)
     return true;
 }
 
-static bool forget_open_files(void *state, int node, int way)
+static bool forget_open_files(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (mistake < LOW_SPACE)
         return false;
     z->current = 0;
@@ -352,11 +338,10 @@ static bool forget_open_files(void *state, int node, int way)
     return true;
 }
 
-static bool sweep_early(void *state, int node, int n)
+static bool sweep_early(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     if (mistake < LOW_SPACE || z->files[n].place != IN_TRASH || ((z->current | z->previous) & bit(n)) != 0)
         return false;
     z->files[n] = (struct file){.place = PURGED};

@@ -173,13 +173,12 @@ static void store(struct state *z, struct holder *a, uint32_t id)
     z->durable |= id;
 }
 
-static bool append(void *state, int p, int way)
+static bool append(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
     int n = length(a->history) + 1;
 
-    (void)way;
     if (a->phase != SERVE || z->records == bounds->records || n > LENGTH || (mistake == LEASE_BEFORE_WRITE && z->holder != p))
         return false;
     z->records++;
@@ -216,13 +215,12 @@ static bool store_record(void *state, int p, int k)
     return true;
 }
 
-static bool acknowledge(void *state, int p, int way)
+static bool acknowledge(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
     int n = stored_up_to(a, p), last = length(a->history);
 
-    (void)way;
     if (mistake == ACK_OUT_OF_ORDER && last > 0 && (a->stored & attempts(p, last)))
         n = last;
     if (a->phase != SERVE || n == a->acked || (z->holder != p && mistake != LEASE_BEFORE_WRITE))
@@ -232,13 +230,12 @@ static bool acknowledge(void *state, int p, int way)
     return true;
 }
 
-static bool serve_read(void *state, int p, int way)
+static bool serve_read(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
     bool early = mistake == SERVE_BEFORE_COMMIT && a->phase == RESERVE;
 
-    (void)way;
     if ((a->phase != SERVE && !early) || (z->holder != p && mistake != READ_WITHOUT_LEASE))
         return false;
     tell_client(z, early || mistake == READ_PENDING ? a->history : prefix(a->history, a->acked));
@@ -258,24 +255,22 @@ static void load(struct state *z, struct holder *a)
     a->base = z->root;
 }
 
-static bool follow(void *state, int p, int way)
+static bool follow(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (!bounds->standby || a->phase != STANDBY || p != bounds->holders - 1)
         return false;
     load(z, a);
     return true;
 }
 
-static bool take(void *state, int p, int way)
+static bool take(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (p != z->takes || p == bounds->holders)
         return false;
     z->takes++;
@@ -288,11 +283,10 @@ static bool take(void *state, int p, int way)
 }
 
 /* A tool does not read the tail.  It deletes garbage, and commits a root that keeps the checkpoint and the record ranges. */
-static bool act_as_tool(void *state, int p, int way)
+static bool act_as_tool(void *state, int p, int)
 {
     struct holder *a = &((struct state *)state)->h[p];
 
-    (void)way;
     if (!bounds->tool || a->phase != REPLAY || a->probed != 0 || a->history != a->base.history)
         return false;
     a->phase = TOOL;
@@ -369,12 +363,11 @@ static bool reserve(void *state, int p, int drops_pin)
     return true;
 }
 
-static bool send_blob(void *state, int p, int way)
+static bool send_blob(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (a->stage != IDLE || a->blob != NO_BLOB || a->blobs == 2 ||
         (a->phase != FIRST_CHECKPOINT && (a->phase != SERVE || z->checkpoints == bounds->checkpoints)))
         return false;
@@ -386,12 +379,11 @@ static bool send_blob(void *state, int p, int way)
     return true;
 }
 
-static bool store_blob(void *state, int p, int way)
+static bool store_blob(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (a->blob != BLOB_SENT)
         return false;
     store(z, a, BLOB(p, a->blobs - 1));
@@ -437,12 +429,11 @@ static bool write_root(void *state, int p, int pin)
     return true;
 }
 
-static bool commit(void *state, int p, int way)
+static bool commit(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (a->stage != ROOT_WRITTEN || (mistake != COMMIT_UNFENCED && (z->holder != p || z->root.version + 1 != a->next.version)))
         return false;
     if (mistake == COMMIT_BY_EPOCH || mistake == RECOVER_TRUSTS_LOG)
@@ -452,23 +443,21 @@ static bool commit(void *state, int p, int way)
     return true;
 }
 
-static bool commit_again(void *state, int p, int way)
+static bool commit_again(void *state, int p, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (mistake != COMMIT_BY_EPOCH || z->holder != p || z->before.epoch != p + 1 || z->before.version == 1)
         return false;
     z->root = z->before;
     return true;
 }
 
-static bool learn_of_commit(void *state, int p, int way)
+static bool learn_of_commit(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (a->stage != ROOT_COMMITTED)
         return false;
     a->base = a->next;
@@ -481,12 +470,11 @@ static bool learn_of_commit(void *state, int p, int way)
     return true;
 }
 
-static bool give_up_commit(void *state, int p, int way)
+static bool give_up_commit(void *state, int p, int)
 {
     struct state *z = state;
     struct holder *a = &z->h[p];
 
-    (void)way;
     if (mistake != TIMEOUT_IS_REJECTION || a->stage == IDLE)
         return false;
     z->durable &= ~(a->next.used & ~a->base.used & BLOBS(p));
@@ -582,11 +570,10 @@ static bool broken(const void *state)
     return mistake == NONE && bounds->holders < HOLDERS && successor_fails(*z);
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *state, int chosen, bool)
 {
     struct state *z = state;
 
-    (void)wide;
     mistake = chosen < NONE ? (enum mistake)chosen : NONE;
     bounds = bounds_of_trial[chosen].holders != 0 ? &bounds_of_trial[chosen] : &default_bounds;
     z->root = z->h[0].base = (struct root){.open = RANGE(0, 0) | BLOBS(0), .epoch = 1, .version = 1};

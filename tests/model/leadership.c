@@ -190,12 +190,11 @@ static bool change_later(void *state, int node, int fault)
     return change_fault(state, node, fault, 40);
 }
 
-static bool run_to_end(void *state, int node, int way)
+static bool run_to_end(void *state, int node, int)
 {
     struct state *z = state;
     bool is_broken;
 
-    (void)way;
     if (z->set_up <= MASTERS || z->is_over || node != z->leader)
         return false;
     z->transfers = 0;
@@ -214,9 +213,8 @@ static bool broken(const void *state)
     return ((const struct state *)state)->is_broken;
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool wide)
 {
-    (void)state;
     mistake = chosen;
     changes_max = wide ? 2 : 1;
 }

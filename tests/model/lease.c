@@ -48,11 +48,10 @@ static void count_down(uint8_t *ticks)
         (*ticks)--;
 }
 
-static bool tick(void *state, int node, int way)
+static bool tick(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     count_down(&z->lease);
     count_down(&z->renewal_lease);
     if (z->excluded[z->leader] && z->excluded_ticks < LEASE + CONFIRMED)
@@ -64,22 +63,20 @@ static bool tick(void *state, int node, int way)
     return node == z->leader;
 }
 
-static bool request_renewal(void *state, int node, int way)
+static bool request_renewal(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->renewal = REQUESTED;
     z->renewal_lease = LEASE;
     return node == z->leader;
 }
 
 /* A deposed leader may not know yet that it is deposed. */
-static bool renew(void *state, int i, int way)
+static bool renew(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->renewal != REQUESTED || i > z->leader || (i == z->leader && z->taken))
         return false;
     if ((z->confirmed[i] == 0 && mistake != RENEWS_UNCONFIRMED) || (z->taking[i] && mistake != RENEWS_WHILE_TAKING))
@@ -91,11 +88,10 @@ static bool renew(void *state, int i, int way)
     return true;
 }
 
-static bool deliver_response(void *state, int node, int way)
+static bool deliver_response(void *state, int node, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->renewal != GRANTED)
         return false;
     z->lease = mistake == COUNTS_FROM_RESPONSE ? LEASE : z->renewal_lease;
@@ -104,39 +100,35 @@ static bool deliver_response(void *state, int node, int way)
     return node == z->leader;
 }
 
-static bool confirm(void *state, int i, int way)
+static bool confirm(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->confirmed[i] = CONFIRMED;
     return i == z->leader;
 }
 
-static bool change_verdict(void *state, int i, int way)
+static bool change_verdict(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->excluded[i] = !z->excluded[i];
     z->excluded_ticks = 0;
     return i == z->leader;
 }
 
-static bool propose_take(void *state, int i, int way)
+static bool propose_take(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->taking[i] = true;
     return i == z->leader && (z->granted[i] == 0 || (z->excluded[i] && mistake == VERDICT_ENDS_LEASE));
 }
 
-static bool commit_take(void *state, int i, int way)
+static bool commit_take(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->taken = true;
     return i == z->leader && z->taking[i];
 }
@@ -161,9 +153,8 @@ static bool broken(const void *state)
     return (z->taken && z->lease > 0) || (z->excluded_ticks == LEASE + CONFIRMED && z->granted[z->leader] > 0);
 }
 
-static void begin(void *state, int chosen, bool wide)
+static void begin(void *, int chosen, bool)
 {
-    (void)state, (void)wide;
     mistake = chosen;
 }
 

@@ -110,23 +110,21 @@ static void install(struct state *z)
 
 /* ---- the server ---- */
 
-static bool write_file(void *state, int i, int way)
+static bool write_file(void *state, int i, int)
 {
     struct state *z = state;
     bool waits = z->pending.generation != 0 && !z->pending.source_removed && mistake != WRITES_BESIDE_SOURCE;
 
-    (void)way;
     if (i != z->served || !serves(z) || z->held || waits || z->dirs[i].read_only || z->writes_left-- == 0)
         return false;
     z->dirs[i].writes = ++z->acknowledged;
     return true;
 }
 
-static bool name_target(void *state, int i, int way)
+static bool name_target(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != z->target || z->held || z->dirs[i].read_only)
         return false;
     z->held = true;
@@ -143,11 +141,10 @@ static void remove_files(struct dir *d)
     d->mark = (struct mark){0};
 }
 
-static bool switch_over(void *state, int i, int way)
+static bool switch_over(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != z->target || !z->held)
         return false;
     struct dir *source = &z->dirs[z->served];
@@ -166,11 +163,10 @@ static bool switch_over(void *state, int i, int way)
 }
 
 /* The mark records the removal while the move is pending, and is removed afterwards. */
-static bool update_mark(void *state, int i, int way)
+static bool update_mark(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != z->served || z->dirs[i].read_only)
         return false;
     if (z->pending.generation != 0)
@@ -226,11 +222,10 @@ static bool restart(void *state, int node, int missing)
 }
 
 /* A read-only directory is a source only while it is drained. */
-static bool fail_or_recover(void *state, int i, int way)
+static bool fail_or_recover(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     z->dirs[i].read_only = !z->dirs[i].read_only;
     z->dirs[i].draining = true;
     return !z->dirs[i].read_only || z->failures_left-- > 0;
@@ -238,11 +233,10 @@ static bool fail_or_recover(void *state, int i, int way)
 
 /* ---- the leader ---- */
 
-static bool respond(void *state, int i, int way)
+static bool respond(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != z->served || z->proposed != NO_DIR)
         return false;
     bool is_told = z->set.generation != 0 || !z->dirs[z->log.member].missing || z->dirs[i].draining || z->pending.generation != 0;
@@ -253,12 +247,11 @@ static bool respond(void *state, int i, int way)
     return true;
 }
 
-static bool order_move(void *state, int i, int way)
+static bool order_move(void *state, int i, int)
 {
     struct state *z = state;
     const struct dir *to = &z->dirs[i];
 
-    (void)way;
     if (z->served != z->log.member || !z->heard || z->target != NO_DIR || z->pending.generation != 0 || z->proposed != NO_DIR ||
         to->missing || to->has_files || to->draining || z->moves_left-- == 0)
         return false;
@@ -269,11 +262,10 @@ static bool order_move(void *state, int i, int way)
     return true;
 }
 
-static bool propose_target(void *state, int i, int way)
+static bool propose_target(void *state, int i, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (i != z->served || !z->vouched || z->pending.from != z->log.member || z->proposed != NO_DIR)
         return false;
     z->proposed = (uint8_t)i;
@@ -281,12 +273,11 @@ static bool propose_target(void *state, int i, int way)
 }
 
 /* The older rule for files that an operator has moved by hand. */
-static bool propose_newcomer(void *state, int i, int way)
+static bool propose_newcomer(void *state, int i, int)
 {
     struct state *z = state;
     const struct dir *member = &z->dirs[z->log.member];
 
-    (void)way;
     if (i != z->served || z->set.generation != 0 || (!member->missing && member->has_files) || z->proposed != NO_DIR)
         return false;
     z->proposed = (uint8_t)i;

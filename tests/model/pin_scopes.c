@@ -75,11 +75,10 @@ static uint8_t bit(int n)
 
 /* ---- needles ---- */
 
-static bool write_needle(void *state, int node, int way)
+static bool write_needle(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->written == NEEDLES)
         return false;
     z->born[z->written] = z->committed.checkpoint + 1;
@@ -129,11 +128,10 @@ static bool is_idle_with_foreign_pins(const struct state *z)
     return z->next.checkpoint == 0;
 }
 
-static bool purge(void *state, int node, int n)
+static bool purge(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     if (!retire(z, n, raise_born(z, z->born[n], OWN)))
         return false;
     for (int p = 0; p < PINS; p++)
@@ -142,11 +140,10 @@ static bool purge(void *state, int node, int n)
 }
 
 /* A holder of release 0.4.0 retires every needle in this way. */
-static bool purge_without_scope(void *state, int node, int n)
+static bool purge_without_scope(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     return retire(z, n, mistake == UNKNOWN_IS_UNCOVERED ? raise_born(z, z->born[n], WHOLE) : z->born[n]);
 }
 
@@ -158,12 +155,11 @@ static bool clean(void *state, int node, int n)
 }
 
 /* The garbage collector knows no scopes. */
-static bool delete_needle(void *state, int node, int n)
+static bool delete_needle(void *state, int, int n)
 {
     struct state *z = state;
     const struct root *r = &z->committed;
 
-    (void)node;
     for (const struct pin *p = r->pins; p < r->pins + PINS; p++)
         if (z->raised[n] <= p->checkpoint && p->checkpoint < r->died[n])
             return false;
@@ -173,11 +169,10 @@ static bool delete_needle(void *state, int node, int n)
 
 /* ---- roots ---- */
 
-static bool begin_root(void *state, int node, int with_checkpoint)
+static bool begin_root(void *state, int, int with_checkpoint)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->next.checkpoint != 0 || z->committed.checkpoint + with_checkpoint > checkpoints)
         return false;
     z->next = z->committed;
@@ -202,40 +197,36 @@ static bool add_pin(struct state *z, struct pin pin)
     return false;
 }
 
-static bool pin(void *state, int node, int scope)
+static bool pin(void *state, int, int scope)
 {
     struct state *z = state;
 
-    (void)node;
     return add_pin(z, (struct pin){.checkpoint = z->next.checkpoint, .scope = (uint8_t)scope, .uses = z->next.uses});
 }
 
-static bool copy_pin(void *state, int node, int way)
+static bool copy_pin(void *state, int, int way)
 {
     struct state *z = state;
     struct pin copy = z->next.pins[way / SCOPES];
 
-    (void)node;
     if (copy.scope != WHOLE && copy.scope != way % SCOPES && mistake != COPY_WIDENS_SCOPE)
         return false;
     copy.scope = (uint8_t)(way % SCOPES);
     return add_pin(z, copy);
 }
 
-static bool unpin(void *state, int node, int p)
+static bool unpin(void *state, int, int p)
 {
     struct state *z = state;
 
-    (void)node;
     z->next.pins[p] = (struct pin){0};
     return true;
 }
 
-static bool commit(void *state, int node, int way)
+static bool commit(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->next.checkpoint == 0)
         return false;
     z->committed = z->next;
@@ -244,11 +235,10 @@ static bool commit(void *state, int node, int way)
 }
 
 /* A retirement that is replayed has the `born` that the previous holder has given it. */
-static bool take_over(void *state, int node, int loses_tail)
+static bool take_over(void *state, int, int loses_tail)
 {
     struct state *z = state;
 
-    (void)node;
     z->next = (struct root){0};
     if (!loses_tail)
         return true;

@@ -77,12 +77,11 @@ static bool holds(const struct state *z, int checkpoint, int n)
 /* ---- the holder ---- */
 
 /* A record belongs to the next checkpoint that begins, and a blob to the one in progress. */
-static bool write_needle(void *state, int node, int is_blob)
+static bool write_needle(void *state, int, int is_blob)
 {
     struct state *z = state;
     int n = z->written;
 
-    (void)node;
     if (n == NEEDLES || (is_blob && z->next.checkpoint <= z->committed.checkpoint))
         return false;
     z->born[n] = (uint8_t)(1 + (mistake == BORN_LATE && is_blob ? z->next.checkpoint : z->committed.checkpoint));
@@ -93,21 +92,19 @@ static bool write_needle(void *state, int node, int is_blob)
     return true;
 }
 
-static bool overwrite(void *state, int node, int n)
+static bool overwrite(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     z->retired |= z->live & bit(n);
     z->live &= ~bit(n);
     return true;
 }
 
-static bool begin_root(void *state, int node, int with_checkpoint)
+static bool begin_root(void *state, int, int with_checkpoint)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->next.checkpoint != 0 || z->committed.checkpoint + with_checkpoint > checkpoints)
         return false;
     z->next = z->committed;
@@ -132,38 +129,34 @@ static bool set_pin(struct state *z, int p, struct pin pin)
     return true;
 }
 
-static bool pin(void *state, int node, int p)
+static bool pin(void *state, int, int p)
 {
     struct state *z = state;
 
-    (void)node;
     return set_pin(z, p, mistake == PINS_OLD_CHECKPOINT ? z->outdated : (struct pin){z->next.checkpoint, 0});
 }
 
-static bool copy_pin(void *state, int node, int p)
+static bool copy_pin(void *state, int, int p)
 {
     struct state *z = state;
 
-    (void)node;
     return set_pin(z, p, mistake == COPIES_DROPPED_PIN ? z->outdated : z->next.pins[1 - p]);
 }
 
-static bool unpin(void *state, int node, int p)
+static bool unpin(void *state, int, int p)
 {
     struct state *z = state;
 
-    (void)node;
     if (mistake == COPIES_DROPPED_PIN && z->committed.pins[p].checkpoint != 0)
         z->outdated = z->committed.pins[p];
     z->next.pins[p] = (struct pin){0};
     return true;
 }
 
-static bool commit(void *state, int node, int way)
+static bool commit(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->next.checkpoint == 0)
         return false;
     for (int p = 0; p < PINS; p++)
@@ -177,11 +170,10 @@ static bool commit(void *state, int node, int way)
 }
 
 /* The successor copies the tail, so whatever the committed root does not know is dead, and no pin holds it. */
-static bool take_over(void *state, int node, int way)
+static bool take_over(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     for (int n = 0; n < NEEDLES; n++) {
         if ((z->live | z->retired | z->next.uses | (z->next.died[n] != 0 ? bit(n) : 0)) & ~z->committed.uses & bit(n) &&
             z->committed.died[n] == 0)
@@ -195,12 +187,11 @@ static bool take_over(void *state, int node, int way)
     return true;
 }
 
-static bool send_delete(void *state, int node, int n)
+static bool send_delete(void *state, int, int n)
 {
     struct state *z = state;
     const struct root *r = mistake == UNPIN_BEFORE_COMMIT && z->next.checkpoint != 0 ? &z->next : &z->committed;
 
-    (void)node;
     if (z->committed.died[n] == 0)
         return false;
     if (!holds(z, r->pins[0].checkpoint, n) && !holds(z, r->pins[1].checkpoint, n))
@@ -210,11 +201,10 @@ static bool send_delete(void *state, int node, int n)
     return true;
 }
 
-static bool apply_delete(void *state, int node, int n)
+static bool apply_delete(void *state, int, int n)
 {
     struct state *z = state;
 
-    (void)node;
     z->stored &= ~(z->deleting & bit(n));
     z->deleting &= ~bit(n);
     return true;
@@ -223,13 +213,12 @@ static bool apply_delete(void *state, int node, int n)
 /* ---- restoring ---- */
 
 /* The committed root was saved, and pin 0 is the backup's.  The backup has all that this pin uses, but may lack needle `lost`. */
-static bool restore(void *state, int node, int lost)
+static bool restore(void *state, int, int lost)
 {
     struct state *z = state;
     struct root *r = &z->committed;
     struct pin backup = r->pins[0], *other = &r->pins[1];
 
-    (void)node;
     if (z->restores_left == 0 || backup.checkpoint == 0 || (backup.uses & bit(lost)))
         return false;
     z->restores_left--;

@@ -160,11 +160,10 @@ static bool spend(uint8_t *left)
     return *left > 0 && (*left)-- > 0;
 }
 
-static bool change(void *state, int node, int way)
+static bool change(void *state, int, int way)
 {
     struct state *z = state;
 
-    (void)node;
     if ((way == 2 && z->history[z->newest] == TOMBSTONE) || !spend(&z->changes_left))
         return false;
     if (way == 0) {
@@ -177,11 +176,10 @@ static bool change(void *state, int node, int way)
     return true;
 }
 
-static bool checkpoint(void *state, int node, int way)
+static bool checkpoint(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->acked == z->checkpoint)
         return false;
     z->checkpoint = z->acked;
@@ -189,12 +187,11 @@ static bool checkpoint(void *state, int node, int way)
     return true;
 }
 
-static bool delete_needle(void *state, int node, int key)
+static bool delete_needle(void *state, int, int key)
 {
     struct state *z = state;
     struct log *l = &z->logs[key % 2];
 
-    (void)node;
     if (key == z->checkpoint || key == z->pin || value_of(l, key) == TOMBSTONE)
         return false;
     punch(l, key);
@@ -202,12 +199,11 @@ static bool delete_needle(void *state, int node, int key)
     return true;
 }
 
-static bool vacuum(void *state, int node, int v)
+static bool vacuum(void *state, int, int v)
 {
     struct state *z = state;
     struct log live = live_rows(&z->logs[v]);
 
-    (void)node;
     if (live.count == z->logs[v].count || !spend(&z->faults_left))
         return false;
     z->logs[v] = live;
@@ -215,11 +211,10 @@ static bool vacuum(void *state, int node, int v)
     return true;
 }
 
-static bool fail(void *state, int node, int way)
+static bool fail(void *state, int, int way)
 {
     struct state *z = state;
 
-    (void)node;
     if (!spend(&z->faults_left))
         return false;
     if (way == 0 && mistake == KEEP_STALE_REPLICA) {
@@ -233,11 +228,10 @@ static bool fail(void *state, int node, int way)
     return true;
 }
 
-static bool lose_needle(void *state, int node, int way)
+static bool lose_needle(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (!spend(&z->faults_left))
         return false;
     append(&z->logs[z->checkpoint % 2], z->checkpoint, TOMBSTONE);
@@ -322,14 +316,13 @@ static void write_point(struct state *z)
     z->run = (struct run){0};
 }
 
-static bool take_step(void *state, int node, int way)
+static bool take_step(void *state, int, int)
 {
     static const uint8_t copy_first[] = {BEGIN, LENGTH_0, LENGTH_1, PIN, PIN_FIRST, FETCH_0, FETCH_1, VERIFY, POINT},
                          list_first[] = {BEGIN, PIN_FIRST, PIN, LENGTH_0, LENGTH_1, FETCH_0, FETCH_1, VERIFY, POINT};
     struct state *z = state;
     int n = z->run.step++, step = mistake == COPY_BEFORE_PIN ? copy_first[n] : mistake == FIRST_PARTITION_FIRST ? list_first[n] : n;
 
-    (void)node, (void)way;
     if (step == BEGIN) {
         z->run.acked = z->acked;
         z->run.newest = z->newest;
@@ -394,11 +387,10 @@ static int last_whole_point(const struct state *z)
 }
 
 /* The newest point stays, so with its index this only compacts. */
-static bool expire_and_compact(void *state, int node, int index)
+static bool expire_and_compact(void *state, int, int index)
 {
     struct state *z = state;
 
-    (void)node;
     if (z->run.step != BEGIN || index >= z->point_count)
         return false;
     if (index < z->point_count - 1 && (index != last_whole_point(z) || mistake == EXPIRE_LAST_WHOLE)) {

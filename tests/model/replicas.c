@@ -199,11 +199,10 @@ static bool meet(struct server *s, struct set set)
     return true;
 }
 
-static bool hear_leader(void *state, int x, int way)
+static bool hear_leader(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!among(members(z->log), x) || !meet(&z->s[x], z->log))
         return false;
     z->s[x].setting = z->setting;
@@ -489,12 +488,11 @@ static void abandon_writes(struct state *z, int x)
             w->state = FAILED; /* and no rollback */
 }
 
-static bool restart(void *state, int x, int way)
+static bool restart(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if (z->restarts++ == bounds.restarts)
         return false;
     abandon_writes(z, x);
@@ -502,11 +500,10 @@ static bool restart(void *state, int x, int way)
     return true;
 }
 
-static bool stop(void *state, int x, int way)
+static bool stop(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->stops++ == bounds.stops || x >= REPLICAS || z->s[x].life != NEVER_STOPPED)
         return false;
     abandon_writes(z, x);
@@ -516,12 +513,11 @@ static bool stop(void *state, int x, int way)
 }
 
 /* To the leader this looks like a stop. A new disk would be another member. */
-static bool lose_disk(void *state, int x, int way)
+static bool lose_disk(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if (z->losses++ == bounds.losses || x >= REPLICAS || s->lost)
         return false;
     abandon_writes(z, x);
@@ -531,12 +527,11 @@ static bool lose_disk(void *state, int x, int way)
     return true;
 }
 
-static bool damage_files(void *state, int x, int way)
+static bool damage_files(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if (z->damages++ == bounds.damages || s->life != STOPPED || s->has.time <= 1 || !has_another_intact_member(z, x))
         return false;
     keep(s, (struct version){1, FIRST_BYTES});
@@ -544,12 +539,11 @@ static bool damage_files(void *state, int x, int way)
     return true;
 }
 
-static bool start(void *state, int x, int way)
+static bool start(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if (s->life != STOPPED || (s->lost && mistake != EMPTY_DISK_STAYS_MEMBER))
         return false;
     s->lost = false;
@@ -561,12 +555,11 @@ static bool start(void *state, int x, int way)
 }
 
 /* Every start leaves a member unchecked; only after this one does it matter. */
-static bool restore(void *state, int x, int way)
+static bool restore(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if (z->restores++ == bounds.restores || writes_run(z) || !leased(z, x) || !has_another_intact_member(z, x))
         return false;
     start_with(z, s, (struct version){1, FIRST_BYTES});
@@ -623,11 +616,10 @@ static bool out_is_needed(const struct state *z)
     return false;
 }
 
-static bool log_out(void *state, int x, int way)
+static bool log_out(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!among(members(z->log), x) || !has_another_intact_member(z, x))
         return false;
     if (z->s[x].life == STOPPED ? !out_is_needed(z) : z->outs++ == bounds.outs)
@@ -638,11 +630,10 @@ static bool log_out(void *state, int x, int way)
 }
 
 /* The setting belongs to no generation. Each server goes on with the old one until it hears the leader. */
-static bool log_setting(void *state, int x, int way)
+static bool log_setting(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!bounds.switches || x != 0)
         return false;
     z->setting = (uint8_t)(z->setting == MIN_REPLICAS_ALL ? bounds.setting : MIN_REPLICAS_ALL);
@@ -650,22 +641,20 @@ static bool log_setting(void *state, int x, int way)
     return true;
 }
 
-static bool log_backfill(void *state, int x, int way)
+static bool log_backfill(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (z->backfills++ == bounds.backfills || among(members(z->log), x) || (bounds.returns && x >= REPLICAS))
         return false;
     commit(z, x, z->log.full, z->log.backfilling | 1 << x);
     return true;
 }
 
-static bool log_in(void *state, int x, int way)
+static bool log_in(void *state, int x, int)
 {
     struct state *z = state;
 
-    (void)way;
     if (!z->s[x].in_asked || !among(z->log.backfilling, x))
         return false;
     commit(z, x, z->log.full | 1 << x, z->log.backfilling & (uint8_t)~(1 << x));
@@ -739,12 +728,11 @@ static bool source_has_lost_it(const struct server *s)
            (s->job.forgot <= s->agreed || mistake == LOST_THOUGH_FORGOTTEN);
 }
 
-static bool merge(void *state, int x, int way)
+static bool merge(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x], *source = &z->s[s->job.source];
 
-    (void)way;
     if (s->job.phase != COPYING)
         return false;
     if (source_has_lost_it(s)) {
@@ -769,12 +757,11 @@ static bool merge(void *state, int x, int way)
 }
 
 /* The last comparison is at a watermark after all that was merged. */
-static bool ask_for_in(void *state, int x, int way)
+static bool ask_for_in(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x], *source = &z->s[s->job.source];
 
-    (void)way;
     if (s->job.phase != COPIED || s->in_asked || !call_source(z, x, s->job.source) || !same_digest(s, source))
         return false;
     close_backfill_watermark(source, now(z, source));
@@ -795,11 +782,10 @@ static bool call_peer(struct state *z, int x, int y)
     return x != y && among(set->full, x) && (mistake == REPAIRS_FROM_OUTSIDE || (among(set->full, y) && meet(&z->s[y], *set)));
 }
 
-static bool store_fetched(void *state, int x, int way)
+static bool store_fetched(void *state, int x, int)
 {
     struct server *s = &((struct state *)state)->s[x];
 
-    (void)way;
     if (s->job.phase != REPAIRING)
         return false;
     if (s->job.fetched.time > s->has.time)
@@ -826,12 +812,11 @@ static bool repair(void *state, int x, int y)
 
 /* Verification counts only in the set that the leader has sent since the start. A member that finds that it was restored from a
  * backup steps down, and stays unverified until OUT and FILL. */
-static bool check(void *state, int x, int way)
+static bool check(void *state, int x, int)
 {
     struct state *z = state;
     struct server *s = &z->s[x];
 
-    (void)way;
     if ((!s->restored && s->life != UNCHECKED) || s->lacks_writes)
         return false;
     if (!leased(z, x) || (s->set.generation != z->log.generation && mistake != CHECKED_IN_OLD_SET))
@@ -884,11 +869,10 @@ static bool agree(void *state, int x, int tells_nobody)
     return true;
 }
 
-static bool vacuum(void *state, int x, int way)
+static bool vacuum(void *state, int x, int)
 {
     struct server *s = &((struct state *)state)->s[x];
 
-    (void)way;
     if (s->has.bytes != 0 || s->has.time == 0 || (s->has.time > s->agreed && mistake != VACUUM_DROPS_TOMBSTONES))
         return false;
     s->forgot = MAX(s->forgot, s->has.time);
@@ -1011,12 +995,11 @@ static bool broken(const void *state)
     return a_check_is_stuck(z) || a_put_is_stuck(z) || (!writes_run(z) && !ends_well(z));
 }
 
-static void begin(void *state, int trial, bool wide)
+static void begin(void *state, int trial, bool)
 {
     static const struct bounds all[] = {TRIALS(AS_BOUNDS)};
     struct state *z = state;
 
-    (void)wide;
     mistake = trial;
     bounds = all[trial];
     z->clock = 1;

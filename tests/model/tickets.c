@@ -47,11 +47,10 @@ static void begin_call(struct state *z, int call, bool raises_counter)
     z->may_have_run = z->awaited = z->response = 0;
 }
 
-static bool send_attempt(void *state, int node, int way)
+static bool send_attempt(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->ticket.call == CALLS || z->sent == ATTEMPTS || z->ticket.counter > counters)
         return false;
     z->may_have_run |= z->awaited != 0;
@@ -77,11 +76,10 @@ static enum response serve(struct state *z, struct attempt a)
 }
 
 /* The caller gets the response to the first arrival of an attempt, or none. */
-static bool deliver(void *state, int node, int index)
+static bool deliver(void *state, int, int index)
 {
     struct state *z = state;
 
-    (void)node;
     if (index >= z->sent)
         return false;
     enum response response = serve(z, z->attempts[index]);
@@ -91,11 +89,10 @@ static bool deliver(void *state, int node, int index)
     return true;
 }
 
-static bool take_response(void *state, int node, int way)
+static bool take_response(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->response == NO_RESPONSE || (z->response == REJECTED && z->ticket.session + 1 == SESSIONS))
         return false;
     bool moves = z->response == REJECTED && (!z->may_have_run || mistake == NEW_SESSION);
@@ -107,22 +104,20 @@ static bool take_response(void *state, int node, int way)
     return true;
 }
 
-static bool cancel(void *state, int node, int way)
+static bool cancel(void *state, int, int)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
     if (z->ticket.call == CALLS)
         return false;
     begin_call(z, z->ticket.call + 1, mistake != SAME_COUNTER);
     return true;
 }
 
-static bool end_session(void *state, int node, int session)
+static bool end_session(void *state, int, int session)
 {
     struct state *z = state;
 
-    (void)node;
     z->has_ended[session] = true;
     z->stored[session] = 0;
     return true;

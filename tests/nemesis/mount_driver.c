@@ -128,9 +128,8 @@ static void *allocate(size_t bytes)
 
 /* ---- threads ---- */
 
-static void resume(int fd, short events, void *arg)
+static void resume(int, short, void *arg)
 {
-    (void)fd, (void)events;
     running = arg;
     CHECK(swapcontext(&running->loop_context, &running->context) == 0);
 }
@@ -212,28 +211,25 @@ static void end_invalidation(struct inode *n)
     mount_invalidated(mount, n->id);
 }
 
-static void on_invalidation_due(int fd, short events, void *arg)
+static void on_invalidation_due(int, short, void *arg)
 {
     struct inode *n = arg;
 
-    (void)fd, (void)events;
     drop_attributes(n);
     drop_pages(n);
     n->is_invalidating = true;
     end_invalidation(n);
 }
 
-static void invalidate(void *arg, uint64_t id)
+static void invalidate(void *, uint64_t id)
 {
     const struct timeval delay = {0, randombytes_uniform(2) * randombytes_uniform(INVALIDATION_US_MAX)};
 
-    (void)arg;
     CHECK(event_base_once(base, -1, EV_TIMEOUT, on_invalidation_due, inode_of(id), &delay) == 0);
 }
 
-static void on_outdated_attributes(void *arg, uint64_t id)
+static void on_outdated_attributes(void *, uint64_t id)
 {
-    (void)arg;
     drop_attributes(inode_of(id));
 }
 
@@ -243,12 +239,11 @@ struct expiry {
 };
 
 /* Like Linux, it waits for the lock of the directory. */
-static void on_expiry_due(int fd, short events, void *arg)
+static void on_expiry_due(int, short, void *arg)
 {
     const struct timeval delay = {.tv_usec = LOCK_POLL_US};
     struct expiry *e = arg;
 
-    (void)fd, (void)events;
     if (inode_of(e->name->directory)->is_locked) {
         CHECK(event_base_once(base, -1, EV_TIMEOUT, on_expiry_due, e, &delay) == 0);
         return;
@@ -258,11 +253,10 @@ static void on_expiry_due(int fd, short events, void *arg)
     free(e);
 }
 
-static bool expire_name(void *arg, uint64_t directory, const char *text, struct mount_recall *recall)
+static bool expire_name(void *, uint64_t directory, const char *text, struct mount_recall *recall)
 {
     const struct timeval delay = {.tv_usec = randombytes_uniform(INVALIDATION_US_MAX)};
 
-    (void)arg;
     if (getenv("MOUNT_OLD_KERNEL") != NULL)
         return false;
     struct expiry *e = allocate(sizeof *e);
@@ -272,11 +266,10 @@ static bool expire_name(void *arg, uint64_t directory, const char *text, struct 
     return true;
 }
 
-static void on_expired_pages(void *arg, uint64_t id, uint64_t offset, uint64_t end)
+static void on_expired_pages(void *, uint64_t id, uint64_t offset, uint64_t end)
 {
     struct inode *n = inode_of(id);
 
-    (void)arg;
     drop_attributes(n);
     for (uint64_t at = offset; at < min_u64(end, FILE_BYTES_MAX); at += PAGE_BYTES)
         n->has_page[at / PAGE_BYTES] = false;
@@ -789,11 +782,10 @@ static void serve(void)
     }
 }
 
-static void on_connection(int listener, short events, void *arg)
+static void on_connection(int listener, short events, void *)
 {
     struct thread *t = allocate(sizeof *t);
 
-    (void)arg;
     t->fd = accept4(listener, NULL, NULL, SOCK_NONBLOCK);
     CHECK(t->fd != -1 && getcontext(&t->context) == 0);
     t->context.uc_stack = (stack_t){.ss_sp = t->stack, .ss_size = sizeof t->stack};
@@ -802,9 +794,8 @@ static void on_connection(int listener, short events, void *arg)
     resume(t->fd, events, t);
 }
 
-static void on_started(struct mount_request *r, int error)
+static void on_started(struct mount_request *, int error)
 {
-    (void)r;
     CHECK(error == 0);
 }
 

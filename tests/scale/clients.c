@@ -58,22 +58,20 @@ static bool write_file(const char *response)
            sscanf(url, "\"url\":\"%63[^\"]", server) == 1 && servers_write(server, volume_id, assigns.load.file_bytes);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct request *r = arg;
     size_t room = sizeof r->response - 1 - r->bytes, n = in.n < room ? in.n : room;
 
-    (void)call;
     memcpy(r->response + r->bytes, in.p, n);
     r->bytes += n;
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct request *r = arg;
 
-    (void)call;
     assigns.took_ns[assigns.responded++] = clock_mono_ns() - r->sent_ns;
     if (rc == 0 && status == 200) {
         assigns.misled += !write_file(r->response);
@@ -105,11 +103,10 @@ static void send_assign(void)
         on_done(r, NULL, rc, 0);
 }
 
-static void on_tick(void *arg)
+static void on_tick(void *)
 {
     uint64_t due = (clock_mono_ns() - assigns.began_ns) * assigns.load.per_s / 1000000000u;
 
-    (void)arg;
     while (assigns.sent < due && assigns.sent < assigns.load.count)
         send_assign();
     if (assigns.sent < assigns.load.count)
@@ -153,11 +150,10 @@ static struct grpc_call *call_master(struct loop *loop, const struct addr *maste
     return call;
 }
 
-static void on_news(struct grpc_call *call, struct bytes message)
+static void on_news(struct grpc_call *, struct bytes message)
 {
     MasterPb__KeepConnectedResponse *r = (void *)grpc_unpack(&master_pb__keep_connected_response__descriptor, message);
 
-    (void)call;
     CHECK(r != NULL);
     heard.messages++;
     if (r->volume_location != NULL) {
@@ -167,10 +163,8 @@ static void on_news(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
-static void on_dropped(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_dropped(struct grpc_call *call, enum grpc_status, struct bytes)
 {
-    (void)status;
-    (void)message;
     heard.dropped++;
     grpc_channel_free(grpc_call_user(call));
 }
@@ -184,16 +178,13 @@ void clients_subscribe(struct loop *loop, const struct addr *master)
 
 /* ---- the list of all volumes ---- */
 
-static void on_list(struct grpc_call *call, struct bytes message)
+static void on_list(struct grpc_call *, struct bytes message)
 {
-    (void)call;
     listing.bytes = message.n;
 }
 
-static void on_list_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_list_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
-    (void)status;
-    (void)message;
     grpc_channel_free(grpc_call_user(call));
     listing.done();
 }

@@ -44,14 +44,13 @@ static void respond(void)
     sem_post(&responded);
 }
 
-static void obey(struct loop_msg *msg)
+static void obey(struct loop_msg *)
 {
     struct load l = {.done = respond};
     char verb[16] = "";
     unsigned who = 0;
     int words = sscanf(line, "%15s %u %u %u %u %255s", verb, &who, &l.per_s, &l.count, &l.file_bytes, l.target);
 
-    (void)msg;
     l.master = &options.masters[who % options.master_count];
     if (strcmp(verb, "load") == 0 && words == 6) {
         clients_load(loop, &l);
@@ -72,15 +71,13 @@ static void obey(struct loop_msg *msg)
     respond();
 }
 
-static void start(struct loop_msg *msg)
+static void start(struct loop_msg *)
 {
-    (void)msg;
     servers_start(loop, &options);
 }
 
-static int add_master(struct bytes entry, void *arg)
+static int add_master(struct bytes entry, void *)
 {
-    (void)arg;
     return options.master_count < FLEET_MASTERS_MAX ? addr_parse(entry, &options.masters[options.master_count++]) : DFS_EINVAL;
 }
 

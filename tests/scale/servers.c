@@ -230,12 +230,10 @@ static void on_response(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
-static void on_stream_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_stream_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct stream *st = grpc_call_user(call);
 
-    (void)status;
-    (void)message;
     st->call = NULL;
     st->takes_updates = false;
     st->backoff_ms = st->backoff_ms == 0 ? HEARTBEAT_BACKOFF_MIN_MS : 2 * st->backoff_ms;
@@ -269,21 +267,18 @@ static void on_timer(void *arg)
     grpc_call_cancel(st->call);
 }
 
-static void on_connected(void *arg, struct grpc_channel *channel)
+static void on_connected(void *arg, struct grpc_channel *)
 {
     struct stream *st = arg;
 
-    (void)channel;
     st->connected = true;
     ask_for_full(st);
 }
 
-static void on_disconnected(void *arg, struct grpc_channel *channel, int rc)
+static void on_disconnected(void *arg, struct grpc_channel *, int)
 {
     struct stream *st = arg;
 
-    (void)channel;
-    (void)rc;
     st->connected = false;
 }
 
@@ -338,11 +333,8 @@ static void on_allocate(struct grpc_call *call, struct bytes message)
     protobuf_c_message_free_unpacked(&r->base, NULL);
 }
 
-static void on_allocate_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_allocate_closed(struct grpc_call *, enum grpc_status, struct bytes)
 {
-    (void)call;
-    (void)status;
-    (void)message;
 }
 
 void servers_lose_volume(uint32_t index)

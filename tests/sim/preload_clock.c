@@ -80,11 +80,10 @@ EXPORT int sem_trywait(sem_t *semaphore)
     return REAL(sem_trywait)(semaphore);
 }
 
-EXPORT int gettimeofday(struct timeval *out, void *zone)
+EXPORT int gettimeofday(struct timeval *out, void *)
 {
     struct timespec t;
 
-    (void)zone;
     clock_gettime(CLOCK_REALTIME, &t);
     TIMESPEC_TO_TIMEVAL(out, &t);
     return 0;

@@ -73,17 +73,13 @@ EXPORT long sysconf(int name)
 }
 
 /* On a busy machine, a thread with a low priority would keep all others waiting for the end of its turn. */
-EXPORT int setpriority(__priority_which_t which, id_t who, int priority)
+EXPORT int setpriority(__priority_which_t, id_t, int)
 {
-    (void)which;
-    (void)who;
-    (void)priority;
     return 0;
 }
 
-EXPORT int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set)
+EXPORT int sched_getaffinity(pid_t, size_t size, cpu_set_t *set)
 {
-    (void)pid;
     CPU_ZERO_S(size, set);
     for (int core = 0; core < CORES; core++)
         CPU_SET_S(core, size, set);

@@ -408,9 +408,8 @@ EXPORT ssize_t recv(int fd, void *p, size_t n, int flags)
 
 EXPORT ssize_t fortified_recv(int fd, void *p, size_t n, size_t capacity, int flags);
 
-ssize_t fortified_recv(int fd, void *p, size_t n, size_t capacity, int flags)
+ssize_t fortified_recv(int fd, void *p, size_t n, size_t, int flags)
 {
-    (void)capacity;
     return recv(fd, p, n, flags);
 }
 ALIAS(__recv_chk, fortified_recv);

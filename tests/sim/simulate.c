@@ -82,9 +82,8 @@ static const char *mount_at_fixed_path(const char *directory)
     return mount(directory, FIXED_DIRECTORY, NULL, MS_BIND, NULL) == 0 ? FIXED_DIRECTORY : directory;
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+static int remove_entry(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st, (void)type, (void)walk;
     (void)remove(path);
     return 0;
 }

@@ -119,9 +119,8 @@ int crig_delete(struct crig *c, uint64_t key)
     return write_version(c, (struct rrig_version){.key = key});
 }
 
-static int confirm(void *arg)
+static int confirm(void *)
 {
-    (void)arg;
     return 0;
 }
 

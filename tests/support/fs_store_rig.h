@@ -31,9 +31,8 @@ static struct fs_rig {
 } rig;
 
 /* The rig's holder has no map. */
-struct journal *map_journal(const struct map *m)
+struct journal *map_journal(const struct map *)
 {
-    (void)m;
     abort();
 }
 
@@ -285,9 +284,8 @@ static inline void rig_close_grants(void)
 
 /* ---- starting and stopping ---- */
 
-static inline uint64_t rig_clock_ns(void *arg)
+static inline uint64_t rig_clock_ns(void *)
 {
-    (void)arg;
     return rig.now_ms * NS_PER_MS;
 }
 

@@ -50,9 +50,8 @@ int needle_inventory_mark_grant(struct needle_inventory *inventory, struct arena
     return 0;
 }
 
-struct needle_name needle_name_of(const struct fid *fid)
+struct needle_name needle_name_of(const struct fid *)
 {
-    (void)fid;
     return (struct needle_name){.text = ""};
 }
 

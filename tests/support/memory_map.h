@@ -249,21 +249,18 @@ uint32_t map_room(const struct map_txn *t)
     return (uint32_t)(MAP_BATCH_MAX - min_u64(t->bytes, MAP_BATCH_MAX));
 }
 
-uint64_t map_unique(struct map_txn *t)
+uint64_t map_unique(struct map_txn *)
 {
-    (void)t;
     return ++memory_map.unique;
 }
 
-uint64_t map_epoch(const struct map *m)
+uint64_t map_epoch(const struct map *)
 {
-    (void)m;
     return 1;
 }
 
-int map_unique_skip(struct map_txn *t, uint64_t number)
+int map_unique_skip(struct map_txn *, uint64_t number)
 {
-    (void)t;
     if (number == 0 || number > INT64_MAX / 2)
         return DFS_EINVAL;
     memory_map.unique = max_u64(memory_map.unique, number);
@@ -281,21 +278,17 @@ void map_set_mark(struct map_txn *t, uint16_t number)
     (void)t, (void)number;
 }
 
-void map_raise_version(struct map_txn *t, uint8_t version)
+void map_raise_version(struct map_txn *, uint8_t)
 {
-    (void)t;
-    (void)version;
 }
 
-uint64_t map_born(const struct map_txn *t)
+uint64_t map_born(const struct map_txn *)
 {
-    (void)t;
     return memory_map.commits + 1;
 }
 
-void map_retire_sized(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes)
+void map_retire_sized(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born, uint32_t)
 {
-    (void)bytes;
     map_retire(t, first, count, born);
 }
 
@@ -308,9 +301,8 @@ void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint
     m->retired[m->retired_count++] = (struct memory_retired){.first = *first, .count = count, .born = born};
 }
 
-bool map_is_full(const struct map_txn *t)
+bool map_is_full(const struct map_txn *)
 {
-    (void)t;
     return memory_map.is_full;
 }
 
@@ -319,14 +311,12 @@ bool map_stays_full(const struct map_txn *t)
     return map_is_full(t) && !memory_map.expects_servers;
 }
 
-void map_declare_read_only(struct map_txn *t)
+void map_declare_read_only(struct map_txn *)
 {
-    (void)t;
 }
 
-bool map_has_rejected_key(const struct map_txn *t)
+bool map_has_rejected_key(const struct map_txn *)
 {
-    (void)t;
     return false;
 }
 
@@ -342,9 +332,8 @@ bool map_rejects_trash(const struct map_txn *t, uint64_t owned_rows)
     return false;
 }
 
-void map_note_removal(struct map_txn *t)
+void map_note_removal(struct map_txn *)
 {
-    (void)t;
 }
 
 /* No transaction waits, as in a map that has too many waiters. */
@@ -358,15 +347,13 @@ void map_signal(struct map_txn *t, uint64_t event)
     (void)t, (void)event;
 }
 
-bool map_delays_changes(const struct map_txn *t)
+bool map_delays_changes(const struct map_txn *)
 {
-    (void)t;
     return memory_map.delays_changes;
 }
 
-const char *partitions_sender(const struct partitions *p)
+const char *partitions_sender(const struct partitions *)
 {
-    (void)p;
     return NULL;
 }
 
@@ -384,20 +371,17 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
     return DFS_ENOMEM;
 }
 
-struct partitions_view partitions_view(const struct partitions *p)
+struct partitions_view partitions_view(const struct partitions *)
 {
-    (void)p;
     return (struct partitions_view){.count = 1, .gateways = 1};
 }
 
-void partition_cancel(struct partition_call *call)
+void partition_cancel(struct partition_call *)
 {
-    (void)call;
 }
 
-void *map_respond(struct map_txn *t, size_t bytes)
+void *map_respond(struct map_txn *, size_t bytes)
 {
-    (void)t;
     free(memory_map.response);
     CHECK(bytes <= MAP_RESPONSE_MAX && (memory_map.response = malloc(bytes + 1)) != NULL);
     memory_map.response_bytes = bytes;
@@ -443,9 +427,8 @@ static inline int memory_run_call(void *arg, struct map_txn *t)
 }
 
 /* Unlike the real one, it calls done() before it returns. */
-int map_start(struct map *m, struct map_call *call)
+int map_start(struct map *, struct map_call *call)
 {
-    (void)m;
     call->done(call, memory_map_run(memory_run_call, call), BYTES_NONE);
     return 0;
 }

@@ -15,24 +15,21 @@
 
 _Atomic uint64_t rrig_now_ns = 1800000000 * RRIG_SECOND_NS;
 
-static uint64_t wall_ns(void *arg)
+static uint64_t wall_ns(void *)
 {
-    (void)arg;
     return rrig_now_ns;
 }
 
-static uint64_t mono_ns(void *arg)
+static uint64_t mono_ns(void *)
 {
     struct timespec t;
 
-    (void)arg;
     CHECK(clock_gettime(CLOCK_MONOTONIC, &t) == 0);
     return (uint64_t)t.tv_sec * RRIG_SECOND_NS + (uint64_t)t.tv_nsec;
 }
 
-static void sleep_ms(void *arg, uint64_t ms)
+static void sleep_ms(void *, uint64_t ms)
 {
-    (void)arg;
     (void)nanosleep(&(struct timespec){(time_t)(ms / 1000), (long)(ms % 1000) * 1000000}, NULL);
 }
 
@@ -151,9 +148,8 @@ int rrig_merge(struct rrig *c, uint64_t yields_ns, const struct rrig_version *v,
     return rc;
 }
 
-static int run_checkpoint(struct volume *v, void *arg)
+static int run_checkpoint(struct volume *v, void *)
 {
-    (void)arg;
     return volume_index_checkpoint(v);
 }
 

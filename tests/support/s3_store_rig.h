@@ -26,9 +26,8 @@ static struct store_rig {
 } rig;
 
 /* The rig's holder has no map. */
-struct journal *map_journal(const struct map *m)
+struct journal *map_journal(const struct map *)
 {
-    (void)m;
     abort();
 }
 
@@ -59,9 +58,8 @@ static inline void *rig_decode(const ProtobufCMessageDescriptor *type, struct by
 /* RIG_NEW(put_object) is an empty PutObject. */
 #define RIG_NEW(type) rig_message(&s3__##type##__descriptor)
 
-static inline uint64_t rig_clock_ns(void *arg)
+static inline uint64_t rig_clock_ns(void *)
 {
-    (void)arg;
     return rig.now_ms * NS_PER_MS;
 }
 

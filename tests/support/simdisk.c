@@ -636,11 +636,8 @@ static int sim_fsync(int fd)
     return sync_file(fd, SIMDISK_LIE_FSYNC);
 }
 
-static int sim_sync_file_range(int fd, off_t pos, off_t bytes, unsigned flags)
+static int sim_sync_file_range(int fd, off_t, off_t, unsigned)
 {
-    (void)pos;
-    (void)bytes;
-    (void)flags;
     struct open_file f = file_of(fd);
     return dead(f.sim != NULL ? f.sim : current()) ? io_error() : 0;
 }

@@ -26,11 +26,8 @@ char *tmpdir_new(const char *name)
     return path;
 }
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *ftw)
+static int remove_one(const char *path, const struct stat *, int, struct FTW *)
 {
-    (void)st;
-    (void)kind;
-    (void)ftw;
     return remove(path);
 }
 

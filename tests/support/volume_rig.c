@@ -295,18 +295,13 @@ bool vrig_is_tried(void)
 #endif
 }
 
-static int no_flush(int fd)
+static int no_flush(int)
 {
-    (void)fd;
     return 0;
 }
 
-static int no_range_flush(int fd, off_t pos, off_t bytes, unsigned flags)
+static int no_range_flush(int, off_t, off_t, unsigned)
 {
-    (void)fd;
-    (void)pos;
-    (void)bytes;
-    (void)flags;
     return 0;
 }
 

@@ -277,9 +277,8 @@ static int take_name(const char *name, void *arg)
     return 0;
 }
 
-static int find_unrelated_file(const char *name, void *arg)
+static int find_unrelated_file(const char *name, void *)
 {
-    (void)arg;
     return strcmp(name, LOCATION_LOCK_NAME) == 0 || strcmp(name, "lost+found") == 0 || strcmp(name, POINTS_DIR_NAME) == 0
                ? 0
                : DFS_EEXIST;

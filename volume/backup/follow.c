@@ -553,11 +553,10 @@ static int note_ours(void *arg, const struct idx_row *row)
     return r->is_whole || needle_map_get(r->theirs, row->key, &value) == 0 ? put_entry(r->ours, row) : 0;
 }
 
-static int add_live_bytes(uint64_t key, const struct needle_value *value, void *arg)
+static int add_live_bytes(uint64_t, const struct needle_value *value, void *arg)
 {
     struct update *u = arg;
 
-    (void)key;
     u->next.history.live_bytes += value->offset.units8 != 0 ? needle_record_bytes(u->source.version, value->size) : 0;
     return 0;
 }
@@ -898,9 +897,8 @@ static int update_vif(struct update *u)
     return volume_vif_write(path, &theirs);
 }
 
-static bool never(void *arg)
+static bool never(void *)
 {
-    (void)arg;
     return false;
 }
 

@@ -394,9 +394,8 @@ static bool run_once(struct point_runs *m)
 /* ---- the mirror ---- */
 
 /* A run may be killed at any moment, so there is nothing to finish. */
-static void on_stop_signal(int signal_number)
+static void on_stop_signal(int)
 {
-    (void)signal_number;
     _exit(0);
 }
 

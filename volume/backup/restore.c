@@ -135,9 +135,8 @@ static bool is_restored(struct restore *r, const struct backup_volume *volume, c
     return is_same && info->compact_revision == volume->revision;
 }
 
-static bool never(void *arg)
+static bool never(void *)
 {
-    (void)arg;
     return false;
 }
 

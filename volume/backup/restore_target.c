@@ -99,9 +99,8 @@ static bool is_volume_file(const char *name)
     return volume_name_id(bytes_str(name), &suffix) != 0;
 }
 
-static int find_volume(const char *name, void *arg)
+static int find_volume(const char *name, void *)
 {
-    (void)arg;
     return is_volume_file(name) ? DFS_EEXIST : 0;
 }
 

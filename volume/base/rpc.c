@@ -377,11 +377,9 @@ static void on_half_close(struct grpc_call *call)
         grpc_call_finish(call, GRPC_INVALID_ARGUMENT, "the call has no request message");
 }
 
-static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
+static void on_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     struct job *j = grpc_call_user(call);
-    (void)status;
-    (void)message;
     if (j == NULL)
         return;
     j->call = NULL;

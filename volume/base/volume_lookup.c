@@ -283,11 +283,10 @@ static void round_step(void *arg)
     free(r);
 }
 
-static void on_reply(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_reply(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     struct round *r = arg;
     const MasterPb__LookupVolumeResponse *m = (const MasterPb__LookupVolumeResponse *)response;
-    (void)message;
     r->calls--;
     if (r->ask != NULL && status == GRPC_OK && m->n_volume_id_locations > 0) {
         take_reply(r->ask, m->volume_id_locations[0]);

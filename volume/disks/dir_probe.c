@@ -38,10 +38,8 @@ static int note_name(const char *name, void *arg)
     return 0;
 }
 
-static int reject_name(const char *name, void *arg)
+static int reject_name(const char *, void *)
 {
-    (void)name;
-    (void)arg;
     return DFS_EEXIST;
 }
 

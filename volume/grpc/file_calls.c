@@ -11,11 +11,10 @@
 
 #define ANY_REVISION UINT32_MAX
 
-static int send_sync_status(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_sync_status(struct rpc *c, struct raw_volume *r, void *)
 {
     VolumeServerPb__VolumeSyncStatusResponse m = VOLUME_SERVER_PB__VOLUME_SYNC_STATUS_RESPONSE__INIT;
     char rp[4], ttl[TTL_TEXT_MAX];
-    (void)arg;
     replica_placement_format(r->info.placement, rp);
     ttl_format(r->info.ttl, ttl);
     m.volume_id = r->info.id;
@@ -35,13 +34,12 @@ static int sync_status(struct rpc *c)
     return access_read(c, q->volume_id, send_sync_status, NULL);
 }
 
-static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_file_status(struct rpc *c, struct raw_volume *r, void *)
 {
     VolumeServerPb__ReadVolumeFileStatusResponse m = VOLUME_SERVER_PB__READ_VOLUME_FILE_STATUS_RESPONSE__INIT;
     VolumeServerPb__VolumeInfo vif = VOLUME_SERVER_PB__VOLUME_INFO__INIT;
     struct volume_files files;
     struct replica_facts facts;
-    (void)arg;
     r->tolerates_holes = ((const VolumeServerPb__ReadVolumeFileStatusRequest *)c->request)->tolerates_holes;
     r->begins_copy = true;
     if (!store_volume_files(deps_of(c)->store, r->info.id, &files) ||
@@ -94,11 +92,10 @@ static int send_piece(void *arg, struct bytes piece, uint64_t modified_ns)
     return rc != 0 ? rc : rpc_send(s->call, &m.base);
 }
 
-static int send_file(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_file(struct rpc *c, struct raw_volume *r, void *)
 {
     const VolumeServerPb__CopyFileRequest *q = c->request;
     struct sending s = {.call = c, .dir_index = r->info.location_index};
-    (void)arg;
     r->tolerates_holes = q->tolerates_holes;
     r->ends_copy = q->ends_copy;
     if (q->compaction_revision != ANY_REVISION && q->compaction_revision != r->info.compact_revision)

@@ -58,13 +58,12 @@ static uint32_t told_crc(const struct raw_volume *r, const struct needle *n)
 /* ---- one record ---- */
 
 /* The caller writes this record to other replicas, so it is sent only if its checksum matches. */
-static int send_blob(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_blob(struct rpc *c, struct raw_volume *r, void *)
 {
     const VolumeServerPb__ReadNeedleBlobRequest *q = c->request;
     VolumeServerPb__ReadNeedleBlobResponse m = VOLUME_SERVER_PB__READ_NEEDLE_BLOB_RESPONSE__INIT;
     struct bytes record, data;
     struct needle n;
-    (void)arg;
     int rc = read_record(c, r, (uint64_t)q->offset, (uint32_t)q->size, &record);
     if (rc != 0)
         return rc;
@@ -81,13 +80,12 @@ static int read_blob(struct rpc *c)
     return access_read(c, q->volume_id, send_blob, NULL);
 }
 
-static int send_meta(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_meta(struct rpc *c, struct raw_volume *r, void *)
 {
     const VolumeServerPb__ReadNeedleMetaRequest *q = c->request;
     VolumeServerPb__ReadNeedleMetaResponse m = VOLUME_SERVER_PB__READ_NEEDLE_META_RESPONSE__INIT;
     char ttl[TTL_TEXT_MAX];
     struct needle n;
-    (void)arg;
     int rc = q->offset == 0 ? read_live(c, r, q->needle_id, &n, NULL) : raw_read_meta(r, (uint64_t)q->offset, &n);
     if (rc != 0)
         return rc;
@@ -108,14 +106,13 @@ static int read_meta(struct rpc *c)
     return access_read(c, q->volume_id, send_meta, NULL);
 }
 
-static int send_status(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_status(struct rpc *c, struct raw_volume *r, void *)
 {
     const VolumeServerPb__VolumeNeedleStatusRequest *q = c->request;
     VolumeServerPb__VolumeNeedleStatusResponse m = VOLUME_SERVER_PB__VOLUME_NEEDLE_STATUS_RESPONSE__INIT;
     char ttl[TTL_TEXT_MAX];
     struct bytes data;
     struct needle n;
-    (void)arg;
     int rc = read_live(c, r, q->needle_id, &n, &data);
     if (rc == DFS_ETOOBIG)
         rc = read_live(c, r, q->needle_id, &n, NULL);
@@ -271,9 +268,8 @@ static int send_if_live(void *arg, const struct idx_row *row)
     return rpc_send(w->call, &m.base);
 }
 
-static int send_all(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_all(struct rpc *c, struct raw_volume *r, void *)
 {
-    (void)arg;
     return raw_each_entry(r, 0, send_if_live, &(struct walk){c, r});
 }
 

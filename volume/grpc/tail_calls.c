@@ -86,11 +86,10 @@ static int add_to_run(void *arg, const struct idx_row *row)
     return 0;
 }
 
-static int send_increment(struct rpc *c, struct raw_volume *r, void *arg)
+static int send_increment(struct rpc *c, struct raw_volume *r, void *)
 {
     const VolumeServerPb__VolumeIncrementalCopyRequest *q = c->request;
     struct sender s = {.call = c, .volume = r};
-    (void)arg;
     int rc = raw_entry_since(r, q->since_ns, &s.row);
     if (rc == 0)
         rc = raw_each_entry(r, s.row, add_to_run, &s);

@@ -333,10 +333,9 @@ static int render_memory(const struct health_sources *s, struct page *p)
 }
 
 /* Says only that the process answers.  Whether it can do its work is said by /healthz and /readyz. */
-static int render_health(const struct health_sources *s, struct page *p)
+static int render_health(const struct health_sources *, struct page *p)
 {
     struct jsonw w;
-    (void)s;
     jsonw_init(&w, p->pretty);
     jsonw_object(&w);
     jsonw_put_str(&w, "Version", DFS_NAME_AND_VERSION);
@@ -552,9 +551,8 @@ void vs_page_serving(struct http_req *r, const struct health_sources *s)
     http_reply_text(r, obstacle == NULL ? 200 : 503, "%s\n", obstacle == NULL ? "serving" : obstacle);
 }
 
-void vs_page_favicon(struct http_req *r, const struct health_sources *s)
+void vs_page_favicon(struct http_req *r, const struct health_sources *)
 {
-    (void)s;
     vs_reply_begin(r, 204);
     http_reply_header(r, "Cache-Control", BYTES_LIT("max-age=86400"));
     http_reply_bytes(r, BYTES_NONE);

@@ -712,11 +712,10 @@ struct ping {
     void *arg;
 };
 
-static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_pinged(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     const MasterPb__PingResponse *r = (const MasterPb__PingResponse *)response;
     struct ping p = *(struct ping *)arg;
-    (void)message;
     free(arg);
     p.done(p.arg, grpc_err_from_status(status), r != NULL ? r->start_time_ns : 0);
 }

@@ -87,10 +87,9 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 }
 
 /* The heartbeat is built only now, because a master that is down is dialled often. */
-static void on_connected(void *arg, struct grpc_channel *ch)
+static void on_connected(void *arg, struct grpc_channel *)
 {
     struct master_link *l = arg;
-    (void)ch;
     if (l->state != LINK_DIALLING)
         return;
     l->state = LINK_UP;

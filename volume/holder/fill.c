@@ -33,12 +33,11 @@ struct fill {
     struct batch batches[2];
 };
 
-static int check_wanted(void *arg, uint64_t bytes)
+static int check_wanted(void *arg, uint64_t)
 {
     const struct fill *f = arg;
     struct block_sources now;
 
-    (void)bytes;
     if (atomic_load(&f->from->holder->deps.node->stopping))
         return DFS_ECANCELLED;
     if (f->task != NULL)

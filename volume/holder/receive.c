@@ -97,11 +97,10 @@ void holder_receive(struct holder_request *parsed)
 /* ---- POST ---- */
 
 /* The sender is waiting, and has paced the transfer by its own budget. */
-static int check_running(void *holder, uint64_t bytes)
+static int check_running(void *holder, uint64_t)
 {
     const struct holder *h = holder;
 
-    (void)bytes;
     return atomic_load(&h->deps.node->stopping) ? DFS_EUNAVAILABLE : 0;
 }
 

@@ -76,9 +76,8 @@ static int next_piece(struct http_source *source, struct http_piece *out)
 }
 
 /* The request owns everything that the source uses. */
-static void free_source(struct http_source *source)
+static void free_source(struct http_source *)
 {
-    (void)source;
 }
 
 static void on_ready(struct holder_request *q)

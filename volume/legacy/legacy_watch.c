@@ -145,10 +145,9 @@ static void visit(struct legacy_watch *w, struct watched *v)
     }
 }
 
-static uint32_t step(void *arg, uint32_t disk)
+static uint32_t step(void *arg, uint32_t)
 {
     struct legacy_watch *w = arg;
-    (void)disk;
     refresh(w);
     for (uint32_t i = 0; i < w->count && !atomic_load(&w->deps.node->stopping); i++)
         visit(w, &w->volumes[i]);

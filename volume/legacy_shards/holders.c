@@ -79,12 +79,11 @@ static void add_location(struct lookup *l, const MasterPb__Location *at, uint32_
 
 static void ask_next_master(struct loop_msg *msg);
 
-static void on_looked_up(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_looked_up(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     const MasterPb__LookupEcVolumeResponse *r = (const void *)response;
     struct lookup *l = arg;
 
-    (void)message;
     if (status != GRPC_OK) {
         ask_next_master(&l->msg);
         return;

@@ -79,12 +79,11 @@ static void update_volumes(struct legacy_shards *shards)
     }
 }
 
-static uint32_t step(void *arg, uint32_t disk)
+static uint32_t step(void *arg, uint32_t)
 {
     struct legacy_shards *shards = arg;
     uint32_t digest = directories_digest(shards->deps.store);
 
-    (void)disk;
     if (shards->listed_ms == 0 || digest != shards->listed_digest ||
         (!atomic_load(&shards->complete) && clock_mono_ms() - shards->listed_ms >= RELIST_MS)) {
         list_directories(shards);

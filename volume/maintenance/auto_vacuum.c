@@ -381,12 +381,11 @@ static bool may_go_on_locked(const struct run *r)
     return may_change_files(r->auto_vacuum->deps.node) && r->note->callers == 0 && set_allows_locked(r->auto_vacuum, r->volume.id);
 }
 
-static int go_on(void *arg, uint64_t bytes)
+static int go_on(void *arg, uint64_t)
 {
     const struct run *r = arg;
     bool may;
 
-    (void)bytes;
     pthread_mutex_lock(&r->auto_vacuum->lock);
     may = may_go_on_locked(r);
     pthread_mutex_unlock(&r->auto_vacuum->lock);

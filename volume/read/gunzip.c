@@ -198,9 +198,8 @@ static void counted(struct read_op *op)
         answer_text(op, total);
 }
 
-static void stepped(struct read_op *op, int rc)
+static void stepped(struct read_op *op, int)
 {
-    (void)rc;
     struct gunzip *g = op->gz;
     if (g->rc != 0) {
         fail(op, g->rc);
@@ -245,9 +244,8 @@ static int feed(struct gunzip *g)
 }
 
 /* A failure of the piece is returned again by feed(), unless a peer can make up for it. */
-static void resume_feed(struct read_op *op, int rc)
+static void resume_feed(struct read_op *op, int)
 {
-    (void)rc;
     advance(op->gz);
 }
 
@@ -307,9 +305,8 @@ static void count(struct read_op *op)
     }
 }
 
-static void count_again(struct read_op *op, int rc)
+static void count_again(struct read_op *op, int)
 {
-    (void)rc;
     count(op);
 }
 

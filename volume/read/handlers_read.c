@@ -134,10 +134,9 @@ static void drop(struct disk_wait *w)
     needle_read_cancel(&CONTAINER_OF(w, struct read_op, wait)->nr);
 }
 
-static void reply_dropped(struct read_op *op, int rc)
+static void reply_dropped(struct read_op *op, int)
 {
     struct http_req *r = op->r;
-    (void)rc;
     read_op_release(op);
     disk_wait_reply_dropped(r);
 }

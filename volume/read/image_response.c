@@ -220,10 +220,9 @@ static uint64_t grant_max(const struct image_read *g)
     return min_u64(IMAGE_WORKERS_BYTES + pool_bytes - min_u64(pool_bytes, kept), GRANT_MAX);
 }
 
-static void scaled(struct read_op *op, int rc)
+static void scaled(struct read_op *op, int)
 {
     struct image_read *g = op->image;
-    (void)rc;
     g->busy = false;
     end_grant(g);
     if (g->verdict != IMAGE_NO_MEMORY || g->grant_bytes == grant_max(g)) {

@@ -41,9 +41,8 @@ static bool load_library(void)
     return true;
 }
 
-static void be_quiet(int priority, const char *format, va_list args)
+static void be_quiet(int, const char *, va_list)
 {
-    (void)priority, (void)format, (void)args;
 }
 
 /* ---- the image ---- */

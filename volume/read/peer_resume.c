@@ -61,9 +61,8 @@ static void on_head(struct relay *y, const struct http_head *head)
 }
 
 /* The next relay_take() returns the failure. */
-static void on_failed(struct relay *y, int rc)
+static void on_failed(struct relay *y, int)
 {
-    (void)rc;
     on_ready(y);
 }
 

@@ -16,10 +16,9 @@ static void tell_ready(struct relay *y)
         y->on_ready(y);
 }
 
-static void on_call_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_call_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct relay *y = arg;
-    (void)call;
     y->head_seen = true;
     y->on_head(y, head);
 }
@@ -56,11 +55,9 @@ static int on_call_body(void *arg, struct http_call *call, struct bytes in)
     return DFS_EAGAIN;
 }
 
-static void on_call_done(void *arg, struct http_call *call, int rc, int status)
+static void on_call_done(void *arg, struct http_call *, int rc, int)
 {
     struct relay *y = arg;
-    (void)call;
-    (void)status;
     y->call = NULL;
     y->ended = true;
     y->rc = rc;
@@ -130,10 +127,8 @@ int relay_take(struct relay *y, struct bytes *out)
     return DFS_EAGAIN;
 }
 
-static void ignore_failed(struct relay *y, int rc)
+static void ignore_failed(struct relay *, int)
 {
-    (void)y;
-    (void)rc;
 }
 
 void relay_release(struct relay *y)

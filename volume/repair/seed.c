@@ -40,9 +40,8 @@ static int check_pair(void *p)
     return pair_holds(p);
 }
 
-static int on_progress(void *p, uint64_t bytes)
+static int on_progress(void *p, uint64_t)
 {
-    (void)bytes;
     return pair_holds(p);
 }
 

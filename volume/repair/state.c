@@ -45,9 +45,8 @@ struct repair_volume *repair_volume_get(struct repairer *repairer, uint32_t volu
     return t;
 }
 
-static void on_set(struct set_wait *w, int rc)
+static void on_set(struct set_wait *w, int)
 {
-    (void)rc;
     atomic_store(&CONTAINER_OF(w, struct repair_volume, wait)->asking, false);
 }
 

@@ -62,13 +62,12 @@ static void free_when_quiet(struct early_send *e)
 /* ---- one request ---- */
 
 /* Before the adoption, bytes are sent only while the stage has fewer than the request announces, so it cannot be completed. */
-static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
+static int more(void *arg, struct http_call *, uint64_t off, struct bytes *out)
 {
     struct early_call *c = arg;
     const struct early_send *e = c->owner;
     bool adopted = c->ops != NULL;
 
-    (void)call;
     if (!adopted && (!is_intact(e) || stage_bytes(e->stage) >= e->bytes))
         return DFS_EAGAIN;
     if (e->from_file)

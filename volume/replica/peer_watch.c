@@ -60,14 +60,12 @@ static bool is_waited_for(const struct ping *p)
     return false;
 }
 
-static void on_pong(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_pong(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
     struct ping *p = arg;
     struct peer_watch *w = p->watch;
     struct watched_call *c;
 
-    (void)message;
-    (void)response;
     if (w == NULL)
         return;
     uint64_t now_ms = loop_now_ms(w->loop);

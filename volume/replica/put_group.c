@@ -33,22 +33,20 @@ struct put_groups {
 
 /* ---- the response ---- */
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct put_group *g = arg;
 
-    (void)call;
     for (uint32_t i = 0; i < g->count; i++)
         replica_call_note_head(g->calls[i], head);
     if (head->status == 200 && g->calls[0]->takes_groups && g->results == NULL)
         g->results = malloc((size_t)g->count * GROUP_RESULT_MAX);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct put_group *g = arg;
 
-    (void)call;
     if (g->results == NULL) {
         for (uint32_t i = 0; i < g->count; i++)
             replica_call_note_body(g->calls[i], in);
@@ -169,12 +167,10 @@ static int start_request(struct put_group *g)
     return 0;
 }
 
-static void send_all(evutil_socket_t fd, short what, void *arg)
+static void send_all(evutil_socket_t, short, void *arg)
 {
     struct put_groups *groups = arg;
 
-    (void)fd;
-    (void)what;
     for (struct put_group *g; (g = STAILQ_FIRST(&groups->open)) != NULL;) {
         STAILQ_REMOVE_HEAD(&groups->open, link);
         int rc = start_request(g);

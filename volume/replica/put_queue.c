@@ -102,13 +102,11 @@ static void stop_waiting(void *arg)
     start_waiting(q);
 }
 
-static void look(evutil_socket_t fd, short what, void *arg)
+static void look(evutil_socket_t, short, void *arg)
 {
     struct put_queue *q = arg;
     uint64_t now_ms = loop_now_ms(q->all->l->loop);
 
-    (void)fd;
-    (void)what;
     if (STAILQ_EMPTY(&q->waiting))
         return;
     if (now_ms >= q->started_ms + WAIT_MS)

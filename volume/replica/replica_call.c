@@ -111,15 +111,13 @@ void replica_call_note_result(struct replica_call *call, const struct group_resu
     call->size.first = result->bytes;
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
-    (void)call;
     replica_call_note_head(arg, head);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
-    (void)call;
     replica_call_note_body(arg, in);
     return 0;
 }
@@ -317,10 +315,9 @@ static void on_piece(struct stage_send *feed, int rc)
     }
 }
 
-static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
+static int more(void *arg, struct http_call *, uint64_t off, struct bytes *out)
 {
     struct replica_call *replica_call = arg;
-    (void)call;
     return stage_send_next(&replica_call->feed, off, out);
 }
 

@@ -7,17 +7,15 @@
 #include "needle/err.h"
 
 /* A /status response with X-Dfs-Reason is the minimal one for probes, which lists no volumes. */
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct replica_query *q = arg;
-    (void)call;
     q->withheld = q->about_volume && http_header_get(head, "X-Dfs-Reason").n != 0;
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct replica_query *q = arg;
-    (void)call;
     if (q->about_volume) {
         number_scan_feed(&q->volumes, in);
         return 0;
@@ -27,10 +25,9 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return q->bytes <= q->wanted_bytes ? 0 : DFS_ECORRUPT;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct replica_query *q = arg;
-    (void)call;
     if (rc == 0 && (status != 200 || q->withheld))
         rc = DFS_EPROTO;
     if (rc == 0 && q->about_volume)

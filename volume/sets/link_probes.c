@@ -236,12 +236,10 @@ static bool stores_large_writes(const struct probe *p)
 }
 
 /* A lost packet causes a timeout.  Other errors, such as that of a server that is stopping, say nothing about the size. */
-static void on_padded_response(void *arg, struct http_call *call, int rc, int status)
+static void on_padded_response(void *arg, struct http_call *, int rc, int)
 {
     struct probe *p = arg;
 
-    (void)call;
-    (void)status;
     p->padded.call = NULL;
     if (rc == DFS_ECANCELLED)
         return;
@@ -323,24 +321,21 @@ static void end_probe(struct probe *p, int rc)
         link_probes_wake(p->all);
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct probe *p = arg;
     struct bytes obstacle = http_header_get(head, PEER_OBSTACLE_HEADER);
 
-    (void)call;
     p->heard = bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_KEY))     ? OBSTACLE_KEY
                : bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_FAULT)) ? OBSTACLE_FAULT
                : bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_DISK))  ? OBSTACLE_DISK
                                                                     : OBSTACLE_NONE;
 }
 
-static void on_response(void *arg, struct http_call *call, int rc, int status)
+static void on_response(void *arg, struct http_call *, int rc, int)
 {
     struct probe *p = arg;
 
-    (void)call;
-    (void)status;
     p->call = NULL;
     if (rc == DFS_EUNAVAILABLE && http_client_is_tls_rejected(p->all->http, address_of(p)))
         rc = DFS_EDENIED;

@@ -95,12 +95,11 @@ static bool is_from(const DfsPb__SetUpdate *m, const struct member_location *mem
 }
 
 /* A peer that does not have the set may have forgotten a newer one. */
-static void on_peer_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_peer_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     struct set_query *x = arg;
     struct poll *p = x->poll;
     const DfsPb__SetUpdate *m = (const DfsPb__SetUpdate *)response;
-    (void)message;
     x->contact->silent = status != GRPC_OK;
     if (status == GRPC_OK && is_from(m, x->member_location) && m->n_sets == 1 && m->sets[0]->volume_id == p->volume_id) {
         p->newer |= m->sets[0]->generation > p->generation;
@@ -204,11 +203,9 @@ void set_queries_confirm(struct set_queries *q, struct set_wait *w)
     poll_peers(q, w->volume_id, w);
 }
 
-static void on_probed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_probed(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
     struct contact *c = arg;
-    (void)message;
-    (void)response;
     c->probing = false;
     if (status == GRPC_OK)
         c->silent = false;
@@ -267,9 +264,8 @@ void set_queries_await(struct set_queries *q, struct set_wait *w)
 }
 
 /* Only masters of this cluster are asked. What a master has applied stays true after it is deposed, so no term is checked. */
-static void on_master_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_master_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
-    (void)message;
     if (status == GRPC_OK)
         pass_on(arg, (const DfsPb__SetUpdate *)response, UPDATE_FROM_MASTER);
 }

@@ -48,11 +48,10 @@ static uint64_t missing_bytes(const struct range_fetch *f)
     return f->q.range.bytes - f->received_bytes;
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct range_fetch *f = arg;
 
-    (void)call;
     f->heard_ms = loop_now_ms(f->q.loop);
     f->period_ms = f->heard_ms;
     f->refusal = holder_status_error(head->status);
@@ -107,11 +106,10 @@ static void on_interim(void *arg)
         http_req_report_progress(f->q.request);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct range_fetch *f = arg;
 
-    (void)call;
     if (f->refusal != 0) /* the text of an error; dropping it keeps the connection */
         return 0;
     if (in.n > missing_bytes(f))
@@ -125,12 +123,10 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int)
 {
     struct range_fetch *f = arg;
 
-    (void)call;
-    (void)status;
     if (f->refusal != 0 || missing_bytes(f) == 0) {
         finish(f, f->refusal);
         return;

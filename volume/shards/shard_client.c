@@ -91,17 +91,15 @@ static int start_read(struct running_call *x)
     return shard_read_start(x->batch->client->reader, &x->batch->layout, &x->read);
 }
 
-static void on_head(void *arg, struct http_call *http, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
-    (void)http;
     ((struct running_call *)arg)->status = head->status;
 }
 
-static int on_body(void *arg, struct http_call *http, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct running_call *x = arg;
 
-    (void)http;
     if (x->call->kind != SHARD_CALL_MANIFEST || x->status != 200)
         return 0;
     if (in.n > x->call->bytes - x->received_bytes)
@@ -116,11 +114,10 @@ static int call_error(int rc)
     return rc == DFS_ETOOBIG || rc == DFS_ENOMEM || rc == DFS_ECANCELLED ? rc : DFS_EUNAVAILABLE;
 }
 
-static void on_done(void *arg, struct http_call *http, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct running_call *x = arg;
 
-    (void)http;
     rc = rc != 0 ? call_error(rc) : holder_status_error(status);
     if (rc == 0 && x->call->kind == SHARD_CALL_MANIFEST)
         x->call->bytes = x->received_bytes;

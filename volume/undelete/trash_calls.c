@@ -340,9 +340,8 @@ static int run_restore(struct rpc *c)
 
 /* ---- purge ---- */
 
-static int while_wanted(void *c, uint64_t bytes)
+static int while_wanted(void *c, uint64_t)
 {
-    (void)bytes;
     return rpc_gone(c) ? DFS_ECANCELLED : 0;
 }
 

@@ -290,9 +290,8 @@ int id_source_take(struct id_source *s, struct http_req *r, struct id_wait *w, s
     return DFS_EBUSY;
 }
 
-static bool is_of_volume(void *arg, uint32_t volume_id, uint64_t next_key)
+static bool is_of_volume(void *arg, uint32_t volume_id, uint64_t)
 {
-    (void)next_key;
     return volume_id == *(const uint32_t *)arg;
 }
 

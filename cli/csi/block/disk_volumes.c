@@ -255,10 +255,8 @@ static struct disk_copy describe_new_disk(struct volume_op *v)
                               .limit = volume_spec_limit(&v->spec)};
 }
 
-static int leave_empty(void *arg, struct open_disk *d)
+static int leave_empty(void *, struct open_disk *)
 {
-    (void)arg;
-    (void)d;
     return 0;
 }
 

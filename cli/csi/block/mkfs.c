@@ -156,9 +156,8 @@ int disk_create_formatted(struct disk_copy *c, const struct disk_format *format,
     return rc;
 }
 
-static int copy_block(void *arg, uint64_t offset, struct bytes data)
+static int copy_block(void *arg, uint64_t, struct bytes data)
 {
-    (void)offset;
     memcpy(arg, data.p, data.n);
     return 0;
 }

@@ -211,11 +211,10 @@ static enum grpc_status join(struct node_disk *d, const struct target *t, const 
 }
 
 /* The modules and their loader are the host's, and not the container's.  The end of the program ends the call. */
-static int run_modprobe(const struct child_call *c)
+static int run_modprobe(const struct child_call *)
 {
     int host = open("/proc/1/ns/mnt", O_RDONLY | O_CLOEXEC);
 
-    (void)c;
     if (host != -1 && setns(host, CLONE_NEWNS) == 0)
         execl("/sbin/modprobe", "modprobe", "nbd", (char *)NULL);
     return errno;

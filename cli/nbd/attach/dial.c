@@ -327,12 +327,10 @@ static bool receive(struct dial *d)
     return handle_input(d);
 }
 
-static void on_socket(evutil_socket_t fd, short what, void *arg)
+static void on_socket(evutil_socket_t, short, void *arg)
 {
     struct dial *d = arg;
 
-    (void)fd;
-    (void)what;
     if (d->output.text.len == 0 && !receive(d))
         return;
     if (!nbd_output_send(&d->output, &d->sock))

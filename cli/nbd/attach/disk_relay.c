@@ -435,33 +435,27 @@ static void step(void *arg)
     }
 }
 
-static void on_client(evutil_socket_t fd, short what, void *arg)
+static void on_client(evutil_socket_t, short, void *arg)
 {
     struct disk_relay *r = arg;
 
-    (void)fd;
-    (void)what;
     r->client.is_empty = false;
     step(r);
 }
 
-static void on_client_writable(evutil_socket_t fd, short what, void *arg)
+static void on_client_writable(evutil_socket_t, short, void *arg)
 {
     struct disk_relay *r = arg;
 
-    (void)fd;
-    (void)what;
     sock_wait_send(&r->client.sock, false);
     step(r);
 }
 
-static void on_gateway(evutil_socket_t fd, short what, void *arg)
+static void on_gateway(evutil_socket_t, short, void *arg)
 {
     struct disk_relay *r = arg;
     int rc, error = 0;
 
-    (void)fd;
-    (void)what;
     r->gateway.is_empty = false;
     while ((rc = receive_reply(r, &error)) == 0)
         continue;
@@ -470,12 +464,10 @@ static void on_gateway(evutil_socket_t fd, short what, void *arg)
     step(r);
 }
 
-static void on_gateway_writable(evutil_socket_t fd, short what, void *arg)
+static void on_gateway_writable(evutil_socket_t, short, void *arg)
 {
     struct disk_relay *r = arg;
 
-    (void)fd;
-    (void)what;
     sock_wait_send(&r->gateway.sock, false);
     step(r);
 }

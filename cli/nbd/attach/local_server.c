@@ -107,12 +107,10 @@ static void advance(struct local_handshake *h)
         handshake_free(h);
 }
 
-static void on_socket(evutil_socket_t fd, short what, void *arg)
+static void on_socket(evutil_socket_t, short, void *arg)
 {
     struct local_handshake *h = arg;
 
-    (void)fd;
-    (void)what;
     bool reads = h->output.text.len == 0 && h->state == READ;
     enum option_event event = reads ? option_stream_receive(&h->stream, &h->sock) : OPTION_AWAITED;
 
@@ -133,12 +131,11 @@ static void on_timer(void *arg)
         handshake_free(h);
 }
 
-static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *)
 {
     struct local_server *s = arg;
     struct local_handshake *h = s->handshake_count < HANDSHAKES_MAX ? calloc(1, sizeof *h) : NULL;
 
-    (void)peer;
     if (h == NULL) {
         sock_drop(fd);
         return;

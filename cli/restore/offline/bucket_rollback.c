@@ -137,12 +137,11 @@ struct trash_scan {
     bool has_dropped;
 };
 
-static int note_deleted_bucket(void *scan, struct arena *a, struct saved_row row)
+static int note_deleted_bucket(void *scan, struct arena *, struct saved_row row)
 {
     struct trash_scan *s = scan;
     int rc = saved_row_visit_content(JOURNAL_KIND_MAP, row, &s->edit->find);
 
-    (void)a;
     if (rc != DFS_ENOTFOUND || row.key.n < ROW_HEAD_BYTES)
         return rc;
     return id_set_add(&s->deleted_buckets, be64_get(row.key.p + 1));

@@ -43,10 +43,8 @@ static int drop_if_removed(void *arg, struct arena *a, struct saved_row row)
     return rc != 0 ? rc : warn_of_key(r, a, key);
 }
 
-static int count_row(void *count, struct arena *a, struct saved_row row)
+static int count_row(void *count, struct arena *, struct saved_row)
 {
-    (void)a;
-    (void)row;
     (*(uint32_t *)count)++;
     return 0;
 }

@@ -142,13 +142,12 @@ struct entry_count {
     uint32_t links;
 };
 
-static int count_entry(void *count, struct arena *a, struct saved_row row)
+static int count_entry(void *count, struct arena *, struct saved_row row)
 {
     struct entry_count *c = count;
     struct fs_name name;
     int rc = fs_name_decode(row.key, row.value, &name);
 
-    (void)a;
     c->entries++;
     c->links += rc == 0 && S_ISDIR(name.type);
     return rc;
@@ -327,13 +326,12 @@ static int select_garbage(void *selection, struct arena *a, struct saved_row row
     return add_ids_of_garbage(s, g.row);
 }
 
-static int select_upload(void *selection, struct arena *a, struct saved_row row)
+static int select_upload(void *selection, struct arena *, struct saved_row row)
 {
     struct selection *s = selection;
     struct fs_upload_name name;
     int rc = fs_upload_key_decode(row.key, &name);
 
-    (void)a;
     if (rc != 0 || !id_set_has(&s->subvolumes, name.subvolume))
         return rc;
     return add_ids(s, 0, name.id);
@@ -434,13 +432,12 @@ static int note_lacking_garbage(void *scan, struct arena *a, struct saved_row ro
     return add_ids_of_garbage(&s->dropped, g.row);
 }
 
-static int note_lacking_upload(void *scan, struct arena *a, struct saved_row row)
+static int note_lacking_upload(void *scan, struct arena *, struct saved_row row)
 {
     struct trash_scan *s = scan;
     struct fs_upload_name name;
     int rc = fs_upload_key_decode(row.key, &name);
 
-    (void)a;
     if (rc != 0 || !id_set_has(&s->lacking, name.id))
         return rc;
     return add_ids(&s->dropped, 0, name.id);

@@ -20,11 +20,10 @@ static struct bytes encode_grant_call(void *arg, Grants__OpenGrant *open, Grants
     return arena_pack(a, &call->base);
 }
 
-static int decode_grant_result(void *arg, struct bytes response, struct arena *a, struct grant_result *out)
+static int decode_grant_result(void *, struct bytes response, struct arena *a, struct grant_result *out)
 {
     const Fs__Result *result = arena_unpack(a, &fs__result__descriptor, response);
 
-    (void)arg;
     if (result == NULL)
         return a->failed ? DFS_ENOMEM : DFS_EPROTO;
     *out = (struct grant_result){result->grant, result->closed_grants, result->n_closed_grants, NULL};

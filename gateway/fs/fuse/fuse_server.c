@@ -82,12 +82,10 @@ static bool serve_some(struct fuse_server *s)
     return !libfuse.session_exited(s->channel.session) && (n > 0 || n == -EAGAIN || n == -EINTR);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void on_readable(evutil_socket_t, short, void *arg)
 {
     struct fuse_server *s = arg;
 
-    (void)fd;
-    (void)what;
     if (serve_some(s))
         return;
     event_del(s->readable);

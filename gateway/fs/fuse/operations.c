@@ -146,11 +146,10 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 }
 
 /* libfuse also calls this for each inode of a batch. */
-static void on_forget(fuse_req_t req, fuse_ino_t node, uint64_t lookups)
+static void on_forget(fuse_req_t req, fuse_ino_t node, uint64_t)
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
 
-    (void)lookups;
     if (!c->is_stopping)
         mount_forget(c->mount, channel_id(c, node));
     libfuse.reply_none(req);
@@ -223,9 +222,8 @@ static int respond_unless_held(struct fuse_request *r)
     return respond_attributes(r);
 }
 
-static void on_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)
+static void on_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *)
 {
-    (void)file;
     if (shrinks_serve_getattr(req, node))
         return;
     struct fuse_request *r = request_new(req, respond_unless_held, 0);
@@ -471,11 +469,10 @@ static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
     mount_create(r->channel->mount, &r->core, id_of(r, parent), name, mode, file->flags);
 }
 
-static void on_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)
+static void on_release(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file)
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
 
-    (void)node;
     if (!c->is_stopping)
         mount_release(c->mount, handle_of(file));
     libfuse.reply_err(req, 0);
@@ -529,15 +526,13 @@ static void list(fuse_req_t req, size_t size, off_t offset, const struct fuse_fi
     mount_list(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, wants_attributes);
 }
 
-static void on_readdir(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, struct fuse_file_info *file)
+static void on_readdir(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, struct fuse_file_info *file)
 {
-    (void)node;
     list(req, size, offset, file, false);
 }
 
-static void on_readdirplus(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, struct fuse_file_info *file)
+static void on_readdirplus(fuse_req_t req, fuse_ino_t, size_t size, off_t offset, struct fuse_file_info *file)
 {
-    (void)node;
     list(req, size, offset, file, true);
 }
 
@@ -561,11 +556,10 @@ static int respond_offset(struct fuse_request *r)
 }
 
 /* The kernel sends only SEEK_DATA and SEEK_HOLE. */
-static void on_lseek(fuse_req_t req, fuse_ino_t node, off_t offset, int whence, struct fuse_file_info *file)
+static void on_lseek(fuse_req_t req, fuse_ino_t, off_t offset, int whence, struct fuse_file_info *file)
 {
     struct fuse_request *r = request_new(req, respond_offset, 0);
 
-    (void)node;
     if (r != NULL)
         mount_seek(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, whence == SEEK_DATA);
 }
@@ -601,21 +595,18 @@ static void on_fallocate(fuse_req_t req, fuse_ino_t node, int mode, off_t offset
     mount_allocate(r->channel->mount, &r->core, handle_of(file), mode, (uint64_t)offset, (uint64_t)length);
 }
 
-static void on_fsync(fuse_req_t req, fuse_ino_t node, int only_data, struct fuse_file_info *file)
+static void on_fsync(fuse_req_t req, fuse_ino_t, int, struct fuse_file_info *file)
 {
     struct fuse_request *r = request_new(req, respond_ok, 0);
 
-    (void)node;
-    (void)only_data;
     if (r != NULL)
         mount_sync(r->channel->mount, &r->core, handle_of(file));
 }
 
-static void on_flush(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)
+static void on_flush(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file)
 {
     struct fuse_request *r = request_new(req, respond_ok, 0);
 
-    (void)node;
     if (r != NULL)
         mount_close(r->channel->mount, &r->core, handle_of(file), file->lock_owner);
 }
@@ -647,32 +638,29 @@ static int respond_conflict(struct fuse_request *r)
     return libfuse.reply_lock(r->req, &lock);
 }
 
-static void on_getlk(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file, struct flock *range)
+static void on_getlk(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file, struct flock *range)
 {
     const struct mount_lock lock = lock_for_core(file, range);
     struct fuse_request *r = request_new(req, respond_conflict, 0);
 
-    (void)node;
     if (r != NULL)
         mount_test_lock(r->channel->mount, &r->core, handle_of(file), &lock);
 }
 
-static void on_setlk(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file, struct flock *range, int waits)
+static void on_setlk(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file, struct flock *range, int waits)
 {
     const struct mount_lock lock = lock_for_core(file, range);
     struct fuse_request *r = request_new(req, respond_ok, 0);
 
-    (void)node;
     if (r != NULL)
         mount_set_lock(r->channel->mount, &r->core, handle_of(file), &lock, waits != 0);
 }
 
-static void on_flock(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file, int operation)
+static void on_flock(fuse_req_t req, fuse_ino_t, struct fuse_file_info *file, int operation)
 {
     struct mount_lock lock = {.type = F_UNLCK, .is_flock = true, .owner = file->lock_owner, .last = INT64_MAX};
     struct fuse_request *r = request_new(req, respond_ok, 0);
 
-    (void)node;
     if (r == NULL)
         return;
     if ((operation & LOCK_UN) == 0)

@@ -107,11 +107,10 @@ static void release_callers(void *arg)
 }
 
 /* The loop reads one request at a time, so this comes after the operation has started. */
-static void on_interrupt(fuse_req_t req, void *arg)
+static void on_interrupt(fuse_req_t, void *arg)
 {
     struct fuse_request *r = arg;
 
-    (void)req;
     r->is_interrupted = true;
     mount_interrupt(&r->core);
 }

@@ -158,13 +158,11 @@ static bool decode(struct bytes in, struct user_packet *out)
 }
 
 /* The other ioctls get the errors that libfuse gives without this function. */
-void user_requests_serve_ioctl(fuse_req_t req, fuse_ino_t node, unsigned command, void *arg, struct fuse_file_info *file,
-                               unsigned flags, const void *in, size_t in_bytes, size_t out_bytes)
+void user_requests_serve_ioctl(fuse_req_t req, fuse_ino_t node, unsigned command, void *, struct fuse_file_info *, unsigned flags,
+                               const void *in, size_t in_bytes, size_t out_bytes)
 {
     struct user_packet packet;
 
-    (void)arg;
-    (void)file;
     if ((flags & FUSE_IOCTL_DIR) == 0)
         libfuse.reply_err(req, ENOSYS);
     else if (command != USER_REQUEST_IOCTL)

@@ -58,9 +58,8 @@ static void end_close(void *arg)
     operation_end(&a->op, a->error);
 }
 
-static void on_close_announced(struct operation *op, const struct outcome *outcome)
+static void on_close_announced(struct operation *op, const struct outcome *)
 {
-    (void)outcome;
     end_close(CONTAINER_OF(op, struct announcement, op));
 }
 

@@ -321,10 +321,8 @@ static void commit_batches(struct operation *op)
     commits_await_all(op, commit_backlog);
 }
 
-static bool needs_every_file(const struct operation *op, const struct open_file *f)
+static bool needs_every_file(const struct operation *, const struct open_file *)
 {
-    (void)op;
-    (void)f;
     return true;
 }
 
@@ -343,9 +341,8 @@ void mount_stop_buffering(struct mount *m)
     m->has_stopped_buffering = true;
 }
 
-static void on_unregistered(struct operation *op, const struct outcome *outcome)
+static void on_unregistered(struct operation *op, const struct outcome *)
 {
-    (void)outcome;
     operation_end(op, mount_stop_error(op->mount));
 }
 

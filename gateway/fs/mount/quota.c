@@ -129,9 +129,8 @@ static void ask_for_usage(struct operation *op)
     operation_await_unnamed(op, operation_send);
 }
 
-static void on_refreshed(struct operation *op, const struct outcome *outcome)
+static void on_refreshed(struct operation *op, const struct outcome *)
 {
-    (void)outcome;
     operation_free(op);
 }
 

@@ -48,9 +48,8 @@ static void drop_unconfirmed_pages(struct mount *m, struct open_file *f)
 }
 
 /* After an error the inode stays outdated, so the next read meets that error itself. */
-static void on_fetched(struct operation *op, const struct outcome *outcome)
+static void on_fetched(struct operation *op, const struct outcome *)
 {
-    (void)outcome;
     drop_unconfirmed_pages(op->mount, op->vnode->file);
     operation_await_invalidation(op, end_refresh);
 }

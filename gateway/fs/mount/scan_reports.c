@@ -22,9 +22,8 @@ void scan_reports_count(struct mount_handle *h, const struct file_layout *l, uin
         part->extents += e->offset >= from && e->data == NULL;
 }
 
-static void on_reported(struct operation *op, const struct outcome *outcome)
+static void on_reported(struct operation *op, const struct outcome *)
 {
-    (void)outcome;
     operation_free(op);
 }
 

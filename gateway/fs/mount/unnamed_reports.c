@@ -8,11 +8,10 @@
 
 #define RENEWAL_MS (FS_UNNAMED_EXPIRY_MS / 4)
 
-static void on_reported(struct operation *op, const struct outcome *outcome)
+static void on_reported(struct operation *op, const struct outcome *)
 {
     struct unnamed_reports *u = &op->mount->unnamed;
 
-    (void)outcome;
     operation_free(op);
     u->count -= u->sending;
     memmove(u->ids, u->ids + u->sending, u->count * sizeof *u->ids);

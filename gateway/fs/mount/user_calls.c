@@ -312,10 +312,8 @@ static void on_map_response(struct map_call *call, int rc, struct bytes response
     operation_pause(&u->op, 0, leave_map);
 }
 
-static void on_marked(struct pin_change *change, int rc)
+static void on_marked(struct pin_change *, int)
 {
-    (void)change;
-    (void)rc;
 }
 
 /* So that a plan does not remove the snapshot in the middle of a copy.  The call does not wait, and the next one repeats a request

@@ -17,11 +17,10 @@ struct lease_request {
     struct operation *waiter;
 };
 
-static void on_lease(struct operation *op, const struct outcome *outcome)
+static void on_lease(struct operation *op, const struct outcome *)
 {
     struct operation *waiter = CONTAINER_OF(op, struct lease_request, op)->waiter;
 
-    (void)outcome;
     operation_free(op);
     operation_send(waiter);
 }

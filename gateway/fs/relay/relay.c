@@ -339,12 +339,11 @@ static int call_holder(struct task *t, bool is_refund, void (*done)(struct parti
     return partition_start(*t->relay->partitions, &t->admission_call);
 }
 
-static void on_refunded(struct partition_call *call, int rc, struct bytes permit)
+static void on_refunded(struct partition_call *call, int rc, struct bytes)
 {
     struct task *t = CONTAINER_OF(call, struct task, admission_call);
 
     (void)rc; /* the holder forgets a charge after a few minutes */
-    (void)permit;
     end_task(t, t->put_rc, BYTES_NONE);
 }
 

@@ -231,9 +231,8 @@ static int visit_clients(struct fs_txn *t, uint64_t after,
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int count_mount(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
+static int count_mount(struct fs_txn *t, uint64_t id, struct bytes, void *mounts)
 {
-    (void)value;
     *(uint32_t *)mounts += !fs_client_is_silent(t, id);
     return 0;
 }
@@ -443,13 +442,12 @@ void fs_census_begin(struct fs_txn *t)
         readers_release(&t->holder->tenants.v[i].census);
 }
 
-static int judge_client(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+static int judge_client(struct fs_txn *t, uint64_t id, struct bytes, void *arg)
 {
     struct fs_hearing *h = &t->holder->hearing;
     const struct fs_heard *heard = find_heard(h, id);
     enum fs_census_state *state = arg;
 
-    (void)value;
     if (*state != FS_CENSUS_RUNNING && (heard == NULL || (heard->census != h->census && !heard->has_no_open_files)))
         *state = max_u64(silent_ms(h, id), clock_mono_ms() - h->census_ms) < FS_CENSUS_MS ? FS_CENSUS_RUNNING : FS_CENSUS_PARTIAL;
     return 0;
@@ -713,7 +711,7 @@ int fs_serve_poll(struct fs_txn *t)
     return fs_txn_respond_usage(t);
 }
 
-static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *)
 {
     struct row_key k;
     struct map_cursor *cursor;
@@ -721,7 +719,6 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     Fs__Client *client;
     int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &client);
 
-    (void)arg;
     if (rc != 0)
         return rc;
     t->result.has_more = t->result.n_clients == FS_LIST_MAX;

@@ -887,9 +887,8 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
     return rc == EACCES ? 0 : rc;
 }
 
-static int choose(struct walk *w, const struct fs_garbage *g, struct bytes path)
+static int choose(struct walk *w, const struct fs_garbage *g, struct bytes)
 {
-    (void)path;
     w->position->choice_ms = g->time_ms;
     w->position->choice_number = g->number;
     return 0;

@@ -162,14 +162,12 @@ static void continue_round(struct partition *part)
     postpone_check(part, PING_EVERY_MS);
 }
 
-static void on_checked(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+static void on_checked(struct peer_call *c, int rc, const struct peer_entry *, uint32_t)
 {
     struct partition *part = CONTAINER_OF(c, struct partition, forwarding.check);
     struct forwarding *f = &part->forwarding;
     bool works = rc == 0 && has_reached_holder(part, c), is_present_way = f->tried_rank == 0;
 
-    (void)entries;
-    (void)count;
     peer_call_release(c);
     if (works) {
         postpone_check(part, RECHECK_MS);
@@ -199,13 +197,11 @@ static void check_present_way(struct partition *part)
         on_checked(&f->check, rc, NULL, 0);
 }
 
-static void on_direct_ping(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+static void on_direct_ping(struct peer_call *c, int rc, const struct peer_entry *, uint32_t)
 {
     struct partition *part = CONTAINER_OF(c, struct partition, forwarding.direct_ping);
     bool works = rc == 0 && has_reached_holder(part, c);
 
-    (void)entries;
-    (void)count;
     peer_call_release(c);
     SIBLINGS_EACH (other, part)
         other->forwarding.direct_pings = works ? other->forwarding.direct_pings + 1 : 0;

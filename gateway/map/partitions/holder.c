@@ -90,11 +90,10 @@ void holder_create(struct partition *part)
  * An empty partition in place of a lost one would report its objects as absent.  Partition 0 therefore marks each other partition
  * before its first holder takes it, and a partition with a mark is never created. */
 
-static void on_mark(struct partition_call *call, int rc, struct bytes response)
+static void on_mark(struct partition_call *call, int rc, struct bytes)
 {
     struct partition *part = CONTAINER_OF(call, struct partition, mark_call);
 
-    (void)response;
     if (rc == 0) {
         part->is_marked = part->exists = true;
         part->next_lookup_ms = 0;

@@ -71,22 +71,20 @@ void write_check_end(struct partitions *p)
     *w = (struct write_check){.next_ms = loop_now_ms(p->loop) + PAUSE_MS};
 }
 
-static void on_suspect_result(struct partition_call *call, int rc, struct bytes response)
+static void on_suspect_result(struct partition_call *call, int rc, struct bytes)
 {
     struct partitions *p = CONTAINER_OF(call, struct partitions, write_check.suspect);
 
-    (void)response;
     if (rc == DFS_ENOMEM)
         p->write_check.was_rejected = true;
     else
         write_check_end(p);
 }
 
-static void on_control_result(struct partition_call *call, int rc, struct bytes response)
+static void on_control_result(struct partition_call *call, int rc, struct bytes)
 {
     struct partitions *p = CONTAINER_OF(call, struct partitions, write_check.control);
 
-    (void)response;
     if (rc == 0)
         p->write_check.has_control_passed = true;
     else

@@ -23,12 +23,11 @@ static void on_interim(void *arg)
     http_req_report_progress(q->http);
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct served_request *q = arg;
     struct forwarded_request *f = &q->forwarded;
 
-    (void)call;
     f->has_old_secret = http_header_get(head, OLD_SECRET_HEADER).n != 0;
     if (head->status != 200 || !head->has_length || head->content_length > RESPONSE_BYTES_MAX)
         return;
@@ -36,12 +35,11 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
         f->response = peer_buffer_new(&q->partitions->buffers, head->content_length);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct served_request *q = arg;
     struct forwarded_request *f = &q->forwarded;
 
-    (void)call;
     if (f->response == NULL || in.n > f->response->bytes - f->response_bytes)
         return DFS_EPROTO;
     memcpy(f->response->data + f->response_bytes, in.p, in.n);
@@ -50,13 +48,12 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return 0;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int status)
 {
     struct served_request *q = arg;
     struct forwarded_request *f = &q->forwarded;
     struct http_req *r = q->http;
 
-    (void)call;
     loop_timer_release(&f->timer);
     q->partitions->forwarded_key_requests -= has_key(q);
     if (rc == 0 && f->response != NULL)

@@ -66,21 +66,19 @@ int peer_client_resolve(struct peer_client *c, const char *address, struct addr 
     return rc;
 }
 
-static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+static void on_head(void *arg, struct http_call *, const struct http_head *head)
 {
     struct peer_call *c = arg;
 
-    (void)call;
     c->status = head->status;
     if (c->status == 403 || http_header_get(head, OLD_SECRET_HEADER).n != 0)
         peer_keyring_refresh(c->set);
 }
 
-static int on_body(void *arg, struct http_call *call, struct bytes in)
+static int on_body(void *arg, struct http_call *, struct bytes in)
 {
     struct peer_call *c = arg;
 
-    (void)call;
     if (c->status != 200)
         return DFS_EPROTO;
     return c->offloaded == NULL ? peer_reader_feed(&c->response, in) : 0;
@@ -104,14 +102,12 @@ static int finish_response(struct peer_call *c, struct peer_entry entries[PEER_E
     return o->rc;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int)
 {
     struct peer_call *c = arg;
     struct peer_entry entries[PEER_ENTRIES_MAX];
     uint32_t count = 0;
 
-    (void)call;
-    (void)status;
     if (c->http == NULL) /* released */
         return;
     c->http = NULL;

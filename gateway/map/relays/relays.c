@@ -92,11 +92,10 @@ static void log_unreachable(const struct relay *r, int rc)
     log_info("not every gateway can relay for this client, so the others carry more: %s", why);
 }
 
-static void on_probed(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+static void on_probed(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t)
 {
     struct relay *r = CONTAINER_OF(c, struct relay, probe);
 
-    (void)count;
     if (rc == 0)
         rc = take_response(r, c, entries);
     else
@@ -349,7 +348,7 @@ static void examine_response(struct peer_call *peer, const struct peer_entry *re
     x->is_verified = result->rc == 0 && x->call->verify != NULL && x->call->verify(x->call, result->payload);
 }
 
-static void on_task_response(struct peer_call *peer, int rc, const struct peer_entry *entries, uint32_t count)
+static void on_task_response(struct peer_call *peer, int rc, const struct peer_entry *entries, uint32_t)
 {
     struct relay_exchange *x = CONTAINER_OF(peer, struct relay_exchange, peer);
     struct relay_call *c = x->call;
@@ -357,7 +356,6 @@ static void on_task_response(struct peer_call *peer, int rc, const struct peer_e
     struct bytes response = BYTES_NONE;
     bool has_responded = rc == 0;
 
-    (void)count;
     c->exchange = NULL;
     if (has_responded)
         rc = take_response(c->relay, peer, entries);

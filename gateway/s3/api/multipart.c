@@ -101,13 +101,12 @@ static void put_part_headers(struct s3_request *r)
         s3_put_source_version(r, &u->source);
 }
 
-static void on_part_committed(struct s3_request *r, S3__Result *result)
+static void on_part_committed(struct s3_request *r, S3__Result *)
 {
     const struct part_upload *u = r->state;
     const S3__Part *part = u->call.part;
     struct xml_writer w;
 
-    (void)result;
     s3_begin(r, 200);
     put_part_headers(r);
     if (!u->is_copy) {
@@ -364,9 +363,8 @@ void s3_complete_upload(struct s3_request *r)
 
 /* ---- AbortMultipartUpload and ListParts ---- */
 
-static void on_aborted(struct s3_request *r, S3__Result *result)
+static void on_aborted(struct s3_request *r, S3__Result *)
 {
-    (void)result;
     s3_respond(r, 204);
 }
 

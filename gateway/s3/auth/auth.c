@@ -64,13 +64,12 @@ static void find_parent(struct s3_request *r, struct s3_session *session)
         s3_find_key(r, session->content->parent_id, a->with_key);
 }
 
-static void open_session(struct s3_request *r, const S3__AccessKey *unused)
+static void open_session(struct s3_request *r, const S3__AccessKey *)
 {
     struct partitions_keys keys;
     struct s3_session *session = NULL;
     int rc = DFS_EUNAVAILABLE;
 
-    (void)unused;
     if (partitions_keys_for(r->gateway->partitions, SESSION_KEY_PURPOSE, &keys))
         rc = session_open(keys.current, r->authentication->token, &session);
     if (rc == DFS_EINVAL)

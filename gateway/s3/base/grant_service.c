@@ -12,19 +12,17 @@ static const char *collection_of(void *arg)
     return partitions_view(*partitions).collections->s3;
 }
 
-static struct bytes encode_grant_call(void *arg, Grants__OpenGrant *open, Grants__UpdateGrants *update, struct arena *a)
+static struct bytes encode_grant_call(void *, Grants__OpenGrant *open, Grants__UpdateGrants *update, struct arena *a)
 {
     const S3__Call *call = open != NULL ? S3_CALL(OPEN_GRANT, open_grant, open) : S3_CALL(UPDATE_GRANTS, update_grants, update);
 
-    (void)arg;
     return arena_pack(a, &call->base);
 }
 
-static int decode_grant_result(void *arg, struct bytes response, struct arena *a, struct grant_result *out)
+static int decode_grant_result(void *, struct bytes response, struct arena *a, struct grant_result *out)
 {
     const S3__Result *result = arena_unpack(a, &s3__result__descriptor, response);
 
-    (void)arg;
     if (result == NULL)
         return a->failed ? DFS_ENOMEM : DFS_EPROTO;
     *out = (struct grant_result){result->id, result->closed_grants, result->n_closed_grants, s3_error_info(result->error)->text};

@@ -55,13 +55,12 @@ static void note_failure(struct webhook *w, const struct webhook_post *post)
     w->retry_ms = now_ms(w) + backoff_ms(WEBHOOK_BACKOFF, w->failures++);
 }
 
-static void on_response(struct foreign_call *call, int rc, int status, struct bytes response)
+static void on_response(struct foreign_call *call, int, int status, struct bytes)
 {
     struct webhook_post *post = CONTAINER_OF(call, struct webhook_post, call);
     struct webhook *w = post->webhook;
     enum webhook_verdict verdict = verdict_of(status);
 
-    (void)rc, (void)response;
     if (status == 0)
         snprintf(w->error, sizeof w->error, "%s", call->error);
     else if (verdict != WEBHOOK_ACCEPTED)

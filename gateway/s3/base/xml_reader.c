@@ -24,12 +24,11 @@ static void stop(struct reader *x, int rc)
     XML_StopParser(x->parser, XML_FALSE);
 }
 
-static void on_start(void *arg, const char *name, const char **attributes)
+static void on_start(void *arg, const char *name, const char **)
 {
     struct reader *x = arg;
     const char *colon = strrchr(name, ':');
 
-    (void)attributes;
     if (x->depth == XML_DEPTH_MAX || x->elements++ == XML_ELEMENTS_MAX ||
         XML_GetSpecifiedAttributeCount(x->parser) > 2 * (int)ATTRIBUTES_MAX) {
         stop(x, DFS_EINVAL);
@@ -54,11 +53,10 @@ static void on_text(void *arg, const char *text, int n)
     text_append(&x->text, bytes_of(text, (size_t)n));
 }
 
-static void on_end(void *arg, const char *name)
+static void on_end(void *arg, const char *)
 {
     struct reader *x = arg;
 
-    (void)name;
     if (x->rc != 0) /* expat reports the end of an empty element even after a stop at its start */
         return;
     struct xml_node *node = x->open[x->depth--];
@@ -67,12 +65,8 @@ static void on_end(void *arg, const char *name)
         stop(x, DFS_ENOMEM);
 }
 
-static void on_doctype(void *arg, const char *name, const char *system_id, const char *public_id, int has_subset)
+static void on_doctype(void *arg, const char *, const char *, const char *, int)
 {
-    (void)name;
-    (void)system_id;
-    (void)public_id;
-    (void)has_subset;
     stop(arg, DFS_EINVAL);
 }
 

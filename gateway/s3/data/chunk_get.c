@@ -64,11 +64,10 @@ static void fail(struct chunk_get *g, int rc, const char *why)
 
 /* ---- receiving ---- */
 
-static int on_head(struct object_op *op, const struct http_head *head)
+static int on_head(struct object_op *op, const struct http_head *)
 {
     struct chunk_get *g = op->req.arg;
 
-    (void)head;
     if (op->size_bytes != g->needle_bytes)
         return DFS_ECORRUPT;
     /* The blocks of a file have checksums.  That of the needle helps only while a mismatch can still be read again. */
@@ -106,13 +105,12 @@ static void on_long_pause(struct chunk_get *g)
     }
 }
 
-static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
+static int on_bytes(struct object_op *op, uint64_t, struct bytes in)
 {
     struct chunk_get *g = op->req.arg;
     char *place = g->window.buffer + g->filled;
     bool overflows = in.n > room(g); /* they were received elsewhere: behind very long headers, or from the next replica */
 
-    (void)at;
     in.n = min_u64(in.n, room(g));
     if (in.p != place)
         memmove(place, in.p, in.n);

@@ -100,11 +100,10 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
     return rc == 0 && bucket->n_notifications != 0 ? events_update_queues(t) : rc;
 }
 
-int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call)
+int s3_serve_get_usage(struct s3_txn *t, const S3__Call *)
 {
     int rc = s3_txn_load_usage(t);
 
-    (void)call;
     t->result.usage = t->usage;
     return rc;
 }
@@ -115,11 +114,10 @@ int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
     return s3_serve_get_usage(t, call);
 }
 
-int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *call)
+int s3_serve_get_deleted_bucket(struct s3_txn *t, const S3__Call *)
 {
     int rc = bucket_find_deleted(t, &t->result.bucket);
 
-    (void)call;
     return rc == 0 && t->result.bucket == NULL ? S3_NO_SUCH_BUCKET : rc;
 }
 
@@ -298,12 +296,11 @@ static int delete_missing(struct s3_txn *t)
     return s3_txn_put(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &none.base);
 }
 
-int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
+int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *)
 {
     S3__Garbage garbage = S3__GARBAGE__INIT;
     struct row_key k;
 
-    (void)call;
     if (t->bucket == NULL)
         return delete_missing(t);
     int rc = require_no_rows(t, ROW_OBJECT);

@@ -61,14 +61,13 @@ int declared_check_lowering(struct s3_txn *t, const S3__AccessKey *key, struct b
 
 /* ---- calls ---- */
 
-int s3_serve_list_declared(struct s3_txn *t, const S3__Call *call)
+int s3_serve_list_declared(struct s3_txn *t, const S3__Call *)
 {
     struct row_key k;
     struct map_cursor *cursor;
     struct bytes row, value;
     int rc = s3_txn_scan(t, row_begin(&k, ROW_DECLARED), &cursor);
 
-    (void)call;
     if (rc == 0) /* past the catalog and the last removals */
         rc = map_seek(cursor, row_of_declared(&k, "", BYTES_LIT("\1")));
     while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {

@@ -446,11 +446,10 @@ static void drop_refused(struct queue *q);
 static void send_rows(struct destination *d);
 static void consider_exchange(struct queue *q);
 
-static void on_exchanged(struct map_call *call, int rc, struct bytes response)
+static void on_exchanged(struct map_call *call, int rc, struct bytes)
 {
     struct queue *q = CONTAINER_OF(call, struct queue, call);
 
-    (void)response;
     q->is_running = false;
     if (rc == DFS_ESTALE || q->sender->is_stopped)
         return;
@@ -778,11 +777,10 @@ static int run_load(struct map_call *call, struct map_txn *map)
     return s3_txn_end(&t, load_queues(&t, s));
 }
 
-static void on_loaded(struct map_call *call, int rc, struct bytes response)
+static void on_loaded(struct map_call *call, int rc, struct bytes)
 {
     struct event_sender *s = CONTAINER_OF(call, struct event_sender, load);
 
-    (void)response;
     s->is_loading = false;
     if (rc == 0)
         s->loaded = s->loading;

@@ -570,7 +570,7 @@ static int distribute_permits(struct s3_txn *t)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
+int s3_serve_list_keys(struct s3_txn *t, const S3__Call *)
 {
     S3__Result *result = &t->result;
     struct row_key k;
@@ -578,7 +578,6 @@ int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
     struct bytes row, value;
     int rc = s3_txn_scan(t, row_begin(&k, ROW_ACCESS_KEY), &cursor);
 
-    (void)call;
     while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
         S3__AccessKey *key = NULL;
 

@@ -104,7 +104,7 @@ int s3_serve_remove_target(struct s3_txn *t, const S3__Call *call)
     return rc;
 }
 
-int s3_serve_list_targets(struct s3_txn *t, const S3__Call *call)
+int s3_serve_list_targets(struct s3_txn *t, const S3__Call *)
 {
     S3__Catalog *catalog;
     struct row_key k;
@@ -112,7 +112,6 @@ int s3_serve_list_targets(struct s3_txn *t, const S3__Call *call)
     struct bytes row, value;
     int rc = catalog_load(t, &catalog);
 
-    (void)call;
     if (rc != 0)
         return rc;
     t->result.id = catalog->buckets_created;

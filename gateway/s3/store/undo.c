@@ -323,9 +323,8 @@ static int make_current(struct undo *u, struct bytes key, const S3__Object *obje
 
 /* ---- choosing by time ---- */
 
-static bool is_null_object(const struct undo *u, const S3__Trash *trash, uint64_t version)
+static bool is_null_object(const struct undo *, const S3__Trash *trash, uint64_t version)
 {
-    (void)u;
     return trash->object->is_null && !trash->object->is_marker && trash->object->version > version;
 }
 

@@ -12,10 +12,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct bytes blob;
 
-void loop_post(struct loop *loop, struct loop_msg *msg)
+void loop_post(struct loop *, struct loop_msg *)
 {
-    (void)loop;
-    (void)msg;
 }
 
 /* The buffer pool's timer, which never fires here. */
@@ -24,9 +22,8 @@ void loop_timer_init(struct loop_timer *t, struct loop *loop, void (*fn)(void *a
     *t = (struct loop_timer){.loop = loop, .fn = fn, .arg = arg};
 }
 
-void loop_timer_set(struct loop_timer *t, uint64_t ms)
+void loop_timer_set(struct loop_timer *t, uint64_t)
 {
-    (void)ms;
     t->armed = true;
 }
 
@@ -40,24 +37,19 @@ void loop_timer_release(struct loop_timer *t)
     t->armed = false;
 }
 
-int journal_read_start(const struct journal_client *client, struct journal *j, struct journal_read *r)
+int journal_read_start(const struct journal_client *, struct journal *, struct journal_read *r)
 {
-    (void)client;
-    (void)j;
     memcpy(r->buffer, blob.p, r->length);
     r->done(r, 0);
     return 0;
 }
 
-void journal_read_cancel(struct journal_read *r)
+void journal_read_cancel(struct journal_read *)
 {
-    (void)r;
 }
 
-int journal_retire(struct journal *j, const struct journal_needle *needle)
+int journal_retire(struct journal *, const struct journal_needle *)
 {
-    (void)j;
-    (void)needle;
     abort();
 }
 

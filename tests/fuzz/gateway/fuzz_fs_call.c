@@ -21,11 +21,10 @@ static void populate(void)
 
 enum sender { ADMINISTRATOR, KEY, READ_ONLY_KEY, SQUASHING_KEY, SNAPSHOT_KEY };
 
-static int put_client(void *arg, struct map_txn *t)
+static int put_client(void *, struct map_txn *t)
 {
     struct row_key k;
 
-    (void)arg;
     map_put(t, row_of_number(&k, FS_ROW_CLIENT, rig.client),
             arena_pack(&rig.arena, &FS_MESSAGE(Client, client, .key = rig.key)->base));
     return 0;

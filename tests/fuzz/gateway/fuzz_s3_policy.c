@@ -11,9 +11,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void on_warning(void *unused, const char *sentences)
+static void on_warning(void *, const char *sentences)
 {
-    (void)unused;
     CHECK(strpbrk(sentences, "\n\x1b") == NULL);
 }
 

@@ -31,11 +31,10 @@ static struct idx_row scattered(uint64_t number)
     return (struct idx_row){.key = 1 + number * 7919 % ROWS, .size = 1};
 }
 
-static void a_key_is_found_in_any_order(void **state)
+static void a_key_is_found_in_any_order(void **)
 {
     int fd = write_index(scattered);
 
-    (void)state;
     for (uint64_t number = 1; number <= ROWS; number += 7142) {
         struct lazy_index x = {.offset_width = WIDTH, .rows = ROWS};
         struct idx_row row;
@@ -57,12 +56,11 @@ static struct idx_row with_changes(uint64_t number)
     return (struct idx_row){.key = number == 45000 ? 15000 : number, .size = 1};
 }
 
-static void a_search_reads_few_pages_even_after_a_mass_delete(void **state)
+static void a_search_reads_few_pages_even_after_a_mass_delete(void **)
 {
     static const uint64_t keys[] = {10001, 20000, 30001, 40000, ROWS};
     int fd = write_index(with_changes);
 
-    (void)state;
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
         struct lazy_index x = {.offset_width = WIDTH, .rows = ROWS};
         struct idx_row row;
@@ -75,13 +73,12 @@ static void a_search_reads_few_pages_even_after_a_mass_delete(void **state)
     disk_close(&fd);
 }
 
-static void the_last_entry_of_the_prefix_counts(void **state)
+static void the_last_entry_of_the_prefix_counts(void **)
 {
     struct lazy_index whole = {.offset_width = WIDTH, .rows = ROWS}, prefix = {.offset_width = WIDTH, .rows = 44999};
     int fd = write_index(with_changes);
     struct idx_row row;
 
-    (void)state;
     assert_int_equal(lazy_index_find_any(&whole, fd, 15000, &row), 0);
     assert_int_equal(lazy_index_find_last(&whole, fd, 15000, &row), 0);
     assert_int_equal(row.offset.units8, 45000);

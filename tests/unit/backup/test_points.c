@@ -12,14 +12,13 @@
 #define NOW_S  (1000u * DAY_S)
 #define COUNT  (3u * 24u * 6u)
 
-static void a_damaged_file_is_rejected(void **state)
+static void a_damaged_file_is_rejected(void **)
 {
     struct point_volume volumes[] = {{1, 7, 2, 100, 40}, {5, 9, 0, 8, 0}};
     struct point in = {.number = 3, .time_s = 9, .complete_s = 9, .volumes = volumes, .count = 2}, out;
     struct point_hold hold = {.journal_id = 4, .point = 2, .lost = 1};
     struct bytes file;
 
-    (void)state;
     in.holds = (struct point_holds){.v = &hold, .count = 1};
     in.saved[SAVED_POLICIES] = BYTES_LIT("policies");
     assert_int_equal(point_encode(&in, &file), 0);
@@ -44,11 +43,10 @@ static void a_damaged_file_is_rejected(void **state)
 }
 
 /* Otherwise the volume would count as listed by no point, and be removed early. */
-static void a_volume_is_found_beside_an_empty_one_with_its_id(void **state)
+static void a_volume_is_found_beside_an_empty_one_with_its_id(void **)
 {
     struct backup_volume v[] = {{.id = 1, .collection = "a"}, {.id = 1, .collection = "b", .bytes = {8}, .history.file_id = 7}};
 
-    (void)state;
     assert_ptr_equal(backup_dir_find(&(struct backup_dir){.volumes = v, .count = 2}, &(struct point_volume){.id = 1, .file_id = 7}),
                      &v[1]);
 }
@@ -80,21 +78,19 @@ static unsigned count_kept(const struct point_list *list, struct point_terms ter
     return kept;
 }
 
-static void all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour(void **state)
+static void all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour(void **)
 {
     struct point_list list = three_days();
 
-    (void)state;
     assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, 0)), 7 + 23);
     assert_int_equal(count_kept(&list, terms_of(DAY_S, 2 * NOW_S, 0)), 1);
     assert_int_equal(count_kept(&list, terms_of(0, NOW_S, 0)), 1);
 }
 
-static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
+static void a_mass_delete_stops_expiry_until_it_is_accepted(void **)
 {
     struct point_list list = three_days();
 
-    (void)state;
     list.v[COUNT - 1].live_bytes = 500;
     assert_int_equal(points_find_halved(&list, 0), COUNT);
     list.v[COUNT - 1].live_bytes = 499;
@@ -103,33 +99,30 @@ static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
     assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, COUNT)), 7 + 23);
 }
 
-static void so_does_a_delete_that_is_spread_over_days(void **state)
+static void so_does_a_delete_that_is_spread_over_days(void **)
 {
     struct point_list list = three_days();
 
-    (void)state;
     for (uint32_t i = COUNT / 3; i < COUNT; i++)
         list.v[i].live_bytes = i < 2 * COUNT / 3 ? 600 : 360;
     assert_int_equal(points_find_halved(&list, 0), 2 * COUNT / 3);
 }
 
-static void the_newest_complete_point_never_expires(void **state)
+static void the_newest_complete_point_never_expires(void **)
 {
     struct point_list list = three_days();
 
-    (void)state;
     list.v[COUNT - 1].complete_s = list.v[COUNT - 30].complete_s = list.v[COUNT - 30].time_s;
     assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, 0)), 7 + 23 + 1);
     assert_int_equal(count_kept(&list, terms_of(DAY_S, 2 * NOW_S, 0)), 2);
 }
 
-static void a_held_point_never_expires(void **state)
+static void a_held_point_never_expires(void **)
 {
     struct point_list list = three_days();
     struct point_terms terms = terms_of(DAY_S, 2 * NOW_S, 0);
     struct point_hold hold = {.journal_id = 1, .point = 5, .lost = 0};
 
-    (void)state;
     terms.holds = (struct point_holds){.v = &hold, .count = 1};
     assert_int_equal(count_kept(&list, terms), 2);
 }

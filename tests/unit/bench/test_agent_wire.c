@@ -23,14 +23,13 @@ static void assert_text(struct bytes got, const char *want)
         fail_msg("got '%.*s', want '%s'", (int)got.n, got.p, want);
 }
 
-static void test_plan(void **state)
+static void test_plan(void **)
 {
     struct agent_plan p = a_plan(), q;
     char error[RECORD_ERROR_MAX] = "";
     struct jsonw w;
     struct bytes text;
 
-    (void)state;
     jsonw_init(&w, false);
     agent_plan_put(&w, &p);
     assert_int_equal(jsonw_done(&w, &text), 0);
@@ -53,7 +52,7 @@ static void test_plan(void **state)
     jsonw_release(&w);
 }
 
-static void test_order_and_end(void **state)
+static void test_order_and_end(void **)
 {
     struct agent_order o = {"s1", RECORD_RANDOM_MIX, 16, 2.5, true, 123456789012345}, q;
     struct agent_end e = {"s1", true}, f;
@@ -61,7 +60,6 @@ static void test_order_and_end(void **state)
     struct jsonw w;
     struct bytes text;
 
-    (void)state;
     jsonw_init(&w, false);
     agent_order_put(&w, &o);
     assert_int_equal(jsonw_done(&w, &text), 0);
@@ -83,7 +81,7 @@ static void test_order_and_end(void **state)
     ", \"record_bytes\": " bs ", \"needle_bytes\": 0, \"file_bytes\": " size ", \"read_percent\": 50, \"seed\": 1}, "        \
     "\"collection\": " collection ", \"replication\": " replication ", \"fsync\": false, \"no_verify\": false}"
 
-static void test_bad_plans(void **state)
+static void test_bad_plans(void **)
 {
     static const struct {
         const char *text, *why;
@@ -115,7 +113,6 @@ static void test_bad_plans(void **state)
         {"{\"protocol\": 1}", "'session'"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct agent_plan p;
         char error[RECORD_ERROR_MAX] = "";
@@ -130,7 +127,7 @@ static void test_bad_plans(void **state)
     }
 }
 
-static void test_bad_orders(void **state)
+static void test_bad_orders(void **)
 {
     static const char *const bad[] = {
         "{\"session\": \"s\", \"step\": \"format\", \"jobs\": 1, \"seconds\": 1, \"once\": false, \"start_ns\": 0}",
@@ -142,7 +139,6 @@ static void test_bad_orders(void **state)
         "{\"session\": \"s\", \"step\": \"fill\", \"jobs\": 1, \"seconds\": 1, \"once\": false}",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct agent_order o;
         char error[RECORD_ERROR_MAX] = "";

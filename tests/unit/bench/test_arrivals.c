@@ -7,12 +7,11 @@
 
 #define START 5000000000u
 
-static void test_times(void **state)
+static void test_times(void **)
 {
     struct arrivals a;
     uint64_t due, last = 0, n = 0;
 
-    (void)state;
     /* 3 a second for 10 s: 30, none of them beyond the end, and none drifts. */
     arrivals_init(&a, START, 3, 10);
     while (arrivals_take(&a, &due)) {
@@ -31,12 +30,11 @@ static void test_times(void **state)
     assert_int_equal(due, START + 2499999000u);
 }
 
-static void test_missed(void **state)
+static void test_missed(void **)
 {
     struct arrivals a;
     uint64_t due;
 
-    (void)state;
     arrivals_init(&a, START, 100, 2);
     assert_int_equal(arrivals_missed(&a, START), 0);
     assert_int_equal(arrivals_missed(&a, START - 1), 0);
@@ -50,12 +48,11 @@ static void test_missed(void **state)
 
 /* One slot, 100 arrivals a second, each served in 5 ms but for one that takes a second: those behind it have waited, and the
  * time they waited is counted, as no closed loop would. */
-static void test_waiting_counts(void **state)
+static void test_waiting_counts(void **)
 {
     struct arrivals a;
     uint64_t due, now = START, late = 0, longest = 0, n = 0;
 
-    (void)state;
     arrivals_init(&a, START, 100, 10);
     while (now < START + 10000000000u && arrivals_take(&a, &due)) {
         if (now < due)

@@ -81,12 +81,11 @@ static bool write_one(struct world *w, uint32_t slot, int rc, uint64_t end_ns)
     return true;
 }
 
-static void test_listed_before_the_next(void **state)
+static void test_listed_before_the_next(void **)
 {
     struct world w;
     struct load_op op;
 
-    (void)state;
     world_begin(&w, 5, 0);
     assert_true(write_one(&w, 0, 0, 0));
     assert_true(write_one(&w, 1, DFS_EPROTO, 0));
@@ -100,12 +99,11 @@ static void test_listed_before_the_next(void **state)
 }
 
 /* More than the buffer holds come between two questions. */
-static void test_many_at_once(void **state)
+static void test_many_at_once(void **)
 {
     struct world w;
     struct load_op op = {.kind = LOAD_WRITE, .fid = {.volume_id = 3, .cookie = 4}};
 
-    (void)state;
     world_begin(&w, 10000, 0);
     for (op.fid.key = 1; op.fid.key <= 10000; op.fid.key++)
         w.load.done(w.load.arg, 0, &op, 0, 0);
@@ -114,13 +112,12 @@ static void test_many_at_once(void **state)
     world_end(&w);
 }
 
-static void test_deletes(void **state)
+static void test_deletes(void **)
 {
     struct world w;
     struct load_op op;
     uint64_t now = clock_mono_ns();
 
-    (void)state;
     world_begin(&w, 3, 100);
     assert_int_equal(next(&w, 2, &op), LOAD_WAIT);
     assert_true(write_one(&w, 0, 0, now - 2ull * SECOND_NS) && write_one(&w, 1, 0, now + 1000ull * SECOND_NS));
@@ -138,12 +135,11 @@ static void test_deletes(void **state)
 }
 
 /* Side slots stay as long as a write is under way, which may be to delete. */
-static void test_last_write(void **state)
+static void test_last_write(void **)
 {
     struct world w;
     struct load_op op, written;
 
-    (void)state;
     world_begin(&w, 1, 100);
     assert_int_equal(next(&w, 0, &written), LOAD_DO);
     assert_int_equal(next(&w, 0, &op), LOAD_NO_MORE);
@@ -154,12 +150,11 @@ static void test_last_write(void **state)
     world_end(&w);
 }
 
-static void test_list_cannot_be_written(void **state)
+static void test_list_cannot_be_written(void **)
 {
     char error[LIST_FILE_ERROR_MAX];
     struct world w;
 
-    (void)state;
     world_begin(&w, 5, 0);
     list_file_close(&w.out);
     assert_int_equal(list_file_create(&w.out, "/dev/full", 100, error), 0);
@@ -169,14 +164,13 @@ static void test_list_cannot_be_written(void **state)
     world_end(&w);
 }
 
-static void test_reads(void **state)
+static void test_reads(void **)
 {
     struct fid fids[] = {{1, 2, 3}, {4, 5, 6}};
     struct list l = {.fids = fids, .count = 2, .size_bytes = 1000};
     struct benchmark_source s = {.total = 5, .slots = 5, .list = &l, .contents = &(struct benchmark_contents){0}};
     struct load_source load = benchmark_read_source(&s);
 
-    (void)state;
     assert_int_equal(load.next(load.arg, 5, &(struct load_op){0}), LOAD_NO_MORE); /* a side slot */
     for (uint32_t i = 0; i < 5; i++) {
         struct load_op op = {0};
@@ -191,7 +185,7 @@ static void test_reads(void **state)
 }
 
 /* Objects that were written without an id are compared with what was sent, although their list is foreign. */
-static void test_content_ids(void **state)
+static void test_content_ids(void **)
 {
     struct fid fids[] = {{3, 4, 9}, {3, 4, 2}, {3, 4, 5}};
     struct list l = {.fids = fids, .count = 3, .foreign = true};
@@ -199,7 +193,6 @@ static void test_content_ids(void **state)
     struct world w;
     struct load_op op;
 
-    (void)state;
     world_begin(&w, 3, 0);
     w.s.contents = &contents;
     for (size_t i = 0; i < 2; i++)
@@ -219,12 +212,11 @@ static void test_content_ids(void **state)
 }
 
 /* Last: it cannot be taken back. */
-static void test_interrupt(void **state)
+static void test_interrupt(void **)
 {
     struct world w;
     struct load_op op;
 
-    (void)state;
     world_begin(&w, 100, 100);
     assert_true(write_one(&w, 0, 0, 0));
     interrupt_catch(NULL, NULL);

@@ -3,11 +3,10 @@
 
 #include "bench/load/client_size.h"
 
-static void test_warning(void **state)
+static void test_warning(void **)
 {
     struct text t;
 
-    (void)state;
     client_warn(text_open(&t), 0.89, "try -loops");
     text_expect(&t, "");
     client_warn(text_open(&t), 0.97, "try -loops");

@@ -15,12 +15,11 @@ static int order(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static void test_same_seed_same_choices(void **state)
+static void test_same_seed_same_choices(void **)
 {
     struct dice a = {42}, b = {42}, c = {43};
     uint32_t same = 0;
 
-    (void)state;
     for (int i = 0; i < 1000; i++) {
         uint64_t v = dice_u64(&a);
         assert_int_equal(v, dice_u64(&b));
@@ -54,10 +53,9 @@ static void check_zipf(uint64_t n, double s, uint64_t seed)
     }
 }
 
-static void test_zipf(void **state)
+static void test_zipf(void **)
 {
     static const double exponents[] = {0, 0.5, 0.99, 1, 1.2, 3};
-    (void)state;
     for (size_t i = 0; i < sizeof exponents / sizeof exponents[0]; i++) {
         check_zipf(1, exponents[i], 1);
         check_zipf(2, exponents[i], 2);
@@ -69,14 +67,13 @@ static void test_zipf(void **state)
         assert_true(dice_zipf(&d, 1000000000000u, 0.99) <= 1000000000000u);
 }
 
-static void test_log_normal(void **state)
+static void test_log_normal(void **)
 {
     static uint64_t v[DRAWS];
     struct dice d = {11};
     struct sizes s;
     double logs = 0, squares = 0;
 
-    (void)state;
     sizes_init(&s, 16384, 1, 1u << 30);
     assert_int_equal(s.max_bytes, (uint64_t)ceil(16384 * exp(4)));
     for (uint32_t i = 0; i < DRAWS; i++) {
@@ -112,7 +109,7 @@ static int read_sizes(const char *text, struct sizes *s, char error[SIZES_ERROR_
     return rc;
 }
 
-static void test_sizes_file(void **state)
+static void test_sizes_file(void **)
 {
     static const char *const bad[] = {"", "# nothing\n\n", "4096\n", "4096 x\n", "4096 1 2\n", "0 1\n", "1000001 1\n", "4096 -1\n",
                                       "4096 nan\n", "4096 inf\n", "4096 0\n", "x 1\n", "1 1\n4096 1e300\n"};
@@ -121,7 +118,6 @@ static void test_sizes_file(void **state)
     struct sizes s;
     uint32_t small = 0, large = 0;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         error[0] = '\0';
         if (read_sizes(bad[i], &s, error) == 0)

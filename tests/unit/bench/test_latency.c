@@ -63,9 +63,8 @@ static void check_percentiles(uint32_t n, uint64_t seed)
     latency_release(&l);
 }
 
-static void test_percentiles(void **state)
+static void test_percentiles(void **)
 {
-    (void)state;
     check_percentiles(SAMPLES, 1);
     check_percentiles(1, 2);
     check_percentiles(2, 3);
@@ -74,11 +73,10 @@ static void test_percentiles(void **state)
 }
 
 /* What reports lead with: parts of a percent, which no double holds, of numbers of samples at which one rank less would show. */
-static void test_nines(void **state)
+static void test_nines(void **)
 {
     static const uint32_t counts[] = {1, 999, 1000, 10000, SAMPLES};
     static const uint32_t hundredths[] = {9990, 9999, 9995, 5};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
         struct latency l;
         fill(&l, counts[i], 21 + i);
@@ -88,9 +86,8 @@ static void test_nines(void **state)
     }
 }
 
-static void test_summaries(void **state)
+static void test_summaries(void **)
 {
-    (void)state;
     struct latency l;
     double sum = 0, squares = 0, coarse_sum = 0, coarse_squares = 0;
     fill(&l, SAMPLES, 11);
@@ -114,9 +111,8 @@ static void test_summaries(void **state)
     latency_release(&l);
 }
 
-static void test_merge_is_as_one(void **state)
+static void test_merge_is_as_one(void **)
 {
-    (void)state;
     struct latency one, a, b;
     uint64_t seed = 77;
     assert_int_equal(latency_init(&one), 0);
@@ -139,9 +135,8 @@ static void test_merge_is_as_one(void **state)
     latency_release(&b);
 }
 
-static void test_no_samples(void **state)
+static void test_no_samples(void **)
 {
-    (void)state;
     struct latency l;
     assert_int_equal(latency_init(&l), 0);
     struct latency_summary s = latency_coarse_summary(&l);
@@ -152,9 +147,8 @@ static void test_no_samples(void **state)
     latency_release(&l);
 }
 
-static void test_extremes(void **state)
+static void test_extremes(void **)
 {
-    (void)state;
     struct latency l;
     assert_int_equal(latency_init(&l), 0);
     latency_add(&l, 0);

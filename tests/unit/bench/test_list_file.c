@@ -10,17 +10,15 @@
 
 static char *dir, *path;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("list");
     path = tmpdir_path(dir, "list.txt");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     free(path);
     tmpdir_free(dir);
     return 0;
@@ -42,9 +40,8 @@ static int read_text(const char *text, struct list *l, char error[LIST_FILE_ERRO
     return list_read(l, path, error);
 }
 
-static void test_round_trip(void **state)
+static void test_round_trip(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list_file f;
     struct list l;
@@ -78,9 +75,8 @@ static char *text_of(const char *name)
 }
 
 /* Tools ask for every line as an id. */
-static void test_ids_alone(void **state)
+static void test_ids_alone(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list_file f;
     struct list l;
@@ -100,9 +96,8 @@ static void test_ids_alone(void **state)
     list_release(&l);
 }
 
-static void test_two_runs(void **state)
+static void test_two_runs(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list_file a, b;
     struct list l;
@@ -117,9 +112,8 @@ static void test_two_runs(void **state)
     list_file_close(&a);
 }
 
-static void test_no_folder(void **state)
+static void test_no_folder(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX] = "";
     char *missing = tmpdir_path(dir, "no/such/list");
     struct list_file f;
@@ -132,9 +126,8 @@ static void test_no_folder(void **state)
     free(missing);
 }
 
-static void test_foreign(void **state)
+static void test_foreign(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list l;
     assert_int_equal(read_text("\xef\xbb\xbf" "3,01637037d6\r\n\n# comment\n   \n  4,02aabbccdd \n5,03aabbccdd_2\n6,04aabbccdd", &l, error), 0);
@@ -155,9 +148,8 @@ static void test_foreign(void **state)
     list_release(&l);
 }
 
-static void test_torn(void **state)
+static void test_torn(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list l;
     /* "4,02aabbccd" would be an id too, of another object. */
@@ -169,9 +161,8 @@ static void test_torn(void **state)
     list_release(&l);
 }
 
-static void test_no_list(void **state)
+static void test_no_list(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list l;
     assert_int_equal(read_text("3,01637037d6\nhello\n4,02aabbccdd\n", &l, error), DFS_EINVAL);
@@ -203,9 +194,8 @@ static void *write_many(void *arg)
     return NULL;
 }
 
-static void test_threads(void **state)
+static void test_threads(void **)
 {
-    (void)state;
     char error[LIST_FILE_ERROR_MAX];
     struct list_file f;
     struct list l;

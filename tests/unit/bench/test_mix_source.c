@@ -10,12 +10,11 @@
 #define STEPS 200000u
 #define KEYS_MAX 200000u
 
-static void test_shares(void **state)
+static void test_shares(void **)
 {
     static const char *const bad[] = {"", "1", "1:2", "1:2:3:4", "a:b:c", "-1:2:3", "1:-2:3", "0:0:0", "1:2:3x", "2000000:1:1"};
     uint32_t v[3];
 
-    (void)state;
     assert_true(mix_parse_shares("70:25:5", v) && v[0] == 70 && v[1] == 25 && v[2] == 5);
     assert_true(mix_parse_shares("0:1:0", v) && v[0] == 0 && v[1] == 1 && v[2] == 0);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
@@ -111,9 +110,8 @@ static void play(const char *shares, uint64_t preload, uint64_t seed, uint32_t f
     mix_source_release(&s);
 }
 
-static void test_play(void **state)
+static void test_play(void **)
 {
-    (void)state;
     play("70:25:5", 1000, 1, 0);
     play("1:1:1", 1000, 2, 0);
     play("0:1:0", 0, 3, 0);

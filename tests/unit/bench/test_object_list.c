@@ -11,16 +11,14 @@
 
 static char folder[64];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     snprintf(folder, sizeof folder, "/tmp/dfs-lists-XXXXXX");
     return mkdtemp(folder) == NULL;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     char path[128];
     snprintf(path, sizeof path, "%s/deep/r.fids", folder);
     unlink(path);
@@ -45,12 +43,11 @@ static void write_text(const char *path, const char *text, size_t n)
     fclose(f);
 }
 
-static void test_round_trip(void **state)
+static void test_round_trip(void **)
 {
     struct object_list l, r, other;
     char error[LIST_FILE_ERROR_MAX];
 
-    (void)state;
     locate(&l);
     assert_int_equal(object_list_create(&l, "m1:9333,m2:9333", 4096, 77, error), 0);
     for (uint64_t i = 0; i < 1000; i++) {
@@ -98,13 +95,12 @@ static void test_round_trip(void **state)
 }
 
 /* Of a list that a kill left, each prefix: whole lines count, a part of one never does; of a sealed one, what is missing is said. */
-static void test_every_prefix(void **state)
+static void test_every_prefix(void **)
 {
     static const char head[] = "# dfs objects: host=h pid=1 size=4096 count=%020d seed=5\n";
     char text[512], error[LIST_FILE_ERROR_MAX];
     struct object_list l;
 
-    (void)state;
     for (int sealed = 0; sealed <= 1; sealed++) {
         size_t n = (size_t)snprintf(text, sizeof text, head, sealed ? 3 : 0), front = n;
         n += (size_t)snprintf(text + n, sizeof text - n, "3,01637037d6\n3,0263703711\n4,0a63703722\n");
@@ -129,7 +125,7 @@ static void test_every_prefix(void **state)
     }
 }
 
-static void test_rubbish(void **state)
+static void test_rubbish(void **)
 {
     static const char *const bad[] = {
         "",
@@ -142,7 +138,6 @@ static void test_rubbish(void **state)
     char error[LIST_FILE_ERROR_MAX];
     struct object_list l;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
         locate(&l);
         write_text(l.path, bad[i], strlen(bad[i]));
@@ -154,13 +149,12 @@ static void test_rubbish(void **state)
 }
 
 /* Writes without an answer: apart from the objects, whatever became of the last line. */
-static void test_maybe(void **state)
+static void test_maybe(void **)
 {
     const struct fid sure = {3, 77, 1}, maybe = {3, 78, 2}, none = {0, 0, 0};
     char error[LIST_FILE_ERROR_MAX];
     struct object_list l;
 
-    (void)state;
     locate(&l);
     assert_int_equal(object_list_create(&l, "", 4096, 1, error), 0);
     object_list_add_maybe(&l, &maybe);
@@ -179,13 +173,12 @@ static void test_maybe(void **state)
 }
 
 /* A disk that is full: no list is left, which would keep the name from the next run. */
-static void test_no_space(void **state)
+static void test_no_space(void **)
 {
     struct rlimit before, none;
     char error[LIST_FILE_ERROR_MAX];
     struct object_list l;
 
-    (void)state;
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     none = (struct rlimit){0, before.rlim_max};

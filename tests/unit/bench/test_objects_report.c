@@ -3,14 +3,13 @@
 
 #include "bench/objects/objects_report.h"
 
-static void test_table(void **state)
+static void test_table(void **)
 {
     struct objects_table t;
     struct text x;
     struct load_second s = {.at_s = 1.0, .seconds = 1.0, .started = 122, .finished = 106, .bytes = 106ull << 22, .in_flight = 16,
                             .latency_last_s = 0.130484, .latency_avg_s = 0.139937};
 
-    (void)state;
     objects_table_begin(&t, text_open(&x), false);
     objects_table_line(&t, &s);
     /* Nothing finished: no last latency, but an average. */
@@ -42,14 +41,13 @@ static void fill(struct run_result *r, struct run_phase **p)
     (*p)->seconds = 3.2;
 }
 
-static void test_summary(void **state)
+static void test_summary(void **)
 {
     struct objects_summary s = {true, 4u << 20, 4u << 20};
     struct run_result r;
     struct run_phase *p;
     struct text x;
 
-    (void)state;
     fill(&r, &p);
     objects_summary_print(text_open(&x), &s, p);
     text_expect(&x, "Total time run:         3.2\nTotal writes made:      270\nWrite size:             4194304\n"
@@ -68,14 +66,13 @@ static void test_summary(void **state)
 }
 
 /* Without a whole second the run itself is the only one there was. */
-static void test_short_run(void **state)
+static void test_short_run(void **)
 {
     struct objects_summary s = {true, 4u << 20, 4u << 20};
     struct run_result r;
     struct run_phase *p;
     struct text x;
 
-    (void)state;
     run_result_init(&r);
     assert_int_equal(run_result_add_phase(&r, "write", &p), 0);
     p->seconds = 0.25;

@@ -7,9 +7,8 @@
 
 #define BYTES 5000u
 
-static void test_first_bytes_are_the_key(void **state)
+static void test_first_bytes_are_the_key(void **)
 {
-    (void)state;
     unsigned char b[16];
     payload_fill(0x1122334455667788u, 0, b, sizeof b);
     const unsigned char want[8] = {0x88, 0x77, 0x66, 0x55, 0x44, 0x33, 0x22, 0x11};
@@ -17,9 +16,8 @@ static void test_first_bytes_are_the_key(void **state)
 }
 
 /* A change of these bytes makes lists of older runs unreadable. */
-static void test_content_is_fixed(void **state)
+static void test_content_is_fixed(void **)
 {
-    (void)state;
     unsigned char b[64];
     payload_fill(1, 0, b, sizeof b);
     const unsigned char want[24] = {0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0xdc, 0x71, 0xee, 0x8c,
@@ -28,9 +26,8 @@ static void test_content_is_fixed(void **state)
     assert_int_equal(payload_bytes(1, 1024), 1024 + 33);
 }
 
-static void test_pieces_make_the_whole(void **state)
+static void test_pieces_make_the_whole(void **)
 {
-    (void)state;
     static char whole[BYTES], pieces[BYTES];
     uint64_t seed = 7;
     payload_fill(42, 0, whole, BYTES);
@@ -70,9 +67,8 @@ static unsigned char byte_at(uint64_t key, uint64_t at)
     return (unsigned char)(x >> 8 * (at % 4));
 }
 
-static void test_vectors_equal_scalars(void **state)
+static void test_vectors_equal_scalars(void **)
 {
-    (void)state;
     static unsigned char a[BYTES];
     uint64_t seed = 3;
     for (int i = 0; i < 300; i++) {
@@ -87,9 +83,8 @@ static void test_vectors_equal_scalars(void **state)
     }
 }
 
-static void test_every_wrong_byte_is_seen(void **state)
+static void test_every_wrong_byte_is_seen(void **)
 {
-    (void)state;
     static char b[300];
     for (size_t n = 0; n <= sizeof b; n += 37) {
         payload_fill(9, 3, b, n);
@@ -102,9 +97,8 @@ static void test_every_wrong_byte_is_seen(void **state)
     }
 }
 
-static void test_wrong_key_or_place_is_seen(void **state)
+static void test_wrong_key_or_place_is_seen(void **)
 {
-    (void)state;
     static char b[1024];
     payload_fill(5, 0, b, sizeof b);
     assert_false(payload_matches(6, 0, b, sizeof b));
@@ -113,9 +107,8 @@ static void test_wrong_key_or_place_is_seen(void **state)
     assert_false(payload_matches(6, 8, b + 8, sizeof b - 8));
 }
 
-static void test_lengths(void **state)
+static void test_lengths(void **)
 {
-    (void)state;
     uint32_t seen[PAYLOAD_EXTRA_MAX + 1] = {0};
     for (uint64_t key = 0; key < 64000; key++) {
         uint64_t n = payload_bytes(key, 1024);
@@ -127,9 +120,8 @@ static void test_lengths(void **state)
         assert_in_range(seen[i], 700, 1300);
 }
 
-static void test_not_compressible(void **state)
+static void test_not_compressible(void **)
 {
-    (void)state;
     enum { OBJECTS = 256, SIZE = 1024 };
     static unsigned char in[OBJECTS * SIZE], out[OBJECTS * SIZE * 2];
     uLongf n = sizeof out;

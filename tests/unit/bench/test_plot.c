@@ -17,11 +17,10 @@ static void expect_labels(const struct axis *a, const char *want)
     assert_string_equal(got, want);
 }
 
-static void chooses_ticks(void **state)
+static void chooses_ticks(void **)
 {
     struct axis a;
 
-    (void)state;
     axis_linear(&a, 1143, 6);
     expect_labels(&a, "0|200|400|600|800|1000|1200");
     axis_linear(&a, 0, 5);
@@ -43,9 +42,8 @@ static void chooses_ticks(void **state)
 }
 
 /* Whatever the numbers: a few ticks, in order, that hold what is shown. */
-static void holds_any_range(void **state)
+static void holds_any_range(void **)
 {
-    (void)state;
     for (int step = 0; step < 176; step++) {
         double max = 1e-9 * pow(1.37, step); /* up to 1e15 */
         struct axis a;
@@ -61,11 +59,10 @@ static void holds_any_range(void **state)
     assert_true(a.low < a.high);
 }
 
-static void finds_places(void **state)
+static void finds_places(void **)
 {
     struct axis a;
 
-    (void)state;
     axis_linear(&a, 100, 5);
     a.from_px = 300;
     a.to_px = 100;
@@ -76,11 +73,10 @@ static void finds_places(void **state)
     assert_true(fabs(axis_px(&a, 90) - 100) < 1e-6 && fabs(axis_px(&a, 99.9) - 300) < 1e-6 && axis_px(&a, 100) == 500);
 }
 
-static void escapes_texts(void **state)
+static void escapes_texts(void **)
 {
     struct svg s;
 
-    (void)state;
     svg_init(&s);
     svg_escaped(&s, "a<b>&\"c\"\x01\xc3\xa9\xff\xef\xbf\xbf");
     assert_int_equal(s.rc, 0);
@@ -102,13 +98,12 @@ static char *page_of(struct run_result *const *runs, uint32_t n)
     return t.p;
 }
 
-static void draws_stalls_and_nothing(void **state)
+static void draws_stalls_and_nothing(void **)
 {
     struct run_result r, *runs[PLOT_RUNS_MAX];
     struct run_phase *p;
     char *page;
 
-    (void)state;
     run_result_init(&r);
     run_text_set(r.meta.label, sizeof r.meta.label, "<script>alert(1)</script>");
     runs[0] = &r;
@@ -155,12 +150,11 @@ static void free_runs(struct run_result **runs, uint32_t n)
     }
 }
 
-static void tells_failures(void **state)
+static void tells_failures(void **)
 {
     struct run_result *r = make_run("a", "group", "write");
     char *page = page_of(&r, 1);
 
-    (void)state;
     assert_null(strstr(page, "failed"));
     free(page);
     r->phases[0]->failed = 500;
@@ -172,12 +166,11 @@ static void tells_failures(void **state)
 }
 
 /* What all runs have in common is said once; what makes them no fair race, beside their names. */
-static void tells_what_differs(void **state)
+static void tells_what_differs(void **)
 {
     struct run_result *runs[] = {make_run("a", "group", "write"), make_run("b", "group", "write")};
     char *page = page_of(runs, 2);
 
-    (void)state;
     assert_non_null(strstr(page, "4 KiB objects \xc2\xb7 durability group"));
     assert_null(strstr(page, "a (group)"));
     free(page);
@@ -192,12 +185,11 @@ static void tells_what_differs(void **state)
 }
 
 /* However many parts the note has, none of them is cut: it takes another line. */
-static void breaks_a_long_note(void **state)
+static void breaks_a_long_note(void **)
 {
     struct run_result *runs[] = {make_run("a", "group", "write"), make_run("b", "group", "write")};
     char *page;
 
-    (void)state;
     for (uint32_t i = 0; i < 2; i++) {
         runs[i]->meta.object_bytes = 4096 << i;
         runs[i]->meta.concurrency = 16 << i;
@@ -215,13 +207,12 @@ static void breaks_a_long_note(void **state)
 }
 
 /* Alone, a grid comes first; of several there are the grids alone, and failures are told all the same. */
-static void draws_grids(void **state)
+static void draws_grids(void **)
 {
     struct run_result *runs[] = {make_run("a", "", "1 client x 1 process"), make_run("b", "", "1 client x 1 process")};
     const uint32_t one = 1;
     char *page;
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         struct run_grid *g;
         assert_int_equal(run_result_add_grid(runs[i], "randread 4 KiB", &one, 1, &one, 1, &g), 0);
@@ -239,14 +230,13 @@ static void draws_grids(void **state)
     free_runs(runs, 2);
 }
 
-static void tells_progress(void **state)
+static void tells_progress(void **)
 {
     struct progress_state s = {.what = "write", .share = 0.25, .elapsed_s = 10, .requests_per_s = 95, .bytes_per_s = 95 * 4194304.0,
                                .completed = 950};
     char line[PROGRESS_LINE_MAX];
     size_t n;
 
-    (void)state;
     n = progress_line(&s, 80, line);
     assert_int_equal(n, strlen(line));
     assert_string_equal(line, "write [======>                   ]  25%  380.0 MiB/s, 95/s, 950 done, 30 s left");

@@ -19,9 +19,8 @@ static void check_permutation(uint64_t n, uint64_t seed)
     free(seen);
 }
 
-static void test_every_one_once(void **state)
+static void test_every_one_once(void **)
 {
-    (void)state;
     for (uint64_t n = 1; n <= 300; n++)
         for (uint64_t seed = 0; seed < 5; seed++)
             check_permutation(n, seed);
@@ -31,22 +30,20 @@ static void test_every_one_once(void **state)
     check_permutation(1000003, 11);
 }
 
-static void test_far_ends(void **state)
+static void test_far_ends(void **)
 {
     struct record_order o;
 
-    (void)state;
     record_order_init(&o, 1ull << 60, 3);
     for (uint64_t i = 0; i < 1000; i++)
         assert_true(record_order_at(&o, (1ull << 60) - 1 - i) < 1ull << 60);
 }
 
-static void test_seeds_differ(void **state)
+static void test_seeds_differ(void **)
 {
     struct record_order a, b, c;
     uint32_t same_b = 0, same_c = 0;
 
-    (void)state;
     record_order_init(&a, 10000, 1);
     record_order_init(&b, 10000, 2);
     record_order_init(&c, 10000, 1);
@@ -59,9 +56,8 @@ static void test_seeds_differ(void **state)
 }
 
 /* Neither in order nor in runs: the first tenth of the visits falls into each tenth of the places alike. */
-static void test_is_spread(void **state)
+static void test_is_spread(void **)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 20; seed++) {
         struct record_order o;
         uint32_t tenth[10] = {0}, next_door = 0;

@@ -53,7 +53,7 @@ static int pass_on(const struct record_outcome *from, struct record_outcome *to)
     return rc;
 }
 
-static void test_merged_is_as_one(void **state)
+static void test_merged_is_as_one(void **)
 {
     static const double percents[] = {1, 25, 50, 75, 90, 99, 99.9, 99.99, 100};
     struct record_outcome sum;
@@ -61,7 +61,6 @@ static void test_merged_is_as_one(void **state)
     const struct run_phase *p = &sum.sides[RECORD_READS];
     uint64_t seed = 42, n = 0;
 
-    (void)state;
     assert_int_equal(latency_init(&all), 0);
     assert_int_equal(record_outcome_init(&sum), 0);
     for (uint32_t i = 0; i < CLIENTS; i++) {
@@ -94,14 +93,13 @@ static void test_merged_is_as_one(void **state)
     latency_release(&all);
 }
 
-static void test_moves_into_a_result(void **state)
+static void test_moves_into_a_result(void **)
 {
     struct record_outcome o;
     struct run_result r;
     struct latency all;
     uint64_t seed = 1;
 
-    (void)state;
     run_result_init(&r);
     assert_int_equal(latency_init(&all), 0);
     fill(&o, &all, &seed, 100);
@@ -130,7 +128,7 @@ static void test_moves_into_a_result(void **state)
 }
 
 /* Whatever an agent says, it is taken or refused, and what was begun can be released. */
-static void test_bad_documents(void **state)
+static void test_bad_documents(void **)
 {
     static const char *const bad[] = {"{}", "[]", "1", "null", "{\"seconds\": -1}", "{\"seconds\": \"1\"}"};
     struct record_outcome one, there;
@@ -139,7 +137,6 @@ static void test_bad_documents(void **state)
     struct bytes text;
     uint64_t seed = 3;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         json_t *doc = json_loads(bad[i], JSON_DECODE_ANY, NULL);
         assert_int_equal(record_outcome_init(&there), 0);
@@ -185,7 +182,7 @@ static void test_bad_documents(void **state)
 }
 
 /* Agents and clients of different releases work together. */
-static void test_text_stays(void **state)
+static void test_text_stays(void **)
 {
     static const char want[] = "{\"o\":{\"seconds\":0.5,\"started_unix_s\":1,\"user_s\":2,\"system_s\":3,\"busiest_loop\":4,"
                                "\"jobs_s\":5,\"jobs_sum\":6,\"jobs_min\":7,\"jobs_max\":8,\"jobs\":9,\"loops\":10,"
@@ -196,7 +193,6 @@ static void test_text_stays(void **state)
     struct jsonw w;
     struct bytes text;
 
-    (void)state;
     assert_int_equal(record_outcome_init(&o), 0);
     o.seconds = 0.5, o.started_unix_s = 1, o.user_s = 2, o.system_s = 3, o.busiest_loop = 4, o.jobs_s = 5, o.jobs_sum = 6;
     o.jobs_min = 7, o.jobs_max = 8, o.jobs = 9, o.loops = 10, o.gave_up = true;

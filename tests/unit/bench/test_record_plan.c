@@ -9,7 +9,7 @@ static struct record_plan plan_of(enum record_rw rw, uint32_t jobs, uint64_t rec
     return (struct record_plan){.rw = rw, .jobs = jobs, .record_bytes = record, .needle_bytes = needle, .file_bytes = file};
 }
 
-static void test_check(void **state)
+static void test_check(void **)
 {
     static const struct {
         struct record_plan plan;
@@ -37,7 +37,6 @@ static void test_check(void **state)
         {{RECORD_READ, 1024, 1, 0, 1ull << 22, 50, 1}, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct record_plan p = cases[i].plan;
         char error[RECORD_ERROR_MAX] = "";
@@ -46,12 +45,11 @@ static void test_check(void **state)
     }
 }
 
-static void test_rounds_down(void **state)
+static void test_rounds_down(void **)
 {
     struct record_plan p = plan_of(RECORD_READ, 3, 1000, 0, 10999), q = plan_of(RECORD_READ, 2, 4096, 16384, 40000);
     char error[RECORD_ERROR_MAX];
 
-    (void)state;
     assert_int_equal(record_plan_check(&p, error), 0);
     assert_int_equal(p.needle_bytes, 1000);
     assert_int_equal(p.file_bytes, 10000);
@@ -63,13 +61,12 @@ static void test_rounds_down(void **state)
     assert_int_equal(record_plan_records(&q), 8);
 }
 
-static void test_need(void **state)
+static void test_need(void **)
 {
     struct record_plan p = plan_of(RECORD_READ, 16, 4096, 4096, 64 << 20);
     struct record_need n = record_plan_need(&p);
     char error[RECORD_ERROR_MAX] = "";
 
-    (void)state;
     assert_int_equal(n.needles, 16 * 16384);
     assert_int_equal(n.client_bytes, 16 * 16384 * RECORD_CLIENT_BYTES + 16 * 4096);
     assert_int_equal(n.index_bytes, 16 * 16384 * RECORD_INDEX_BYTES);
@@ -83,14 +80,13 @@ static void test_need(void **state)
     assert_int_equal(record_need_fits(&n, 0, true, error), 0);
 }
 
-static void test_lists(void **state)
+static void test_lists(void **)
 {
     static const char *const bad[] = {"", ",", "1,", ",1", "0", "1,0", "1025", "1,1025", "a", "1 ,2", "1,,2", "-1", "+1", "1.5",
                                       "18446744073709551617", "99999999999999999999999999"};
     uint32_t out[RECORD_LIST_MAX] = {7}, n = 99;
     char many[RECORD_LIST_MAX * 2 + 3] = "";
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert_int_equal(record_list_parse(bytes_str(bad[i]), 1024, out, &n), DFS_EINVAL);
     assert_int_equal(out[0], 7); /* untouched by what failed */
@@ -109,7 +105,7 @@ static void test_lists(void **state)
     assert_int_equal(record_list_parse(bytes_str(many), 1024, out, &n), DFS_ETOOBIG);
 }
 
-static void test_texts(void **state)
+static void test_texts(void **)
 {
     static const struct {
         uint64_t bytes;
@@ -119,7 +115,6 @@ static void test_texts(void **state)
     char out[RECORD_SIZE_TEXT_MAX];
     enum record_rw rw;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         assert_string_equal(record_size_text(cases[i].bytes, out), cases[i].text);
     for (int i = 0; i < RECORD_RWS; i++) {

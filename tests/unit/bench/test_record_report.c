@@ -3,13 +3,12 @@
 
 #include "bench/records/record_report.h"
 
-static void test_plan(void **state)
+static void test_plan(void **)
 {
     struct record_plan p = {RECORD_RANDREAD, 16, 4096, 4096, 64 << 20, 50, 7};
     struct record_plan q = {RECORD_READ, 1, 4096, 65536, 1 << 20, 50, 7};
     struct text t;
 
-    (void)state;
     record_report_plan(text_open(&t), &p, 1, 120);
     text_expect(&t, "blob records over HTTP, not a file system\n"
                     "a record is a whole needle, which an overwrite replaces; 16 jobs, each with 64 MiB of its own and one request "
@@ -26,12 +25,11 @@ static void test_plan(void **state)
                     "indexes (24 bytes a needle and copy), 4.0 MiB on their disks (each copy; overwrites add to it)\n");
 }
 
-static void test_phase(void **state)
+static void test_phase(void **)
 {
     struct run_phase p = {.name = "read", .seconds = 2, .completed = 1000, .failed = 3, .corrupt = 1, .bytes = 4096000};
     struct text t;
 
-    (void)state;
     assert_int_equal(latency_init(&p.latency), 0);
     for (int i = 0; i < 1000; i++)
         latency_add(&p.latency, i < 500 ? 128 : i < 990 ? 200 : 250); /* of these the fine buckets know each */
@@ -49,12 +47,11 @@ static void test_phase(void **state)
     latency_release(&p.latency);
 }
 
-static void test_ops(void **state)
+static void test_ops(void **)
 {
     static const struct record_ops_row rows[] = {{"write", 3703.4, 3718, 230, 260.5}, {"random read", 10479.6, 10500, 690, 710}};
     struct text t;
 
-    (void)state;
     record_report_ops(text_open(&t), rows, 2, 15, 32768);
     text_expect(&t, "\noperations a second, records of 32 KiB, 15 jobs; parent: all operations by the time from the first begin to the "
                     "last end\n"
@@ -66,14 +63,13 @@ static void test_ops(void **state)
                     "3703 | 10480\n");
 }
 
-static void test_grid(void **state)
+static void test_grid(void **)
 {
     static const uint32_t clients[] = {1, 2}, processes[] = {1, 64};
     struct run_result r;
     struct run_grid *g;
     struct text t;
 
-    (void)state;
     run_result_init(&r);
     assert_int_equal(run_result_add_grid(&r, "randread 4 KiB", clients, 2, processes, 2, &g), 0);
     *run_grid_cell(g, 0, 0) = (struct run_cell){true, 15.5 * 1048576, 3979, 250.72, 400};

@@ -52,13 +52,12 @@ static void fill(struct record_set *s)
     assert_int_equal(record_set_present(s), JOBS * NEEDLES);
 }
 
-static void test_fill_writes_what_is_not_there(void **state)
+static void test_fill_writes_what_is_not_there(void **)
 {
     struct record_set *s = set_of(RECORD_RANDREAD, 0);
     struct load_source src = record_set_source(s);
     struct load_op op = {0};
 
-    (void)state;
     record_set_begin(s, RECORD_FILL, JOBS, false);
     for (uint32_t i = 0; i < NEEDLES; i++) {
         op = (struct load_op){0};
@@ -78,12 +77,11 @@ static void test_fill_writes_what_is_not_there(void **state)
     record_set_free(s);
 }
 
-static void test_sequential_pass_is_in_order(void **state)
+static void test_sequential_pass_is_in_order(void **)
 {
     struct record_set *s = set_of(RECORD_READ, 0);
     struct load_op ops[2 * NEEDLES + 7];
 
-    (void)state;
     fill(s);
     record_set_begin(s, RECORD_SEQ_READ, JOBS, true);
     assert_int_equal(do_all(s, 1, 1000, ops), NEEDLES);
@@ -102,13 +100,12 @@ static void test_sequential_pass_is_in_order(void **state)
     record_set_free(s);
 }
 
-static void test_random_passes_cover(void **state)
+static void test_random_passes_cover(void **)
 {
     struct record_set *s = set_of(RECORD_RANDREAD, 0);
     struct load_op ops[3 * NEEDLES];
     uint32_t same_place = 0;
 
-    (void)state;
     fill(s);
     record_set_begin(s, RECORD_RANDOM_READ, JOBS, false);
     assert_int_equal(do_all(s, 2, 3 * NEEDLES, ops), 3 * NEEDLES);
@@ -128,13 +125,12 @@ static void test_random_passes_cover(void **state)
 }
 
 /* Of larger needles, each record is a range of its own, and all of them together are the file. */
-static void test_ranges(void **state)
+static void test_ranges(void **)
 {
     struct record_set *s = set_of(RECORD_RANDREAD, 4000);
     struct load_op ops[4 * NEEDLES];
     uint32_t seen[4 * NEEDLES] = {0};
 
-    (void)state;
     fill(s);
     record_set_begin(s, RECORD_RANDOM_READ, JOBS, true);
     assert_int_equal(do_all(s, 0, 1000, ops), 4 * NEEDLES);
@@ -151,13 +147,12 @@ static void test_ranges(void **state)
 }
 
 /* An overwrite keeps id and cookie; a read wants the version that was written last, and after a failed overwrite any. */
-static void test_versions(void **state)
+static void test_versions(void **)
 {
     struct record_set *s = set_of(RECORD_RANDRW, 0);
     struct load_source src = record_set_source(s);
     struct load_op op = {0};
 
-    (void)state;
     fill(s);
     for (uint32_t pass = 1; pass <= 3; pass++) {
         record_set_begin(s, RECORD_SEQ_OVERWRITE, 1, true);
@@ -182,13 +177,12 @@ static void test_versions(void **state)
     record_set_free(s);
 }
 
-static void test_mix_has_its_shares(void **state)
+static void test_mix_has_its_shares(void **)
 {
     struct record_set *s = set_of(RECORD_RANDRW, 0);
     static struct load_op ops[10000];
     uint32_t reads = 0;
 
-    (void)state;
     fill(s);
     record_set_begin(s, RECORD_RANDOM_MIX, JOBS, false);
     assert_int_equal(do_all(s, 0, 10000, ops), 10000);
@@ -200,13 +194,12 @@ static void test_mix_has_its_shares(void **state)
     record_set_free(s);
 }
 
-static void test_delete_then_nothing(void **state)
+static void test_delete_then_nothing(void **)
 {
     struct record_set *s = set_of(RECORD_RANDREAD, 0);
     struct load_source src = record_set_source(s);
     struct load_op op = {0};
 
-    (void)state;
     record_set_begin(s, RECORD_SEQ_READ, JOBS, false);
     assert_int_equal(src.next(src.arg, 0, &op), LOAD_NO_MORE); /* nothing was written */
     fill(s);
@@ -220,13 +213,12 @@ static void test_delete_then_nothing(void **state)
     record_set_free(s);
 }
 
-static void test_stop(void **state)
+static void test_stop(void **)
 {
     struct record_set *s = set_of(RECORD_RANDREAD, 0);
     struct load_source src = record_set_source(s);
     struct load_op op = {0};
 
-    (void)state;
     fill(s);
     record_set_begin(s, RECORD_RANDOM_READ, JOBS, false);
     assert_int_equal(src.next(src.arg, 0, &op), LOAD_DO);
@@ -240,11 +232,10 @@ static void test_stop(void **state)
     record_set_free(s);
 }
 
-static void test_steps(void **state)
+static void test_steps(void **)
 {
     enum record_step step;
 
-    (void)state;
     for (int i = 0; i < RECORD_STEPS; i++) {
         assert_int_equal(record_step_parse(bytes_str(record_step_name((enum record_step)i)), &step), 0);
         assert_int_equal(step, i);

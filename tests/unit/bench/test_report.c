@@ -3,9 +3,8 @@
 
 #include "bench/report.h"
 
-static void test_version_and_titles(void **state)
+static void test_version_and_titles(void **)
 {
-    (void)state;
     struct text t;
     text_open(&t);
     report_version(t.f, "0.1.0 linux amd64");
@@ -16,9 +15,8 @@ static void test_version_and_titles(void **state)
                     "\n------------ Randomly Reading Benchmark ----------\n");
 }
 
-static void test_progress(void **state)
+static void test_progress(void **)
 {
-    (void)state;
     struct text t;
     struct report_progress p = {
         .completed = 1066,
@@ -63,9 +61,8 @@ static const struct report_result result = {
     .seconds = 1.25,
 };
 
-static void test_summary(void **state)
+static void test_summary(void **)
 {
-    (void)state;
     struct latency l;
     struct text t;
     samples(&l);
@@ -94,9 +91,8 @@ static void test_summary(void **state)
     latency_release(&l);
 }
 
-static void test_precise(void **state)
+static void test_precise(void **)
 {
-    (void)state;
     struct latency l;
     struct text t;
     assert_int_equal(latency_init(&l), 0);
@@ -127,9 +123,8 @@ static void test_precise(void **state)
 }
 
 /* Nothing succeeded: numbers, not NaN, and all lines. */
-static void test_empty(void **state)
+static void test_empty(void **)
 {
-    (void)state;
     struct latency l;
     struct text t;
     struct report_result r = {.phase = REPORT_READ, .concurrency = 1, .failed = 5};

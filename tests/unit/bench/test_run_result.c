@@ -76,13 +76,12 @@ static char *json_of(const struct run_result *r, size_t *n)
     return text;
 }
 
-static void writes_reads_and_writes_the_same(void **state)
+static void writes_reads_and_writes_the_same(void **)
 {
     struct run_result r, back;
     char error[RUN_JSON_ERROR_MAX] = "", *first, *second;
     size_t n, m;
 
-    (void)state;
     fill(&r);
     first = json_of(&r, &n);
     assert_int_equal(run_json_parse(bytes_of(first, n), &back, error), 0);
@@ -103,14 +102,13 @@ static void writes_reads_and_writes_the_same(void **state)
 }
 
 /* Two halves, written, read and merged, are the whole. */
-static void merges_what_was_read(void **state)
+static void merges_what_was_read(void **)
 {
     struct run_result half[2], whole, back[2];
     uint64_t random = SEED, again = SEED;
     char error[RUN_JSON_ERROR_MAX];
     struct run_phase *all;
 
-    (void)state;
     run_result_init(&whole);
     all = add_phase(&whole, "read");
     add_samples(&all->latency, 3000, &again);
@@ -152,9 +150,8 @@ static void expect_refused(const char *text, int want, const char *word)
 #define PHASE(seconds, more) HEAD "\"phases\": [{\"name\": \"w\", \"seconds\": " seconds ", \"completed\": 1, \"failed\": 0, " \
     "\"transferred_bytes\": 5" more "}]}"
 
-static void refuses_what_is_no_report(void **state)
+static void refuses_what_is_no_report(void **)
 {
-    (void)state;
     expect_refused("", DFS_ECORRUPT, "line");
     expect_refused("[1]", DFS_ECORRUPT, "no report");
     expect_refused("{\"tool\": \"fio\", \"schema\": 1}", DFS_ECORRUPT, "no report");
@@ -174,14 +171,13 @@ static void refuses_what_is_no_report(void **state)
 }
 
 /* The report of `dfs benchmark` alone has fewer fields. */
-static void reads_reports_without_the_fields_of_modes(void **state)
+static void reads_reports_without_the_fields_of_modes(void **)
 {
     static const char text[] = PHASE("2.5", ", \"started_unix_s\": 100, \"series\": [{\"seconds\": 1, \"completed\": 1, "
                                             "\"failed\": 0, \"bytes\": 5}]");
     char error[RUN_JSON_ERROR_MAX];
     struct run_result r;
 
-    (void)state;
     assert_int_equal(run_json_parse(bytes_str(text), &r, error), 0);
     assert_int_equal(r.phase_count, 1);
     assert_true(r.meta.started_unix_s == 100 && r.phases[0]->seconds == 2.5 && r.phases[0]->latency.count == 0);
@@ -190,7 +186,7 @@ static void reads_reports_without_the_fields_of_modes(void **state)
 }
 
 /* Whole seconds cannot tell which of two short phases came first; they are drawn one after the other all the same. */
-static void puts_short_phases_behind_one_another(void **state)
+static void puts_short_phases_behind_one_another(void **)
 {
 #define SHORT(name) "{\"name\": \"" name "\", \"started_unix_s\": 100, \"seconds\": 0.25, \"completed\": 1, \"failed\": 0, " \
     "\"transferred_bytes\": 5, \"series\": []}"
@@ -198,18 +194,16 @@ static void puts_short_phases_behind_one_another(void **state)
     char error[RUN_JSON_ERROR_MAX];
     struct run_result r;
 
-    (void)state;
     assert_int_equal(run_json_parse(bytes_str(text), &r, error), 0);
     assert_int_equal(r.phase_count, 2);
     assert_true(r.phases[0]->start_s == 0 && r.phases[1]->start_s == 0.25);
     run_result_release(&r);
 }
 
-static void cuts_texts_between_characters(void **state)
+static void cuts_texts_between_characters(void **)
 {
     char out[6];
 
-    (void)state;
     run_text_set(out, sizeof out, "abc\xc3\xa9" "def");
     assert_string_equal(out, "abc\xc3\xa9");
     run_text_set(out, sizeof out, "abcd\xc3\xa9");
@@ -218,7 +212,7 @@ static void cuts_texts_between_characters(void **state)
     assert_string_equal(out, "");
 }
 
-static void finds_stalls(void **state)
+static void finds_stalls(void **)
 {
     /* The median is 100: 10 is a stall, 11 is none. */
     static const uint64_t seconds[] = {100, 0, 10, 100, 11, 100, 100, 120, 0};
@@ -228,7 +222,6 @@ static void finds_stalls(void **state)
     struct run_steadiness s;
     size_t n;
 
-    (void)state;
     run_result_init(&r);
     p = add_phase(&r, "write");
     add_seconds(p, seconds, ARRAY_LEN(seconds));
@@ -247,13 +240,12 @@ static void finds_stalls(void **state)
     run_result_release(&r);
 }
 
-static void writes_seconds_as_csv(void **state)
+static void writes_seconds_as_csv(void **)
 {
     static const uint64_t seconds[] = {3, 4};
     struct run_result r;
     struct text t;
 
-    (void)state;
     run_result_init(&r);
     add_seconds(add_phase(&r, "=a,\"b\""), seconds, 2);
     assert_int_equal(run_csv_write(text_open(&t), &r), 0);

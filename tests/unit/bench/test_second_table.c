@@ -34,13 +34,12 @@ static struct load_second second(double at_s, double seconds)
     return s;
 }
 
-static void shows_a_second(void **state)
+static void shows_a_second(void **)
 {
     struct load_second s = second(1, 0.5);
     struct second_table t;
     FILE *out = open_text();
 
-    (void)state;
     second_table_begin(&t, out, "rewrite", false);
     second_table_line(&t, &s);
     s = (struct load_second){.at_s = 2, .seconds = 1, .latency_last_s = -1, .latency_avg_s = -1};
@@ -51,13 +50,12 @@ static void shows_a_second(void **state)
                          "    2       0         0         0         0       0           -           -\n");
 }
 
-static void has_deletes(void **state)
+static void has_deletes(void **)
 {
     struct load_second s = second(3, 1);
     struct second_table t;
     FILE *out = open_text();
 
-    (void)state;
     second_table_begin(&t, out, NULL, true);
     second_table_line(&t, &s);
     close_and_check(out, "  sec Cur ops   reads/s  writes/s deletes/s     MiB/s  errors last lat(s)  avg lat(s)\n"
@@ -65,27 +63,25 @@ static void has_deletes(void **state)
 }
 
 /* What is shorter than half a second is none, and without one there is no head either. */
-static void leaves_out_the_rest(void **state)
+static void leaves_out_the_rest(void **)
 {
     struct load_second s = second(0.4, 0.4);
     struct second_table t;
     FILE *out = open_text();
 
-    (void)state;
     second_table_begin(&t, out, "read", false);
     second_table_line(&t, &s);
     assert_int_equal(t.lines, 0);
     close_and_check(out, "");
 }
 
-static void repeats_its_head(void **state)
+static void repeats_its_head(void **)
 {
     struct load_second s = second(1, 1);
     struct second_table t;
     size_t heads = 0;
     FILE *out = open_text();
 
-    (void)state;
     second_table_begin(&t, out, "read", false);
     for (uint32_t i = 0; i <= SECOND_TABLE_HEAD_EVERY; i++)
         second_table_line(&t, &s);

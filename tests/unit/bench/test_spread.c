@@ -24,14 +24,13 @@ static void check(const double *v, uint32_t n)
     assert_true(fabs(spread_std(&s) - (n > 1 ? sqrt(squares / (n - 1)) : 0)) <= 1e-9 * fabs(max));
 }
 
-static void test_spread(void **state)
+static void test_spread(void **)
 {
     /* Of a published run: 110 and 65 operations a second among others. */
     static const double seconds[] = {95, 110, 65, 102, 99, 88, 97, 104, 92, 108};
     static double many[1000];
     uint64_t seed = 7;
 
-    (void)state;
     check(seconds, 10);
     check(seconds, 1);
     check(seconds, 2);

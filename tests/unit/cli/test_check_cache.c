@@ -37,7 +37,7 @@ static struct key_runs random_runs(unsigned *seed, bool has[VOLUMES][KEYS], bool
     return runs;
 }
 
-static void sets_agree_with_flags_and_survive_their_file(void **state)
+static void sets_agree_with_flags_and_survive_their_file(void **)
 {
     struct checked_journal journals[] = {{.id = 1}, {.id = UINT64_MAX, .pin = "pin", .last_blob = {.volume_id = 3, .key = 4}}};
     struct index_mark mark = {.volume_id = 2, .crc = UINT32_MAX, .bytes = 17};
@@ -45,7 +45,6 @@ static void sets_agree_with_flags_and_survive_their_file(void **state)
     bool has[VOLUMES][KEYS] = {0};
     unsigned seed = 1;
 
-    (void)state;
     add(&journals[1].needles, UINT32_MAX, UINT64_MAX - 2, 2);
     for (unsigned round = 0; round < 400; round++) {
         struct key_runs runs = random_runs(&seed, has, round % 2 == 0);
@@ -68,13 +67,12 @@ static void sets_agree_with_flags_and_survive_their_file(void **state)
     free(journals[1].needles.v);
 }
 
-static void an_entry_advances_only_from_its_own_pin_and_for_30_days(void **state)
+static void an_entry_advances_only_from_its_own_pin_and_for_30_days(void **)
 {
     struct dead_run dead = {.first = {.volume_id = 1, .key = 12}, .count = 2};
     const struct journal_root root = {.dead = {.v = &dead, .count = 1}};
     struct checked_journal j = {.pin = "first", .full_check_s = clock_wall_s() - 29 * UINT64_C(86400)};
 
-    (void)state;
     add(&j.needles, 1, 10, 5);
     checked_journal_advance(&j, "first", &root, "second");
     assert_true(key_runs_have(&j.needles, 1, 11) && !key_runs_have(&j.needles, 1, 13) && key_runs_have(&j.needles, 1, 14));
@@ -132,14 +130,13 @@ static int find(uint64_t key)
     return rc;
 }
 
-static void the_cache_holds_until_one_of_its_needles_goes(void **state)
+static void the_cache_holds_until_one_of_its_needles_goes(void **)
 {
     static const uint8_t superblock[SUPERBLOCK_BYTES] = {NEEDLE_V3};
     char name[] = "/tmp/check_cache.XXXXXX";
     struct checked_journal j = {0};
     struct check_cache cache = {.journals = &j, .count = 1};
 
-    (void)state;
     dir.dir = mkdtemp(name);
     volume = (struct backup_volume){.id = VOLUME, .offset_width = 5, .has_crc = 1, .bytes[ARRIVAL_DAT] = sizeof superblock};
     write_file(".dat", superblock, sizeof superblock);

@@ -45,23 +45,20 @@ static uint64_t file_calls(void)
     return fault_count(FAULT_READ) + fault_count(FAULT_WRITE);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     fault_install(NULL);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     fault_remove();
     return 0;
 }
 
-static void work_follows_the_size_and_memory_does_not(void **state)
+static void work_follows_the_size_and_memory_does_not(void **)
 {
-    (void)state;
     for (uint64_t pages = CACHE_PAGES; pages <= 512; pages *= 8) {
         uint64_t before = file_calls();
         struct paged_array a = scattered(pages * PAGE_ENTRIES);
@@ -74,11 +71,10 @@ static void work_follows_the_size_and_memory_does_not(void **state)
     }
 }
 
-static void a_search_reads_few_pages_and_changes_last(void **state)
+static void a_search_reads_few_pages_and_changes_last(void **)
 {
     struct paged_array a = scattered(32 * PAGE_ENTRIES);
 
-    (void)state;
     assert_int_equal(paged_array_sort(&a), 0);
     for (uint64_t i = 0; i < a.count; i++) {
         uint64_t index = i * 1237 % a.count, reads = fault_count(FAULT_READ);
@@ -95,7 +91,7 @@ static void a_search_reads_few_pages_and_changes_last(void **state)
     assert_int_equal(paged_array_find(&a, 0), 0);
 }
 
-static void pages_stay_in_memory_if_the_file_cannot_be_written(void **state)
+static void pages_stay_in_memory_if_the_file_cannot_be_written(void **)
 {
     const struct fault_rule rules[] = {
         {.calls = FAULT(FAULT_OPEN), .every = 1, .err = EROFS},
@@ -104,7 +100,6 @@ static void pages_stay_in_memory_if_the_file_cannot_be_written(void **state)
         {.calls = FAULT(FAULT_WRITE), .first = 140, .every = 1, .err = ENOSPC},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
         int rule = fault_add(&rules[i]);
         struct paged_array a = scattered(64 * PAGE_ENTRIES);
@@ -117,9 +112,8 @@ static void pages_stay_in_memory_if_the_file_cannot_be_written(void **state)
     }
 }
 
-static void the_file_avoids_a_directory_in_memory(void **state)
+static void the_file_avoids_a_directory_in_memory(void **)
 {
-    (void)state;
     assert_int_equal(setenv("TMPDIR", "/dev/shm", 1), 0);
     struct paged_array a = scattered(64 * PAGE_ENTRIES);
 
@@ -129,9 +123,8 @@ static void the_file_avoids_a_directory_in_memory(void **state)
     paged_array_release(&a);
 }
 
-static void a_read_error_is_kept(void **state)
+static void a_read_error_is_kept(void **)
 {
-    (void)state;
     for (uint64_t first = 1; first < 64; first += 9) {
         struct paged_array a = scattered(32 * PAGE_ENTRIES);
 

@@ -21,7 +21,7 @@ static time_t parsed(const char *text)
     return since_parse(text, NOW, &then) == 0 ? then : -1;
 }
 
-static void all_spellings_name_one_time(void **state)
+static void all_spellings_name_one_time(void **)
 {
     static const char *const rows[] = {"90m",
                                        "1h30m",
@@ -46,7 +46,6 @@ static void all_spellings_name_one_time(void **state)
                                        "1798117200",
                                        "@1798117200.5"};
 
-    (void)state;
     assert_true(parsed("today") == THEN - 14 * 3600 && parsed("yesterday") == THEN - 38 * 3600);
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (parsed(rows[i]) != THEN)
@@ -57,7 +56,7 @@ static void all_spellings_name_one_time(void **state)
     assert_int_equal(parsed("2026-10-25 02:30 CET") - parsed("2026-10-25 02:30 CEST"), 3600);
 }
 
-static void others_are_rejected(void **state)
+static void others_are_rejected(void **)
 {
     static const char *const rows[] = {"",
                                        "30",
@@ -76,17 +75,15 @@ static void others_are_rejected(void **state)
                                        "2026-12-24 14:00 CEST",
                                        "20261224"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (parsed(rows[i]) != -1)
             fail_msg("'%s'", rows[i]);
 }
 
-static void a_date_may_be_in_the_future(void **state)
+static void a_date_may_be_in_the_future(void **)
 {
     time_t then = 0;
 
-    (void)state;
     assert_int_equal(date_parse("2036-12-24T14:00:00+01:00", &then), 0);
     assert_int_equal(then, THEN + 3653 * 86400L);
     assert_int_not_equal(date_parse("14:00", &then), 0);

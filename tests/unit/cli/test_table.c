@@ -39,20 +39,18 @@ static void expect(struct output *o, const char *text)
     free(o->text);
 }
 
-static void a_table_without_rows_prints_nothing(void **state)
+static void a_table_without_rows_prints_nothing(void **)
 {
     struct output o;
 
-    (void)state;
     begin(&o);
     expect(&o, "");
 }
 
-static void columns_are_aligned_by_their_width_on_a_terminal(void **state)
+static void columns_are_aligned_by_their_width_on_a_terminal(void **)
 {
     struct output o;
 
-    (void)state;
     begin(&o);
     add_row(&o, BYTES_LIT("größe"), 48u << 20, "");
     add_row(&o, BYTES_LIT("a"), 1023, "");
@@ -63,11 +61,10 @@ static void columns_are_aligned_by_their_width_on_a_terminal(void **state)
                "写真    3.0KiB  two words\n");
 }
 
-static void a_name_is_one_unambiguous_cell(void **state)
+static void a_name_is_one_unambiguous_cell(void **)
 {
     struct output o;
 
-    (void)state;
     begin(&o);
     add_row(&o, BYTES_LIT(""), 1024, "\033[2J");
     add_row(&o, BYTES_LIT("-"), 1024, "a\nb");
@@ -82,13 +79,12 @@ static void a_name_is_one_unambiguous_cell(void **state)
                "\"\\xe2\\x80\\xa8\"  1.0KiB  \\xe2\\x80\n");
 }
 
-static void a_long_table_is_printed_while_it_grows(void **state)
+static void a_long_table_is_printed_while_it_grows(void **)
 {
     const uint32_t rows = 100000;
     struct output o;
     uint32_t lines = 0;
 
-    (void)state;
     begin(&o);
     for (uint32_t i = 0; i < rows; i++) {
         add_row(&o, BYTES_LIT("name"), i, "note");
@@ -101,27 +97,24 @@ static void a_long_table_is_printed_while_it_grows(void **state)
     expect(&o, NULL);
 }
 
-static void a_suggested_command_has_no_control_character(void **state)
+static void a_suggested_command_has_no_control_character(void **)
 {
-    (void)state;
     assert_string_equal(advice_command("dfs x -y %s %s", "-a", "-b").text, "dfs x -y -a -- -b");
     assert_string_equal(advice_command("dfs x -y %s", "-a").text, "dfs x -y -a");
     assert_string_equal(advice_command("dfs x %s", "a b'c").text, "dfs x 'a b'\\''c'");
     assert_string_equal(advice_command("dfs x %s", "a'\n1\\\033é").text, "dfs x $'a\\047\\0121\\134\\033é'");
 }
 
-static void a_suggested_command_has_no_default_grpc_port(void **state)
+static void a_suggested_command_has_no_default_grpc_port(void **)
 {
-    (void)state;
     assert_string_equal(advice_command("dfs x -master %s", "10.0.0.1:9333.19333,b:9333.1,10.0.0.3:9333").text,
                         "dfs x -master 10.0.0.1:9333,b:9333.1,10.0.0.3:9333");
     assert_string_equal(advice_command("dfs x -master %s %s", "[::1]:1.10001", "a:1.10001").text,
                         "dfs x -master '[::1]:1' a:1.10001");
 }
 
-static void a_suggested_command_names_each_master_once(void **state)
+static void a_suggested_command_names_each_master_once(void **)
 {
-    (void)state;
     assert_string_equal(advice_command("dfs x -master %s", "b:9333.19333,a:9333,b:9333,b:933,b:9333.1").text,
                         "dfs x -master b:9333,a:9333,b:933,b:9333.1");
 }

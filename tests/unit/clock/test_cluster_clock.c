@@ -28,15 +28,13 @@ static uint64_t true_ns(int64_t ahead_s)
     return (uint64_t)(START_S + mono_s + ahead_s) * NS_PER_S;
 }
 
-static uint64_t system_ns(void *arg)
+static uint64_t system_ns(void *)
 {
-    (void)arg;
     return true_ns(error_s);
 }
 
-static uint64_t mono_ns(void *arg)
+static uint64_t mono_ns(void *)
 {
-    (void)arg;
     return (uint64_t)mono_s * NS_PER_S;
 }
 
@@ -59,9 +57,8 @@ static void vote(int64_t first_ahead_s, int64_t second_ahead_s, bool are_masters
         assert_int_equal(clock_wall_ns(), true_ns(ahead_s));                                                                       \
     } while (0)
 
-static void the_time_follows_a_jump_ahead_long_before_expiry(void **state)
+static void the_time_follows_a_jump_ahead_long_before_expiry(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 0, 0);
     error_s = 60;
     assert_times(60, 60);
@@ -88,9 +85,8 @@ static void the_time_follows_a_jump_ahead_long_before_expiry(void **state)
     assert_int_equal(cluster_clock_expiry_for_ns(WEEK_NS), true_ns(90 * DAY_S));
 }
 
-static void a_jump_back_is_ignored_for_a_day(void **state)
+static void a_jump_back_is_ignored_for_a_day(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 0, 0);
     error_s = -90 * DAY_S;
     assert_times(0, -90 * DAY_S);
@@ -109,9 +105,8 @@ static void step_to(int64_t ahead_s)
     assert_int_equal(cluster_clock_own_ns(), true_ns(ahead_s));
 }
 
-static void a_step_is_undone_by_a_correction(void **state)
+static void a_step_is_undone_by_a_correction(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 0, 0);
     step_to(10 * DAY_S);
     step_to(90 * DAY_S);
@@ -122,9 +117,8 @@ static void a_step_is_undone_by_a_correction(void **state)
     assert_int_equal(cluster_clock_omitted_step_ns(), 0);
 }
 
-static void a_step_of_all_masters_postpones_expiry(void **state)
+static void a_step_of_all_masters_postpones_expiry(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 0, 0);
     vote(0, 0, true);
     step_to(90 * DAY_S);
@@ -150,9 +144,8 @@ static void restart_voter(int64_t downtime_s, int64_t ahead_s)
     cluster_clock_resume(CLOCK_VOTER, &c);
 }
 
-static void the_wait_for_a_step_continues_after_a_restart(void **state)
+static void the_wait_for_a_step_continues_after_a_restart(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 0, 0);
     vote(0, 0, true);
     error_s = 90 * DAY_S;
@@ -180,9 +173,8 @@ static void check_wait_of_majority(int64_t second_ahead_s, int64_t wait_s)
     assert_times(90 * DAY_S, 90 * DAY_S);
 }
 
-static void a_majority_that_starts_ahead_postpones_expiry(void **state)
+static void a_majority_that_starts_ahead_postpones_expiry(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 90 * DAY_S, true_ns(0));
     check_wait_of_majority(90 * DAY_S, UNANIMOUS_WAIT_S);
     start(CLOCK_VOTER, 90 * DAY_S, true_ns(0));
@@ -191,18 +183,16 @@ static void a_majority_that_starts_ahead_postpones_expiry(void **state)
     check_wait_of_majority(90 * DAY_S, HOUR_S);
 }
 
-static void a_voter_expires_nothing_by_a_time_that_its_clock_has_left(void **state)
+static void a_voter_expires_nothing_by_a_time_that_its_clock_has_left(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 90 * DAY_S, 0);
     vote(90 * DAY_S, 90 * DAY_S, true);
     error_s = 0;
     assert_times(90 * DAY_S, 0);
 }
 
-static void volume_servers_keep_the_time_of_a_master_that_jumps(void **state)
+static void volume_servers_keep_the_time_of_a_master_that_jumps(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 0, 0);
     vote(0, 0, false);
     step_to(90 * DAY_S);
@@ -210,9 +200,8 @@ static void volume_servers_keep_the_time_of_a_master_that_jumps(void **state)
     assert_times(0, 0);
 }
 
-static void a_paused_follower_proves_with_its_system_clock(void **state)
+static void a_paused_follower_proves_with_its_system_clock(void **)
 {
-    (void)state;
     start(CLOCK_FOLLOWER, 0, 0);
     cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), true, 0, 0});
     error_s = HOUR_S;
@@ -223,9 +212,8 @@ static void a_paused_follower_proves_with_its_system_clock(void **state)
     assert_times(HOUR_S, HOUR_S);
 }
 
-static void a_follower_of_old_masters_follows_its_clock(void **state)
+static void a_follower_of_old_masters_follows_its_clock(void **)
 {
-    (void)state;
     start(CLOCK_FOLLOWER, DAY_S, 0);
     cluster_clock_hear((struct clock_reading){.time_ns = 0});
     error_s = 0;
@@ -234,9 +222,8 @@ static void a_follower_of_old_masters_follows_its_clock(void **state)
     assert_times(90 * DAY_S, 0);
 }
 
-static void a_downtime_postpones_expiry_across_restarts(void **state)
+static void a_downtime_postpones_expiry_across_restarts(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 30 * DAY_S, true_ns(0));
     mono_s += HOUR_S - 1;
     assert_times(30 * DAY_S, 0);
@@ -247,18 +234,16 @@ static void a_downtime_postpones_expiry_across_restarts(void **state)
     assert_times(30 * DAY_S, 30 * DAY_S);
 }
 
-static void a_start_behind_the_checkpoint_follows_the_correction(void **state)
+static void a_start_behind_the_checkpoint_follows_the_correction(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, -3650 * DAY_S, true_ns(-HOUR_S));
     assert_times(-HOUR_S, -3650 * DAY_S);
     error_s = 0;
     assert_times(0, -HOUR_S);
 }
 
-static void masters_outvote_a_clock(void **state)
+static void masters_outvote_a_clock(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 40 * DAY_S, 0);
     assert_int_equal(cluster_clock_expiry_ns(), 0);
     vote(0, DAY_S, true);
@@ -273,9 +258,8 @@ static void masters_outvote_a_clock(void **state)
     assert_int_equal(cluster_clock_own_ns(), true_ns(0));
 }
 
-static void volume_servers_only_confirm_a_master(void **state)
+static void volume_servers_only_confirm_a_master(void **)
 {
-    (void)state;
     start(CLOCK_ALONE, 40 * DAY_S, true_ns(-DAY_S));
     vote(0, 0, false);
     assert_times(40 * DAY_S, -DAY_S);
@@ -286,9 +270,8 @@ static void volume_servers_only_confirm_a_master(void **state)
     assert_times(0, 0);
 }
 
-static void a_follower_takes_only_an_agreed_time(void **state)
+static void a_follower_takes_only_an_agreed_time(void **)
 {
-    (void)state;
     start(CLOCK_FOLLOWER, 0, 0);
     assert_int_equal(cluster_clock_expiry_ns(), 0);
     cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), false, 0, 0});
@@ -301,9 +284,8 @@ static void a_follower_takes_only_an_agreed_time(void **state)
     assert_times(0, 0);
 }
 
-static void a_follower_recognizes_a_correction_without_the_masters(void **state)
+static void a_follower_recognizes_a_correction_without_the_masters(void **)
 {
-    (void)state;
     start(CLOCK_FOLLOWER, 90 * DAY_S, 0);
     cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), false, 0, 0});
     mono_s += HOUR_S;
@@ -326,9 +308,8 @@ static void vote_after_jump(uint32_t present, int64_t ahead_s)
     cluster_clock_vote(&(struct clock_ballot){others_ns, systems_ns, present, 3, true});
 }
 
-static void a_jump_is_possible_unless_it_is_outvoted(void **state)
+static void a_jump_is_possible_unless_it_is_outvoted(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, 0, 0);
     vote(0, 0, true);
     error_s = DAY_S;
@@ -351,9 +332,8 @@ static void a_jump_is_possible_unless_it_is_outvoted(void **state)
     assert_possible(0, DAY_S);
 }
 
-static void a_clock_stays_outvoted_while_a_master_is_down(void **state)
+static void a_clock_stays_outvoted_while_a_master_is_down(void **)
 {
-    (void)state;
     start(CLOCK_VOTER, DAY_S, 0);
     vote(0, 0, true);
     vote_after_jump(1, 0);
@@ -391,20 +371,18 @@ static void check_credentials_around_jump_back(int64_t jump_s, bool has_date)
     assert_true(is_valid(sign(7 * (uint64_t)DAY_S, has_date)));
 }
 
-static void a_jump_back_revives_no_credential(void **state)
+static void a_jump_back_revives_no_credential(void **)
 {
     const int64_t jumps_s[] = {130, HOUR_S, 90 * DAY_S};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(jumps_s); i++) {
         check_credentials_around_jump_back(jumps_s[i], false);
         check_credentials_around_jump_back(jumps_s[i], true);
     }
 }
 
-static void a_session_has_its_life_by_both_times(void **state)
+static void a_session_has_its_life_by_both_times(void **)
 {
-    (void)state;
     for (int is_right = 0; is_right <= 1; is_right++) {
         start(CLOCK_ALONE, 0, 0);
         error_s = DAY_S;
@@ -419,12 +397,11 @@ static void a_session_has_its_life_by_both_times(void **state)
     }
 }
 
-static void readings_survive_as_text(void **state)
+static void readings_survive_as_text(void **)
 {
     struct clock_reading r = {UINT64_MAX, UINT64_MAX - 1, true, UINT64_MAX - 2, UINT64_MAX - 3}, parsed;
     char text[CLOCK_READING_TEXT_MAX];
 
-    (void)state;
     clock_reading_format(r, text);
     assert_true(clock_reading_parse(bytes_str(text), &parsed));
     assert_true(parsed.time_ns == r.time_ns && parsed.expiry_ns == r.expiry_ns && parsed.is_agreed);
@@ -456,15 +433,13 @@ static uint64_t any_time_ns(void)
     return ns - offsets_ns[draw(ARRAY_LEN(offsets_ns))];
 }
 
-static uint64_t read_any_system_ns(void *arg)
+static uint64_t read_any_system_ns(void *)
 {
-    (void)arg;
     return any_system_ns;
 }
 
-static uint64_t read_any_mono_ns(void *arg)
+static uint64_t read_any_mono_ns(void *)
 {
-    (void)arg;
     return any_mono_ns;
 }
 
@@ -492,11 +467,10 @@ static void take_any_event(void)
     }
 }
 
-static void no_input_breaks_the_rules(void **state)
+static void no_input_breaks_the_rules(void **)
 {
     static const struct clock_ops ops = {.wall_ns = read_any_system_ns, .mono_ns = read_any_mono_ns};
 
-    (void)state;
     log_threshold = LOG_ERROR;
     clock_set_ops(&ops);
     cluster_clock_start(CLOCK_ALONE, 0);

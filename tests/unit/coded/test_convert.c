@@ -55,23 +55,20 @@ static void go_round(void)
     assert_int_equal(replica_placement_copies(crig_info(&c).placement), 3);
 }
 
-static void test_encode_again_and_decode(void **state)
+static void test_encode_again_and_decode(void **)
 {
-    (void)state;
     go_round();
 }
 
-static void test_the_same_with_leveldb(void **state)
+static void test_the_same_with_leveldb(void **)
 {
-    (void)state;
     c.map_kind = NEEDLE_MAP_LEVELDB;
     reopen();
     go_round();
 }
 
-static void test_only_the_same_version_becomes_a_stub(void **state)
+static void test_only_the_same_version_becomes_a_stub(void **)
 {
-    (void)state;
     crig_encode(&c, 1);
     assert_int_equal(crig_delete(&c, 1), 0);
     assert_int_equal(crig_put(&c, 2, 2000), 0);
@@ -82,9 +79,8 @@ static void test_only_the_same_version_becomes_a_stub(void **state)
     expect_model();
 }
 
-static void test_inherited_records_match_despite_their_times(void **state)
+static void test_inherited_records_match_despite_their_times(void **)
 {
-    (void)state;
     assert_int_equal(store_replica_inherit(c.r.e.store, RRIG_VOLUME, rrig_now_ns + RRIG_SECOND_NS), 0);
     assert_int_equal(crig_convert(&c, 0), DFS_EBUSY);
     assert_int_equal(store_replica_compute_digest(c.r.e.store, RRIG_VOLUME, NULL, NULL, NULL), 0);
@@ -98,9 +94,8 @@ static void test_inherited_records_match_despite_their_times(void **state)
     assert_int_equal(rrig_facts(&c.r).digest, digest);
 }
 
-static void test_an_inherited_stub_may_be_later_and_longer_than_the_record(void **state)
+static void test_an_inherited_stub_may_be_later_and_longer_than_the_record(void **)
 {
-    (void)state;
     assert_int_equal(store_replica_inherit(c.r.e.store, RRIG_VOLUME, rrig_now_ns + RRIG_SECOND_NS), 0);
     assert_int_equal(store_replica_compute_digest(c.r.e.store, RRIG_VOLUME, NULL, NULL, NULL), 0);
     uint64_t digest = rrig_facts(&c.r).digest;
@@ -134,25 +129,21 @@ static void write_a_little(void)
     assert_int_equal(crig_put(&c, FREE_KEY, bytes), 0);
 }
 
-static int write_in_progress(void *arg, uint64_t bytes)
+static int write_in_progress(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     if (--calls_until_writes == 0)
         write_a_little();
     return 0;
 }
 
-static int write_in_confirm(void *arg)
+static int write_in_confirm(void *)
 {
-    (void)arg;
     assert_int_equal(crig_put(&c, 3, 1003), 0);
     return 0;
 }
 
-static void test_writes_at_each_step(void **state)
+static void test_writes_at_each_step(void **)
 {
-    (void)state;
     for (unsigned step = 1; step <= 12; step++) {
         struct conversion conversion = crig_conversion(&c, step % 3);
 
@@ -168,19 +159,17 @@ static void test_writes_at_each_step(void **state)
     expect_model();
 }
 
-static int refuse(void *arg)
+static int refuse(void *)
 {
-    (void)arg;
     expect_uses(1, 2);
     assert_int_equal(store_vacuum_commit(c.r.e.store, RRIG_VOLUME, 0, NULL), DFS_ESTALE);
     return DFS_ENOTFOUND;
 }
 
-static void test_nothing_is_swapped_without_confirmation(void **state)
+static void test_nothing_is_swapped_without_confirmation(void **)
 {
     struct conversion conversion = crig_conversion(&c, 2);
 
-    (void)state;
     encode_and_convert(1);
     crig_encode(&c, 2);
     conversion.confirm = refuse;
@@ -188,11 +177,10 @@ static void test_nothing_is_swapped_without_confirmation(void **state)
     expect_unchanged(1);
 }
 
-static void test_a_bad_catalog_is_refused(void **state)
+static void test_a_bad_catalog_is_refused(void **)
 {
     uint8_t first[STUB_BYTES];
 
-    (void)state;
     crig_encode(&c, 1);
     uint8_t *catalog = c.sets[1].content + c.sets[1].records_bytes;
 
@@ -204,11 +192,10 @@ static void test_a_bad_catalog_is_refused(void **state)
     expect_unchanged(0);
 }
 
-static void test_a_changed_cookie_stops_it_and_calls_for_a_scrub(void **state)
+static void test_a_changed_cookie_stops_it_and_calls_for_a_scrub(void **)
 {
     struct scrub_part suspects = {0};
 
-    (void)state;
     crig_encode(&c, 1);
     flip_bits("3.dat", SUPERBLOCK_BYTES, 1);
     assert_int_equal(crig_convert(&c, 1), DFS_ESTALE);
@@ -220,12 +207,11 @@ static void test_a_changed_cookie_stops_it_and_calls_for_a_scrub(void **state)
 static unsigned fetches;
 
 /* The first peer has another version. */
-static int fetch_from_peers(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg)
+static int fetch_from_peers(void *, uint64_t key, conversion_use_fn *use, void *use_arg)
 {
     struct rrig_version versions[] = {c.model[key], c.model[key]};
     int rc = DFS_ENOTFOUND;
 
-    (void)arg;
     fetches++;
     versions[0].time_ns++;
     for (size_t i = 0; i < 2 && rc != 0; i++) {
@@ -237,11 +223,10 @@ static int fetch_from_peers(void *arg, uint64_t key, conversion_use_fn *use, voi
     return rc;
 }
 
-static void test_a_peer_supplies_what_the_shards_cannot(void **state)
+static void test_a_peer_supplies_what_the_shards_cannot(void **)
 {
     struct conversion conversion = crig_conversion(&c, 0);
 
-    (void)state;
     assert_int_equal(crig_put(&c, 2, 2 * LARGE_BYTES), 0);
     encode_and_convert(1);
     c.sets[1].bad_byte = 2 * LARGE_BYTES; /* when a part of that record has been written */
@@ -256,11 +241,10 @@ static void test_a_peer_supplies_what_the_shards_cannot(void **state)
     expect_unchanged(0);
 }
 
-static void test_writes_need_no_shards_and_vacuum_is_refused(void **state)
+static void test_writes_need_no_shards_and_vacuum_is_refused(void **)
 {
     double garbage;
 
-    (void)state;
     encode_and_convert(1);
     c.source_calls = 0;
     assert_int_equal(engine_delete(&c.r.e, (struct fid){RRIG_VOLUME, 1, 1}), DFS_ECOOKIE);
@@ -274,9 +258,8 @@ static void test_writes_need_no_shards_and_vacuum_is_refused(void **state)
     expect_model();
 }
 
-static void test_the_size_limit_counts_the_records_of_stubs(void **state)
+static void test_the_size_limit_counts_the_records_of_stubs(void **)
 {
-    (void)state;
     encode_and_convert(1);
     reopen();
     store_set_size_limit(c.r.e.store, crig_info(&c).logical_bytes / 2);
@@ -284,9 +267,8 @@ static void test_the_size_limit_counts_the_records_of_stubs(void **state)
     assert_int_equal(crig_delete(&c, 1), 0);
 }
 
-static void test_expired_records_leave_in_any_form(void **state)
+static void test_expired_records_leave_in_any_form(void **)
 {
-    (void)state;
     for (uint64_t shard_set = 0; shard_set <= 2; shard_set += 2) {
         rrig_now_ns += RRIG_SECOND_NS;
         c.model[1] = (struct rrig_version){1, rrig_now_ns, true, 500, .mortal = true};
@@ -314,9 +296,8 @@ static enum entry_kind read_for_peer(uint64_t key)
     return entry.kind;
 }
 
-static void test_a_peer_gets_whole_records_or_nothing(void **state)
+static void test_a_peer_gets_whole_records_or_nothing(void **)
 {
-    (void)state;
     encode_and_convert(1);
     assert_int_equal(read_for_peer(1), ENTRY_LIVE);
     assert_int_equal(rrig_merge(&c.r, 0, &c.model[1], 1), DFS_EEXIST);
@@ -347,12 +328,11 @@ static int read_dead(struct rrig_version v)
     return rc;
 }
 
-static void test_dead_stubs_are_retained_or_counted_as_lost(void **state)
+static void test_dead_stubs_are_retained_or_counted_as_lost(void **)
 {
     struct rrig_version kept = c.model[1], lost = c.model[2];
     struct location_info location;
 
-    (void)state;
     encode_and_convert(1);
     assert_int_equal(crig_delete(&c, 1), 0);
     assert_int_equal(read_dead(kept), 0);
@@ -372,13 +352,12 @@ static void test_dead_stubs_are_retained_or_counted_as_lost(void **state)
     expect_model();
 }
 
-static void test_it_waits_for_the_shards_of_dead_stubs(void **state)
+static void test_it_waits_for_the_shards_of_dead_stubs(void **)
 {
     struct conversion conversion = crig_conversion(&c, 2);
     struct rrig_version dead = c.model[1];
     struct location_info location;
 
-    (void)state;
     encode_and_convert(1);
     assert_int_equal(crig_delete(&c, 1), 0);
     crig_encode(&c, 2);
@@ -398,9 +377,8 @@ static void test_it_waits_for_the_shards_of_dead_stubs(void **state)
 
 static struct crig fresh;
 
-static int list_stubs(void *arg, struct stub_page *page)
+static int list_stubs(void *, struct stub_page *page)
 {
-    (void)arg;
     return store_list_stubs(c.r.e.store, RRIG_VOLUME, page);
 }
 
@@ -414,20 +392,18 @@ static int fetch_stubs(void *arg, struct stub_page *page)
     return rc;
 }
 
-static int change_generation(void *arg)
+static int change_generation(void *)
 {
-    (void)arg;
     rrig_guard(&fresh.r, (struct replica_guard){.generation = 2, .backfilling = true});
     return 0;
 }
 
-static void test_a_new_replica_is_seeded_without_the_shards(void **state)
+static void test_a_new_replica_is_seeded_without_the_shards(void **)
 {
     struct conversion seed = crig_conversion(&fresh, 1), overtaken;
     char *fresh_dir = tmpdir_new("seeded");
     struct vacuum_outcome out;
 
-    (void)state;
     encode_and_convert(1);
     assert_int_equal(crig_delete(&c, 1), 0);
     crig_open(&fresh, fresh_dir);
@@ -469,25 +445,23 @@ static void make_large_catalog(struct crig_set *set, uint64_t shard_set)
                     shard_set, set->content + set->records_bytes + i * STUB_BYTES);
 }
 
-static int offer_large_catalog(void *arg, struct stub_page *page)
+static int offer_large_catalog(void *, struct stub_page *page)
 {
     uint64_t first = page->position;
 
-    (void)arg;
     page->count = (uint32_t)min_u64(MANY_STUBS - first, STUB_PAGE_MAX);
     page->position = (first + page->count) % MANY_STUBS;
     memcpy(page->stubs, c.sets[1].content + c.sets[1].records_bytes + first * STUB_BYTES, page->count * STUB_BYTES);
     return 0;
 }
 
-static void test_a_large_table_is_seeded_converted_indexed_and_listed(void **state)
+static void test_a_large_table_is_seeded_converted_indexed_and_listed(void **)
 {
     struct conversion seed = crig_conversion(&c, 1);
     struct stub_page page = {.shard_set = 2, .stubs = malloc(STUB_PAGE_MAX * STUB_BYTES)};
     char *idx = tmpdir_path(dir, "3.idx");
     uint64_t listed = 0;
 
-    (void)state;
     make_large_catalog(&c.sets[1], 1);
     make_large_catalog(&c.sets[2], 2);
     rrig_guard(&c.r, (struct replica_guard){.generation = 1, .backfilling = true});
@@ -525,9 +499,8 @@ static uint64_t entries_since(uint64_t since_ns)
 }
 
 /* The repaired record is older than the reader's last one, and has a lower key, so a conversion moves it in front of that. */
-static void test_a_tail_that_resumes_across_a_conversion_gets_a_repaired_record(void **state)
+static void test_a_tail_that_resumes_across_a_conversion_gets_a_repaired_record(void **)
 {
-    (void)state;
     rrig_guard(&c.r, (struct replica_guard){.generation = 1});
     assert_int_equal(crig_put(&c, FREE_KEY + 1, 2000), 0);
     uint64_t last_ns = c.model[FREE_KEY + 1].time_ns;

@@ -46,9 +46,8 @@ static void make_history(void)
     reopen(); /* which removes the zeros behind the records */
 }
 
-static void test_a_short_or_missing_index_is_rebuilt(void **state)
+static void test_a_short_or_missing_index_is_rebuilt(void **)
 {
-    (void)state;
     make_history();
     uint64_t logical_bytes = crig_info(&c).logical_bytes;
     struct bytes idx = read_file("3.idx"), dat = read_file("3.dat");
@@ -70,9 +69,8 @@ static void test_a_short_or_missing_index_is_rebuilt(void **state)
     free((void *)dat.p);
 }
 
-static void test_an_intact_stub_overrules_its_entry(void **state)
+static void test_an_intact_stub_overrules_its_entry(void **)
 {
-    (void)state;
     make_history();
     struct bytes idx = read_file("3.idx");
     size_t width = idx_row_bytes(c.r.o.offset_width);
@@ -87,11 +85,10 @@ static void test_an_intact_stub_overrules_its_entry(void **state)
     free((void *)idx.p);
 }
 
-static void test_the_newest_time_may_be_that_of_a_stub(void **state)
+static void test_the_newest_time_may_be_that_of_a_stub(void **)
 {
     uint64_t newest_ns = c.model[1].time_ns;
 
-    (void)state;
     encode_and_convert(1);
     crig_close(&c);
     remove_file("3.ckp");
@@ -100,9 +97,8 @@ static void test_the_newest_time_may_be_that_of_a_stub(void **state)
     assert_string_equal(crig_info(&c).reason, "");
 }
 
-static void test_a_table_without_records_behind_it(void **state)
+static void test_a_table_without_records_behind_it(void **)
 {
-    (void)state;
     assert_int_equal(crig_delete(&c, TINY), 0);
     encode_and_convert(1);
     assert_int_equal(crig_info(&c).dat_bytes, stub_table_pos(FILES));
@@ -115,7 +111,7 @@ static void test_a_table_without_records_behind_it(void **state)
     expect_model();
 }
 
-static void test_a_damaged_front_is_not_opened_or_changed(void **state)
+static void test_a_damaged_front_is_not_opened_or_changed(void **)
 {
     static const struct {
         uint64_t pos;
@@ -123,7 +119,6 @@ static void test_a_damaged_front_is_not_opened_or_changed(void **state)
     } flips[] = {{0, 0x80}, {15, 1}, {23, 8}, {31, 1}};
     struct shard_set_uses uses;
 
-    (void)state;
     make_history();
     struct bytes dat = read_file("3.dat");
 
@@ -149,18 +144,13 @@ static void test_a_damaged_front_is_not_opened_or_changed(void **state)
 
 static unsigned faults[2]; /* by whether they were repaired */
 
-static int go_on(void *arg, uint64_t bytes)
+static int go_on(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     return 0;
 }
 
-static void count_fault(void *arg, uint64_t key, bool repaired, const char *what)
+static void count_fault(void *, uint64_t, bool repaired, const char *)
 {
-    (void)arg;
-    (void)key;
-    (void)what;
     faults[repaired]++;
 }
 
@@ -175,9 +165,8 @@ static void expect_scrub(unsigned repaired, unsigned left)
     assert_false(pass.irreparable || pass.meta_changed);
 }
 
-static void test_scrub_repairs_stubs_from_the_catalog(void **state)
+static void test_scrub_repairs_stubs_from_the_catalog(void **)
 {
-    (void)state;
     crig_encode(&c, 1);
     assert_int_equal(crig_delete(&c, 3), 0); /* so that the table is not the catalog */
     assert_int_equal(crig_convert(&c, 1), 0);
@@ -199,11 +188,10 @@ static void test_scrub_repairs_stubs_from_the_catalog(void **state)
     free((void *)dat.p);
 }
 
-static void test_a_corrupt_stub_is_an_error_until_the_shards_return(void **state)
+static void test_a_corrupt_stub_is_an_error_until_the_shards_return(void **)
 {
     struct scrub_part suspects = {0};
 
-    (void)state;
     make_history();
     crig_close(&c);
     flip_bits("3.dat", stub_table_pos(3) + 11, 1);
@@ -218,9 +206,8 @@ static void test_a_corrupt_stub_is_an_error_until_the_shards_return(void **state
     expect_model();
 }
 
-static void test_a_peer_replaces_a_stub_that_was_lost_with_its_entry(void **state)
+static void test_a_peer_replaces_a_stub_that_was_lost_with_its_entry(void **)
 {
-    (void)state;
     make_history();
     crig_close(&c);
     flip_bits("3.dat", stub_table_pos(FILES - 1) + 11, 1);

@@ -24,9 +24,8 @@ enum { FILES = 6, TINY, FREE_KEY };
 static struct crig c;
 static char *dir;
 
-static inline int set_up(void **state)
+static inline int set_up(void **)
 {
-    (void)state;
     c = (struct crig){0};
     dir = tmpdir_new("coded");
     crig_open(&c, dir);
@@ -36,9 +35,8 @@ static inline int set_up(void **state)
     return 0;
 }
 
-static inline int tear_down(void **state)
+static inline int tear_down(void **)
 {
-    (void)state;
     crig_close(&c);
     crig_free_sets(&c);
     tmpdir_free(dir);

@@ -10,7 +10,7 @@
 #include "conf/duration.h"
 #include "needle/check.h"
 
-static void valid_ones_add_up(void **state)
+static void valid_ones_add_up(void **)
 {
     static const struct {
         const char *text;
@@ -21,18 +21,16 @@ static void valid_ones_add_up(void **state)
                 {"5 min", 300e3}, {"1.5 hours", 5400e3}, {"1h 30m", 5400e3}};
     double ms;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (!duration_parse_ms(rows[i].text, &ms) || fabs(ms - rows[i].ms) > 1e-6)
             fail_msg("'%s'", rows[i].text);
 }
 
-static void others_are_rejected(void **state)
+static void others_are_rejected(void **)
 {
     static const char *const rows[] = {"", "-", ".", "s", ".s", "1m30", "1x", "1 ", "1s ", "1,5s", "1.2.3s", "1m-1s", "1e3s", "--1s"};
     double ms;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (duration_parse_ms(rows[i], &ms))
             fail_msg("'%s'", rows[i]);

@@ -19,15 +19,13 @@
 
 static struct config config;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return config_init(&config);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     config_release(&config);
     return 0;
 }
@@ -58,11 +56,10 @@ static int read_text(const char *text)
 }
 
 /* Lists of every length around the pieces that they are cut into, between two other options. */
-static void a_list_of_any_length_is_read_whole(void **state)
+static void a_list_of_any_length_is_read_whole(void **)
 {
     static char list[4000], text[5000];
 
-    (void)state;
     for (size_t entries = 1; entries < 200; entries++) {
         size_t n = 0;
 
@@ -77,24 +74,22 @@ static void a_list_of_any_length_is_read_whole(void **state)
     }
 }
 
-static void lines_may_be_indented(void **state)
+static void lines_may_be_indented(void **)
 {
-    (void)state;
     assert_int_equal(read_text("[master]\n  port = 1234\n\tgrowth = 3\n  ; a comment\n\n  [volume]\n   port = 4321"), 0);
     assert_int_equal(config.master.port, 1234);
     assert_int_equal(config.master.growth, 3);
     assert_int_equal(config.volume.port, 4321);
 }
 
-static void a_choice_takes_only_its_values(void **state)
+static void a_choice_takes_only_its_values(void **)
 {
-    (void)state;
     assert_int_not_equal(read_text("[volume]\nwriteCache = 64\n"), 0);
     assert_int_equal(read_text("[volume]\nwriteCache = off\n"), 0);
     assert_int_equal(config.volume.write_cache, WRITE_CACHE_OFF);
 }
 
-static void what_is_wrong_is_refused(void **state)
+static void what_is_wrong_is_refused(void **)
 {
     static char text[10000];
     static const char *const wrong[] = {
@@ -105,7 +100,6 @@ static void what_is_wrong_is_refused(void **state)
         "[volume]\nmaster = nowhere:x\n",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         assert_int_equal(read_text(wrong[i]), -1);
     /* a name that is longer than inih's buffer, without a place to cut it; a line longer than ours */
@@ -117,11 +111,10 @@ static void what_is_wrong_is_refused(void **state)
     }
 }
 
-static void a_comment_may_stand_behind_a_value(void **state)
+static void a_comment_may_stand_behind_a_value(void **)
 {
     static const char *const lines[] = {"growth = 3 ; three", "growth = 3 # three", "growth=3\t#", "growth = \"3\" # it's \"three\""};
 
-    (void)state;
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         char text[128];
 
@@ -138,14 +131,13 @@ static void a_comment_may_stand_behind_a_value(void **state)
 }
 
 /* SeaweedFS's own file: every way that it takes. */
-static void options_are_split_as_the_peer_does(void **state)
+static void options_are_split_as_the_peer_does(void **)
 {
     static const char *const lines[] = {
         "dir=/a:b", "dir /a:b", "dir: /a:b", "dir:/a:b", "dir = /a:b", "dir\t/a:b", "dir : /a:b", "-dir=/a:b", "--dir /a:b",
         "  dir   =   \"/a:b\"  ", ("\xef\xbb\xbf" "dir=/a:b"),
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         config.common.dir = "";
         assert_int_equal(read_with(options_file_read, lines[i]), 0);
@@ -158,7 +150,7 @@ static void options_are_split_as_the_peer_does(void **state)
 }
 
 /* As editors, Windows and web pages leave a file: read as it is meant, or refused. */
-static void files_are_as_people_save_them(void **state)
+static void files_are_as_people_save_them(void **)
 {
     static const char *const same[] = {
         "\xef\xbb\xbf[master]\nport = 1234\ngrowth = 3", "\xef\xbb\xbf; a node\n[master]\nport = 1234\ngrowth = 3",
@@ -172,7 +164,6 @@ static void files_are_as_people_save_them(void **state)
     };
     static const char wide[] = "\xff\xfe" "d\0i\0r\0=\0/\0a\0\n\0r\0a\0c\0k\0=\0b\0\n";
 
-    (void)state;
     for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
         config.master.port = config.master.growth = 0;
         assert_int_equal(read_text(same[i]), 0);
@@ -190,11 +181,10 @@ static void files_are_as_people_save_them(void **state)
 }
 
 /* A folder that is not there is made, so one misread name is an empty store beside the full one. */
-static void folders_are_those_that_are_meant(void **state)
+static void folders_are_those_that_are_meant(void **)
 {
     char made[] = "/tmp/dfs-ini-XXXXXX", with_blank[64], text[256];
 
-    (void)state;
     assert_int_equal(read_text("[common]\ndir = /tmp/dfs-none/a , ~/dfs-none\n[master]\ndir = ~\n[volume]\nmax = 5 , 7\n"), 0);
     assert_int_equal(config_finish(&config, CMD_SERVER), 0);
     assert_string_equal(config.volume.dirs[0], "/tmp/dfs-none/a");
@@ -214,9 +204,8 @@ static void folders_are_those_that_are_meant(void **state)
     assert_int_equal(rmdir(made), 0);
 }
 
-static void what_cannot_be_read_is_no_empty_file(void **state)
+static void what_cannot_be_read_is_no_empty_file(void **)
 {
-    (void)state;
     assert_int_equal(ini_read(&config, CMD_SERVER, "/tmp"), -1);
     assert_int_equal(options_file_read(&config, CMD_SERVER, "/tmp"), -1);
     assert_int_equal(ini_read(&config, CMD_SERVER, "/proc/self/mem"), -1); /* opens, and cannot be read */

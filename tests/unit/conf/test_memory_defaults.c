@@ -11,7 +11,7 @@
 
 #define NO_LIMIT (UINT64_MAX >> 20)
 
-static void defaults_follow_the_memory(void **state)
+static void defaults_follow_the_memory(void **)
 {
     static const struct {
         uint64_t machine_mb, limit_mb;
@@ -27,7 +27,6 @@ static void defaults_follow_the_memory(void **state)
         {UINT64_C(1) << 30, NO_LIMIT, 1048576, 1048576, 65536, 1048576}, /* the largest values of the options */
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct config c;
 
@@ -41,11 +40,10 @@ static void defaults_follow_the_memory(void **state)
     }
 }
 
-static void a_given_value_stays_even_if_it_is_the_usual_default(void **state)
+static void a_given_value_stays_even_if_it_is_the_usual_default(void **)
 {
     struct config c;
 
-    (void)state;
     assert_int_equal(config_init(&c), 0);
     assert_int_equal(option_set_in_section(&c, CMD_S3, CMD_S3, "cacheMB", "24", "dfs.ini:1"), 0);
     assert_int_equal(memory_defaults_apply(&c, CMD_S3, UINT64_C(256) << 30, UINT64_MAX), 0);

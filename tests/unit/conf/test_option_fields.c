@@ -20,9 +20,8 @@ static const char *default_of(const struct option *o)
     return o->dflt != NULL ? o->dflt : "";
 }
 
-static void test_shared_fields(void **state)
+static void test_shared_fields(void **)
 {
-    (void)state;
     for (size_t i = 0; i < option_count; i++) {
         for (size_t j = 0; j < i; j++) {
             const struct option *a = &option_table[i], *b = &option_table[j];

@@ -18,7 +18,7 @@ static int read_text(struct bytes text)
     return security_settings_from_toml(&s, text);
 }
 
-static void every_spelling_gives_the_same_key(void **state)
+static void every_spelling_gives_the_same_key(void **)
 {
     static const char *const texts[] = {
         "[jwt.signing]\nkey = \"a#\\\\ \xc3\xa4\"\n",
@@ -28,7 +28,6 @@ static void every_spelling_gives_the_same_key(void **state)
         "[s3.sse]\nkey = 'b'\nnew = [1, -2]\n[jwt.signing]\nkey = \"\"\"a#\\\\ \\ \n\n  \xc3\xa4\"\"\"\n[jwt.filer_signing]\nkey = 'c'",
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (read_text(bytes_str(texts[i])) != 0)
             fail_msg("%zu: %s", i, s.error);
@@ -37,9 +36,8 @@ static void every_spelling_gives_the_same_key(void **state)
     }
 }
 
-static void numbers_switches_and_lists(void **state)
+static void numbers_switches_and_lists(void **)
 {
-    (void)state;
     assert_int_equal(read_text(BYTES_LIT("guard.white_list = [\n'::1', # a\n'10.0.0.1',\n]\naccess.ui = 'True'\n"
                                          "jwt.signing.expires_after_seconds = +3_600")), 0);
     assert_string_equal(s.options.white_list.text, "::1,10.0.0.1");
@@ -49,7 +47,7 @@ static void numbers_switches_and_lists(void **state)
     assert_int_equal(s.options.read.expires_s.number, 60);
 }
 
-static void a_rejection_names_the_line_and_no_value(void **state)
+static void a_rejection_names_the_line_and_no_value(void **)
 {
     static const char *const cases[][2] = {
         {"[jwt.signing]\nkey = SECRET", "f:2: a value must be a string in"},
@@ -78,7 +76,6 @@ static void a_rejection_names_the_line_and_no_value(void **state)
         {"guard.white_list = ['a'", "f:1: a comma or"},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
         if (read_text(bytes_str(cases[i][0])) != -1 || strstr(s.error, cases[i][1]) != s.error || strstr(s.error, "SECRET") != NULL)
             fail_msg("%zu: %s", i, s.error);

@@ -10,7 +10,7 @@
 #include "needle/check.h"
 #include "net/text/reporter.h"
 
-static void valid_ones_have_their_value(void **state)
+static void valid_ones_have_their_value(void **)
 {
     static const struct {
         const char *text;
@@ -27,13 +27,12 @@ static void valid_ones_have_their_value(void **state)
                 {"18446744073709551615", UINT64_MAX}};
     uint64_t bytes;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (!size_parse_bytes(rows[i].text, &bytes) || bytes != rows[i].bytes)
             fail_msg("'%s'", rows[i].text);
 }
 
-static void others_are_rejected(void **state)
+static void others_are_rejected(void **)
 {
     static const char *const rows[] = {"",
                                        "k",
@@ -52,15 +51,13 @@ static void others_are_rejected(void **state)
                                        "18446744073709551616"};
     uint64_t bytes;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (size_parse_bytes(rows[i], &bytes))
             fail_msg("'%s'", rows[i]);
 }
 
-static void what_dfs_prints_is_printed_the_same_again(void **state)
+static void what_dfs_prints_is_printed_the_same_again(void **)
 {
-    (void)state;
     for (uint64_t bytes = 1; bytes < UINT64_MAX / 3; bytes = 2 * bytes + bytes / 7) {
         struct phrase printed = phrase_bytes(bytes);
         uint64_t parsed;

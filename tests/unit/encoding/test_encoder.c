@@ -99,9 +99,8 @@ static int read_content(void *arg, uint64_t pos, size_t n, void *out)
     return 0;
 }
 
-static bool is_doubted(void *arg, const struct needle *n)
+static bool is_doubted(void *, const struct needle *n)
 {
-    (void)arg;
     return n->sum_differs;
 }
 
@@ -253,7 +252,7 @@ static void check_content(struct holders *h, struct replica *r)
     assert_int_equal(verify(h), 0);
 }
 
-static void test_volumes_of_many_shapes(void **state)
+static void test_volumes_of_many_shapes(void **)
 {
     static const struct {
         uint8_t k, m;
@@ -268,7 +267,6 @@ static void test_volumes_of_many_shapes(void **state)
         {2, 22, 100, 3000, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct holders *h = holders_new(rows[i].k, rows[i].m, 1);
         struct replica *r = replica_new();
@@ -284,12 +282,11 @@ static void test_volumes_of_many_shapes(void **state)
 }
 
 /* Records of 512 bytes end exactly where blocks, batches, stripes and shards do. */
-static void test_aligned_records(void **state)
+static void test_aligned_records(void **)
 {
     struct holders *h = holders_new(2, 1, 1);
     struct replica *r = replica_new();
 
-    (void)state;
     for (uint64_t key = 1; key <= 4200; key++)
         append(r, key, 475, 0);
     assert_int_equal(encode(h, r), 0);
@@ -299,7 +296,7 @@ static void test_aligned_records(void **state)
     replica_free(r);
 }
 
-static void test_reencode_from_stubs(void **state)
+static void test_reencode_from_stubs(void **)
 {
     struct holders *old = holders_new(2, 1, 1), *h = holders_new(4, 2, 2);
     struct replica *first = replica_new(), *coded = replica_new(), *expected = replica_new();
@@ -307,7 +304,6 @@ static void test_reencode_from_stubs(void **state)
     uint8_t *content;
     uint32_t stub_rows;
 
-    (void)state;
     append_mixed(first, 2, 600, 4000);
     assert_int_equal(encode(old, first), 0);
     coded->old_content = content = content_of(old);
@@ -343,13 +339,12 @@ static void test_reencode_from_stubs(void **state)
     replica_free(expected);
 }
 
-static void test_only_damage_to_live_records_stops_the_encoder(void **state)
+static void test_only_damage_to_live_records_stops_the_encoder(void **)
 {
     struct holders *h = holders_new(2, 1, 1);
     struct replica *r = replica_new();
     size_t dead, live;
 
-    (void)state;
     append(r, 1, 500, 0);
     dead = append(r, 0, 500, 0);
     live = append(r, 2, 500, 0);
@@ -373,12 +368,11 @@ static void test_only_damage_to_live_records_stops_the_encoder(void **state)
     replica_free(r);
 }
 
-static void test_failure_of_every_step(void **state)
+static void test_failure_of_every_step(void **)
 {
     struct holders *h = holders_new(2, 1, 1);
     struct replica *r = replica_new();
 
-    (void)state;
     append(r, 1, 2 * STRIPE_PIECE_BYTES, 0);
     for (int verifies = 0; verifies < 2; verifies++)
         for (h->failing_step = 1;; h->failing_step++) {
@@ -441,13 +435,12 @@ static struct holders *encoded_sample(void)
     return h;
 }
 
-static void test_verifier_rejects_wrong_shards(void **state)
+static void test_verifier_rejects_wrong_shards(void **)
 {
     struct holders *h = encoded_sample(), *other = encoded_sample();
     uint64_t shard_bytes = h->job.set.geometry.shard_bytes;
     uint8_t *own = h->files[3];
 
-    (void)state;
     for (unsigned i = 0; i < 5; i++) {
         h->files[i][shard_bytes - 1] ^= 1;
         assert_rejected(h, "block 1 of shard");
@@ -478,7 +471,7 @@ static void test_verifier_rejects_wrong_shards(void **state)
     holders_free(h);
 }
 
-static void test_verifier_rejects_wrong_content(void **state)
+static void test_verifier_rejects_wrong_content(void **)
 {
     struct holders *h = encoded_sample();
     struct shard_geometry *g = &h->job.set.geometry;
@@ -487,7 +480,6 @@ static void test_verifier_rejects_wrong_content(void **state)
     uint8_t *last = content_at(h, end + 99 * STUB_BYTES);
     struct stub right, wrong;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(positions); i++) {
         *content_at(h, positions[i]) ^= 1;
         reseal(h, true);

@@ -22,13 +22,12 @@ static int check_row(void *arg, const struct idx_row *row)
     return 0;
 }
 
-static void test_sorts(void **state)
+static void test_sorts(void **)
 {
     static const uint32_t rows[][2] = {{0, 4}, {1, 4}, {4, 4}, {5, 4}, {50, 1}, {5000, 9000}, {12000, 3000}, {12001, 333}};
     char *dir = tmpdir_new("row-sort");
     uint64_t seed = test_seed();
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct expected e = {0};
         struct row_sort *s;

@@ -214,15 +214,13 @@ static void blobs(uint8_t version)
     assert_int_equal(failures, 0);
 }
 
-static void blobs_version_3(void **state)
+static void blobs_version_3(void **)
 {
-    (void)state;
     blobs(NEEDLE_V3);
 }
 
-static void blobs_version_2(void **state)
+static void blobs_version_2(void **)
 {
-    (void)state;
     blobs(NEEDLE_V2);
 }
 

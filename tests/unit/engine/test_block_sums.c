@@ -36,12 +36,11 @@ static bool matches(const struct block_sums *s, size_t from, size_t to)
     return block_sums_match(s, from, bytes_of(data + from, to - from));
 }
 
-static void a_changed_bit_fails_exactly_the_ranges_that_have_it(void **state)
+static void a_changed_bit_fails_exactly_the_ranges_that_have_it(void **)
 {
     static const size_t lengths[] = {1, BLOCK - 1, BLOCK, BLOCK + 1, 5 * BLOCK, DATA_BYTES};
     static const size_t steps[] = {1000, BLOCK, DATA_BYTES};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(lengths) * ARRAY_LEN(steps); i++) {
         size_t n = lengths[i / ARRAY_LEN(steps)];
         size_t changed = n - 1 - i * 5003 % n;
@@ -73,11 +72,10 @@ static bool has(const struct file_sums *f, uint64_t pos)
     return is_there;
 }
 
-static void the_least_recently_used_of_any_file_go_first(void **state)
+static void the_least_recently_used_of_any_file_go_first(void **)
 {
     struct file_sums a = {0}, b = {0};
 
-    (void)state;
     put(&a, 8, NO_LIMIT);
     uint64_t each = file_sums_memory_bytes(&a);
 
@@ -95,11 +93,10 @@ static void the_least_recently_used_of_any_file_go_first(void **state)
     file_sums_release(&b);
 }
 
-static void a_reader_keeps_what_the_cache_drops(void **state)
+static void a_reader_keeps_what_the_cache_drops(void **)
 {
     struct file_sums a = {0}, b = {0};
 
-    (void)state;
     put(&a, 8, NO_LIMIT);
     put(&a, 16, NO_LIMIT);
     put(&b, 8, NO_LIMIT);

@@ -21,17 +21,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     dir = tmpdir_new("copy");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -160,9 +158,8 @@ static void leave_vacuum(enum harm dat, enum harm idx, bool half_done)
     vrig_volume_release(&copy);
 }
 
-static void test_marker_beside_any_copy(void **state)
+static void test_marker_beside_any_copy(void **)
 {
-    (void)state;
     for (int dat = WHOLE; dat < HARMS; dat++)
         for (int idx = WHOLE; idx < HARMS; idx++) {
             if (idx == SAME_REVISION || (dat == MISSING && idx == WHOLE))
@@ -181,13 +178,12 @@ static void test_marker_beside_any_copy(void **state)
 
 /* Files that have expired, though their volume has no ttl, and records that were damaged before, speak against no copy: a vacuum
  * leaves those out and copies these as they are. */
-static void test_copy_may_lack_and_keep(void **state)
+static void test_copy_may_lack_and_keep(void **)
 {
     struct rig_volume old, copy;
     struct store *s;
     uint64_t pos;
 
-    (void)state;
     build_old(&old);
     old.ttl = (struct ttl){1, TTL_MINUTE};
     vrig_put_n(&old, 1000, 50);
@@ -213,11 +209,10 @@ static void test_copy_may_lack_and_keep(void **state)
     vrig_volume_release(&copy);
 }
 
-static void test_copy_without_marker(void **state)
+static void test_copy_without_marker(void **)
 {
     struct rig_volume old;
 
-    (void)state;
     build_old(&old);
     vrig_write(&old, dir, "7", true);
     vrig_write_file(dir, "7.cpd", "rubbish", 7);
@@ -228,12 +223,11 @@ static void test_copy_without_marker(void **state)
 }
 
 /* A folder or pipe of the marker's name is none. */
-static void test_marker_that_is_no_file(void **state)
+static void test_marker_that_is_no_file(void **)
 {
     struct rig_volume old;
     char *path = tmpdir_path(dir, "7.cpc");
 
-    (void)state;
     build_old(&old);
     vrig_write(&old, dir, "7", true);
     assert_int_equal(mkdir(path, 0700), 0);

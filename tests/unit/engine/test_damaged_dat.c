@@ -308,15 +308,13 @@ static void damage_everywhere(uint8_t version, unsigned width)
     assert_int_equal(failures, 0);
 }
 
-static void damaged_version_3(void **state)
+static void damaged_version_3(void **)
 {
-    (void)state;
     damage_everywhere(NEEDLE_V3, 5);
 }
 
-static void damaged_version_2(void **state)
+static void damaged_version_2(void **)
 {
-    (void)state;
     damage_everywhere(NEEDLE_V2, 4);
 }
 

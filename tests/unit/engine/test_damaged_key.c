@@ -103,18 +103,16 @@ static void damage_header(bool has_sums, bool has_checkpoint, uint64_t wrong_key
     vrig_volume_release(&b);
 }
 
-static void a_field_sum_confirms_the_entry(void **state)
+static void a_field_sum_confirms_the_entry(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
         damage_header(true, false, DAMAGED_KEY ^ flips[i]);
         damage_header(true, true, DAMAGED_KEY ^ flips[i]);
     }
 }
 
-static void a_checkpoint_confirms_the_entry(void **state)
+static void a_checkpoint_confirms_the_entry(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(flips); i++)
         damage_header(false, true, DAMAGED_KEY ^ flips[i]);
 }
@@ -132,9 +130,8 @@ static void damage_entry(bool has_sums, uint64_t wrong_key)
     vrig_volume_release(&b);
 }
 
-static void a_damaged_entry_is_corrected(void **state)
+static void a_damaged_entry_is_corrected(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
         damage_entry(true, DAMAGED_KEY ^ flips[i]);
         damage_entry(false, DAMAGED_KEY ^ flips[i]);
@@ -167,9 +164,8 @@ static void damage_tombstone(bool is_in_index)
     vrig_volume_release(&b);
 }
 
-static void a_tombstone_deletes_the_file_whose_checksum_it_has(void **state)
+static void a_tombstone_deletes_the_file_whose_checksum_it_has(void **)
 {
-    (void)state;
     damage_tombstone(true);
     damage_tombstone(false);
 }
@@ -229,7 +225,7 @@ static void replace_data_file(bool has_sums, const int *own_history, const int *
 }
 
 /* The keys of the files 2 and 3 differ in one bit. */
-static void the_data_file_of_another_replica_is_indexed_again(void **state)
+static void the_data_file_of_another_replica_is_indexed_again(void **)
 {
     static const int histories[][2][5] = {
         {{2, 3}, {3, 2}}, {{2, 3, -2}, {2, 3, -3, -2}}, {{2, 3, 2}, {2, 3, 3, 2}},
@@ -237,7 +233,6 @@ static void the_data_file_of_another_replica_is_indexed_again(void **state)
         {{2, 2}, {3, 3}},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(histories); i++) {
         replace_data_file(true, histories[i][0], histories[i][1]);
         replace_data_file(false, histories[i][0], histories[i][1]);

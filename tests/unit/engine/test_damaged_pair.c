@@ -25,13 +25,12 @@ static uint64_t place[N + 2]; /* of each key's first record; then the end of the
 static uint64_t last_place;   /* of the newer version of key 10 */
 
 /* Keys 1 to 5 are deleted, 6 to 10 overwritten, all behind the rest.  Opened and closed once, so that there is a checkpoint. */
-static int setup(void **state)
+static int setup(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     struct store *s;
 
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     made = tmpdir_new("made");
     vrig_volume_init(&b, NEEDLE_V3, 5);
@@ -55,9 +54,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(made);
     return 0;
 }
@@ -185,9 +183,8 @@ static void run(enum rows rows, enum harm how, bool checkpoint)
     tmpdir_free(dir);
 }
 
-static void test_index_and_one_record(void **state)
+static void test_index_and_one_record(void **)
 {
-    (void)state;
     for (int rows = 0; rows < ROWS_KINDS; rows++)
         for (int how = 0; how < HARM_KINDS; how++)
             for (int checkpoint = 0; checkpoint < 2; checkpoint++)
@@ -240,12 +237,11 @@ static void cut_dat(uint64_t bytes, enum rows rows, bool checkpoint)
     tmpdir_free(dir);
 }
 
-static void test_dat_is_cut(void **state)
+static void test_dat_is_cut(void **)
 {
     uint64_t whole = vrig_file_bytes(made, "7.dat");
     const uint64_t cuts[] = {8, whole / 2 / 8 * 8, place[20], place[20] + 24, whole - 8};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cuts / sizeof cuts[0]; i++) {
         cut_dat(cuts[i], ROWS_WHOLE, true);
         cut_dat(cuts[i], ROWS_NONE, true);
@@ -255,23 +251,21 @@ static void test_dat_is_cut(void **state)
 
 /* An archive of another system's folder that was unpacked in part, or a .dat restored from an older day than its .idx: there is no
  * checkpoint, the rows alone tell what is missing.  The last of these cuts lacks nothing but one newer version. */
-static void test_dat_is_cut_without_checkpoint(void **state)
+static void test_dat_is_cut_without_checkpoint(void **)
 {
     uint64_t whole = vrig_file_bytes(made, "7.dat");
     const uint64_t cuts[] = {8, whole / 2 / 8 * 8, place[20], place[20] + 24, place[N + 1], last_place};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cuts / sizeof cuts[0]; i++)
         cut_dat(cuts[i], ROWS_WHOLE, false);
 }
 
 /* The whole .dat looks like a torn tail then: nothing is cut, nothing old is served. */
-static void test_front_of_dat(void **state)
+static void test_front_of_dat(void **)
 {
     enum { VERSION_1, VERSION_2, INSERTED, HALF_ZEROS, KINDS };
     uint64_t whole = vrig_file_bytes(made, "7.dat");
 
-    (void)state;
     for (int i = 0; i < KINDS * 4; i++) {
         int how = i / 4;
         size_t n;
@@ -316,13 +310,12 @@ static void test_front_of_dat(void **state)
 }
 
 /* A backup of both is no damage. */
-static void test_older_pair(void **state)
+static void test_older_pair(void **)
 {
     struct volume_info info;
     struct rig_volume b;
     struct store *s;
 
-    (void)state;
     dir = tmpdir_new("older");
     vrig_copy_folder(made, dir);
     vrig_volume_init(&b, NEEDLE_V3, 5);

@@ -20,11 +20,10 @@ static size_t bytes_of_buffer(int i)
     return (size_t)(i == 3 ? 4096 : 1024 + 128) << 10;
 }
 
-static void buffers_are_apart_and_reused(void **state)
+static void buffers_are_apart_and_reused(void **)
 {
     char *buffers[COUNT];
 
-    (void)state;
     for (int i = 0; i < COUNT; i++) {
         buffers[i] = direct_buffer_new(bytes_of_buffer(i), POOL_BYTES);
         assert_true(buffers[i] != NULL && (uintptr_t)buffers[i] % memory_page_bytes() == 0);
@@ -55,19 +54,17 @@ static size_t mib_to_borrow(uint64_t pool_bytes)
     return count;
 }
 
-static void the_region_follows_the_pool_up_to_a_limit(void **state)
+static void the_region_follows_the_pool_up_to_a_limit(void **)
 {
-    (void)state;
     assert_int_equal(mib_to_borrow(POOL_BYTES), REGION_MIB);
     assert_int_equal(mib_to_borrow(100 * POOL_BYTES), 48);
     assert_null(direct_buffer_borrow(REGION_MIB * MIB + 1, POOL_BYTES));
 }
 
-static void kept_buffers_leave_half_of_the_region(void **state)
+static void kept_buffers_leave_half_of_the_region(void **)
 {
     void *kept[REGION_MIB];
 
-    (void)state;
     for (int i = 0; i < REGION_MIB; i++)
         kept[i] = direct_buffer_new(MIB, POOL_BYTES);
     assert_int_equal(mib_to_borrow(POOL_BYTES), REGION_MIB / 2);

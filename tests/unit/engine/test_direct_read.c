@@ -18,9 +18,8 @@
 static struct disk_ops cold_disk;
 static atomic_uint direct_opens;
 
-static int nothing_is_cached(void *addr, size_t bytes, unsigned char *vec)
+static int nothing_is_cached(void *, size_t bytes, unsigned char *vec)
 {
-    (void)addr;
     memset(vec, 0, bytes / memory_page_bytes());
     return 0;
 }
@@ -35,11 +34,10 @@ static int count_open(const char *path, int flags, mode_t mode)
 
 static thread_local uint64_t stopped_ns; /* 0: this thread's clock runs */
 
-static uint64_t stoppable_clock(void *arg)
+static uint64_t stoppable_clock(void *)
 {
     struct timespec now;
 
-    (void)arg;
     clock_gettime(CLOCK_BOOTTIME, &now);
     return stopped_ns != 0 ? stopped_ns : (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }

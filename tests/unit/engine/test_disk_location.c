@@ -26,18 +26,16 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = LOG_ERROR + 1;
     assert_int_equal(rand_init(), 0);
     dir = tmpdir_new("location");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -57,7 +55,7 @@ static int open_dirs(const char *const *dirs, uint32_t count, struct store **out
 
 /* ---- names ---- */
 
-static void test_base_names(void **state)
+static void test_base_names(void **)
 {
     static const struct {
         const char *text, *collection;
@@ -72,7 +70,6 @@ static void test_base_names(void **state)
     struct bytes collection;
     uint32_t id;
 
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof *good; i++) {
         assert_int_equal(volume_base_parse(bytes_str(good[i].text), &collection, &id), 0);
         assert_true(bytes_eq(collection, bytes_str(good[i].collection)));
@@ -83,7 +80,7 @@ static void test_base_names(void **state)
             fail_msg("'%s' was taken", bad[i]);
 }
 
-static void test_ids_in_names(void **state)
+static void test_ids_in_names(void **)
 {
     static const struct {
         const char *name, *suffix;
@@ -98,7 +95,6 @@ static void test_ids_in_names(void **state)
         {"backup-3.tar", NULL, 0},      {"0.dat", NULL, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct bytes suffix = BYTES_NONE;
 
@@ -111,7 +107,7 @@ static void test_ids_in_names(void **state)
 
 /* ---- opening ---- */
 
-static void test_folder_is_made(void **state)
+static void test_folder_is_made(void **)
 {
     char *path = tmpdir_path(dir, "data");
     const char *dirs[] = {path};
@@ -120,7 +116,6 @@ static void test_folder_is_made(void **state)
     size_t n;
     char *uuid;
 
-    (void)state;
     umask(0);
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     assert_int_equal(stat(path, &st), 0);
@@ -135,13 +130,12 @@ static void test_folder_is_made(void **state)
     free(path);
 }
 
-static void test_uuid_is_kept(void **state)
+static void test_uuid_is_kept(void **)
 {
     static const char uuid[] = "0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0\n";
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     vrig_write_file(dir, "vol_dir.uuid", uuid, sizeof uuid - 1);
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     assert_int_equal(memcmp(s->locations[0]->uuid, uuid, 36), 0);
@@ -153,12 +147,11 @@ static void test_uuid_is_kept(void **state)
 }
 
 /* The lock belongs to the open file: another opening of it is as foreign as another process's. */
-static void test_second_process_is_refused(void **state)
+static void test_second_process_is_refused(void **)
 {
     const char *dirs[] = {dir};
     struct store *s, *other;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     assert_int_equal(open_dirs(dirs, 1, &other), DFS_EBUSY);
     vrig_close(s);
@@ -177,13 +170,12 @@ static void write_volume(const char *folder, const char *base, uint64_t key)
 }
 
 /* No lock can be made: what is there is read, nothing new is placed, and who writes there already is not disturbed. */
-static void test_read_only_folder(void **state)
+static void test_read_only_folder(void **)
 {
     static const int errs[] = {EROFS, EACCES, EPERM};
     const char *dirs[] = {dir};
     struct store *s, *second;
 
-    (void)state;
     write_volume(dir, "7", 1);
     for (size_t i = 0; i < sizeof errs / sizeof errs[0]; i++) {
         fault_install(NULL);
@@ -206,13 +198,12 @@ static void test_read_only_folder(void **state)
     vrig_close(s);
 }
 
-static void test_one_folder_twice(void **state)
+static void test_one_folder_twice(void **)
 {
     char *link_path = tmpdir_path(dir, "link"), *real_path = tmpdir_path(dir, "real");
     const char *dirs[] = {real_path, link_path};
     struct store *s;
 
-    (void)state;
     assert_int_equal(mkdir(real_path, 0700), 0);
     assert_int_equal(symlink(real_path, link_path), 0);
     assert_int_equal(open_dirs(dirs, 2, &s), DFS_EEXIST);
@@ -224,25 +215,23 @@ static void test_one_folder_twice(void **state)
     free(real_path);
 }
 
-static void test_no_folder_can_be_made(void **state)
+static void test_no_folder_can_be_made(void **)
 {
     char *path = tmpdir_path(dir, "file/below");
     const char *dirs[] = {path};
     struct store *s;
 
-    (void)state;
     vrig_write_file(dir, "file", "x", 1);
     assert_int_not_equal(open_dirs(dirs, 1, &s), 0);
     free(path);
 }
 
 /* A disk that is full must not keep the daemon from starting: the folder has been used before. */
-static void test_full_disk_starts(void **state)
+static void test_full_disk_starts(void **)
 {
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     vrig_close(s);
     char *uuid = tmpdir_path(dir, "vol_dir.uuid");
@@ -258,11 +247,10 @@ static void test_full_disk_starts(void **state)
 
 /* ---- what is in it ---- */
 
-static void test_what_is_served(void **state)
+static void test_what_is_served(void **)
 {
     struct store *s;
 
-    (void)state;
     write_volume(dir, "7", 1);
     write_volume(dir, "photos_8", 1);
     write_volume(dir, "any name_9", 1);
@@ -281,14 +269,13 @@ static void test_what_is_served(void **state)
     assert_int_equal(vrig_file_bytes(dir, "11.ec00"), 5);
 }
 
-static void test_same_id_twice(void **state)
+static void test_same_id_twice(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b");
     const char *dirs[] = {a, b};
     unsigned char before[32], after[32];
     struct store *s;
 
-    (void)state;
     assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
     write_volume(a, "7", 1);
     write_volume(b, "x_7", 2);
@@ -309,12 +296,11 @@ static void test_same_id_twice(void **state)
 
 /* A volume that was copied to another disk, which went on with it: whatever the order of the folders, what was overwritten and
  * deleted since does not come back.  A vacuum may have taken the newest records away. */
-static void test_newer_of_two_copies(void **state)
+static void test_newer_of_two_copies(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b");
     struct store *s;
 
-    (void)state;
     assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
     for (int i = 0; i < 8; i++) {
         const char *dirs[] = {i % 2 == 0 ? a : b, i % 2 == 0 ? b : a};
@@ -380,11 +366,10 @@ static bool serves(const char *first, const char *second, uint64_t key, size_t n
 }
 
 /* A replica was rebuilt in `b` while `a` was missing, and has been written since.  Only the old one has ever been vacuumed. */
-static void test_rebuilt_replica_beats_a_vacuumed_one(void **state)
+static void test_rebuilt_replica_beats_a_vacuumed_one(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b"), *old_dat = tmpdir_path(a, "x_7.dat");
 
-    (void)state;
     assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
     for (int i = 0; i < 2; i++) {
         struct rig_volume v;
@@ -409,12 +394,11 @@ static void test_rebuilt_replica_beats_a_vacuumed_one(void **state)
 }
 
 /* The newer one is not given up because its disk was slow to answer, or its index is to be built anew. */
-static void test_what_cannot_be_told_is_not_older(void **state)
+static void test_what_cannot_be_told_is_not_older(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b"), *idx = tmpdir_path(a, "7.idx"), *ckp = tmpdir_path(a, "7.ckp");
     struct rig_volume v;
 
-    (void)state;
     assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
     vrig_volume_init(&v, NEEDLE_V3, 5);
     vrig_put_n(&v, 1, 100);
@@ -436,12 +420,11 @@ static void test_what_cannot_be_told_is_not_older(void **state)
 
 /* A folder of another system is taken over beside ours, and has volumes under numbers that are in use: ours are served as before,
  * whatever was written or vacuumed there. */
-static void test_another_volume_of_that_number(void **state)
+static void test_another_volume_of_that_number(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b");
     struct rig_volume v;
 
-    (void)state;
     assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
     write_volume(a, "7", 1);
     assert_true(serves(a, b, 1, 100));
@@ -457,12 +440,11 @@ static void test_another_volume_of_that_number(void **state)
     free(b);
 }
 
-static void test_unfinished_copy_is_set_aside(void **state)
+static void test_unfinished_copy_is_set_aside(void **)
 {
     struct store *s;
     unsigned char before[32], after[32];
 
-    (void)state;
     write_volume(dir, "7", 1);
     write_volume(dir, "c_8", 1);
     vrig_hash(dir, "c_8.dat", before);
@@ -485,12 +467,11 @@ static void test_unfinished_copy_is_set_aside(void **state)
 }
 
 /* A note whose files cannot be set aside: the volume is not opened. */
-static void test_note_that_stays(void **state)
+static void test_note_that_stays(void **)
 {
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     write_volume(dir, "7", 1);
     vrig_write_file(dir, "7.note", "", 0);
     fault_install(NULL);
@@ -506,14 +487,13 @@ static void test_note_that_stays(void **state)
 
 /* ---- when it goes ---- */
 
-static void test_folder_is_replaced(void **state)
+static void test_folder_is_replaced(void **)
 {
     char *data = tmpdir_path(dir, "data"), *away = tmpdir_path(dir, "away");
     struct volume_info info;
     struct store *s;
     char reason[256];
 
-    (void)state;
     assert_int_equal(mkdir(data, 0700), 0);
     write_volume(data, "7", 1);
     s = vrig_open(data);
@@ -538,13 +518,12 @@ static void test_folder_is_replaced(void **state)
     free(away);
 }
 
-static void test_dat_is_taken_away(void **state)
+static void test_dat_is_taken_away(void **)
 {
     char *dat = tmpdir_path(dir, "7.dat"), *away = tmpdir_path(dir, "away");
     struct volume_info info;
     struct store *s;
 
-    (void)state;
     write_volume(dir, "7", 1);
     write_volume(dir, "8", 1);
     s = vrig_open(dir);
@@ -567,9 +546,8 @@ static void test_dat_is_taken_away(void **state)
 
 static uint64_t fake_free_bytes;
 
-static int fake_statvfs(const char *path, struct statvfs *out)
+static int fake_statvfs(const char *, struct statvfs *out)
 {
-    (void)path;
     memset(out, 0, sizeof *out);
     out->f_bsize = out->f_frsize = 4096;
     out->f_blocks = (fsblkcnt_t)((100ull << 30) / 4096);
@@ -579,14 +557,13 @@ static int fake_statvfs(const char *path, struct statvfs *out)
     return 0;
 }
 
-static void test_low_space_comes_and_goes(void **state)
+static void test_low_space_comes_and_goes(void **)
 {
     struct disk_ops ops = *disk_system_ops();
     struct store_options o;
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     ops.statvfs = fake_statvfs;
     disk_set_ops(&ops);
     write_volume(dir, "7", 1);
@@ -630,7 +607,7 @@ static void test_low_space_comes_and_goes(void **state)
 
 /* Checkpoints take turns to write a segment of their copies, and one that has finished frees its tail. Together they need many
  * times the reserve, of which other writes have taken as much as they may. */
-static void test_concurrent_checkpoints_all_finish(void **state)
+static void test_concurrent_checkpoints_all_finish(void **)
 {
     const uint64_t segment_bytes = 1u << 20, tail_bytes = 64u << 20;
     struct disk_ops ops = *disk_system_ops();
@@ -639,7 +616,6 @@ static void test_concurrent_checkpoints_all_finish(void **state)
     size_t finished = 0;
     struct store *s;
 
-    (void)state;
     ops.statvfs = fake_statvfs;
     disk_set_ops(&ops);
     fake_free_bytes = 1u << 30;
@@ -677,13 +653,12 @@ static void test_concurrent_checkpoints_all_finish(void **state)
     disk_set_ops(NULL);
 }
 
-static void test_slots(void **state)
+static void test_slots(void **)
 {
     struct disk_ops ops = *disk_system_ops();
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     ops.statvfs = fake_statvfs;
     disk_set_ops(&ops);
     fake_free_bytes = 90ull << 30;
@@ -704,12 +679,11 @@ static void test_slots(void **state)
     disk_set_ops(NULL);
 }
 
-static void test_ballast(void **state)
+static void test_ballast(void **)
 {
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     if (location_ballast_bytes(s->locations[0]) == 0) { /* no room here, or a file system without fallocate */
         assert_false(location_ballast_release(s->locations[0]));
@@ -726,12 +700,11 @@ static void test_ballast(void **state)
     vrig_close(s);
 }
 
-static void test_deletes_leave_ballast_for_vacuum(void **state)
+static void test_deletes_leave_ballast_for_vacuum(void **)
 {
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     struct disk_location *loc = s->locations[0];
 
@@ -755,13 +728,12 @@ static void test_deletes_leave_ballast_for_vacuum(void **state)
 }
 
 /* A start on a full disk finds the reserve of the process before it, and deletes get it. */
-static void test_ballast_is_adopted(void **state)
+static void test_ballast_is_adopted(void **)
 {
     const char *dirs[] = {dir};
     struct store *s;
     uint64_t bytes;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     bytes = location_ballast_bytes(s->locations[0]);
     vrig_close(s);
@@ -778,7 +750,7 @@ static void test_ballast_is_adopted(void **state)
 }
 
 /* Not more than an eighth of what is free, none where that is next to nothing. */
-static void test_ballast_of_small_disks(void **state)
+static void test_ballast_of_small_disks(void **)
 {
     static const struct {
         uint64_t free_bytes, want_bytes;
@@ -786,7 +758,6 @@ static void test_ballast_of_small_disks(void **state)
     const char *dirs[] = {dir};
     struct store *s;
 
-    (void)state;
     assert_int_equal(open_dirs(dirs, 1, &s), 0);
     if (!location_ballast_release(s->locations[0])) {
         vrig_close(s);

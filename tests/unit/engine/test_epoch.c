@@ -23,18 +23,16 @@ static void note_free(void *obj)
     (*p)++;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (int i = 0; i < 64; i++)
         freed[i] = 0;
     free_count = 0;
     return 0;
 }
 
-static void without_readers_objects_go_at_once(void **state)
+static void without_readers_objects_go_at_once(void **)
 {
-    (void)state;
     struct epoch *e;
     assert_int_equal(epoch_new(&e), 0);
     epoch_retire(e, &freed[0], note_free);
@@ -45,9 +43,8 @@ static void without_readers_objects_go_at_once(void **state)
     assert_int_equal(freed[0], 1);
 }
 
-static void every_reader_must_have_passed(void **state)
+static void every_reader_must_have_passed(void **)
 {
-    (void)state;
     struct epoch *e;
     struct epoch_slot *a, *b;
     assert_int_equal(epoch_new(&e), 0);
@@ -73,9 +70,8 @@ static void every_reader_must_have_passed(void **state)
     epoch_free(e);
 }
 
-static void sleepers_hold_nobody_up(void **state)
+static void sleepers_hold_nobody_up(void **)
 {
-    (void)state;
     struct epoch *e;
     struct epoch_slot *a, *b;
     assert_int_equal(epoch_new(&e), 0);
@@ -107,9 +103,8 @@ static void sleepers_hold_nobody_up(void **state)
     epoch_free(e);
 }
 
-static void objects_go_in_the_order_of_retirement(void **state)
+static void objects_go_in_the_order_of_retirement(void **)
 {
-    (void)state;
     struct epoch *e;
     struct epoch_slot *a;
     assert_int_equal(epoch_new(&e), 0);
@@ -131,9 +126,8 @@ static void retire_another(void *obj)
     epoch_retire(nested_epoch, &freed[1], note_free);
 }
 
-static void what_is_freed_may_retire_something(void **state)
+static void what_is_freed_may_retire_something(void **)
 {
-    (void)state;
     assert_int_equal(epoch_new(&nested_epoch), 0);
     struct epoch_slot *a;
     assert_int_equal(epoch_register(nested_epoch, &a), 0);
@@ -143,9 +137,8 @@ static void what_is_freed_may_retire_something(void **state)
     assert_int_equal(freed[0] + freed[1], 2);
 }
 
-static void slots_are_bounded_and_used_again(void **state)
+static void slots_are_bounded_and_used_again(void **)
 {
-    (void)state;
     struct epoch *e;
     struct epoch_slot *slot[EPOCH_THREADS_MAX], *more = NULL;
     assert_int_equal(epoch_new(&e), 0);
@@ -212,9 +205,8 @@ static struct object *object_new(void)
     return o;
 }
 
-static void readers_never_meet_a_freed_object(void **state)
+static void readers_never_meet_a_freed_object(void **)
 {
-    (void)state;
     pthread_t thread[3];
     assert_int_equal(epoch_new(&race.e), 0);
     atomic_store(&race.shared, object_new());

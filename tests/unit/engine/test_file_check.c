@@ -23,17 +23,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     dir = tmpdir_new("away");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -108,9 +106,8 @@ static void run(enum harm how)
     vrig_close(s);
 }
 
-static void test_open_dat_is_harmed(void **state)
+static void test_open_dat_is_harmed(void **)
 {
-    (void)state;
     for (int how = 0; how < HARMS; how++) {
         teardown(NULL);
         setup(NULL);
@@ -119,7 +116,7 @@ static void test_open_dat_is_harmed(void **state)
 }
 
 /* A quiet volume is looked at now and then; what is put back is served again. */
-static void test_cut_is_noticed(void **state)
+static void test_cut_is_noticed(void **)
 {
     struct volume_info info;
     struct engine e;
@@ -127,7 +124,6 @@ static void test_cut_is_noticed(void **state)
     char *dat, *path = tmpdir_path(dir, "7.dat");
     int fd;
 
-    (void)state;
     open_engine(&e);
     assert_int_equal(engine_allocate(&e, 7), 0);
     assert_int_equal(put(&e, 7, 1), 0);

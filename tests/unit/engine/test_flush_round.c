@@ -56,11 +56,10 @@ static uint32_t due_count(struct two_batches *t, uint64_t now_ns)
     return flush_round_take_due(&t->rounds, now_ns, due, &t->next_ns);
 }
 
-static void large_writes_wait_for_the_batch_behind_them(void **state)
+static void large_writes_wait_for_the_batch_behind_them(void **)
 {
     const uint32_t sizes[] = {LARGE_BYTES, SMALL_BYTES};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         struct two_batches t = {0};
 
@@ -74,22 +73,20 @@ static void large_writes_wait_for_the_batch_behind_them(void **state)
     }
 }
 
-static void a_batch_that_is_never_written_delays_them_only_until_the_deadline(void **state)
+static void a_batch_that_is_never_written_delays_them_only_until_the_deadline(void **)
 {
     struct two_batches t = {0};
 
-    (void)state;
     begin_both(&t, LARGE_BYTES, SMALL_BYTES);
     assert_int_equal(due_count(&t, NOW_NS), 0);
     assert_int_equal(t.next_ns, NOW_NS + 250 * NS_PER_MS);
     assert_int_equal(due_count(&t, t.next_ns), 1);
 }
 
-static void a_small_write_does_not_wait_for_large_ones(void **state)
+static void a_small_write_does_not_wait_for_large_ones(void **)
 {
     struct two_batches t = {0};
 
-    (void)state;
     begin_both(&t, SMALL_BYTES, LARGE_BYTES);
     assert_int_equal(due_count(&t, NOW_NS), 1);
 }
@@ -106,11 +103,10 @@ static uint64_t wait_for_writers_ns(uint32_t bytes, uint64_t queued_ns, struct m
     return t.next_ns - NOW_NS;
 }
 
-static void large_writes_and_stragglers_wait_for_a_flush_and_others_for_a_pause(void **state)
+static void large_writes_and_stragglers_wait_for_a_flush_and_others_for_a_pause(void **)
 {
     struct merged repair = {0};
 
-    (void)state;
     assert_int_equal(wait_for_writers_ns(LARGE_BYTES, NOW_NS, NULL), 4 * NS_PER_MS);
     assert_int_equal(wait_for_writers_ns(SMALL_BYTES, NOW_NS - 1, NULL), 4 * NS_PER_MS);
     assert_int_equal(wait_for_writers_ns(SMALL_BYTES, NOW_NS, NULL), NS_PER_MS);

@@ -27,9 +27,8 @@ static void fill(char byte)
     assert_int_equal(disk_write(gen.fd, content, sizeof content, POS), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     limit_bytes = UINT64_MAX;
     dir = tmpdir_new("windows");
     char *path = tmpdir_path(dir, "1.dat");
@@ -41,9 +40,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     hot_windows_release(&gen);
     disk_residency_free(gen.residency);
     disk_close(&gen.fd);
@@ -51,9 +49,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static bool is_content(struct bytes mapped, const void *arg)
+static bool is_content(struct bytes mapped, const void *)
 {
-    (void)arg;
     return bytes_eq(mapped, bytes_of(content, sizeof content));
 }
 
@@ -68,9 +65,8 @@ static void copy_window(uint64_t pos, unsigned times)
         hot_windows_count_copy(&gen, pos, RANGE_BYTES, limit_bytes);
 }
 
-static void only_what_is_read_again_soon_is_mapped(void **state)
+static void only_what_is_read_again_soon_is_mapped(void **)
 {
-    (void)state;
     copy_window(POS, 1);
     assert_false(shows_content());
     hot_windows_sweep();
@@ -82,9 +78,8 @@ static void only_what_is_read_again_soon_is_mapped(void **state)
     assert_true(shows_content());
 }
 
-static void it_is_unmapped_when_idle_or_released(void **state)
+static void it_is_unmapped_when_idle_or_released(void **)
 {
-    (void)state;
     copy_window(POS, 2);
     for (int i = 0; i < 3; i++) {
         hot_windows_sweep();
@@ -98,18 +93,16 @@ static void it_is_unmapped_when_idle_or_released(void **state)
     assert_false(shows_content());
 }
 
-static void other_hot_windows_do_not_displace_it(void **state)
+static void other_hot_windows_do_not_displace_it(void **)
 {
-    (void)state;
     copy_window(POS, 2);
     for (uint64_t i = 2; i < 1000; i++)
         copy_window(i * HOT_WINDOW_BYTES, 2);
     assert_true(shows_content());
 }
 
-static void no_window_is_mapped_beyond_the_limit(void **state)
+static void no_window_is_mapped_beyond_the_limit(void **)
 {
-    (void)state;
     limit_bytes = HOT_WINDOW_BYTES;
     copy_window(0, 2);
     copy_window(POS, 2);
@@ -120,16 +113,13 @@ static void no_window_is_mapped_beyond_the_limit(void **state)
     assert_true(shows_content());
 }
 
-static bool is_anything(struct bytes mapped, const void *arg)
+static bool is_anything(struct bytes, const void *)
 {
-    (void)mapped;
-    (void)arg;
     return true;
 }
 
-static void absent_pages_are_not_touched(void **state)
+static void absent_pages_are_not_touched(void **)
 {
-    (void)state;
     copy_window(POS, 2);
     assert_int_equal(disk_truncate(gen.fd, POS), 0);
     assert_false(hot_windows_inspect(&gen, POS, RANGE_BYTES, is_anything, NULL));
@@ -140,10 +130,8 @@ static bool truncate_and_read(struct bytes mapped, const void *arg)
     return disk_truncate(gen.fd, 0) != 0 || is_content(mapped, arg);
 }
 
-static bool raise_bus_error(struct bytes mapped, const void *arg)
+static bool raise_bus_error(struct bytes, const void *)
 {
-    (void)mapped;
-    (void)arg;
     return raise(SIGBUS) == 0;
 }
 
@@ -175,9 +163,8 @@ static int status_after(bus_guard_fn *inspect)
 }
 
 /* This must be the first test, so that its children are the first to install the guard's handler. */
-static void only_a_bus_error_in_the_range_is_survived(void **state)
+static void only_a_bus_error_in_the_range_is_survived(void **)
 {
-    (void)state;
     assert_int_equal(status_after(truncate_and_read), 0);
     int status = status_after(raise_bus_error);
 

@@ -25,9 +25,8 @@ static void *allocate(void *arg)
     return arg;
 }
 
-static void the_last_slot_goes_to_one(void **state)
+static void the_last_slot_goes_to_one(void **)
 {
-    (void)state;
     for (int round = 0; round < 200; round++) {
         char *dir = tmpdir_new("slot");
         struct store_options o;

@@ -79,9 +79,8 @@ int fstatfs(int fd, struct statfs *out)
     return rc;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < DIRS; i++) {
         char *made = tmpdir_new("space");
 
@@ -98,9 +97,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     engine_close(&engine);
     disk_set_ops(NULL);
     for (uint32_t i = 0; i < DIRS; i++)
@@ -128,12 +126,11 @@ static uint64_t reported_free_mib(void)
     return disks.by_type[0].free_bytes / MIB;
 }
 
-static void the_capacity_leaves_out_other_programs(void **state)
+static void the_capacity_leaves_out_other_programs(void **)
 {
     static const char data[MIB];
     const uint64_t empty_bytes = 1000 * MIB + DIRS * (uint64_t)LOCATION_BALLAST_BYTES;
 
-    (void)state;
     open_store();
     assert_int_equal(store_capacity_bytes(engine.store, 0), empty_bytes);
     assert_int_equal(engine_allocate(&engine, VOLUME), 0);
@@ -147,12 +144,11 @@ static void the_capacity_leaves_out_other_programs(void **state)
     assert_int_equal(store_capacity_bytes(engine.store, 1) / MIB, empty_bytes / MIB - 500);
 }
 
-static void the_capacity_includes_the_reserve_of_a_master(void **state)
+static void the_capacity_includes_the_reserve_of_a_master(void **)
 {
     static const char reserve[MIB] = {1};
     char path[VOLUME_PATH_MAX];
 
-    (void)state;
     open_store();
     uint64_t empty_bytes = store_capacity_bytes(engine.store, 0);
 
@@ -166,11 +162,10 @@ static void the_capacity_includes_the_reserve_of_a_master(void **state)
 }
 
 /* A check of the free space may come early, without the measurement that follows it in the maintenance. */
-static void the_capacity_stays_the_same_after_a_check(void **state)
+static void the_capacity_stays_the_same_after_a_check(void **)
 {
     static const char data[MIB];
 
-    (void)state;
     open_store();
     uint64_t empty_bytes = store_capacity_bytes(engine.store, 0);
 
@@ -183,26 +178,23 @@ static void the_capacity_stays_the_same_after_a_check(void **state)
     assert_int_equal(store_capacity_bytes(engine.store, 0), empty_bytes);
 }
 
-static void projects_without_quotas_count_once(void **state)
+static void projects_without_quotas_count_once(void **)
 {
-    (void)state;
     quotas[0].project = 1;
     quotas[1].project = 2;
     open_store();
     assert_int_equal(reported_free_mib(), 1000);
 }
 
-static void directories_of_one_project_count_once(void **state)
+static void directories_of_one_project_count_once(void **)
 {
-    (void)state;
     quotas[0] = quotas[1] = (struct figures){300, 200, 1};
     open_store();
     assert_int_equal(reported_free_mib(), 200);
 }
 
-static void equal_quotas_give_room_each(void **state)
+static void equal_quotas_give_room_each(void **)
 {
-    (void)state;
     quotas[0] = (struct figures){300, 200, 1};
     quotas[1] = (struct figures){300, 200, 2};
     open_store();
@@ -211,29 +203,26 @@ static void equal_quotas_give_room_each(void **state)
     assert_int_equal(store_disk_of(engine.store, 1), 0);
 }
 
-static void a_quota_of_another_kind_shows_in_the_figures(void **state)
+static void a_quota_of_another_kind_shows_in_the_figures(void **)
 {
-    (void)state;
     quotas[1] = (struct figures){300, 200, 0};
     open_store();
     assert_int_equal(store_space_of(engine.store, 1), 1);
 }
 
-static void quotas_give_no_more_than_their_disk_has(void **state)
+static void quotas_give_no_more_than_their_disk_has(void **)
 {
-    (void)state;
     quotas[0] = (struct figures){900, 800, 1};
     quotas[1] = (struct figures){900, 800, 2};
     open_store();
     assert_int_equal(reported_free_mib(), 1000);
 }
 
-static void the_ballast_takes_blocks_on_zfs(void **state)
+static void the_ballast_takes_blocks_on_zfs(void **)
 {
     char path[VOLUME_PATH_MAX];
     struct stat st;
 
-    (void)state;
     is_zfs = true;
     open_store();
     snprintf(path, sizeof path, "%s/" LOCATION_BALLAST_NAME, dirs[0]);
@@ -241,7 +230,7 @@ static void the_ballast_takes_blocks_on_zfs(void **state)
     assert_true((uint64_t)st.st_blocks * S_BLKSIZE >= LOCATION_BALLAST_BYTES);
 }
 
-static void the_table_of_mounts_names_the_pools(void **state)
+static void the_table_of_mounts_names_the_pools(void **)
 {
     static const char table[] = "/dev/sda1 / ext4 rw 0 0\n"
                                 "/dev/sdb /a btrfs rw 0 0\n"
@@ -255,7 +244,6 @@ static void the_table_of_mounts_names_the_pools(void **state)
     char *dir = tmpdir_new("mounts");
     char path[PATH_MAX], pool[16];
 
-    (void)state;
     snprintf(path, sizeof path, "%s/mounts", dir);
     assert_int_equal(disk_replace_file(path, table, sizeof table - 1), 0);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

@@ -280,9 +280,8 @@ static void contract(void **state)
 
 /* ---- memory ---- */
 
-static void memory_makes_room_for_what_is_expected(void **state)
+static void memory_makes_room_for_what_is_expected(void **)
 {
-    (void)state;
     for (unsigned width = 4; width <= 5; width++) {
         struct needle_map *map;
         struct needle_map_stats before, after;
@@ -298,9 +297,8 @@ static void memory_makes_room_for_what_is_expected(void **state)
 }
 
 /* The promise of the memory backend in bytes, at every size and not only at round ones. */
-static void __attribute__((unused)) memory_is_bounded_while_growing(void **state)
+static void __attribute__((unused)) memory_is_bounded_while_growing(void **)
 {
-    (void)state;
     struct needle_map *map;
     struct needle_map_stats s;
     double most = 0, sum = 0;
@@ -367,9 +365,8 @@ static void *race_reader(void *arg)
     return NULL;
 }
 
-static void memory_readers_see_whole_values(void **state)
+static void memory_readers_see_whole_values(void **)
 {
-    (void)state;
     struct race r = {0};
     pthread_t reader[2];
     assert_int_equal(epoch_new(&r.epoch), 0);
@@ -457,9 +454,8 @@ static char *ldb_made(const char *dir)
     return path;
 }
 
-static void leveldb_clean_close_is_trusted(void **state)
+static void leveldb_clean_close_is_trusted(void **)
 {
-    (void)state;
     char *dir = tmpdir_new("ldb");
     char *path = ldb_made(dir);
     for (int i = 0; i < 3; i++) {
@@ -476,9 +472,8 @@ static void leveldb_clean_close_is_trusted(void **state)
 }
 
 /* Closed before a commit with a checkpoint, or with something put after it: what is there is not what the checkpoint says. */
-static void leveldb_without_a_last_checkpoint_starts_empty(void **state)
+static void leveldb_without_a_last_checkpoint_starts_empty(void **)
 {
-    (void)state;
     for (int how = 0; how < 3; how++) {
         struct needle_map_checkpoint at;
         char *dir = tmpdir_new("ldb");
@@ -511,9 +506,8 @@ static void copy_folder(const char *from, const char *to)
     free(command);
 }
 
-static void leveldb_after_a_crash_starts_empty(void **state)
+static void leveldb_after_a_crash_starts_empty(void **)
 {
-    (void)state;
     char *dir = tmpdir_new("ldb");
     char *path = ldb_made(dir), *copy = tmpdir_path(dir, "copy.ldb");
     struct needle_map_checkpoint at;
@@ -580,9 +574,8 @@ static void damage_file(const char *path, enum damage how)
 }
 
 /* Whatever is done to a file of a closed database: each look-up tells the truth or fails, or the map says that it is empty. */
-static void leveldb_damage_is_never_an_absent_key(void **state)
+static void leveldb_damage_is_never_an_absent_key(void **)
 {
-    (void)state;
     static const struct {
         const char *start, *end;
         bool seen_at_open[DAMAGES];
@@ -636,9 +629,8 @@ static void leveldb_damage_is_never_an_absent_key(void **state)
 }
 
 /* Each of our own file calls around closing and opening fails in turn: what is opened afterwards is whole or empty. */
-static void leveldb_survives_any_failing_call(void **state)
+static void leveldb_survives_any_failing_call(void **)
 {
-    (void)state;
     for (int closing = 0; closing < 2; closing++) {
         unsigned empty = 0, whole = 0;
         for (uint64_t n = 1;; n++) {
@@ -684,9 +676,8 @@ static void leveldb_survives_any_failing_call(void **state)
 }
 
 /* A file, an unrelated folder, or another width where the database should be. */
-static void leveldb_takes_the_place_of_anything(void **state)
+static void leveldb_takes_the_place_of_anything(void **)
 {
-    (void)state;
     char *dir = tmpdir_new("ldb");
     char *path = tmpdir_path(dir, "1.ldb");
     struct needle_map_checkpoint at;

@@ -83,14 +83,13 @@ static void check_deeds(struct engine *e)
         }
 }
 
-static void are_what_they_were(void **state)
+static void are_what_they_were(void **)
 {
     char *base = tmpdir_new("odd"), *root = tmpdir_path(base, "disk"), *cut = tmpdir_path(base, "cut"), *idx, *ckp;
     struct store_options o;
     struct simdisk *sim;
     struct engine e;
 
-    (void)state;
     assert_int_equal(disk_mkdir(root), 0);
     sim = simdisk_new(root);
     simdisk_activate(sim);
@@ -144,7 +143,7 @@ void *realloc(void *p, size_t n)
 #endif
 
 /* The row of a record is all that says so at the next start, when a checkpoint vouches for the others. */
-static void no_record_without_its_row(void **state)
+static void no_record_without_its_row(void **)
 {
 #if OWN_REALLOC
     char *dir = tmpdir_new("rows");
@@ -168,17 +167,15 @@ static void no_record_without_its_row(void **state)
     engine_close(&e);
     tmpdir_free(dir);
 #endif
-    (void)state;
 }
 
 /* A record of that id would be one that covers dead bytes. */
-static void the_id_of_fillers_is_rejected(void **state)
+static void the_id_of_fillers_is_rejected(void **)
 {
     char *dir = tmpdir_new("filler");
     struct store_options o;
     struct engine e;
 
-    (void)state;
     engine_options(&o, dir);
     engine_open(&e, &o, 1);
     assert_int_equal(engine_allocate(&e, VOLUME), 0);

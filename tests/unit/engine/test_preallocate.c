@@ -172,9 +172,8 @@ static void a_vacuum_leaves_none(void **state)
     check(f, 20, LARGE_BYTES);
 }
 
-static int trim(struct volume *v, void *arg)
+static int trim(struct volume *v, void *)
 {
-    (void)arg;
     (void)volume_trim(v);
     return 0;
 }
@@ -228,9 +227,8 @@ static void a_full_one_gives_back_what_was_reserved(void **state)
 
 static _Atomic uint64_t said_free_bytes;
 
-static int statvfs_as_said(const char *path, struct statvfs *out)
+static int statvfs_as_said(const char *, struct statvfs *out)
 {
-    (void)path;
     *out = (struct statvfs){.f_frsize = 1, .f_blocks = 1u << 30, .f_bavail = said_free_bytes};
     return 0;
 }

@@ -160,9 +160,8 @@ static void asked_again_it_is_still_damaged(void **state)
 /* ---- one page was ---- */
 
 /* What brings the page back, none of which looks at the data in it. */
-static void by_get(struct fixture *f)
+static void by_get(struct fixture *)
 {
-    (void)f;
 }
 
 static void by_head(struct fixture *f)
@@ -689,9 +688,8 @@ static void a_vacuum_vouches_for_nothing(void **state)
 /* ---- another user's directory ---- */
 
 /* Fails as the kernel does for a user who neither owns a file nor may write to it. */
-static int all_there(void *addr, size_t bytes, unsigned char *vec)
+static int all_there(void *, size_t bytes, unsigned char *vec)
 {
-    (void)addr;
     memset(vec, 1, (bytes + PAGE - 1) / PAGE);
     return 0;
 }

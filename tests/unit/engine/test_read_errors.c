@@ -37,12 +37,11 @@ static int check(struct fixture *f, uint64_t key, size_t n)
     return engine_check(&f->e, fid_of(key), f->data, n);
 }
 
-static int look_only(struct fixture *f, uint64_t key, size_t n)
+static int look_only(struct fixture *f, uint64_t key, size_t)
 {
     struct engine_op op = {.kind = ENGINE_GET, .fid = fid_of(key), .read.meta_only = true};
     int rc;
 
-    (void)n;
     engine_start(&f->e, 0, &op);
     rc = engine_wait(&op);
     engine_release(&op);

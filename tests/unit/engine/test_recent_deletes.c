@@ -13,16 +13,14 @@
 
 static struct recent_deletes d;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     memset(&d, 0, sizeof d);
     return 0;
 }
 
-static void the_newest_of_a_key_counts(void **state)
+static void the_newest_of_a_key_counts(void **)
 {
-    (void)state;
     assert_int_equal(recent_deletes_at(NULL, 7), 0);
     assert_false(recent_deletes_after(NULL, 7, 0));
     assert_int_equal(recent_deletes_at(&d, 7), 0);
@@ -41,12 +39,11 @@ static void the_newest_of_a_key_counts(void **state)
 }
 
 /* Whatever was noted is never taken for something that is still in order. */
-static void what_is_forgotten_is_not_trusted(void **state)
+static void what_is_forgotten_is_not_trusted(void **)
 {
     static uint64_t last[20000];
     uint64_t seed = 20240611, wrong = 0, refused = 0;
 
-    (void)state;
     memset(last, 0, sizeof last);
     for (uint64_t now = 1; now <= 60000; now++) {
         uint64_t key = rand_mix64(seed += now) % 20000, look = rand_mix64(seed ^ now) % 20000, at = now - rand_mix64(now) % now;
@@ -62,9 +59,8 @@ static void what_is_forgotten_is_not_trusted(void **state)
 }
 
 /* As many as there are places are remembered for sure when they are spread, and those of one set are not mixed up. */
-static void a_few_are_remembered_exactly(void **state)
+static void a_few_are_remembered_exactly(void **)
 {
-    (void)state;
     for (uint64_t key = 1; key <= RECENT_DELETES_WAYS; key++)
         recent_deletes_note(&d, key, 1000 + key);
     for (uint64_t key = 1; key <= RECENT_DELETES_WAYS; key++)

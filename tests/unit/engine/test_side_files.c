@@ -76,9 +76,8 @@ static void run(const char *name, enum kind kind, enum needle_map_kind map)
     tmpdir_free(dir);
 }
 
-static void test_side_files(void **state)
+static void test_side_files(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         for (int kind = 0; kind < KINDS; kind++)
             for (int map = NEEDLE_MAP_MEMORY; map <= NEEDLE_MAP_LEVELDB; map++)

@@ -29,18 +29,16 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = LOG_ERROR + 1;
     assert_int_equal(rand_init(), 0);
     dir = tmpdir_new("store");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fault_remove();
     clock_set_ops(NULL);
     tmpdir_free(dir);
@@ -78,7 +76,7 @@ static void write_volume(const char *base, uint64_t keys, unsigned width)
 
 /* ---- new volumes ---- */
 
-static void test_allocate(void **state)
+static void test_allocate(void **)
 {
     struct replica_placement rp = {0, 1, 0};
     struct ttl ttl = {3, TTL_DAY};
@@ -89,7 +87,6 @@ static void test_allocate(void **state)
     struct stat st;
     size_t n;
 
-    (void)state;
     umask(0);
     assert_int_equal(store_allocate(s, 9, BYTES_LIT("pics"), rp, ttl, 0, 0, reason), 0);
     assert_int_equal(allocate(s, 9, ""), DFS_EEXIST);
@@ -122,12 +119,11 @@ static void test_allocate(void **state)
     free(dat);
 }
 
-static void test_allocate_refused(void **state)
+static void test_allocate_refused(void **)
 {
     struct store *s = vrig_open(dir);
     char reason[256];
 
-    (void)state;
     assert_int_equal(allocate(s, 0, ""), DFS_EINVAL);
     assert_int_equal(allocate(s, 1, "../x"), DFS_EINVAL);
     assert_int_equal(allocate(s, 1, "a/b"), DFS_EINVAL);
@@ -160,13 +156,12 @@ static void *let_go_when_first_is_closed(void *arg)
     return NULL;
 }
 
-static void test_stop_while_one_is_made(void **state)
+static void test_stop_while_one_is_made(void **)
 {
     struct late l = {.work.run = make_second};
     struct volume *second;
     pthread_t thread;
 
-    (void)state;
     fault_install(NULL);
     l.s = vrig_open(dir);
     assert_int_equal(allocate(l.s, 1, ""), 0);
@@ -187,13 +182,12 @@ static void test_stop_while_one_is_made(void **state)
     vrig_close(l.s);
 }
 
-static void test_slots_run_out(void **state)
+static void test_slots_run_out(void **)
 {
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b"), reason[256];
     struct store_options o;
     struct store *s;
 
-    (void)state;
     store_options_init(&o);
     o.dirs[0] = a;
     o.dirs[1] = b;
@@ -216,12 +210,11 @@ static void test_slots_run_out(void **state)
     free(b);
 }
 
-static void test_width_of_new_volumes(void **state)
+static void test_width_of_new_volumes(void **)
 {
     struct store *s;
     struct volume *v;
 
-    (void)state;
     write_volume("7", 3, 4);
     write_volume("8", 3, 4);
     s = vrig_open(dir);
@@ -249,13 +242,12 @@ static uint64_t blocks_of(const char *name)
     return (uint64_t)st.st_blocks * 512;
 }
 
-static void test_preallocation(void **state)
+static void test_preallocation(void **)
 {
     struct store *s;
     char reason[256];
     int id;
 
-    (void)state;
     fault_install(NULL);
     s = vrig_open(dir);
     assert_int_equal(store_allocate(s, 1, BYTES_NONE, no_copies, no_ttl, 3, 4 << 20, reason), 0);
@@ -298,11 +290,8 @@ static int room_statvfs(const char *path, struct statvfs *out)
     return rc;
 }
 
-static int room_fallocate(int fd, int mode, off_t pos, off_t bytes)
+static int room_fallocate(int, int, off_t, off_t bytes)
 {
-    (void)fd;
-    (void)mode;
-    (void)pos;
     (void)usleep(20000);
     if (atomic_fetch_sub(&room.free_bytes, bytes) >= bytes)
         return 0;
@@ -329,13 +318,12 @@ static void *grow_one(void *arg)
 }
 
 /* A master asks for several at once.  One that finds the room that another is about to take would fill the disk up. */
-static void test_preallocation_at_once(void **state)
+static void test_preallocation_at_once(void **)
 {
     struct growth all[4];
     char *own = tmpdir_new("room");
     struct store *s;
 
-    (void)state;
     room.ops = *disk_system_ops();
     room.ops.statvfs = room_statvfs;
     room.ops.fallocate = room_fallocate;
@@ -364,9 +352,8 @@ static void test_preallocation_at_once(void **state)
 }
 
 /* Each call of it fails once: either there is a volume, or nothing of one. */
-static void test_every_call_of_allocate_fails(void **state)
+static void test_every_call_of_allocate_fails(void **)
 {
-    (void)state;
     for (uint64_t nth = 1; nth < 60; nth++) {
         char *own = tmpdir_new("alloc");
         struct store *s;
@@ -409,12 +396,11 @@ static void test_every_call_of_allocate_fails(void **state)
 
 /* ---- volumes that go ---- */
 
-static void test_delete(void **state)
+static void test_delete(void **)
 {
     static const char *const files[] = {"7.dat", "7.idx", "7.vif", "7.ckp"};
     struct store *s;
 
-    (void)state;
     write_volume("7", 3, 5);
     write_volume("x_77", 3, 5);
     s = vrig_open(dir);
@@ -437,12 +423,11 @@ static void test_delete(void **state)
     vrig_close(s);
 }
 
-static void test_delete_that_fails(void **state)
+static void test_delete_that_fails(void **)
 {
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     write_volume("7", 3, 5);
     fault_install(NULL);
     s = vrig_open(dir);
@@ -455,12 +440,11 @@ static void test_delete_that_fails(void **state)
     vrig_close(s);
 }
 
-static void test_delete_collection(void **state)
+static void test_delete_collection(void **)
 {
     struct store *s;
     uint32_t deleted = 99;
 
-    (void)state;
     write_volume("a_1", 3, 5);
     write_volume("a_2", 3, 5);
     write_volume("b_3", 3, 5);
@@ -477,9 +461,8 @@ static void test_delete_collection(void **state)
     vrig_close(s);
 }
 
-static void test_unmount_and_mount(void **state)
+static void test_unmount_and_mount(void **)
 {
-    (void)state;
     for (int kind = NEEDLE_MAP_MEMORY; kind <= NEEDLE_MAP_LEVELDB; kind++) {
         struct store *s;
 
@@ -498,12 +481,11 @@ static void test_unmount_and_mount(void **state)
     }
 }
 
-static void test_broken_volume_is_mended(void **state)
+static void test_broken_volume_is_mended(void **)
 {
     struct rig_volume b;
     struct store *s;
 
-    (void)state;
     vrig_volume_init(&b, NEEDLE_V3, 5);
     vrig_put_n(&b, 1, 100);
     b.dat[0] = 9;
@@ -520,12 +502,11 @@ static void test_broken_volume_is_mended(void **state)
 
 /* ---- marks and limits ---- */
 
-static void test_mark_readonly(void **state)
+static void test_mark_readonly(void **)
 {
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     write_volume("7", 3, 5);
     s = vrig_open(dir);
     assert_int_equal(store_mark(s, 8, VOLUME_MARK_READONLY, true), DFS_ENOVOLUME);
@@ -551,12 +532,11 @@ static void test_mark_readonly(void **state)
     vrig_close(s);
 }
 
-static void test_mark_deletes_only(void **state)
+static void test_mark_deletes_only(void **)
 {
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     write_volume("7", 3, 5);
     s = vrig_open(dir);
     assert_int_equal(store_mark(s, 7, VOLUME_MARK_READONLY, true), 0);
@@ -580,13 +560,12 @@ static void test_mark_deletes_only(void **state)
 }
 
 /* A reason is of what holds now, and the gravest wins, in whatever order they came. */
-static void test_reasons(void **state)
+static void test_reasons(void **)
 {
     struct store *s;
     struct volume *v;
     struct volume_info info;
 
-    (void)state;
     write_volume("7", 3, 5);
     s = vrig_open(dir);
     v = store_get(s, 7);
@@ -616,7 +595,7 @@ static void test_reasons(void **state)
     vrig_close(s);
 }
 
-static void test_configure(void **state)
+static void test_configure(void **)
 {
     struct replica_placement rp = {0, 0, 1};
     struct store *s;
@@ -624,7 +603,6 @@ static void test_configure(void **state)
     size_t n;
     char *dat;
 
-    (void)state;
     write_volume("7", 3, 5);
     s = vrig_open(dir);
     assert_int_equal(store_configure(s, 7, rp), 0);
@@ -658,7 +636,7 @@ static void *mark_main(void *arg)
 }
 
 /* Both change the same small file.  While its disk takes its time, another folder's volumes do not wait with it. */
-static void test_a_mark_beside_another_change(void **state)
+static void test_a_mark_beside_another_change(void **)
 {
     struct store_options o;
     struct marking m[2] = {{.replication = true}, {0}};
@@ -666,7 +644,6 @@ static void test_a_mark_beside_another_change(void **state)
     struct store *s;
     char *a = dir, *b = tmpdir_new("other");
 
-    (void)state;
     write_volume("7", 3, 5);
     dir = b;
     write_volume("8", 3, 5);
@@ -703,20 +680,17 @@ static void test_a_mark_beside_another_change(void **state)
     tmpdir_free(b);
 }
 
-static int nothing(struct volume *v, void *arg)
+static int nothing(struct volume *, void *)
 {
-    (void)v;
-    (void)arg;
     return 0;
 }
 
-static void test_size_limit(void **state)
+static void test_size_limit(void **)
 {
     struct store *s;
     struct volume_info info;
     struct volume *v;
 
-    (void)state;
     write_volume("7", 30, 5);
     s = vrig_open(dir);
     v = store_get(s, 7);
@@ -826,7 +800,7 @@ static int delete_needle(struct rig_loop *l, uint32_t id, uint64_t key)
 }
 
 /* Deleting on a sealed volume appends to its index, and does not write over it. */
-static void test_delete_on_a_sealed_volume(void **state)
+static void test_delete_on_a_sealed_volume(void **)
 {
     struct rig_loop l;
     struct store *s;
@@ -835,7 +809,6 @@ static void test_delete_on_a_sealed_volume(void **state)
     char *idx, *idx_after;
     size_t n, n_after;
 
-    (void)state;
     write_volume("7", 30, 5);
     s = vrig_open(dir);
     loop_up(&l, s);
@@ -903,13 +876,12 @@ static void *run_look(void *arg)
     return NULL;
 }
 
-static void test_look_ups_beside_changes(void **state)
+static void test_look_ups_beside_changes(void **)
 {
     struct rig_loop l;
     struct store *s = vrig_open(dir);
     pthread_t thread;
 
-    (void)state;
     loop_up(&l, s);
     atomic_store(&looking, true);
     assert_int_equal(pthread_create(&thread, NULL, run_look, &l), 0);
@@ -930,9 +902,8 @@ static void test_look_ups_beside_changes(void **state)
 
 static atomic_int told;
 
-static void on_change(void *arg)
+static void on_change(void *)
 {
-    (void)arg;
     atomic_fetch_add(&told, 1);
 }
 
@@ -941,13 +912,12 @@ static void nop(struct rig_loop *l)
     finish(l);
 }
 
-static void test_changes_are_told(void **state)
+static void test_changes_are_told(void **)
 {
     struct rig_loop l;
     struct store *s = vrig_open(dir);
     int first;
 
-    (void)state;
     loop_up(&l, s);
     atomic_store(&told, 0);
     store_on_change(s, l.loop, on_change, NULL);
@@ -971,28 +941,25 @@ static void test_changes_are_told(void **state)
 
 static _Atomic uint64_t fake_now_s;
 
-static uint64_t fake_wall_ns(void *arg)
+static uint64_t fake_wall_ns(void *)
 {
-    (void)arg;
     return fake_now_s * 1000000000u;
 }
 
-static uint64_t real_mono_ns(void *arg)
+static uint64_t real_mono_ns(void *)
 {
     struct timespec ts;
 
-    (void)arg;
     clock_gettime(CLOCK_MONOTONIC, &ts);
     return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
 }
 
-static void real_sleep_ms(void *arg, uint64_t ms)
+static void real_sleep_ms(void *, uint64_t ms)
 {
-    (void)arg;
     usleep((useconds_t)ms * 1000);
 }
 
-static void test_ttl_volume_expires(void **state)
+static void test_ttl_volume_expires(void **)
 {
     static const struct clock_ops ops = {fake_wall_ns, real_mono_ns, real_sleep_ms, NULL};
     struct volume_info *infos;
@@ -1001,7 +968,6 @@ static void test_ttl_volume_expires(void **state)
     uint32_t count;
     struct volume_info info;
 
-    (void)state;
     vrig_volume_init(&b, NEEDLE_V3, 5);
     b.next_ns = clock_wall_ns();
     b.dat[2] = 30; /* 30 minutes */
@@ -1047,14 +1013,13 @@ static void expect_line(const char *text, const char *line)
         fail_msg("'%s' is not in:\n%s", line, text);
 }
 
-static void test_metrics(void **state)
+static void test_metrics(void **)
 {
     struct text_buffer t = {0};
     struct location_info l;
     char line[8192];
     struct store *s;
 
-    (void)state;
     write_volume("7", 3, 5);
     write_volume("pics_8", 3, 5);
     write_volume("pics_9", 3, 5);
@@ -1087,13 +1052,12 @@ static void test_metrics(void **state)
     vrig_close(s);
 }
 
-static void test_many_volumes(void **state)
+static void test_many_volumes(void **)
 {
     struct store_options o;
     struct store *s;
     char base[32];
 
-    (void)state;
     for (unsigned i = 1; i <= 300; i++) {
         snprintf(base, sizeof base, "%u", i * 7);
         write_volume(base, 1, 5);

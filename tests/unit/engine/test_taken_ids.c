@@ -18,16 +18,14 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("taken");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -52,7 +50,7 @@ static const char *what_is(struct store *s, uint32_t id)
     return what;
 }
 
-static void a_file_alone_keeps_its_id(void **state)
+static void a_file_alone_keeps_its_id(void **)
 {
     static const char tier[] = "{\"files\":[{\"backendType\":\"s3\",\"key\":\"k\"}],\"version\":3,\"datFileSize\":\"73400328\"}";
     static const struct {
@@ -73,7 +71,6 @@ static void a_file_alone_keeps_its_id(void **state)
     char reason[256], name[64];
     struct store *s;
 
-    (void)state;
     for (uint32_t i = 0; i < n; i++) {
         snprintf(name, sizeof name, "%s%u%s", files[i].front, 10 + i, files[i].suffix);
         vrig_write_file(dir, name, files[i].content, strlen(files[i].content));
@@ -100,12 +97,11 @@ static void a_file_alone_keeps_its_id(void **state)
 }
 
 /* Files that appeared or disappeared while the directory was in use. */
-static void the_directory_is_scanned_again(void **state)
+static void the_directory_is_scanned_again(void **)
 {
     char reason[256], *path = tmpdir_path(dir, "5.ec00");
     struct store *s = vrig_open(dir);
 
-    (void)state;
     vrig_write_file(dir, "5.ec00", "shard", 5);
     assert_int_equal(allocate(s, 5, reason), DFS_EEXIST);
     assert_non_null(what_is(s, 5));
@@ -132,7 +128,7 @@ static void write_volume(const char *base)
     vrig_volume_release(&b);
 }
 
-static void any_collection_is_served(void **state)
+static void any_collection_is_served(void **)
 {
     static const char *const names[][2] = {
         {"my photos", "my photos"}, {"ann@example.com", "ann@example.com"}, {"a=b+c", "a=b+c"}, {"\xd1\x84", "\xd1\x84"},
@@ -142,7 +138,6 @@ static void any_collection_is_served(void **state)
     char base[64], reason[256];
     struct store *s;
 
-    (void)state;
     for (uint32_t i = 0; i < ARRAY_LEN(names); i++) {
         snprintf(base, sizeof base, "%s_%u", names[i][0], i + 1);
         write_volume(base);
@@ -171,12 +166,11 @@ static void any_collection_is_served(void **state)
 }
 
 /* SeaweedFS would serve the shards: what is written to the .dat would be lost there, what was deleted from them would be back. */
-static void a_dat_beside_its_shards_is_only_read(void **state)
+static void a_dat_beside_its_shards_is_only_read(void **)
 {
     struct volume_info info;
     struct store *s;
 
-    (void)state;
     write_volume("7");
     write_volume("8");
     vrig_write_file(dir, "7.ecx", "index", 5);

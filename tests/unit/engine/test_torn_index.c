@@ -136,11 +136,10 @@ static void add(struct batch *b, const struct rig_volume *v, const struct torn *
         flush(b);
 }
 
-static void torn_rows_say_nothing_else(void **state)
+static void torn_rows_say_nothing_else(void **)
 {
     struct batch b = {.dir = tmpdir_new("torn")};
 
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     for (unsigned width = 4; width <= 5; width++) {
         struct rig_volume v;

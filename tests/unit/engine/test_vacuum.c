@@ -291,27 +291,24 @@ static void every_version_is_kept(void **state)
 
 static uint64_t wall_shift_ns;
 
-static uint64_t shifted_wall(void *arg)
+static uint64_t shifted_wall(void *)
 {
     struct timespec ts;
 
-    (void)arg;
     clock_gettime(CLOCK_REALTIME, &ts);
     return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec + __atomic_load_n(&wall_shift_ns, __ATOMIC_RELAXED);
 }
 
-static uint64_t real_mono(void *arg)
+static uint64_t real_mono(void *)
 {
     struct timespec ts;
 
-    (void)arg;
     clock_gettime(CLOCK_MONOTONIC, &ts);
     return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
 }
 
-static void real_sleep(void *arg, uint64_t ms)
+static void real_sleep(void *, uint64_t ms)
 {
-    (void)arg;
     usleep((useconds_t)ms * 1000);
 }
 
@@ -543,11 +540,10 @@ struct late_comer {
     int compact_rc, commit_rc, cleanup_rc;
 };
 
-static int come_late(void *arg, uint64_t bytes)
+static int come_late(void *arg, uint64_t)
 {
     struct late_comer *l = arg;
 
-    (void)bytes;
     if (l->compact_rc != 0)
         return 0;
     l->compact_rc = store_vacuum_compact(l->e->store, VOLUME, 22, NULL, NULL, NULL);
@@ -572,10 +568,8 @@ static void a_run_under_way_is_left_alone(void **state)
     check_all(f);
 }
 
-static int give_up_at_once(void *arg, uint64_t bytes)
+static int give_up_at_once(void *, uint64_t)
 {
-    (void)arg;
-    (void)bytes;
     return 1;
 }
 
@@ -599,11 +593,10 @@ struct stopped_run {
 };
 
 /* Goes on copying until the stop has begun. */
-static int until_the_stop(void *arg, uint64_t bytes)
+static int until_the_stop(void *arg, uint64_t)
 {
     struct stopped_run *x = arg;
 
-    (void)bytes;
     atomic_store(&x->copying, true);
     while (!atomic_load(&x->e->store->shared.stopping))
         clock_sleep_ms(1);

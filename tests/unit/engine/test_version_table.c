@@ -194,9 +194,8 @@ static void the_table_of_another_history_is_not_trusted(void **state)
     tmpdir_free(backup);
 }
 
-static int write_during_scrub(void *fixture, uint64_t bytes)
+static int write_during_scrub(void *fixture, uint64_t)
 {
-    (void)bytes;
     put_keys(fixture, KEYS - 1, KEYS - 1);
     return engine_put(&((struct fixture *)fixture)->e, fid_of(KEYS - 1), "changed", 7);
 }

@@ -18,17 +18,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = LOG_ERROR + 1;
     dir = tmpdir_new("index");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fault_remove();
     tmpdir_free(dir);
     return 0;
@@ -94,11 +92,10 @@ static void expect_keys(struct store *s, uint64_t last)
             fail_msg("key %u is not there", (unsigned)key);
 }
 
-static void test_rows_are_appended(void **state)
+static void test_rows_are_appended(void **)
 {
     struct store *s;
 
-    (void)state;
     write_volume(3);
     s = vrig_open(dir);
     append(s, 4, 1000);
@@ -111,13 +108,12 @@ static void test_rows_are_appended(void **state)
 }
 
 /* A row that cannot be written waits; the request is on the disk all the same. */
-static void test_rows_that_cannot_be_written_wait(void **state)
+static void test_rows_that_cannot_be_written_wait(void **)
 {
     struct store *s;
     struct volume *v;
     struct volume_info info;
 
-    (void)state;
     for (int tear = 0; tear < 2; tear++) {
         write_volume(3);
         fault_install(NULL); /* before the files are opened, so that it knows their names */
@@ -144,12 +140,11 @@ static void test_rows_that_cannot_be_written_wait(void **state)
 }
 
 /* Lost at the end: found in the .dat at the next opening. */
-static void test_rows_that_never_got_written(void **state)
+static void test_rows_that_never_got_written(void **)
 {
     struct store *s;
     struct volume_info info;
 
-    (void)state;
     write_volume(3);
     fault_install(NULL);
     s = vrig_open(dir);
@@ -168,12 +163,11 @@ static void test_rows_that_never_got_written(void **state)
     assert_true(vrig_tiles(dir, "7", NEEDLE_V3, 5));
 }
 
-static void test_too_many_rows_wait(void **state)
+static void test_too_many_rows_wait(void **)
 {
     struct volume *v = calloc(1, sizeof *v);
     struct idx_row row = {1, {1}, 8};
 
-    (void)state;
     assert_non_null(v);
     v->idx_fd = -1;
     v->offset_width = 5;
@@ -185,12 +179,11 @@ static void test_too_many_rows_wait(void **state)
 }
 
 /* A batch that may begin may end, too: its records are on the disk when their rows are added. */
-static void test_a_batch_reaches_the_bound_of_waiting_rows(void **state)
+static void test_a_batch_reaches_the_bound_of_waiting_rows(void **)
 {
     struct volume *v = calloc(1, sizeof *v);
     struct idx_row row = {1, {1}, 8};
 
-    (void)state;
     assert_non_null(v);
     v->idx_fd = -1;
     v->offset_width = 5;
@@ -206,7 +199,7 @@ static void test_a_batch_reaches_the_bound_of_waiting_rows(void **state)
 
 /* ---- checkpoints ---- */
 
-static void test_checkpoint_file(void **state)
+static void test_checkpoint_file(void **)
 {
     struct volume_checkpoint c = {.idx_bytes = 17, .dat_bytes = 48, .last_append_ns = 5, .idx_crc = 0xdeadbeef, .revision = 3,
                                   .offset_width = 5, .version = 3, .damaged = true};
@@ -214,7 +207,6 @@ static void test_checkpoint_file(void **state)
     char *base = tmpdir_path(dir, "7"), *file;
     size_t n;
 
-    (void)state;
     assert_int_equal(volume_checkpoint_read(base, &got), DFS_ENOTFOUND);
     assert_int_equal(volume_checkpoint_write(base, &c), 0);
     assert_int_equal(volume_checkpoint_read(base, &got), 0);
@@ -241,9 +233,8 @@ static void test_checkpoint_file(void **state)
     free(base);
 }
 
-static int checkpoint_on_writer(struct volume *v, void *arg)
+static int checkpoint_on_writer(struct volume *v, void *)
 {
-    (void)arg;
     return volume_index_checkpoint(v);
 }
 
@@ -264,14 +255,13 @@ static void read_checkpoint(struct volume_checkpoint *c)
     free(base);
 }
 
-static void test_checkpoint_covers_what_is_there(void **state)
+static void test_checkpoint_covers_what_is_there(void **)
 {
     struct volume_checkpoint c;
     struct store *s;
     size_t n;
     char *idx;
 
-    (void)state;
     write_volume(3);
     s = vrig_open(dir);
     append(s, 4, 50);
@@ -289,13 +279,12 @@ static void test_checkpoint_covers_what_is_there(void **state)
 }
 
 /* Order: .dat synced, .idx synced, then the promise; nothing synced is no promise. */
-static void test_no_checkpoint_without_syncs(void **state)
+static void test_no_checkpoint_without_syncs(void **)
 {
     static const char *const files[] = {"7.dat", "7.idx"};
     struct volume_checkpoint before, after;
     struct volume_info info;
 
-    (void)state;
     for (int which = 0; which < 2; which++) {
         struct store *s;
 
@@ -321,9 +310,8 @@ static void test_no_checkpoint_without_syncs(void **state)
 }
 
 /* Each call of a checkpoint may fail: the volume opens the same afterwards. */
-static void test_every_call_of_a_checkpoint_fails(void **state)
+static void test_every_call_of_a_checkpoint_fails(void **)
 {
-    (void)state;
     for (uint64_t nth = 1; nth < 40; nth++) {
         struct store *s;
         int id, rc;
@@ -347,13 +335,12 @@ static void test_every_call_of_a_checkpoint_fails(void **state)
     fail_msg("it never succeeded");
 }
 
-static void test_leveldb_replays_only_what_is_new(void **state)
+static void test_leveldb_replays_only_what_is_new(void **)
 {
     struct store *s;
     struct volume *v;
     uint64_t replayed;
 
-    (void)state;
     write_volume(25000);
     s = vrig_open_kind(dir, NEEDLE_MAP_LEVELDB);
     v = store_get(s, 7);

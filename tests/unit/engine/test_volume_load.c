@@ -22,17 +22,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     dir = tmpdir_new("load");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -75,13 +73,12 @@ static void remove_file(const char *name)
     free(path);
 }
 
-static void test_key_sorted_index(void **state)
+static void test_key_sorted_index(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     unsigned char before[32], after[32];
 
-    (void)state;
     vrig_volume_init(&b, NEEDLE_V3, 5);
     for (uint64_t key = N; key >= 1; key--)
         vrig_put_n(&b, key, SIZE(key));
@@ -132,26 +129,23 @@ static void fixed_index(bool by_key)
     vrig_volume_release(&b);
 }
 
-static void test_fixed_index_by_key(void **state)
+static void test_fixed_index_by_key(void **)
 {
-    (void)state;
     fixed_index(true);
 }
 
-static void test_fixed_index_by_offset(void **state)
+static void test_fixed_index_by_offset(void **)
 {
-    (void)state;
     fixed_index(false);
 }
 
 /* Rows (id, 0, -1): the id is deleted, and its old records must not come back from gaps. */
-static void test_tombstone_without_place(void **state)
+static void test_tombstone_without_place(void **)
 {
     static const uint64_t gone[] = {5, 6};
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_add_row(&b, 5, 0, IDX_SIZE_TOMBSTONE); /* its put has a row */
     memmove(&b.rows[5], &b.rows[6], (b.count - 6) * sizeof *b.rows);
@@ -164,13 +158,12 @@ static void test_tombstone_without_place(void **state)
 }
 
 /* Written again after such a tombstone, and the row of that was lost. */
-static void test_put_after_tombstone_without_place(void **state)
+static void test_put_after_tombstone_without_place(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     char old[50] = "old";
 
-    (void)state;
     vrig_volume_init(&b, NEEDLE_V3, 5);
     vrig_put(&b, 9, RIG_COOKIE, old, sizeof old);
     vrig_add_row(&b, 9, 0, IDX_SIZE_TOMBSTONE);
@@ -188,13 +181,12 @@ static void test_put_after_tombstone_without_place(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_cookie_zero_tombstone_in_tail(void **state)
+static void test_cookie_zero_tombstone_in_tail(void **)
 {
     static const uint64_t gone[] = {11, 12, 13};
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_delete(&b, 11, NEEDLE_COOKIE_BATCH_DELETE, 0);
     vrig_drop_row(&b);
@@ -242,22 +234,20 @@ static void tombstone_row_torn(enum behind_torn behind, uint32_t cookie, uint32_
     vrig_volume_release(&b);
 }
 
-static void test_tombstone_row_torn_to_zero(void **state)
+static void test_tombstone_row_torn_to_zero(void **)
 {
-    (void)state;
     for (enum behind_torn behind = 0; behind < BEHIND_KINDS; behind++) {
         tombstone_row_torn(behind, RIG_COOKIE, 1234);
         tombstone_row_torn(behind, NEEDLE_COOKIE_BATCH_DELETE, 0);
     }
 }
 
-static void test_empty_file_in_tail(void **state)
+static void test_empty_file_in_tail(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     struct store *s;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_put(&b, 1000, RIG_COOKIE, "", 0);
     vrig_drop_row(&b);
@@ -299,9 +289,8 @@ static void torn_tail(uint8_t version, unsigned width, bool with_row)
     vrig_volume_release(&b);
 }
 
-static void test_torn_tail(void **state)
+static void test_torn_tail(void **)
 {
-    (void)state;
     torn_tail(NEEDLE_V3, 5, true);
     torn_tail(NEEDLE_V3, 5, false);
     torn_tail(NEEDLE_V3, 4, true);
@@ -310,7 +299,7 @@ static void test_torn_tail(void **state)
     torn_tail(NEEDLE_V1, 4, true);
 }
 
-static void test_zero_tail(void **state)
+static void test_zero_tail(void **)
 {
     static const char zeros[9000];
     struct rig_volume b;
@@ -318,7 +307,6 @@ static void test_zero_tail(void **state)
     struct store *s;
     uint64_t end;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     end = b.dat_bytes;
     vrig_append(&b, zeros, sizeof zeros);
@@ -336,14 +324,13 @@ static void test_zero_tail(void **state)
 }
 
 /* A byte in the last record's data, which has no row: torn.  With a row: it was whole once, and stays. */
-static void test_flip_in_last(void **state)
+static void test_flip_in_last(void **)
 {
     static const uint64_t gone[] = {N};
     struct rig_volume b;
     struct volume_info info;
     uint64_t last;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     last = needle_offset_bytes(b.rows[N - 1].offset);
     b.dat[last + 40] ^= 1;
@@ -366,13 +353,12 @@ static void test_flip_in_last(void **state)
 
 /* ---- damage in the middle, the index missing ---- */
 
-static void test_missing_index(void **state)
+static void test_missing_index(void **)
 {
     static const uint64_t gone[] = {2, 30};
     struct rig_volume b;
     struct volume_info with, without;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_delete(&b, 2, RIG_COOKIE, 99);
     vrig_put_n(&b, 4, SIZE(4));
@@ -389,14 +375,13 @@ static void test_missing_index(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_header_destroyed_without_index(void **state)
+static void test_header_destroyed_without_index(void **)
 {
     static const uint64_t gone[] = {20};
     struct rig_volume b;
     struct volume_info info;
     unsigned char before[32], after[32];
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     memset(b.dat + needle_offset_bytes(b.rows[19].offset), 0xff, 40);
     b.count = 0;
@@ -411,14 +396,13 @@ static void test_header_destroyed_without_index(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_header_destroyed_with_index(void **state)
+static void test_header_destroyed_with_index(void **)
 {
     static const uint64_t gone[] = {20};
     struct rig_volume b;
     struct volume_info info;
     unsigned char before[2][32], after[2][32];
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     memset(b.dat + needle_offset_bytes(b.rows[19].offset), 0xff, 40);
     vrig_write(&b, dir, "7", true);
@@ -432,13 +416,12 @@ static void test_header_destroyed_with_index(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_flip_in_middle_without_index(void **state)
+static void test_flip_in_middle_without_index(void **)
 {
     static const uint64_t gone[] = {20, 21};
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     b.dat[needle_offset_bytes(b.rows[19].offset) + 50] ^= 4;
     b.dat[needle_offset_bytes(b.rows[20].offset) + 50] ^= 4;
@@ -453,14 +436,13 @@ static void test_flip_in_middle_without_index(void **state)
 }
 
 /* A page that was lost. */
-static void test_zero_page_in_dat(void **state)
+static void test_zero_page_in_dat(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     uint64_t gone[N];
     size_t gone_count = 0;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     memset(b.dat + 4096, 0, 4096);
     for (uint32_t i = 0; i < N; i++) {
@@ -502,9 +484,8 @@ static void expect_no_evil(const uint64_t *gone, size_t gone_count)
     vrig_close(s);
 }
 
-static void test_blob_with_a_volume_inside(void **state)
+static void test_blob_with_a_volume_inside(void **)
 {
-    (void)state;
     for (int damage = 0; damage < 6; damage++) {
         for (int round = 0; round < 4; round++) {
             int where = round & 1;      /* in the middle, last */
@@ -546,12 +527,11 @@ static void test_blob_with_a_volume_inside(void **state)
 }
 
 /* The same blob, torn at each of its records' ends and elsewhere: what was inside is not served. */
-static void test_torn_blob_with_a_volume_inside(void **state)
+static void test_torn_blob_with_a_volume_inside(void **)
 {
     struct rig_volume b, inner;
     uint64_t pos;
 
-    (void)state;
     inner_volume(&inner);
     build(&b, NEEDLE_V3, 5);
     pos = vrig_put(&b, 500, RIG_COOKIE, inner.dat, inner.dat_bytes);
@@ -575,12 +555,11 @@ static void test_torn_blob_with_a_volume_inside(void **state)
 
 /* ---- rows that are wrong ---- */
 
-static void test_rows_past_the_end(void **state)
+static void test_rows_past_the_end(void **)
 {
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_add_row(&b, 900, b.dat_bytes, 100);
     vrig_add_row(&b, 901, (uint64_t)1 << 39, 100);
@@ -592,12 +571,11 @@ static void test_rows_past_the_end(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_duplicate_rows(void **state)
+static void test_duplicate_rows(void **)
 {
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     for (uint32_t i = 0; i < N; i += 3)
         vrig_add_row(&b, b.rows[i].key, needle_offset_bytes(b.rows[i].offset), b.rows[i].size);
@@ -609,9 +587,8 @@ static void test_duplicate_rows(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_wrong_size(void **state)
+static void test_wrong_size(void **)
 {
-    (void)state;
     for (int delta = -64; delta <= 64; delta += 8) {
         for (uint32_t i = 0; i < N; i += N - 1) {
             struct rig_volume b;
@@ -633,9 +610,8 @@ static void test_wrong_size(void **state)
     }
 }
 
-static void test_partial_row(void **state)
+static void test_partial_row(void **)
 {
-    (void)state;
     for (unsigned cut = 1; cut <= 40; cut++) {
         struct rig_volume b;
         struct volume_info info;
@@ -656,12 +632,11 @@ static void test_partial_row(void **state)
 }
 
 /* Pages of an index that were lost, at every offset of a row. */
-static void test_zeros_in_index(void **state)
+static void test_zeros_in_index(void **)
 {
     static const uint64_t gone[] = {4};
     static const char zeros[8192];
 
-    (void)state;
     for (unsigned from = 0; from <= 17 * 5; from++) {
         for (unsigned n = 5; n < 17 * 20; n += 31) {
             struct rig_volume b;
@@ -687,12 +662,11 @@ static void test_zeros_in_index(void **state)
 }
 
 /* Sectors of it that hold anything. */
-static void test_garbage_in_index(void **state)
+static void test_garbage_in_index(void **)
 {
     static const uint64_t gone[] = {4};
     uint32_t r = 12345;
 
-    (void)state;
     for (unsigned round = 0; round < 400; round++) {
         if (!vrig_is_tried())
             continue;
@@ -722,12 +696,11 @@ static void test_garbage_in_index(void **state)
 }
 
 /* Rows that say id A for a record of id B (a torn page again): the record decides. */
-static void test_index_of_another_volume(void **state)
+static void test_index_of_another_volume(void **)
 {
     struct rig_volume b, other;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_volume_init(&other, NEEDLE_V3, 5);
     for (uint64_t key = 100; key < 130; key++)
@@ -742,9 +715,8 @@ static void test_index_of_another_volume(void **state)
 
 /* ---- how wide? ---- */
 
-static void test_width_without_vif(void **state)
+static void test_width_without_vif(void **)
 {
-    (void)state;
     for (unsigned width = 4; width <= 5; width++) {
         for (unsigned count = 1; count <= N; count += 13) {
             struct rig_volume b;
@@ -768,13 +740,12 @@ static void test_width_without_vif(void **state)
     }
 }
 
-static void test_vif_with_the_wrong_width(void **state)
+static void test_vif_with_the_wrong_width(void **)
 {
     static const char vif[] = "{\"version\": 3, \"bytesOffset\": 5}";
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     build(&b, NEEDLE_V3, 4);
     vrig_write(&b, dir, "7", false);
     vrig_write_file(dir, "7.vif", vif, sizeof vif - 1);
@@ -786,12 +757,11 @@ static void test_vif_with_the_wrong_width(void **state)
 
 /* ---- one bad volume is one bad volume ---- */
 
-static void test_stumps(void **state)
+static void test_stumps(void **)
 {
     static const char *const names[] = {"7.dat", "7.idx", "7.vif", "7.ckp", "7.cpd", "7.cpx", "7.cpc", "vol_dir.uuid"};
     static const char zeros[8];
 
-    (void)state;
     for (size_t which = 0; which < sizeof names / sizeof *names; which++) {
         for (size_t n = 0; n <= 8; n++) {
             struct rig_volume b, other;
@@ -827,14 +797,13 @@ static void test_stumps(void **state)
     }
 }
 
-static void test_unknown_version(void **state)
+static void test_unknown_version(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     struct store *s;
     unsigned char before[32], after[32];
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     b.dat[0] = 9;
     vrig_write(&b, dir, "7", true);
@@ -851,9 +820,8 @@ static void test_unknown_version(void **state)
 
 /* Every byte of a small volume's .dat flipped, with and without the index: no crash, every other needle served, and what is
  * served is right. */
-static void test_every_byte_flipped(void **state)
+static void test_every_byte_flipped(void **)
 {
-    (void)state;
     for (int with_index = 0; with_index < 2; with_index++) {
         struct rig_volume b;
 
@@ -896,9 +864,8 @@ static void test_every_byte_flipped(void **state)
 
 /* ---- dead bytes in the middle ---- */
 
-static void test_dead_bytes_are_covered(void **state)
+static void test_dead_bytes_are_covered(void **)
 {
-    (void)state;
     for (size_t n = 40; n < 400; n += 56) {
         for (int kind = 0; kind < 2; kind++) {
             struct rig_volume b;
@@ -946,9 +913,8 @@ static void write_first_checkpoint(void)
 
 /* What a power cut leaves of a batch that nobody was told of: sectors of it, in any selection.  The volume goes on, and no id that
  * was there before is touched. */
-static void test_torn_batch(void **state)
+static void test_torn_batch(void **)
 {
-    (void)state;
     for (unsigned seed = 1; seed <= 150; seed++) {
         if (!vrig_is_tried())
             continue;
@@ -1004,13 +970,12 @@ static void test_torn_batch(void **state)
 
 /* ---- numbers and checkpoints ---- */
 
-static void test_numbers_do_not_change(void **state)
+static void test_numbers_do_not_change(void **)
 {
     struct rig_volume b;
     struct volume_info first, second;
     struct store *s;
 
-    (void)state;
     vrig_volume_init(&b, NEEDLE_V3, 5);
     for (uint64_t key = 1; key <= 10; key++)
         vrig_put_n(&b, key, 100);
@@ -1033,14 +998,13 @@ static void test_numbers_do_not_change(void **state)
     vrig_volume_release(&b);
 }
 
-static void test_checkpoint_of_other_files(void **state)
+static void test_checkpoint_of_other_files(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     size_t ckp_bytes;
     char *ckp;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_write(&b, dir, "7", true);
     expect(NULL, 0, &info);
@@ -1059,14 +1023,13 @@ static void test_checkpoint_of_other_files(void **state)
 }
 
 /* Rows that were appended behind a checkpoint and a torn one behind those. */
-static void test_damage_behind_a_checkpoint(void **state)
+static void test_damage_behind_a_checkpoint(void **)
 {
     struct rig_volume b;
     struct volume_info info;
     size_t ckp_bytes;
     char *ckp;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_write(&b, dir, "7", true);
     expect(NULL, 0, &info);
@@ -1088,13 +1051,12 @@ static void test_damage_behind_a_checkpoint(void **state)
 
 /* More of them than of the volume, and nobody's.  They are left where they are; the checkpoint that then covers them is no reason to
  * give up the volume one start later. */
-static void test_unknown_bytes_at_the_end(void **state)
+static void test_unknown_bytes_at_the_end(void **)
 {
     static char junk[1 << 20];
     struct rig_volume b;
     struct volume_info info;
 
-    (void)state;
     for (size_t i = 0; i < sizeof junk; i++)
         junk[i] = (char)(i * 37 % 251 + 1);
     build(&b, NEEDLE_V3, 5);
@@ -1107,7 +1069,7 @@ static void test_unknown_bytes_at_the_end(void **state)
 }
 
 /* A big record is checked in pieces, and torn like any other. */
-static void test_large_record(void **state)
+static void test_large_record(void **)
 {
     const size_t big = 5u << 20;
     struct rig_volume b;
@@ -1115,7 +1077,6 @@ static void test_large_record(void **state)
     uint64_t pos;
     struct store *s;
 
-    (void)state;
     build(&b, NEEDLE_V3, 5);
     vrig_put_n(&b, 300, big);
     pos = vrig_put_n(&b, 301, big);

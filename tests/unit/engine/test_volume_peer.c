@@ -24,17 +24,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
     dir = tmpdir_new("peer");
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tmpdir_free(dir);
     return 0;
 }
@@ -185,20 +183,18 @@ static const char *const sound_fixtures[] = {
     "v2-collection", "v2-vacuumed", "flipped-byte",
 };
 
-static void test_sound_fixtures(void **state)
+static void test_sound_fixtures(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof sound_fixtures / sizeof *sound_fixtures; i++) {
         load_fixture(sound_fixtures[i], true, NEEDLE_MAP_MEMORY);
         load_fixture(sound_fixtures[i], true, NEEDLE_MAP_LEVELDB);
     }
 }
 
-static void test_damaged_fixtures(void **state)
+static void test_damaged_fixtures(void **)
 {
     static const char *const names[] = {"torn-tail", "idx-missing", "idx-short"};
 
-    (void)state;
     for (size_t i = 0; i < 3; i++) {
         load_fixture(names[i], false, NEEDLE_MAP_MEMORY);
         load_fixture(names[i], false, NEEDLE_MAP_LEVELDB);
@@ -206,9 +202,8 @@ static void test_damaged_fixtures(void **state)
 }
 
 /* The index of the .dat alone must say the same as the one that SeaweedFS wrote. */
-static void test_fixtures_without_index(void **state)
+static void test_fixtures_without_index(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof sound_fixtures / sizeof *sound_fixtures; i++) {
         char folder[256], path[512];
         char *own = tmpdir_new("fixture"), *saved = dir;

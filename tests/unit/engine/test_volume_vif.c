@@ -18,13 +18,12 @@ static int parse(const char *text, struct volume_vif *out)
     return volume_vif_parse(bytes_str(text), out);
 }
 
-static void test_as_the_peer_writes_it(void **state)
+static void test_as_the_peer_writes_it(void **)
 {
     struct volume_vif v;
     size_t n;
     char *text = vrig_read_file("tests/fixtures/volumes/ttl-8y", "7.vif", &n);
 
-    (void)state;
     assert_non_null(text);
     assert_int_equal(volume_vif_parse(bytes_of(text, n), &v), 0);
     assert_true(v.present);
@@ -37,11 +36,10 @@ static void test_as_the_peer_writes_it(void **state)
     free(text);
 }
 
-static void test_values(void **state)
+static void test_values(void **)
 {
     struct volume_vif v;
 
-    (void)state;
     assert_int_equal(parse("{}", &v), 0);
     assert_int_equal(v.offset_width, 0);
     assert_int_equal(parse("\xef\xbb\xbf" "{\"readOnly\": true}\r\n", &v), 0); /* mended with an editor */
@@ -58,7 +56,7 @@ static void test_values(void **state)
     assert_true(v.erasure_coded);
 }
 
-static void test_refused(void **state)
+static void test_refused(void **)
 {
     static const char *const bad[] = {
         "", "[]", "null", "{", "{\"bytesOffset\":6}", "{\"bytesOffset\":-1}", "{\"version\":300}", "{\"readOnly\":1}",
@@ -66,7 +64,6 @@ static void test_refused(void **state)
         "{\"bytesOffset\":5} trailing", "{\"expireAtSec\":\"-5\"}", "{\"bytesOffset\":5,\"bytesOffset\":4}",
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         struct volume_vif v = {.version = 99};
 
@@ -76,12 +73,11 @@ static void test_refused(void **state)
     }
 }
 
-static void test_missing_and_empty(void **state)
+static void test_missing_and_empty(void **)
 {
     char *dir = tmpdir_new("vif"), *path = tmpdir_path(dir, "7.vif");
     struct volume_vif v = {.version = 99};
 
-    (void)state;
     assert_int_equal(volume_vif_read(path, &v), 0);
     assert_false(v.present);
     assert_int_equal(v.version, 0);
@@ -94,7 +90,7 @@ static void test_missing_and_empty(void **state)
     tmpdir_free(dir);
 }
 
-static void test_written_again(void **state)
+static void test_written_again(void **)
 {
     static const char old[] = "{\"version\":3,\"bytesOffset\":5,\"blockSize\":\"77\",\"ecShardConfig\":{\"dataShards\":10},"
                               "\"files\":[{\"a\":1}]}";
@@ -102,7 +98,6 @@ static void test_written_again(void **state)
     struct volume_vif v;
     size_t n;
 
-    (void)state;
     vrig_write_file(dir, "7.vif", old, strlen(old));
     assert_int_equal(volume_vif_read(path, &v), 0);
     v.read_only = true;
@@ -136,14 +131,13 @@ static char *protected_file(const char *dir, struct volume_vif *v, size_t *n)
     return vrig_read_file(dir, "7.vif", n);
 }
 
-static void test_every_flipped_bit_is_corrected(void **state)
+static void test_every_flipped_bit_is_corrected(void **)
 {
     char *dir = tmpdir_new("vif");
     struct volume_vif written, v;
     size_t n;
     char *text = protected_file(dir, &written, &n);
 
-    (void)state;
     for (size_t at = 0; at < n; at++) {
         char right = text[at];
 
@@ -159,14 +153,13 @@ static void test_every_flipped_bit_is_corrected(void **state)
     tmpdir_free(dir);
 }
 
-static void test_an_edited_file_is_used_unverified(void **state)
+static void test_an_edited_file_is_used_unverified(void **)
 {
     char *dir = tmpdir_new("vif");
     struct volume_vif v;
     size_t n;
     char *text = protected_file(dir, &v, &n);
 
-    (void)state;
     memcpy(strstr(text, "002"), "010", 3);
     assert_int_equal(volume_vif_parse(bytes_of(text, n), &v), 0);
     assert_int_equal(v.integrity, JSON_EDITED);

@@ -123,9 +123,8 @@ static bool visit(struct bench *b, struct visitor *v, atomic_uint *clock, uint64
 
 /* ---- the window ---- */
 
-static void dirty_bytes_are_what_is_written_and_not_flushed(void **state)
+static void dirty_bytes_are_what_is_written_and_not_flushed(void **)
 {
-    (void)state;
     struct bench b;
     bench_open(&b, false, 60000);
     write_bytes(&b, 1000);
@@ -153,9 +152,8 @@ static void dirty_bytes_are_what_is_written_and_not_flushed(void **state)
     bench_close(&b);
 }
 
-static void whole_steps_are_started_at_once_and_waited_for_late(void **state)
+static void whole_steps_are_started_at_once_and_waited_for_late(void **)
 {
-    (void)state;
     struct bench b;
     bench_open(&b, false, 60000);
     write_bytes(&b, MB - 4096);
@@ -175,9 +173,8 @@ static void whole_steps_are_started_at_once_and_waited_for_late(void **state)
     bench_close(&b);
 }
 
-static void old_bytes_are_flushed_however_few(void **state)
+static void old_bytes_are_flushed_however_few(void **)
 {
-    (void)state;
     for (int datasync = 0; datasync < 2; datasync++) {
         struct bench b;
         bench_open(&b, datasync, 20);
@@ -197,9 +194,8 @@ static void write_and_await_writeback(struct bench *b, uint64_t n)
     EVENTUALLY(stats(b).dirty_bytes == 0);
 }
 
-static void the_device_is_flushed_after_each_half_window(void **state)
+static void the_device_is_flushed_after_each_half_window(void **)
 {
-    (void)state;
     struct bench b;
     bench_open(&b, false, 1);
     for (unsigned flushes = 0; flushes < 2; flushes++) {
@@ -217,9 +213,8 @@ static void the_device_is_flushed_after_each_half_window(void **state)
 }
 
 /* In `paced` mode only an fdatasync makes bytes clean. */
-static void windows_are_closed_with_fdatasync(void **state)
+static void windows_are_closed_with_fdatasync(void **)
 {
-    (void)state;
     struct bench b;
     bench_open(&b, true, 60000);
     write_bytes(&b, 3 * MB);
@@ -233,9 +228,8 @@ static void windows_are_closed_with_fdatasync(void **state)
     bench_close(&b);
 }
 
-static void many_files_share_one_window(void **state)
+static void many_files_share_one_window(void **)
 {
-    (void)state;
     struct bench b;
     struct writeback_file files[20];
     int fds[20];
@@ -263,9 +257,8 @@ static void many_files_share_one_window(void **state)
 
 /* ---- the gate ---- */
 
-static void gate_opens_in_order(void **state)
+static void gate_opens_in_order(void **)
 {
-    (void)state;
     struct bench b;
     struct visitor v[40];
     atomic_uint clock = 0;
@@ -298,9 +291,8 @@ static void gate_opens_in_order(void **state)
     bench_close(&b);
 }
 
-static void who_has_begun_comes_first(void **state)
+static void who_has_begun_comes_first(void **)
 {
-    (void)state;
     struct bench b;
     struct visitor fill, v[6];
     atomic_uint clock = 0;
@@ -324,9 +316,8 @@ static void who_has_begun_comes_first(void **state)
 }
 
 /* As long as the disk keeps up, a full lane holds up none of the others. */
-static void lanes_do_not_wait_for_each_other(void **state)
+static void lanes_do_not_wait_for_each_other(void **)
 {
-    (void)state;
     for (unsigned full = 0; full < WRITEBACK_LANES; full++) {
         struct bench b;
         struct visitor v[4], other;
@@ -368,9 +359,8 @@ static void let_in_from_the_queue(struct bench *b, enum writeback_lane lane, int
 
 /* With several lanes at the gate they take turns by bytes: whoever comes in masses does not starve the others, whatever they had
  * before. */
-static void lanes_take_turns(void **state)
+static void lanes_take_turns(void **)
 {
-    (void)state;
     for (unsigned many = 0; many < WRITEBACK_LANES; many++) {
         struct bench b;
         struct visitor crowd[16], one[4];
@@ -401,9 +391,8 @@ static void lanes_take_turns(void **state)
     }
 }
 
-static void who_gives_up_is_not_called(void **state)
+static void who_gives_up_is_not_called(void **)
 {
-    (void)state;
     struct bench b;
     struct visitor fill, gone, next;
     atomic_uint clock = 0;
@@ -429,9 +418,8 @@ static void on_cleaner(void *arg)
     atomic_fetch_add((atomic_uint *)arg, 1);
 }
 
-static void the_writer_is_held_to_the_window(void **state)
+static void the_writer_is_held_to_the_window(void **)
 {
-    (void)state;
     for (int datasync = 0; datasync < 2; datasync++) {
         struct bench b;
         atomic_uint told = 0;
@@ -508,9 +496,8 @@ static void *client_main(void *arg)
     return NULL;
 }
 
-static void the_bound_holds_under_load(void **state)
+static void the_bound_holds_under_load(void **)
 {
-    (void)state;
     for (int datasync = 0; datasync < 2; datasync++) {
         struct bench b;
         struct client client[CLIENTS];
@@ -542,16 +529,14 @@ static void the_bound_holds_under_load(void **state)
 
 static atomic_int errors_seen, error_code;
 
-static void on_flush_error(struct writeback_file *f, int rc)
+static void on_flush_error(struct writeback_file *, int rc)
 {
-    (void)f;
     atomic_store(&error_code, rc);
     atomic_fetch_add(&errors_seen, 1);
 }
 
-static void a_failed_flush_is_told_once(void **state)
+static void a_failed_flush_is_told_once(void **)
 {
-    (void)state;
     static const struct {
         bool datasync;
         uint32_t call;
@@ -589,9 +574,8 @@ static void *detach_main(void *arg)
     return NULL;
 }
 
-static void detaching_waits_for_the_flusher(void **state)
+static void detaching_waits_for_the_flusher(void **)
 {
-    (void)state;
     struct bench b;
     pthread_t thread;
     bench_open(&b, true, 60000);
@@ -635,9 +619,8 @@ static int sync_end(struct syncer *s)
 }
 
 /* The kernel tells an error once.  The flusher is just meeting it: it is not lost on a writer whose own sync comes out well. */
-static void a_writer_learns_of_the_flushers_error(void **state)
+static void a_writer_learns_of_the_flushers_error(void **)
 {
-    (void)state;
     struct bench b;
     struct syncer s;
     struct writeback_file unattached = {0};
@@ -659,9 +642,8 @@ static void a_writer_learns_of_the_flushers_error(void **state)
 }
 
 /* Two syncs of one file at a time, one of which is told; whichever comes first, and whichever ends first. */
-static void one_error_counts_for_all_who_sync(void **state)
+static void one_error_counts_for_all_who_sync(void **)
 {
-    (void)state;
     for (int told = 0; told < 2; told++) {
         struct bench b;
         struct syncer s[2];
@@ -713,15 +695,13 @@ static void *write_on(void *arg)
     return NULL;
 }
 
-static void no_cleaner(void *arg)
+static void no_cleaner(void *)
 {
-    (void)arg;
 }
 
 /* While a file is written to there is always a flush of it under way. */
-static void a_sync_ends_beside_writers(void **state)
+static void a_sync_ends_beside_writers(void **)
 {
-    (void)state;
     struct bench b;
     struct writer w = {.b = &b};
     pthread_t t;

@@ -99,18 +99,16 @@ static void behind_rows(enum behind_rows what, size_t zeros, size_t byte_at, uin
 static const size_t lengths[] = {1, 7, 8, 24, 4096, 100003};
 #define LENGTHS (sizeof lengths / sizeof lengths[0])
 
-static void zeros_alone_are_cut_without_a_look_at_all_rows(void **state)
+static void zeros_alone_are_cut_without_a_look_at_all_rows(void **)
 {
-    (void)state;
     for (int kind = NEEDLE_MAP_MEMORY; kind <= NEEDLE_MAP_LEVELDB; kind++)
         for (uint64_t checkpoint_rows = 0; checkpoint_rows <= N; checkpoint_rows += N / 2)
             for (size_t i = 0; i < LENGTHS; i++)
                 behind_rows(ZEROS, lengths[i], 0, checkpoint_rows, (enum needle_map_kind)kind);
 }
 
-static void anything_but_zeros_is_looked_into(void **state)
+static void anything_but_zeros_is_looked_into(void **)
 {
-    (void)state;
     for (size_t i = 0; i < LENGTHS; i++) {
         behind_rows(ZEROS_AND_A_BYTE, lengths[i], 0, N / 2, NEEDLE_MAP_MEMORY);
         behind_rows(ZEROS_AND_A_BYTE, lengths[i], lengths[i] / 2, 0, NEEDLE_MAP_MEMORY);
@@ -118,9 +116,8 @@ static void anything_but_zeros_is_looked_into(void **state)
     }
 }
 
-static void so_is_a_last_record_that_does_not_hold(void **state)
+static void so_is_a_last_record_that_does_not_hold(void **)
 {
-    (void)state;
     for (int what = LAST_RECORD_FLIPPED; what < BEHIND_KINDS; what++) {
         behind_rows((enum behind_rows)what, 4096, 0, 0, NEEDLE_MAP_MEMORY);
         behind_rows((enum behind_rows)what, 4096, 0, N / 2, NEEDLE_MAP_MEMORY);
@@ -138,7 +135,7 @@ static void open_read_only(void)
 }
 
 /* The first start after the kill cannot create files, or finds the file without write permission.  The second has what it needs. */
-static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
+static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **)
 {
     static const struct {
         enum behind_rows what;
@@ -146,7 +143,6 @@ static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
     } cases[] = {{ZEROS_AND_A_BYTE, true}, {ZEROS_AND_A_BYTE, false}, {ZEROS, false}};
     char dat[VOLUME_PATH_MAX];
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         dir = tmpdir_new("stays");
         uint64_t end = leave_behind_rows(cases[i].what, 640, 20, N / 2);
@@ -165,13 +161,12 @@ static void a_tail_that_had_to_stay_is_cut_by_a_later_start(void **state)
 }
 
 /* Rows were lost, and so was a sector.  More stands behind it than could be kept aside, so none of that may be cut. */
-static void many_whole_records_behind_a_sector_of_zeros_stay(void **state)
+static void many_whole_records_behind_a_sector_of_zeros_stay(void **)
 {
     const uint64_t size = 1 << 20, last = 3 + VOLUME_CUT_KEEP_MAX / size;
     struct rig_volume b;
     struct store *s;
 
-    (void)state;
     dir = tmpdir_new("behind");
     vrig_volume_init(&b, NEEDLE_V3, 5);
     vrig_put_n(&b, 1, size);
@@ -193,14 +188,13 @@ static void many_whole_records_behind_a_sector_of_zeros_stay(void **state)
 
 /* Large writes fill a new volume faster than its second checkpoint comes.  The power fails before a row is on the disk, and of
  * the last batch only the direct pieces are. */
-static void a_new_volume_without_rows_opens_however_long_it_is(void **state)
+static void a_new_volume_without_rows_opens_however_long_it_is(void **)
 {
     const uint64_t size = 1 << 20, answered = 48;
     struct volume_info info;
     struct rig_volume b;
     struct store *s;
 
-    (void)state;
     dir = tmpdir_new("new");
     vrig_volume_init(&b, NEEDLE_V3, 5);
     vrig_write(&b, dir, "7", true);

@@ -54,9 +54,8 @@ static Fs__InodeRow *new_inode(unsigned number, uint32_t mode, uint32_t links, u
     return row;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     s = (struct sample){.parent_of_outer = ROOT, .second = DATA, .trash_number = 8, .remains = REMAINS};
     s.has_xattr = s.is_needle_stored = true;
     s.system = NEW(file_system);
@@ -96,9 +95,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     json_decref(s.report.findings);
     arena_release(&s.arena);
     return 0;
@@ -225,25 +223,22 @@ DAMAGE(deferred_bytes_are_counted, s.counters->deferred_bytes++, "2 B of deferre
 DAMAGE(the_usage_is_counted, s.counters->bytes++, "its counters say files 3 (103 B)")
 DAMAGE(inode_numbers_are_not_reused, s.counters->last_number--, "inode number 5 again")
 
-static void an_intact_file_system_has_no_finding(void **state)
+static void an_intact_file_system_has_no_finding(void **)
 {
-    (void)state;
     assert_int_equal(audit(), 0);
     assert_true(s.is_needle_known);
 }
 
-static void one_that_is_being_deleted_only_keeps_its_needles(void **state)
+static void one_that_is_being_deleted_only_keeps_its_needles(void **)
 {
-    (void)state;
     s.system->state = FS__STATE__SWEEPING;
     s.inodes[ROOT] = NULL;
     assert_int_equal(audit(), 0);
     assert_true(s.is_needle_known);
 }
 
-static void a_row_of_an_unknown_type_is_corrupt(void **state)
+static void a_row_of_an_unknown_type_is_corrupt(void **)
 {
-    (void)state;
     put(BYTES_LIT("z"), BYTES_LIT(""));
     assert_int_equal(audit(), 1);
 }

@@ -77,7 +77,7 @@ static void take_contents(void)
     }
 }
 
-static void it_finds_only_the_needle_with_another_cookie(void **state)
+static void it_finds_only_the_needle_with_another_cookie(void **)
 {
     static const struct check_service service = {.container.json_one = "FileSystem", .item.json_one = "Path"};
     static const struct tool_options options = {.json = true};
@@ -87,7 +87,6 @@ static void it_finds_only_the_needle_with_another_cookie(void **state)
     struct row_key k;
     char path[64];
 
-    (void)state;
     for (uint64_t content = 1; content <= FILES; content++) {
         struct fid fid = needle_of(content);
 

@@ -22,18 +22,16 @@ struct plain {
 static struct buffer_pool pool;
 static char noise[FS_NEEDLE_BYTES];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof noise; i += sizeof(uint64_t))
         be64_put(noise + i, rand_mix64(i));
     rand_seed_for_tests(SEED);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     buffer_pool_release(&pool);
     return 0;
 }
@@ -114,11 +112,10 @@ static void assert_splits(struct dirty *d, const struct plain *file)
     dirty_release(&second);
 }
 
-static void test_random_writes_equal_a_plain_array(void **state)
+static void test_random_writes_equal_a_plain_array(void **)
 {
     static const uint32_t grains[] = {1, 100, FS_BLOCK_BYTES / 4};
 
-    (void)state;
     for (uint32_t round = 0; round < ROUNDS; round++) {
         struct dirty d = {.pool = &pool};
         struct plain file = {0};
@@ -139,12 +136,11 @@ static void test_random_writes_equal_a_plain_array(void **state)
     }
 }
 
-static void test_sequential_writes_fill_a_needle_without_packing(void **state)
+static void test_sequential_writes_fill_a_needle_without_packing(void **)
 {
     static char content[FS_NEEDLE_BYTES];
     struct dirty d = {.pool = &pool};
 
-    (void)state;
     while (d.used < FS_NEEDLE_BYTES) {
         size_t length = min_u64(1 + rand_below(100000), FS_NEEDLE_BYTES - d.used);
 
@@ -165,11 +161,10 @@ static void test_sequential_writes_fill_a_needle_without_packing(void **state)
 /* ---- needles ---- */
 
 /* The checksum is that of another implementation. */
-static void test_the_stored_form_of_a_block(void **state)
+static void test_the_stored_form_of_a_block(void **)
 {
     char stored[FS_STORED_BLOCK_BYTES + 7];
 
-    (void)state;
     assert_int_equal(fs_stored_bytes(FS_BLOCK_BYTES + 3), sizeof stored);
     fs_blocks_write(stored, 0, noise, FS_BLOCK_BYTES);
     fs_blocks_write(stored, FS_BLOCK_BYTES, "abc", 3);
@@ -178,11 +173,10 @@ static void test_the_stored_form_of_a_block(void **state)
     assert_int_equal(be32_get(stored + FS_STORED_BLOCK_BYTES + 3), 0x774d565cu);
 }
 
-static void test_a_block_is_bound_to_its_bytes_and_its_place(void **state)
+static void test_a_block_is_bound_to_its_bytes_and_its_place(void **)
 {
     static const uint32_t sizes[] = {1, FS_BLOCK_BYTES - 1, FS_BLOCK_BYTES, FS_BLOCK_BYTES + 1, 3 * FS_BLOCK_BYTES};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         uint32_t size = sizes[i], stored_bytes = fs_stored_bytes(size), last = (size - 1) / FS_BLOCK_BYTES;
         char *stored = calloc(1, stored_bytes);
@@ -230,12 +224,11 @@ static void make_layout(struct layout_message *m)
     };
 }
 
-static void test_a_layout_finds_its_extents(void **state)
+static void test_a_layout_finds_its_extents(void **)
 {
     struct layout_message m;
     struct file_layout *l;
 
-    (void)state;
     make_layout(&m);
     assert_int_equal(file_layout_decode(&m.layout, 999, &l), 0);
     const struct file_extent *first = file_layout_find(l, 101), *second = file_layout_next(l, first);
@@ -256,12 +249,11 @@ static void test_a_layout_finds_its_extents(void **state)
         assert_int_equal(file_layout_decode(&m.layout, 100, &l), DFS_EPROTO);                                                      \
     } while (0)
 
-static void test_an_invalid_layout_is_rejected(void **state)
+static void test_an_invalid_layout_is_rejected(void **)
 {
     struct layout_message m;
     struct file_layout *l;
 
-    (void)state;
     assert_int_equal(file_layout_decode(NULL, 0, &l), DFS_EPROTO);
     ASSERT_REJECTED(m.layout.start = 101);
     ASSERT_REJECTED((m.layout.end = 100, m.layout.n_extents = 0));

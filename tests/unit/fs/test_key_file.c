@@ -8,17 +8,16 @@
 #define SECRET    "secret = 0100000000000000000000000000000000000000000000000000000000000000\n"
 #define GATEWAYS  "gateways = a:1\n"
 
-static void spaces_and_carriage_returns_are_ignored(void **state)
+static void spaces_and_carriage_returns_are_ignored(void **)
 {
     struct partition_key key;
 
-    (void)state;
     assert_true(fs_key_file_parse(BYTES_LIT("# x\r\n\r\n" SECRET ID PARTITION " gateways=a:1 , [::1]:2\r"), &key));
     assert_true(key.id == 255 && key.index == 7 && key.secret[0] == 1);
     assert_string_equal(key.gateways, "a:1,[::1]:2");
 }
 
-static void every_line_is_needed_and_checked(void **state)
+static void every_line_is_needed_and_checked(void **)
 {
     static const char *const texts[] = {
         PARTITION SECRET GATEWAYS,
@@ -31,7 +30,6 @@ static void every_line_is_needed_and_checked(void **state)
     };
     struct partition_key key;
 
-    (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         assert_false(fs_key_file_parse(bytes_str(texts[i]), &key));
 }

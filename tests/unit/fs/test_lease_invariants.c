@@ -153,18 +153,16 @@ static int run_in_child(void (*scenario)(void), const char *bug, char *text, siz
     return status;
 }
 
-static void no_check_fails_without_a_bug(void **state)
+static void no_check_fails_without_a_bug(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
         run(cases[i].scenario, "");
 }
 
-static void each_bug_trips_its_check(void **state)
+static void each_bug_trips_its_check(void **)
 {
     static char text[16384];
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         int status = run_in_child(cases[i].scenario, cases[i].bug, text, sizeof text);
 

@@ -25,13 +25,12 @@ static void scan(struct fs_leases *l, uint64_t now_ms)
     }
 }
 
-static void test_a_scan_of_other_files_delays_few_changes(void **state)
+static void test_a_scan_of_other_files_delays_few_changes(void **)
 {
     struct fs_lease_request r = {.directory = EMPTIED_DIRECTORY, .client = REMOVER, .now_ms = 1};
     struct fs_leases l;
     uint32_t waits = 0;
 
-    (void)state;
     assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t number = FIRST_REMOVED; number < FIRST_REMOVED + 100; number++) {
         r.inode = number << FS_TAG_BITS;
@@ -71,9 +70,8 @@ static uint32_t lease_after_conflict(bool was_created)
     return lease_ms;
 }
 
-static void test_only_a_conflict_with_a_creator_affects_new_files_elsewhere(void **state)
+static void test_only_a_conflict_with_a_creator_affects_new_files_elsewhere(void **)
 {
-    (void)state;
     assert_int_equal(lease_after_conflict(false), FS_LEASE_MS);
     assert_int_equal(lease_after_conflict(true), 0);
 }
@@ -96,11 +94,10 @@ static uint64_t notice_of(const struct fs_leases *l, uint64_t client)
     return 0;
 }
 
-static void test_a_change_waits_for_the_last_return(void **state)
+static void test_a_change_waits_for_the_last_return(void **)
 {
     struct fs_leases l;
 
-    (void)state;
     assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t client = SCANNER; client <= READER; client++)
         assert_int_equal(fs_leases_grant(&l, request_of(client, 1), 0), FS_LEASE_MS);
@@ -115,12 +112,11 @@ static void test_a_change_waits_for_the_last_return(void **state)
     fs_leases_release(&l);
 }
 
-static void test_a_late_return_ends_no_later_lease(void **state)
+static void test_a_late_return_ends_no_later_lease(void **)
 {
     const uint64_t later_ms = 5000;
     struct fs_leases l;
 
-    (void)state;
     assert_int_equal(fs_leases_init(&l, &counts), 0);
     assert_int_equal(fs_leases_grant(&l, request_of(READER, 1), 0), FS_LEASE_MS);
     assert_int_not_equal(fs_leases_recall(&l, request_of(REMOVER, 1)), 0);
@@ -132,12 +128,11 @@ static void test_a_late_return_ends_no_later_lease(void **state)
     fs_leases_release(&l);
 }
 
-static void test_a_full_table_grants_nothing_until_a_lease_ends(void **state)
+static void test_a_full_table_grants_nothing_until_a_lease_ends(void **)
 {
     struct fs_lease_request r = {.client = SCANNER, .now_ms = 1};
     struct fs_leases l;
 
-    (void)state;
     assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t number = 0; number <= FS_LEASES_MAX; number++) {
         r.inode = number << FS_TAG_BITS;

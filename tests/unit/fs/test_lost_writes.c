@@ -9,12 +9,11 @@
 #define FILES      3u
 #define FILE_BYTES 12u
 
-static void a_file_is_affected_exactly_while_a_byte_is_lost(void **state)
+static void a_file_is_affected_exactly_while_a_byte_is_lost(void **)
 {
     struct lost_writes l = {0};
     uint32_t masks[FILES] = {0};
 
-    (void)state;
     for (uint64_t step = 1; step < 20000; step++) {
         uint64_t dice = rand_mix64(step);
         uint64_t file = dice % FILES, start = (dice >> 8) % FILE_BYTES;
@@ -34,11 +33,10 @@ static void a_file_is_affected_exactly_while_a_byte_is_lost(void **state)
     free(l.v);
 }
 
-static void only_a_later_truncation_ends_a_loss(void **state)
+static void only_a_later_truncation_ends_a_loss(void **)
 {
     struct lost_writes l = {0};
 
-    (void)state;
     lost_writes_add(&l, 1, 0, 10);
     lost_writes_observe(&l, 1, 7, 7);
     lost_writes_observe(&l, 1, 8, 7);
@@ -48,11 +46,10 @@ static void only_a_later_truncation_ends_a_loss(void **state)
     free(l.v);
 }
 
-static void the_limit_hides_no_loss(void **state)
+static void the_limit_hides_no_loss(void **)
 {
     struct lost_writes l = {0};
 
-    (void)state;
     for (uint64_t i = 0; i <= LOST_RANGES_MAX; i++)
         lost_writes_add(&l, 1, 2 * i, 2 * i + 1);
     lost_writes_remove(&l, 1, 0, UINT64_C(2) * LOST_RANGES_MAX);

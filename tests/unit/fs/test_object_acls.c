@@ -8,17 +8,15 @@
 
 static uint64_t top;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start_bucket();
     top = rig_bucket.subvolume;
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -59,9 +57,8 @@ static void exchange(const char *a, const char *b)
     assert_int_equal(result->error, 0);
 }
 
-static void an_exchange_publishes_nothing(void **state)
+static void an_exchange_publishes_nothing(void **)
 {
-    (void)state;
     put("a", PUBLIC);
     put("b", S3__ACL__PRIVATE);
     put("c/f", PUBLIC);
@@ -75,11 +72,10 @@ static void an_exchange_publishes_nothing(void **state)
     }
 }
 
-static void no_link_displaces_the_acl_of_another(void **state)
+static void no_link_displaces_the_acl_of_another(void **)
 {
     const char *name = NULL;
 
-    (void)state;
     put("f", PUBLIC);
     uint64_t id = rig_lookup(top, "f")->inodes[0]->id;
 
@@ -109,9 +105,8 @@ static void delete_key(const char *key)
     assert_int_equal(rig_s3(S3_CALL(DELETE_OBJECTS, delete_objects, &call))->error, S3_OK);
 }
 
-static void a_deleted_or_replaced_link_leaves_no_acl(void **state)
+static void a_deleted_or_replaced_link_leaves_no_acl(void **)
 {
-    (void)state;
     put("f", PUBLIC);
     uint64_t id = rig_lookup(top, "f")->inodes[0]->id;
 
@@ -144,11 +139,10 @@ static struct bytes released_info(uint32_t acl)
     return arena_pack(&rig.arena, &FS_MESSAGE(InodeAcls, inode_acls, .acl = acl)->base);
 }
 
-static void an_older_acl_ends_when_its_names_are_too_many(void **state)
+static void an_older_acl_ends_when_its_names_are_too_many(void **)
 {
     struct inode_acls acls = read_info(released_info(PUBLIC));
 
-    (void)state;
     for (uint64_t directory = 1; directory <= INODE_ACLS_MAX; directory++) {
         assert_int_equal(inode_acls_note_name(&rig.arena, &acls, directory, BYTES_LIT("link")), 0);
         assert_false(inode_acls_had_name(&acls, directory, BYTES_LIT("link")));
@@ -158,11 +152,10 @@ static void an_older_acl_ends_when_its_names_are_too_many(void **state)
     assert_null(acls.untied);
 }
 
-static void a_damaged_info_is_private(void **state)
+static void a_damaged_info_is_private(void **)
 {
     struct bytes whole = released_info(PUBLIC);
 
-    (void)state;
     assert_null(read_info(bytes_of(whole.p, whole.n - 1)).untied);
     assert_null(read_info(released_info(77)).untied);
 }

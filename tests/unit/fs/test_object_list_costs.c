@@ -19,9 +19,8 @@
 static uint32_t directory_count = 2500;
 static bool has_implicit_dirs;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig.store.serve_objects = fs_serve_objects;
     rig.client = 0;
@@ -29,9 +28,8 @@ static int set_up(void **state)
     return (int)rig_call(FS_CALL(ENABLE_BUCKETS, enable_buckets, RIG_NEW(enable_buckets)))->error;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_stop();
     return 0;
 }
@@ -74,11 +72,10 @@ static uint32_t reads_of_page(const char *prefix, const char *after_key, uint32_
     return memory_map.reads;
 }
 
-static void a_delimiter_keeps_a_list_out_of_the_tree(void **state)
+static void a_delimiter_keeps_a_list_out_of_the_tree(void **)
 {
     uint64_t tops[TOP_DIRECTORIES];
 
-    (void)state;
     for (uint32_t i = 0; i < TOP_DIRECTORIES; i++)
         tops[i] = make_numbered(FS_ROOT_ID, i, S_IFDIR);
     uint32_t reads_when_empty = reads_of_page("", "", TOP_DIRECTORIES);
@@ -88,11 +85,10 @@ static void a_delimiter_keeps_a_list_out_of_the_tree(void **state)
     assert_int_equal(reads_of_page("", "", TOP_DIRECTORIES), reads_when_empty);
 }
 
-static void a_common_prefix_costs_the_way_to_its_first_key(void **state)
+static void a_common_prefix_costs_the_way_to_its_first_key(void **)
 {
     uint64_t tops[TOP_DIRECTORIES];
 
-    (void)state;
     has_implicit_dirs = true;
     for (uint32_t i = 0; i < TOP_DIRECTORIES; i++)
         tops[i] = make_numbered(FS_ROOT_ID, i, S_IFDIR);
@@ -101,13 +97,12 @@ static void a_common_prefix_costs_the_way_to_its_first_key(void **state)
     assert_in_range(reads_of_page("", "", TOP_DIRECTORIES), 1, 8 * TOP_DIRECTORIES + OTHER_READS_MAX);
 }
 
-static void hidden_names_take_several_calls_and_give_no_prefix(void **state)
+static void hidden_names_take_several_calls_and_give_no_prefix(void **)
 {
     uint64_t directory = rig_make(rig_make(FS_ROOT_ID, "d", S_IFDIR), "e", S_IFDIR);
     ProtobufCBinaryData position = {0};
     uint32_t calls = 0;
 
-    (void)state;
     has_implicit_dirs = true;
     for (uint32_t i = 0; i < HIDDEN_NAMES; i++)
         make_numbered(directory, i, S_IFIFO);
@@ -121,9 +116,8 @@ static void hidden_names_take_several_calls_and_give_no_prefix(void **state)
     assert_int_equal(calls, 3);
 }
 
-static void an_unread_block_changes_no_common_prefix(void **state)
+static void an_unread_block_changes_no_common_prefix(void **)
 {
-    (void)state;
     has_implicit_dirs = true;
     rig_make(rig_make(FS_ROOT_ID, "a", S_IFDIR), "hidden", S_IFIFO);
     uint64_t damaged = rig_make(FS_ROOT_ID, "b", S_IFDIR);
@@ -142,12 +136,11 @@ static void an_unread_block_changes_no_common_prefix(void **state)
     free(memory_map_swap(key, intact));
 }
 
-static void a_page_reads_only_its_names_and_inodes(void **state)
+static void a_page_reads_only_its_names_and_inodes(void **)
 {
     uint64_t directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
     char middle[16];
 
-    (void)state;
     for (uint32_t i = 0; i < 2 * directory_count; i++)
         make_numbered(directory, i, S_IFREG);
     (void)snprintf(middle, sizeof middle, "d/%07u", directory_count);

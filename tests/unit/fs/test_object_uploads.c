@@ -27,9 +27,8 @@ struct response {
     S3__Result *s3; /* NULL after such an error */
 };
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig.store.serve_objects = fs_serve_objects;
     rig_use_no_key();
@@ -38,9 +37,8 @@ static int set_up(void **state)
     return (int)RIG_CALL(ENABLE_BUCKETS, EnableBuckets, enable_buckets)->error;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -245,11 +243,10 @@ static uint64_t long_upload(void)
 
 /* ---- cases ---- */
 
-static void the_needles_of_the_listed_parts_become_the_file(void **state)
+static void the_needles_of_the_listed_parts_become_the_file(void **)
 {
     uint64_t id = create(KEY);
 
-    (void)state;
     put_part(id, 3, PART, 2);
     put_part(id, 7, 100, 1);
     uint64_t first_key = rig.next_key;
@@ -278,14 +275,13 @@ static void the_needles_of_the_listed_parts_become_the_file(void **state)
     assert_true(page->n_parts == 1 && page->parts[0]->number == 3 && page->is_truncated);
 }
 
-static void a_part_may_be_inline_or_empty(void **state)
+static void a_part_may_be_inline_or_empty(void **)
 {
     uint64_t id = create(KEY);
     S3__Call *call = part_call(id, 2, 0, 0);
     S3__Part *part = call->put_part->part;
     S3__Chunk *chunk = S3_NEW(chunk);
 
-    (void)state;
     put_part(id, 1, PART, 2);
     chunk->data = rig_text("tail");
     chunk->size = 4;
@@ -301,12 +297,11 @@ static void a_part_may_be_inline_or_empty(void **state)
     assert_int_equal(get_object(1, 0, 0)->parts[0]->size, 0);
 }
 
-static void a_rejected_completion_leaves_the_upload_open(void **state)
+static void a_rejected_completion_leaves_the_upload_open(void **)
 {
     uint64_t id = long_upload();
     S3__Call *call = completion_of(id, 2, 4);
 
-    (void)state;
     assert_int_equal(try_create("d/").s3->error, S3_INVALID_ARGUMENT);
     assert_int_equal(try_create("d/../e").s3->error, S3_INVALID_ARGUMENT);
     assert_int_equal(complete(completion_of(id, 5, 6))->error, S3_INVALID_PART);
@@ -321,12 +316,11 @@ static void a_rejected_completion_leaves_the_upload_open(void **state)
     assert_int_equal(abort_upload(id), S3_NO_SUCH_UPLOAD);
 }
 
-static void a_completion_survives_a_takeover_after_each_step(void **state)
+static void a_completion_survives_a_takeover_after_each_step(void **)
 {
     uint64_t id = long_upload();
     uint32_t steps = 1;
 
-    (void)state;
     for (; send_call(completion_of(id, 2, 4)).has_more; steps++) {
         rig_take_over();
         rig_check();
@@ -344,12 +338,11 @@ static void a_completion_survives_a_takeover_after_each_step(void **state)
     assert_int_equal(get_object(2, 0, 0)->error, S3_INVALID_PART);
 }
 
-static void the_last_step_checks_the_conditions_again(void **state)
+static void the_last_step_checks_the_conditions_again(void **)
 {
     uint64_t id = long_upload();
     S3__Call *call = completion_of(id, 2, 4);
 
-    (void)state;
     call->complete_upload->conditions = S3_NEW(conditions);
     call->complete_upload->conditions->if_none_match = (char *)"*";
     assert_true(send_call(call).has_more);
@@ -361,11 +354,10 @@ static void the_last_step_checks_the_conditions_again(void **state)
     assert_needles(300, 900);
 }
 
-static void an_abort_after_any_step_leaves_nothing(void **state)
+static void an_abort_after_any_step_leaves_nothing(void **)
 {
     int64_t metadata_bytes = counters()->metadata_bytes;
 
-    (void)state;
     for (uint32_t steps = 0; steps < 3; steps++) {
         uint64_t id = long_upload();
 
@@ -381,12 +373,11 @@ static void an_abort_after_any_step_leaves_nothing(void **state)
     }
 }
 
-static void all_uploads_of_one_bucket_are_aborted_in_steps(void **state)
+static void all_uploads_of_one_bucket_are_aborted_in_steps(void **)
 {
     S3__Call *abort_all = S3_CALL(ABORT_UPLOAD, abort_upload, S3_NEW(upload));
     uint32_t steps = 0;
 
-    (void)state;
     long_upload();
     for (uint32_t i = 0; i < FS_REMOVED_EXTENTS_MAX; i++)
         create(KEY);
@@ -414,11 +405,10 @@ static bool succeeds_with_miss(S3__Call *call, uint32_t read)
     return memory_map.reads >= read;
 }
 
-static void any_read_may_miss_its_block(void **state)
+static void any_read_may_miss_its_block(void **)
 {
     bool has_missed = true;
 
-    (void)state;
     for (uint32_t read = 1; has_missed; read++) {
         uint64_t id = create(KEY);
 
@@ -438,11 +428,10 @@ static void any_read_may_miss_its_block(void **state)
     }
 }
 
-static void the_largest_lists_and_parts_fit_in_transactions(void **state)
+static void the_largest_lists_and_parts_fit_in_transactions(void **)
 {
     uint64_t id = create(KEY);
 
-    (void)state;
     put_part(id, 1, S3_PART_MAX, S3_PART_CHUNKS_MAX);
     uint64_t first_key = rig.next_key;
 
@@ -459,9 +448,8 @@ static void the_largest_lists_and_parts_fit_in_transactions(void **state)
     assert_int_equal(get_object(S3_PARTS_MAX, 0, 0)->part_offset, S3_PART_MAX + (S3_PARTS_MAX - 2) * PART);
 }
 
-static void parts_count_toward_the_quota(void **state)
+static void parts_count_toward_the_quota(void **)
 {
-    (void)state;
     subvolume = rig_subvolume("small", 2 * PART, 0);
     uint64_t id = create(KEY);
 
@@ -473,12 +461,11 @@ static void parts_count_toward_the_quota(void **state)
     assert_int_equal(complete(completion_of(id, 1, 2))->error, S3_OK);
 }
 
-static void empty_uploads_count_as_metadata(void **state)
+static void empty_uploads_count_as_metadata(void **)
 {
     char key[S3_KEY_MAX + 1] = {0};
     uint32_t error = 0;
 
-    (void)state;
     subvolume = rig_subvolume("small", 1, 0);
     for (size_t i = 0; i < S3_KEY_MAX; i++)
         key[i] = i % 200 == 199 ? '/' : 'k';
@@ -490,9 +477,8 @@ static void empty_uploads_count_as_metadata(void **state)
 }
 
 /* Otherwise the trash and the cleaner would never make room in the collection that has the parts. */
-static void a_change_of_collection_remembers_that_of_the_parts(void **state)
+static void a_change_of_collection_remembers_that_of_the_parts(void **)
 {
-    (void)state;
     put_part(create(KEY), 1, 10, 1);
     const Fs__Result *r =
         RIG_CALL(SET_COLLECTION, SetCollection, set_collection, .subvolume = subvolume, .collection = (char *)"fs@fast");
@@ -501,11 +487,10 @@ static void a_change_of_collection_remembers_that_of_the_parts(void **state)
     assert_int_equal(r->subvolumes[0]->placement->n_earlier, 1);
 }
 
-static void a_full_store_takes_only_the_abort(void **state)
+static void a_full_store_takes_only_the_abort(void **)
 {
     uint64_t id = create(KEY);
 
-    (void)state;
     put_part(id, 1, 10, 1);
     memory_map.is_full = true;
     assert_int_equal(try_create(KEY).s3->error, S3_INSUFFICIENT_STORAGE);
@@ -514,11 +499,10 @@ static void a_full_store_takes_only_the_abort(void **state)
     assert_no_content_is_left();
 }
 
-static void the_sweep_aborts_only_idle_uploads(void **state)
+static void the_sweep_aborts_only_idle_uploads(void **)
 {
     uint64_t idle = long_upload(), active = create(KEY);
 
-    (void)state;
     rig.now_ms += FS_UPLOAD_IDLE_DAYS * RIG_DAY_MS - RIG_HOUR_MS;
     put_part(active, 1, 10, 1);
     rig_pass(FS_JOB_UPLOADS);
@@ -542,11 +526,10 @@ static void remove_subvolume(bool purges)
     rig_sweep();
 }
 
-static void uploads_go_and_return_with_their_subvolume(void **state)
+static void uploads_go_and_return_with_their_subvolume(void **)
 {
     uint64_t id = long_upload();
 
-    (void)state;
     remove_subvolume(false);
     assert_int_equal(send_call(completion_of(id, 2, 4)).error, FS_REMOVED);
     assert_int_equal(RIG_CALL(RESTORE_SUBVOLUME, RestoreSubvolume, restore_subvolume, .id = subvolume)->error, 0);
@@ -556,9 +539,8 @@ static void uploads_go_and_return_with_their_subvolume(void **state)
     assert_int_equal(rig_count(rig_rows(FS_ROW_SUBVOLUME)), 0);
 }
 
-static void a_removed_file_system_leaves_no_upload(void **state)
+static void a_removed_file_system_leaves_no_upload(void **)
 {
-    (void)state;
     assert_true(send_call(completion_of(long_upload(), 2, 4)).has_more);
     assert_int_equal(
         RIG_CALL(REMOVE_FILE_SYSTEM, RemoveFileSystem, remove_file_system, .entry = rig_entry(0), .is_forced = true)->error, 0);
@@ -568,9 +550,8 @@ static void a_removed_file_system_leaves_no_upload(void **state)
     assert_no_content_is_left();
 }
 
-static void the_rows_of_parts_die_with_the_content(void **state)
+static void the_rows_of_parts_die_with_the_content(void **)
 {
-    (void)state;
     subvolume = 0;
     for (int is_punched = 0; is_punched < 2; is_punched++) {
         uint64_t id = create(KEY);
@@ -589,11 +570,10 @@ static void the_rows_of_parts_die_with_the_content(void **state)
     }
 }
 
-static void the_check_misses_no_lost_row_of_an_upload(void **state)
+static void the_check_misses_no_lost_row_of_an_upload(void **)
 {
     uint64_t id = create(KEY);
 
-    (void)state;
     put_part(id, 1, 10, 1);
     assert_int_equal(complete(completion_of(id, 1, 1))->error, S3_OK);
     id = create(KEY);
@@ -634,11 +614,10 @@ static const char *list_uploads(const char *prefix, const char *delimiter)
     return text;
 }
 
-static void uploads_are_listed_by_key_for_each_bucket(void **state)
+static void uploads_are_listed_by_key_for_each_bucket(void **)
 {
     static const char *const keys[] = {"b", "a/y", "a", "a.b", "a/x", "a"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(keys); i++)
         create(keys[i]);
     bucket++;

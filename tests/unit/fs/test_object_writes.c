@@ -14,17 +14,15 @@
 
 static uint64_t top;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start_bucket();
     top = rig_bucket.subvolume;
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -168,9 +166,8 @@ static void set_acl(uint64_t id, const char *name)
 
 /* ---- names ---- */
 
-static void parents_come_and_go_with_their_keys(void **state)
+static void parents_come_and_go_with_their_keys(void **)
 {
-    (void)state;
     assert_int_equal(put("a/b/c", 10), S3_OK);
     assert_int_equal(put("a/d", 0), S3_OK);
     assert_string_equal(keys(), "a/b/c a/d ");
@@ -182,9 +179,8 @@ static void parents_come_and_go_with_their_keys(void **state)
     assert_null(inode_at(top, "a"));
 }
 
-static void a_directory_is_a_key_once_anybody_wants_it(void **state)
+static void a_directory_is_a_key_once_anybody_wants_it(void **)
 {
-    (void)state;
     put("marked/f", 1);
     put("marked/", 0);
     put("touched/f", 1);
@@ -195,9 +191,8 @@ static void a_directory_is_a_key_once_anybody_wants_it(void **state)
     assert_string_equal(keys(), "made/ marked/ touched/ ");
 }
 
-static void a_marker_may_be_deleted_before_its_keys(void **state)
+static void a_marker_may_be_deleted_before_its_keys(void **)
 {
-    (void)state;
     rig_put(with_metadata(rig_new_put("d/", 0, 0)));
     put("d/f", 1);
     delete_key("d/");
@@ -207,9 +202,8 @@ static void a_marker_may_be_deleted_before_its_keys(void **state)
     assert_null(inode_at(top, "d"));
 }
 
-static void an_implicit_directory_takes_no_place_in_a_page(void **state)
+static void an_implicit_directory_takes_no_place_in_a_page(void **)
 {
-    (void)state;
     put("a/b/c", 1);
     put("z/f", 1);
     assert_string_equal(rig_s3_result(try_list(1))->items[0]->key, "a/b/c");
@@ -219,9 +213,8 @@ static void an_implicit_directory_takes_no_place_in_a_page(void **state)
     assert_int_equal(full->object_result->result.len, 0); /* it is not truncated */
 }
 
-static void an_undo_brings_back_no_further_keys(void **state)
+static void an_undo_brings_back_no_further_keys(void **)
 {
-    (void)state;
     put("a/b/c", 10);
     const char *before = etag("a/b/c");
 
@@ -240,12 +233,11 @@ static void assert_has_metadata(const char *key)
     assert_string_equal(object->tags[0]->value, "a b");
 }
 
-static void an_undo_brings_back_the_keys_of_directories(void **state)
+static void an_undo_brings_back_the_keys_of_directories(void **)
 {
     static const char *const orders[][5] = {
         {"d/", "d/a", "d/e/", "d/e/f", "d/z"}, {"d/a", "d/", "d/z", "d/e/f", "d/e/"}, {"d/e/", "d/z", "d/a", "d/", "d/e/f"}};
 
-    (void)state;
     rig_put(with_metadata(rig_new_put("d/", 0, 0)));
     rig_make(inode_at(top, "d")->id, "e", S_IFDIR);
     put("d/a", 1);
@@ -266,9 +258,8 @@ static void an_undo_brings_back_the_keys_of_directories(void **state)
     }
 }
 
-static void the_key_alone_is_undone_or_purged(void **state)
+static void the_key_alone_is_undone_or_purged(void **)
 {
-    (void)state;
     rig_put(with_metadata(rig_new_put("d/", 0, 0)));
     put("d/f", 1);
     delete_key("d/");
@@ -288,9 +279,8 @@ static void the_key_alone_is_undone_or_purged(void **state)
     assert_string_equal(keys(), "d/f ");
 }
 
-static void the_oldest_of_several_keys_returns(void **state)
+static void the_oldest_of_several_keys_returns(void **)
 {
-    (void)state;
     rig_put(with_metadata(rig_new_put("d/", 0, 0)));
     put("d/f", 1);
     delete_key("d/");
@@ -300,9 +290,8 @@ static void the_oldest_of_several_keys_returns(void **state)
     assert_has_metadata("d/");
 }
 
-static void a_key_returns_to_the_directory_that_has_taken_its_name(void **state)
+static void a_key_returns_to_the_directory_that_has_taken_its_name(void **)
 {
-    (void)state;
     rig_put(with_metadata(rig_new_put("empty/", 0, 0)));
     rig_put(with_metadata(rig_new_put("full/", 0, 0)));
     put("full/old", 1);
@@ -316,13 +305,12 @@ static void a_key_returns_to_the_directory_that_has_taken_its_name(void **state)
     assert_int_equal(rig_undo_removals("web", 1)->n_changes, 0);
 }
 
-static void the_largest_keys_of_directories_fit_in_transactions(void **state)
+static void the_largest_keys_of_directories_fit_in_transactions(void **)
 {
     enum { DIRECTORIES = 20 };
     const struct bytes value = bytes_of(rig_alloc(FS_XATTR_BYTES_MAX, 1), FS_XATTR_BYTES_MAX);
     S3__Deletion *deletions[DIRECTORIES];
 
-    (void)state;
     for (size_t i = 0; i < DIRECTORIES; i++) {
         uint64_t directory = rig_make(top, arena_printf(&rig.arena, "%zu", i), S_IFDIR);
 
@@ -339,12 +327,11 @@ static void the_largest_keys_of_directories_fit_in_transactions(void **state)
     assert_int_equal(rig_count(rig_rows(FS_ROW_XATTR)), 2 * DIRECTORIES);
 }
 
-static void bad_keys_change_nothing(void **state)
+static void bad_keys_change_nothing(void **)
 {
     static const char *const invalid[] = {"/a", "a//b", "../a", "a/./b", "a/..", "new/"};
     static const char *const blocked[] = {"file/x", "directory", "pipe", "pipe/x"};
 
-    (void)state;
     put("file", 1);
     put("directory/x", 1);
     rig_make(top, "pipe", S_IFIFO);
@@ -371,13 +358,12 @@ static const char *make_conflict_copy(uint32_t type)
     return name;
 }
 
-static void a_conflict_copy_is_no_object_until_it_is_renamed(void **state)
+static void a_conflict_copy_is_no_object_until_it_is_renamed(void **)
 {
     const char *file = make_conflict_copy(S_IFREG);
     const char *directory = make_conflict_copy(S_IFDIR);
     const char *below = arena_printf(&rig.arena, "%s/x", directory);
 
-    (void)state;
     rig_make(rig_lookup(top, directory)->inodes[0]->id, "x", S_IFREG);
     assert_string_equal(keys(), "");
     assert_int_equal(get(file)->error, S3_NO_SUCH_KEY);
@@ -390,20 +376,18 @@ static void a_conflict_copy_is_no_object_until_it_is_renamed(void **state)
     assert_string_equal(keys(), "a b/ b/x ");
 }
 
-static void a_name_that_resembles_a_conflict_copy_is_a_key(void **state)
+static void a_name_that_resembles_a_conflict_copy_is_a_key(void **)
 {
     uint64_t last = fs_inode_number(rig_make(top, "a.conflict-1", S_IFREG));
     const char *next = arena_printf(&rig.arena, "b.conflict-%" PRIu64, last + 1);
 
-    (void)state;
     assert_int_equal(get("a.conflict-1")->error, S3_OK);
     assert_int_equal(put(next, 1), S3_OK);
     assert_int_equal(get(next)->error, S3_OK);
 }
 
-static void the_root_does_not_reach_into_subvolumes(void **state)
+static void the_root_does_not_reach_into_subvolumes(void **)
 {
-    (void)state;
     put("f", 1);
     rig_bucket.subvolume = 0;
     assert_int_equal(put("web/g", 1), S3_KEY_CONFLICT);
@@ -414,13 +398,12 @@ static void the_root_does_not_reach_into_subvolumes(void **state)
     assert_string_equal(keys(), "x/y ");
 }
 
-static void the_largest_calls_fit_in_a_transaction(void **state)
+static void the_largest_calls_fit_in_a_transaction(void **)
 {
     char key[S3_KEY_MAX + 1] = "";
     S3__Deletion *deletions[S3_PAGE_MAX];
     size_t done = 0;
 
-    (void)state;
     for (size_t i = 0; i < S3_KEY_MAX; i++)
         key[i] = i % 2 == 0 || i == S3_KEY_MAX - 1 ? 'k' : '/';
     assert_int_equal(rig_put(rig_new_put(key, S3_PART_CHUNKS_MAX, S3_PART_MAX / S3_PART_CHUNKS_MAX))->error, S3_OK);
@@ -438,13 +421,12 @@ static void the_largest_calls_fit_in_a_transaction(void **state)
 
 /* ---- conditions ---- */
 
-static void conditions_see_the_changes_of_a_mount(void **state)
+static void conditions_see_the_changes_of_a_mount(void **)
 {
     S3__Conditions conditions = S3__CONDITIONS__INIT;
     S3__PutObject *call = rig_new_put("d/f", 1, 20);
     S3__Deletion *d = deletion("d/f");
 
-    (void)state;
     call->conditions = &conditions;
     d->conditions = &conditions;
     conditions.if_match = (char *)"*";
@@ -461,9 +443,8 @@ static void conditions_see_the_changes_of_a_mount(void **state)
 
 /* ---- metadata ---- */
 
-static void only_a_change_of_content_drops_the_info(void **state)
+static void only_a_change_of_content_drops_the_info(void **)
 {
-    (void)state;
     rig_put(with_metadata(rig_new_put("f", 1, 10)));
     const char *uploaded = etag("f");
     const Fs__Inode *inode = inode_at(top, "f");
@@ -489,18 +470,17 @@ static void only_a_change_of_content_drops_the_info(void **state)
     assert_string_equal(object->owner, "owner");
 }
 
-static void a_restored_file_keeps_its_headers(void **state)
+static void a_restored_file_keeps_its_headers(void **)
 {
     uint64_t file = rig_make(top, "f", S_IFREG);
 
-    (void)state;
     set_xattr(file, FS_S3_HEADERS_XATTR, BYTES_LIT("content-type=text/csv"));
     rig_write(file, 0, 10, 1, 0);
     RIG_CALL(RESIZE, Resize, resize, .inode = file, .size = 20);
     assert_int_equal(get("f")->object->n_headers, 1);
 }
 
-static void invalid_xattrs_count_as_absent(void **state)
+static void invalid_xattrs_count_as_absent(void **)
 {
     static const char *const headers[] = {
         "x-amz-meta-a=%0D%0ASet-Cookie:x", "set-cookie=x",      "x-amz-meta-a=%00", "x-amz-meta-a=%",
@@ -508,7 +488,6 @@ static void invalid_xattrs_count_as_absent(void **state)
     static const char *const tags[] = {"a=%3Cb%3E", "aws:a=1", "a=1&a=2", "a=%FF", "a&b&c&d&e&f&g&h&i&j&k"};
     uint64_t file = rig_make(top, "f", S_IFREG);
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(headers); i++) {
         set_xattr(file, FS_S3_HEADERS_XATTR, bytes_str(headers[i]));
         assert_int_equal(get("f")->object->n_headers, 0);
@@ -524,11 +503,10 @@ static void invalid_xattrs_count_as_absent(void **state)
     assert_int_equal(rig_inode(file)->xattrs, 2);
 }
 
-static void a_copy_onto_itself_keeps_the_content(void **state)
+static void a_copy_onto_itself_keeps_the_content(void **)
 {
     S3__PutObject *copy = with_metadata(rig_new_put("f", 0, 0));
 
-    (void)state;
     put("f", 10);
     const char *before = etag("f");
 
@@ -542,11 +520,10 @@ static void a_copy_onto_itself_keeps_the_content(void **state)
     assert_int_equal(rig_put(copy)->error, S3_SERVICE_UNAVAILABLE);
 }
 
-static void an_acl_needs_no_upload_and_obeys_the_block(void **state)
+static void an_acl_needs_no_upload_and_obeys_the_block(void **)
 {
     S3__PutObject *call = with_metadata(rig_new_put("d/g", 1, 10));
 
-    (void)state;
     rig_make(top, "f", S_IFREG);
     const char *before = etag("f");
 
@@ -561,9 +538,8 @@ static void an_acl_needs_no_upload_and_obeys_the_block(void **state)
 
 /* ---- owners and permissions ---- */
 
-static void a_new_file_follows_its_parent_and_a_replacement_the_old_one(void **state)
+static void a_new_file_follows_its_parent_and_a_replacement_the_old_one(void **)
 {
-    (void)state;
     set_owner_and_mode(top, 1000, S_ISGID | 0750);
     put("d/f", 1);
     const Fs__Inode *d = inode_at(top, "d");
@@ -581,7 +557,7 @@ static void a_new_file_follows_its_parent_and_a_replacement_the_old_one(void **s
     assert_true(rig_inode(f->id)->links == 0 && rig_inode(f->id)->size == 1);
 }
 
-static void inherited_acls_limit_the_new_directories(void **state)
+static void inherited_acls_limit_the_new_directories(void **)
 {
     enum { ENTRIES = 500 };
     struct {
@@ -590,7 +566,6 @@ static void inherited_acls_limit_the_new_directories(void **state)
     } acl = {.header.a_version = htole32(POSIX_ACL_XATTR_VERSION)};
     char key[S3_KEY_MAX] = "";
 
-    (void)state;
     for (uint32_t i = 0; i < ENTRIES; i++)
         acl.entries[i] = (struct posix_acl_xattr_entry){htole16(ACL_USER), htole16(7), htole32(i)};
     acl.entries[0].e_tag = htole16(ACL_USER_OBJ);
@@ -606,9 +581,8 @@ static void inherited_acls_limit_the_new_directories(void **state)
     assert_int_equal(put(key, 0), S3_OK);
 }
 
-static void the_group_gets_no_rights_of_the_mask(void **state)
+static void the_group_gets_no_rights_of_the_mask(void **)
 {
-    (void)state;
     set_acl(top, FS_ACCESS_ACL_XATTR);
     put("plain", 1);
     assert_int_equal(inode_at(top, "plain")->mode, S_IFREG | 0640);
@@ -626,11 +600,10 @@ static uint32_t fs_error_of_put(S3__PutObject *call)
     return rig_try_s3(S3_CALL(PUT_OBJECT, put_object, call))->error;
 }
 
-static void the_quota_counts_a_replacement_once(void **state)
+static void the_quota_counts_a_replacement_once(void **)
 {
     S3__Empty empty = S3__EMPTY__INIT;
 
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = top, .sets_bytes = true, .bytes = 100);
     assert_int_equal(put("f", 80), S3_OK);
     assert_int_equal(put("f", 90), S3_OK);
@@ -639,12 +612,11 @@ static void the_quota_counts_a_replacement_once(void **state)
     assert_int_equal(rig_s3(S3_CALL(GET_USAGE, get_usage, &empty))->quota_left_bytes, 10);
 }
 
-static void empty_objects_meet_the_limit_on_metadata(void **state)
+static void empty_objects_meet_the_limit_on_metadata(void **)
 {
     char *note = memset(rig_alloc(8001, 1), '%', 8000);
     uint32_t error = 0;
 
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = top, .sets_bytes = true, .bytes = 100);
     for (uint32_t i = 0; i < 400 && error == 0; i++) {
         S3__PutObject *call = rig_new_put(arena_printf(&rig.arena, "%u", i), 0, 0);
@@ -657,12 +629,11 @@ static void empty_objects_meet_the_limit_on_metadata(void **state)
     delete_key("0");
 }
 
-static void a_trash_beyond_the_free_space_stops_replacements(void **state)
+static void a_trash_beyond_the_free_space_stops_replacements(void **)
 {
     const uint32_t quota_bytes = 1u << 20;
     const Fs__Result *r = NULL;
 
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = quota_bytes);
     rig.holder.base.space.room_bytes = UINT64_C(4) * quota_bytes;
     for (uint32_t i = 0; i < 100 && (r == NULL || r->error == 0); i++)
@@ -675,11 +646,10 @@ static void a_trash_beyond_the_free_space_stops_replacements(void **state)
     assert_string_equal(keys(), "");
 }
 
-static void a_full_store_takes_only_tags_and_deletions(void **state)
+static void a_full_store_takes_only_tags_and_deletions(void **)
 {
     S3__PutObject *call = rig_new_put("g", 1, 10);
 
-    (void)state;
     put("d/f", 10);
     memory_map.is_full = true;
     assert_int_equal(rig_s3(S3_CALL(PUT_OBJECT, put_object, call))->error, S3_INSUFFICIENT_STORAGE);
@@ -690,12 +660,11 @@ static void a_full_store_takes_only_tags_and_deletions(void **state)
     assert_string_equal(keys(), "");
 }
 
-static void a_put_waits_for_a_lease_on_its_directory(void **state)
+static void a_put_waits_for_a_lease_on_its_directory(void **)
 {
     struct rig_mount mount;
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = top));
 
-    (void)state;
     rig_mount(&mount, 0, false);
     rig.now_ms += 10 * FS_LEASE_MS;
     rig.feed_id = rig.holder.feed.id;
@@ -729,12 +698,11 @@ static void lease_exclusively(const char *name)
     assert_true(r->buffering != NULL && r->buffering->n_directories != 0);
 }
 
-static void deletions_before_an_exclusive_lease_count(void **state)
+static void deletions_before_an_exclusive_lease_count(void **)
 {
     S3__Deletion *deletions[] = {deletion("free/f"), deletion("leased/f"), deletion("free/g")};
     S3__DeleteObjects rest = S3__DELETE_OBJECTS__INIT;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(deletions); i++)
         put(deletions[i]->key, 1);
     lease_exclusively("leased");
@@ -755,9 +723,8 @@ static Fs__Result *try_get_if_public(const char *key)
     return rig_try_s3(S3_CALL(GET_OBJECT, get_object, &call));
 }
 
-static void a_stranger_recalls_a_lease_only_for_a_public_object(void **state)
+static void a_stranger_recalls_a_lease_only_for_a_public_object(void **)
 {
-    (void)state;
     put("d/private", 1);
     rig_put(with_metadata(rig_new_put("d/public", 1, 1)));
     assert_int_equal(rig_s3_result(try_get_if_public("d/public"))->error, S3_OK);

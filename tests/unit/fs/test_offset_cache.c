@@ -27,17 +27,15 @@ static void fill(struct offset_cache *c, bool is_preferred)
 }
 
 /* The hash is that of `openssl mac -macopt size:8 -macopt hexkey:00000000010000000000000000000000 SIPHASH`. */
-static void test_offsets_never_change(void **state)
+static void test_offsets_never_change(void **)
 {
-    (void)state;
     assert_int_equal(name_offset(FS_ROOT_ID, bytes_str("h.txt")), 3 + (UINT64_C(0xf358f0a0687d17a4) >> 2));
 }
 
-static void test_preferred_names_outlast_others(void **state)
+static void test_preferred_names_outlast_others(void **)
 {
     struct offset_cache *c = offset_cache_new();
 
-    (void)state;
     assert_non_null(c);
     uint64_t preferred = add(c, "preferred", true);
     uint64_t ordinary = add(c, "ordinary", false);
@@ -55,11 +53,10 @@ static void test_preferred_names_outlast_others(void **state)
     offset_cache_free(c);
 }
 
-static void test_cached_name_is_reused(void **state)
+static void test_cached_name_is_reused(void **)
 {
     struct offset_cache *c = offset_cache_new();
 
-    (void)state;
     assert_non_null(c);
     uint64_t offset = add(c, "name", false);
     const char *copy = offset_cache_find(c, FS_ROOT_ID, offset);

@@ -151,22 +151,19 @@ static void check_bound(uint64_t wait_ms, uint64_t extra_bytes)
     }
 }
 
-static void test_no_pattern_fetches_much_more_than_it_asks_for(void **state)
+static void test_no_pattern_fetches_much_more_than_it_asks_for(void **)
 {
-    (void)state;
     check_bound(READ_SLOW_MS - 1, 0);
 }
 
-static void test_a_slow_mount_exceeds_that_by_one_loan_at_most(void **state)
+static void test_a_slow_mount_exceeds_that_by_one_loan_at_most(void **)
 {
-    (void)state;
     check_bound(SLOW_MS, READ_LOAN_BYTES);
 }
 
 /* The kernel asks for up to 3 MiB around a record of 1 MiB. */
-static void test_the_read_ahead_of_the_kernel_is_no_stream(void **state)
+static void test_the_read_ahead_of_the_kernel_is_no_stream(void **)
 {
-    (void)state;
     for (uint64_t stride_bytes = 4 * MIB; stride_bytes <= 16 * MIB; stride_bytes += MIB) {
         start_mount(0, SLOW_MS);
         open_file(FILE_BYTES);
@@ -192,9 +189,8 @@ static uint64_t bytes_until_full(uint64_t piece_bytes, bool swaps_reads)
     return at;
 }
 
-static void test_a_stream_gets_the_whole_window(void **state)
+static void test_a_stream_gets_the_whole_window(void **)
 {
-    (void)state;
     for (uint64_t piece_bytes = PAGE_BYTES; piece_bytes <= MIB; piece_bytes *= 4) {
         for (int swaps_reads = 0; swaps_reads < 2; swaps_reads++) {
             start_mount(0, 0);
@@ -204,17 +200,15 @@ static void test_a_stream_gets_the_whole_window(void **state)
     }
 }
 
-static void test_a_slow_mount_gets_it_soon(void **state)
+static void test_a_slow_mount_gets_it_soon(void **)
 {
-    (void)state;
     start_mount(0, SLOW_MS);
     for (int i = 0; i < 4; i++)
         assert_in_range(bytes_until_full(MIB, false), 0, 6 * MIB);
 }
 
-static void test_a_rare_delay_does_not_make_a_mount_slow(void **state)
+static void test_a_rare_delay_does_not_make_a_mount_slow(void **)
 {
-    (void)state;
     start_mount(0, 0);
     open_file(FILE_BYTES);
     for (uint64_t at = 0; at < 64 * MIB; at += MIB) {
@@ -224,9 +218,8 @@ static void test_a_rare_delay_does_not_make_a_mount_slow(void **state)
     }
 }
 
-static void test_a_reader_of_whole_files_keeps_it_until_it_leaves_one(void **state)
+static void test_a_reader_of_whole_files_keeps_it_until_it_leaves_one(void **)
 {
-    (void)state;
     start_mount(0, 0);
     for (int i = 0; i < 8; i++) {
         open_file(16 * MIB);

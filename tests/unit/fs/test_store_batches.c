@@ -53,9 +53,8 @@ static const Fs__Result *commit(size_t conflicts)
     return r;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig_use_no_key();
     directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
@@ -69,9 +68,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_audit();
     rig_stop();
@@ -80,13 +78,12 @@ static int tear_down(void **state)
 
 /* ---- without conflicts ---- */
 
-static void the_calls_take_effect_in_order_in_one_transaction(void **state)
+static void the_calls_take_effect_in_order_in_one_transaction(void **)
 {
     uint64_t commits = memory_map.commits;
     Fs__Expectation *sub = rig_buffer_create(&a, directory, "sub", S_IFDIR);
     Fs__Expectation *first = rig_buffer_create(&a, sub->inode, "x", S_IFREG);
 
-    (void)state;
     rig_buffer_write(&a, first, 0, BYTES_LIT("one"));
     rig_buffer_write(&a, first, 2, BYTES_LIT("two"));
     rig_buffer_rename(&a, sub->inode, "x", first, "y", NULL);
@@ -104,11 +101,10 @@ static void the_calls_take_effect_in_order_in_one_transaction(void **state)
     assert_string_equal(text_of(id_of(directory, "f")), "first");
 }
 
-static void the_own_changes_of_a_mount_never_conflict(void **state)
+static void the_own_changes_of_a_mount_never_conflict(void **)
 {
     Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
 
-    (void)state;
     rig_buffer_write(&a, file, 0, BYTES_LIT("F"));
     commit(0);
     assert_int_equal(RIG_CALL_AS(&a, RESIZE, Resize, resize, .inode = file->inode, .size = 3)->error, 0);
@@ -120,9 +116,8 @@ static void the_own_changes_of_a_mount_never_conflict(void **state)
     assert_string_equal(text_of(id_of(directory, "new")), "FIr");
 }
 
-static void a_missing_block_only_repeats_the_transaction(void **state)
+static void a_missing_block_only_repeats_the_transaction(void **)
 {
-    (void)state;
     for (uint32_t read = 1; read < 30; read++) {
         const char *name = arena_printf(&rig.arena, "n%u", read);
         Fs__Expectation *made = rig_buffer_create(&a, directory, "temporary", S_IFREG);
@@ -136,9 +131,8 @@ static void a_missing_block_only_repeats_the_transaction(void **state)
     }
 }
 
-static void a_mount_always_has_ids_and_shares_none(void **state)
+static void a_mount_always_has_ids_and_shares_none(void **)
 {
-    (void)state;
     assert_int_equal(rig_send_batch(&a, true)->error, 0);
     const Fs__Buffering *b = rig_send_batch(&a, false)->buffering;
 
@@ -160,11 +154,10 @@ static void a_mount_always_has_ids_and_shares_none(void **state)
     }
 }
 
-static void a_new_inode_inherits_as_in_a_single_call(void **state)
+static void a_new_inode_inherits_as_in_a_single_call(void **)
 {
     Fs__Attributes *shared = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE | FS_SET_GID, .mode = 02775, .gid = 50);
 
-    (void)state;
     assert_int_equal(RIG_CALL_AS(&a, COMMIT, Commit, commit, .inode = directory, .attributes = shared)->error, 0);
     uint64_t made = rig_buffer_create(&a, directory, "sub", S_IFDIR)->inode;
 
@@ -174,14 +167,13 @@ static void a_new_inode_inherits_as_in_a_single_call(void **state)
 
 /* ---- errors ---- */
 
-static void an_error_ends_the_batch_before_its_call(void **state)
+static void an_error_ends_the_batch_before_its_call(void **)
 {
     Fs__Needle *needle = rig_needle(10);
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = 10, .needle = 1);
     Fs__Commit *closed =
         FS_MESSAGE(Commit, commit, .inode = file->inode, .needles = &needle, .n_needles = 1, .extents = &extent, .n_extents = 1);
 
-    (void)state;
     needle->grant++;
     rig_buffer_create(&a, directory, "before", S_IFREG);
     rig_buffer(&a, FS_CALL(COMMIT, commit, closed), file);
@@ -193,9 +185,8 @@ static void an_error_ends_the_batch_before_its_call(void **state)
     assert_true(id_of(directory, "before") != 0 && id_of(directory, "after") == 0 && rig.holder.periods.count == 1);
 }
 
-static void outside_a_period_a_quota_admits_exactly_the_calls_that_fit(void **state)
+static void outside_a_period_a_quota_admits_exactly_the_calls_that_fit(void **)
 {
-    (void)state;
     assert_int_equal(rig_send_batch(&a, true)->error, 0); /* the next period cannot open so close to the quota */
     for (uint32_t i = 0; i < 100; i++)
         rig_buffer_create(&a, directory, arena_printf(&rig.arena, "n%u", i), S_IFREG);
@@ -214,13 +205,12 @@ static void expect_invalid(void)
     rig_buffer_write(&a, file, 0, BYTES_LIT("good"));
 }
 
-static void bad_input_writes_nothing(void **state)
+static void bad_input_writes_nothing(void **)
 {
     static const char block[FS_INLINE_BYTES];
     struct rig_mount other;
     uint64_t own_id = a.next_id, subvolume = rig_subvolume("s", 0, 0);
 
-    (void)state;
     rig_mount(&other, 0, true);
     rig_send_batch(&other, false);
     rig_buffer_create(&a, directory, "used", S_IFREG);
@@ -257,13 +247,12 @@ static void bad_input_writes_nothing(void **state)
         EINVAL);
 }
 
-static void each_call_is_checked_against_the_key(void **state)
+static void each_call_is_checked_against_the_key(void **)
 {
     uint64_t subvolume = rig_subvolume("s", 0, 0);
     Fs__Needle *unproven = rig_needle(10);
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = 10, .needle = 1);
 
-    (void)state;
     rig_mount(&a, subvolume, true);
     rig_send_batch(&a, false);
     rig_buffer_unlink(&a, directory, "f", file, false);
@@ -295,12 +284,11 @@ static void each_call_is_checked_against_the_key(void **state)
 
 /* ---- conflicts ---- */
 
-static void a_create_whose_name_is_taken_gets_another(void **state)
+static void a_create_whose_name_is_taken_gets_another(void **)
 {
     uint64_t theirs = rig_make(directory, "x", S_IFREG);
     Fs__Expectation *made = rig_buffer_create(&a, directory, "x", S_IFREG);
 
-    (void)state;
     rig_buffer_write(&a, made, 0, BYTES_LIT("late"));
     rig_buffer_rename(&a, directory, "x", made, "y", NULL);
     rig_buffer_unlink(&a, directory, "x", made, false);
@@ -319,11 +307,10 @@ static void a_create_whose_name_is_taken_gets_another(void **state)
     assert_true(listed->buffers && listed->conflicts == 3 && listed->dropped_changes == 7);
 }
 
-static void a_long_name_is_cut_between_two_characters(void **state)
+static void a_long_name_is_cut_between_two_characters(void **)
 {
     char name[FS_NAME_MAX + 1] = "x";
 
-    (void)state;
     for (size_t i = 1; i + 2 <= FS_NAME_MAX; i += 2)
         memcpy(name + i, "\xc3\xbc", 2);
     for (size_t first = 0; first < 2; first++) {
@@ -338,22 +325,20 @@ static void a_long_name_is_cut_between_two_characters(void **state)
     }
 }
 
-static void a_create_goes_to_the_trash_if_that_name_is_taken_too(void **state)
+static void a_create_goes_to_the_trash_if_that_name_is_taken_too(void **)
 {
     uint64_t theirs = rig_make(directory, conflict_name("f", a.next_id), S_IFREG);
     const char *name = conflict_name("f", rig_buffer_create(&a, directory, "f", S_IFREG)->inode);
 
-    (void)state;
     assert_int_equal(commit(1)->conflicts[0]->outcome, FS__CONFLICT__OUTCOME__TRASHED);
     assert_int_equal(id_of(directory, name), theirs);
 }
 
-static void a_tree_whose_directory_is_gone_can_be_restored_from_the_trash(void **state)
+static void a_tree_whose_directory_is_gone_can_be_restored_from_the_trash(void **)
 {
     uint64_t since_ms = rig.now_ms;
     Fs__Expectation *sub = rig_buffer_create(&a, directory, "sub", S_IFDIR);
 
-    (void)state;
     rig_buffer_write(&a, rig_buffer_create(&a, sub->inode, "x", S_IFREG), 0, BYTES_LIT("late"));
     rig_buffer_write(&a, file, 1, BYTES_LIT("lost"));
     assert_true(rig_unlink(directory, "f", false)->error == 0 && rig_unlink(FS_ROOT_ID, "d", true)->error == 0);
@@ -369,9 +354,8 @@ static void a_tree_whose_directory_is_gone_can_be_restored_from_the_trash(void *
     assert_string_equal(text_of(id_of(directory, conflict_name("f", r->conflicts[2]->inode))), ".lost");
 }
 
-static void the_writes_to_a_changed_file_go_to_one_copy(void **state)
+static void the_writes_to_a_changed_file_go_to_one_copy(void **)
 {
-    (void)state;
     write_text(file->inode, "theirs");
     rig_buffer_write(&a, file, 0, BYTES_LIT("one"));
     uint64_t copy = commit(1)->conflicts[0]->inode;
@@ -386,9 +370,8 @@ static void the_writes_to_a_changed_file_go_to_one_copy(void **state)
     assert_string_equal(text_of(copy), "edited!");
 }
 
-static void a_change_between_two_own_ones_is_a_conflict(void **state)
+static void a_change_between_two_own_ones_is_a_conflict(void **)
 {
-    (void)state;
     rig_buffer_write(&a, file, 0, BYTES_LIT("F"));
     commit(0);
     write_text(file->inode, "theirs");
@@ -398,13 +381,12 @@ static void a_change_between_two_own_ones_is_a_conflict(void **state)
     assert_string_equal(text_of(id_of(directory, "f")), "theirs");
 }
 
-static void nothing_of_another_client_is_removed_or_replaced(void **state)
+static void nothing_of_another_client_is_removed_or_replaced(void **)
 {
     Fs__Expectation *tree = rig_expect(directory, rig_inode(directory)->version);
     Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
     Fs__Attributes *owner = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_UID, .uid = 7);
 
-    (void)state;
     commit(0);
     write_text(file->inode, "theirs");
     uint64_t theirs = rig_make(FS_ROOT_ID, "x", S_IFREG), version = rig_inode(file->inode)->version;
@@ -429,9 +411,8 @@ static void set_mode(uint64_t id, uint32_t mode)
     assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = id, .attributes = attributes)->error, 0);
 }
 
-static void a_new_holder_knows_from_the_row_that_the_content_is_the_same(void **state)
+static void a_new_holder_knows_from_the_row_that_the_content_is_the_same(void **)
 {
-    (void)state;
     set_mode(file->inode, 0664);
     rig_take_over();
     rig_buffer_write(&a, file, 5, BYTES_LIT(" one"));
@@ -442,33 +423,30 @@ static void a_new_holder_knows_from_the_row_that_the_content_is_the_same(void **
     assert_string_equal(text_of(file->inode), "first one two");
 }
 
-static void a_late_write_never_enters_a_new_set_id_program(void **state)
+static void a_late_write_never_enters_a_new_set_id_program(void **)
 {
-    (void)state;
     set_mode(file->inode, 04755);
     rig_buffer_write(&a, file, 5, BYTES_LIT("late"));
     assert_int_equal(rig_inode(commit(1)->conflicts[0]->inode)->mode, S_IFREG | 0600);
     assert_string_equal(text_of(file->inode), "first");
 }
 
-static void the_later_times_of_another_client_stay(void **state)
+static void the_later_times_of_another_client_stay(void **)
 {
     Fs__Attributes *late = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MTIME, .mtime_s = 1);
     Fs__Attributes *theirs = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MTIME, .mtime_s = 2);
 
-    (void)state;
     assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = file->inode, .attributes = theirs)->error, 0);
     rig_buffer(&a, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = file->inode, .attributes = late)), file);
     commit(0);
     assert_int_equal(rig_inode(file->inode)->mtime_s, 2);
 }
 
-static void an_open_counts_although_the_notes_are_full(void **state)
+static void an_open_counts_although_the_notes_are_full(void **)
 {
     struct rig_mount other;
     Fs__Call *opening = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = file->inode));
 
-    (void)state;
     while (!fs_period_find(&rig.holder.periods, a.client)->foreign.is_incomplete)
         set_mode(rig_make(FS_ROOT_ID, arena_printf(&rig.arena, "n%" PRIu64, memory_map.commits), S_IFREG), 0);
     rig_mount(&other, 0, false);
@@ -501,9 +479,8 @@ static void set_own_mode(uint64_t id, uint32_t mode)
     assert_int_equal(RIG_CALL_AS(&a, COMMIT, Commit, commit, .inode = id, .attributes = attributes)->error, 0);
 }
 
-static void a_late_write_still_clears_a_set_id_bit(void **state)
+static void a_late_write_still_clears_a_set_id_bit(void **)
 {
-    (void)state;
     set_own_mode(file->inode, 04777);
     set_mode(file->inode, 04775);
     buffer_mode(0777);
@@ -512,9 +489,8 @@ static void a_late_write_still_clears_a_set_id_bit(void **state)
     assert_int_equal(rig_inode(file->inode)->mode, S_IFREG | 0775);
 }
 
-static void conflicts_are_private_in_a_directory_that_was_opened_up(void **state)
+static void conflicts_are_private_in_a_directory_that_was_opened_up(void **)
 {
-    (void)state;
     set_own_mode(file->inode, 0644);
     set_own_mode(directory, 0700);
     write_text(file->inode, "theirs");
@@ -529,9 +505,8 @@ static void conflicts_are_private_in_a_directory_that_was_opened_up(void **state
         assert_int_equal(rig_inode(r->conflicts[i]->inode)->mode, S_IFREG | 0600);
 }
 
-static void a_copy_does_not_follow_its_file_to_another_directory(void **state)
+static void a_copy_does_not_follow_its_file_to_another_directory(void **)
 {
-    (void)state;
     write_text(file->inode, "theirs");
     assert_int_equal(RIG_CALL(RENAME, Rename, rename, .directory = directory, .name = rig_text("f"), .new_directory = FS_ROOT_ID,
                               .new_name = rig_text("f"))
@@ -543,9 +518,8 @@ static void a_copy_does_not_follow_its_file_to_another_directory(void **state)
     assert_int_equal(id_of(directory, conflict_name("f", copy)), copy);
 }
 
-static void a_new_holder_knows_that_something_is_exposed(void **state)
+static void a_new_holder_knows_that_something_is_exposed(void **)
 {
-    (void)state;
     set_own_mode(file->inode, 0644);
     rig_make(FS_ROOT_ID, "taken", S_IFREG);
     buffer_move(FS_ROOT_ID, "taken");
@@ -565,9 +539,8 @@ static Fs__Result *divert(struct rig_mount *m, uint64_t copy, uint64_t home)
     return RIG_CALL_AS(m, COMMIT, Commit, commit, .inode = file->inode, .extents = &extent, .n_extents = 1, .diversion = diversion);
 }
 
-static void diverted_writes_go_to_a_private_copy(void **state)
+static void diverted_writes_go_to_a_private_copy(void **)
 {
-    (void)state;
     uint64_t copy = divert(&a, 0, directory)->conflicts[0]->inode;
 
     assert_int_equal(divert(&a, copy, directory)->conflicts[0]->inode, copy);
@@ -579,22 +552,20 @@ static void diverted_writes_go_to_a_private_copy(void **state)
     assert_int_equal(divert(&(struct rig_mount){0}, 0, directory)->error, EPERM);
 }
 
-static void diverted_writes_need_no_quota_of_files(void **state)
+static void diverted_writes_need_no_quota_of_files(void **)
 {
-    (void)state;
     assert_int_equal(RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_files = true, .files = 1)->error, 0);
     assert_int_equal(divert(&a, 0, directory)->conflicts[0]->outcome, FS__CONFLICT__OUTCOME__TRASHED);
 }
 
 /* No mount sends this.  In a full store the removal bypasses the trash. */
-static void a_batch_may_write_to_a_file_that_it_has_removed(void **state)
+static void a_batch_may_write_to_a_file_that_it_has_removed(void **)
 {
     Fs__Unlink *unlink = FS_MESSAGE(Unlink, unlink, .directory = directory, .name = rig_text("g"));
     Fs__Call *removal = FS_CALL(UNLINK, unlink, unlink);
     uint64_t id = rig_make(directory, "g", S_IFREG);
     Fs__Expectation *empty = rig_expect(id, rig_inode(id)->version);
 
-    (void)state;
     removal->closed_inode = id;
     rig_buffer(&a, removal, empty);
     rig_buffer_write(&a, empty, 0, BYTES_LIT("late"));
@@ -604,11 +575,10 @@ static void a_batch_may_write_to_a_file_that_it_has_removed(void **state)
     memory_map.is_full = false;
 }
 
-static void a_late_batch_waits_for_the_leases_of_others(void **state)
+static void a_late_batch_waits_for_the_leases_of_others(void **)
 {
     struct rig_mount other;
 
-    (void)state;
     rig_mount(&other, 0, true);
     uint64_t theirs = RIG_CALL_AS(&other, CREATE, Create, create, .directory = directory, .name = rig_text("sub"), .mode = S_IFDIR)
                           ->inodes[0]

@@ -113,9 +113,8 @@ static uint64_t add_tenant(struct rig_mount *m, const char *name)
     return id;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
     other_directory = rig_make(FS_ROOT_ID, "e", S_IFDIR);
@@ -126,9 +125,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     reservations_free(rig.store.reservations);
     rig_stop();
@@ -137,9 +135,8 @@ static int tear_down(void **state)
 
 /* ---- granting ---- */
 
-static void a_change_or_a_new_directory_makes_a_lease_exclusive(void **state)
+static void a_change_or_a_new_directory_makes_a_lease_exclusive(void **)
 {
-    (void)state;
     assert_null(create_as(&a, directory, "without a lease", S_IFREG)->buffering);
     const Fs__Result *made = create_as(&a, directory, "sub", S_IFDIR);
 
@@ -149,9 +146,8 @@ static void a_change_or_a_new_directory_makes_a_lease_exclusive(void **state)
     assert_false(take(&b, other_directory));
 }
 
-static void none_is_granted_while_another_kernel_may_have_a_name(void **state)
+static void none_is_granted_while_another_kernel_may_have_a_name(void **)
 {
-    (void)state;
     assert_true(RIG_CALL_AS(&b, LOOKUP, Lookup, lookup, .directory = directory, .name = rig_text("f"))->inodes[0]->lease_ms != 0);
     assert_false(take(&a, directory));
     pass(TERM_MS, NULL);
@@ -165,9 +161,8 @@ static void none_is_granted_while_another_kernel_may_have_a_name(void **state)
     assert_true(take(&a, other_directory));
 }
 
-static void a_read_in_an_open_period_clears_the_way(void **state)
+static void a_read_in_an_open_period_clears_the_way(void **)
 {
-    (void)state;
     ask(&b, directory, false);
     assert_false(grants(ask(&a, other_directory, true), other_directory));
     assert_non_null(rig_send_batch(&a, false)->buffering);
@@ -179,11 +174,10 @@ static void a_read_in_an_open_period_clears_the_way(void **state)
 }
 
 /* Each recall ends the period, and the lease of a lookup ends before the next, so only the pause keeps the directory shared. */
-static void a_directory_that_another_host_polls_stays_shared_for_longer_each_time(void **state)
+static void a_directory_that_another_host_polls_stays_shared_for_longer_each_time(void **)
 {
     uint32_t recalls = 0;
 
-    (void)state;
     for (uint32_t ms = 0; ms < 60000; ms += QUIET_MS) {
         take(&a, directory);
         if (lookup_as(&b, directory, "awaited") == FS_LEASED) {
@@ -195,9 +189,8 @@ static void a_directory_that_another_host_polls_stays_shared_for_longer_each_tim
     assert_in_range(recalls, 2, 6);
 }
 
-static void a_change_that_arrives_after_its_period_does_not_open_it_again(void **state)
+static void a_change_that_arrives_after_its_period_does_not_open_it_again(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     end_period(&a);
     a.period--;
@@ -207,9 +200,8 @@ static void a_change_that_arrives_after_its_period_does_not_open_it_again(void *
 
 /* ---- waiting ---- */
 
-static void every_use_by_another_client_waits_for_the_return(void **state)
+static void every_use_by_another_client_waits_for_the_return(void **)
 {
-    (void)state;
     assert_int_equal(RIG_CALL(LINK, Link, link, .inode = file, .directory = other_directory, .name = rig_text("link"))->error, 0);
     assert_int_equal(RIG_CALL(LINK, Link, link, .inode = file, .directory = directory, .name = rig_text("last"))->error, 0);
     pass(QUIET_MS, NULL);
@@ -240,28 +232,25 @@ static void every_use_by_another_client_waits_for_the_return(void **state)
     assert_int_equal(lookup_as(&b, directory, "new"), 0);
 }
 
-static void a_sender_that_does_not_know_leases_repeats_its_read(void **state)
+static void a_sender_that_does_not_know_leases_repeats_its_read(void **)
 {
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = file));
     Fs__Result *unused;
 
-    (void)state;
     assert_true(take(&a, directory));
     assert_int_equal(rig_send(rig_serve, rig_encode(call), &unused), DFS_ESTALE);
 }
 
-static void the_end_of_a_period_leaves_shared_leases(void **state)
+static void the_end_of_a_period_leaves_shared_leases(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     end_period(&a);
     assert_int_equal(lookup_as(&b, directory, "f"), 0);
     assert_int_equal(create_as(&b, directory, "g", S_IFREG)->error, FS_LEASED);
 }
 
-static void a_directory_of_the_last_batch_gets_a_shared_lease(void **state)
+static void a_directory_of_the_last_batch_gets_a_shared_lease(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     poll_as(&a);
     uint64_t made = rig_buffer_create(&a, directory, "made", S_IFDIR)->inode;
@@ -281,11 +270,10 @@ static int serve_and_discard(void *request, struct map_txn *t)
 }
 
 /* The map discards a transaction that it throttles, and runs it again later. */
-static void a_batch_that_is_discarded_ends_no_period(void **state)
+static void a_batch_that_is_discarded_ends_no_period(void **)
 {
     Fs__Result *unused;
 
-    (void)state;
     assert_true(take(&a, directory));
     rig_buffer_create(&a, directory, "new", S_IFREG);
     Fs__Call *call = FS_CALL(BATCH, batch, FS_MESSAGE(Batch, batch, .calls = a.backlog, .n_calls = 1, .ends_period = true));
@@ -296,9 +284,8 @@ static void a_batch_that_is_discarded_ends_no_period(void **state)
     assert_int_equal(lookup_as(&b, directory, "new"), FS_LEASED);
 }
 
-static void a_dead_mount_delays_others_once_and_only_where_it_was_changing(void **state)
+static void a_dead_mount_delays_others_once_and_only_where_it_was_changing(void **)
 {
-    (void)state;
     ask(&a, FS_ROOT_ID, false);
     assert_true(take(&a, directory));
     const uint64_t made = rig_buffer_create(&a, directory, "made", S_IFDIR)->inode;
@@ -319,9 +306,8 @@ static void a_dead_mount_delays_others_once_and_only_where_it_was_changing(void 
     assert_true(is_recalled(&a));
 }
 
-static void a_mount_that_is_heard_keeps_a_recalled_lease_for_a_limited_time(void **state)
+static void a_mount_that_is_heard_keeps_a_recalled_lease_for_a_limited_time(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     pass(2 * FS_BUFFERING_RECALL_MS, &a);
     assert_int_equal(lookup_as(&b, directory, "f"), FS_LEASED);
@@ -333,9 +319,8 @@ static void a_mount_that_is_heard_keeps_a_recalled_lease_for_a_limited_time(void
     assert_true(is_recalled(&a));
 }
 
-static void a_stall_of_the_holder_is_no_silence(void **state)
+static void a_stall_of_the_holder_is_no_silence(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     rig.now_ms += 2 * FS_BUFFERING_SILENCE_MS;
     assert_int_equal(lookup_as(&b, directory, "f"), FS_LEASED);
@@ -355,9 +340,8 @@ static void hear_during_outages(uint64_t ms)
     memory_map.delays_changes = false;
 }
 
-static void a_recall_counts_only_while_the_holder_can_commit(void **state)
+static void a_recall_counts_only_while_the_holder_can_commit(void **)
 {
-    (void)state;
     for (int is_new_holder = 0; is_new_holder <= 1; is_new_holder++) {
         const uint64_t id = is_new_holder ? other_directory : directory;
 
@@ -379,20 +363,18 @@ static void a_recall_counts_only_while_the_holder_can_commit(void **state)
     }
 }
 
-static void a_dead_mount_lapses_although_a_change_is_stuck(void **state)
+static void a_dead_mount_lapses_although_a_change_is_stuck(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     memory_map.delays_changes = true;
     pass(FS_BUFFERING_SILENCE_MS, NULL);
     assert_int_equal(lookup_as(&b, directory, "f"), 0);
 }
 
-static void a_walk_recalls_the_period_but_a_path_does_not(void **state)
+static void a_walk_recalls_the_period_but_a_path_does_not(void **)
 {
     uint64_t made[20];
 
-    (void)state;
     assert_true(take(&a, directory));
     for (size_t i = 0; i < ARRAY_LEN(made); i++)
         made[i] = rig_buffer_create(&a, directory, arena_printf(&rig.arena, "%zu", i), S_IFDIR)->inode;
@@ -412,12 +394,11 @@ static void a_walk_recalls_the_period_but_a_path_does_not(void **state)
     assert_int_equal(lookup_as(&b, made[5], "none"), ENOENT);
 }
 
-static void eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog(void **state)
+static void eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog(void **)
 {
     struct rig_mount tenant;
     uint64_t subvolume = add_tenant(&tenant, "t");
 
-    (void)state;
     assert_true(take(&a, directory));
     rig_buffer_create(&a, directory, "new", S_IFREG);
     assert_true(RIG_CALL(EVICT, Evict, evict, .client = a.client)->wait_ms != 0);
@@ -431,12 +412,11 @@ static void eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog(void 
 
 /* ---- a new holder ---- */
 
-static void a_new_holder_waits_for_the_backlogs_of_a_subvolume(void **state)
+static void a_new_holder_waits_for_the_backlogs_of_a_subvolume(void **)
 {
     struct rig_mount tenant, second;
     uint64_t subvolume = add_tenant(&tenant, "t");
 
-    (void)state;
     rig_mount(&second, 0, true);
     assert_true(take(&a, directory) && take(&second, other_directory));
     rig_buffer_create(&a, directory, "new", S_IFREG);
@@ -453,9 +433,8 @@ static void a_new_holder_waits_for_the_backlogs_of_a_subvolume(void **state)
     assert_int_equal(lookup_as(&b, directory, "new"), 0);
 }
 
-static void it_waits_for_a_limited_time(void **state)
+static void it_waits_for_a_limited_time(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     rig_take_over();
     run_job();
@@ -481,11 +460,10 @@ static uint32_t write_as(struct rig_mount *m, uint64_t id, uint64_t offset, uint
         ->error;
 }
 
-static void no_lease_is_exclusive_near_a_quota(void **state)
+static void no_lease_is_exclusive_near_a_quota(void **)
 {
     struct rig_mount second;
 
-    (void)state;
     rig_mount(&second, 0, true);
     set_quota(0, FS_BUFFERING_MARGIN_BYTES - 1, 0);
     assert_false(take(&a, directory));
@@ -513,11 +491,10 @@ static uint64_t fill_quota(void)
     return large;
 }
 
-static void others_wait_for_a_backlog_before_they_reach_the_exact_quota(void **state)
+static void others_wait_for_a_backlog_before_they_reach_the_exact_quota(void **)
 {
     uint64_t large = fill_quota();
 
-    (void)state;
     assert_int_equal(write_as(&b, large, 100 * MIB, 1), FS_LEASED);
     assert_true(is_recalled(&a));
     end_period(&a);
@@ -525,33 +502,30 @@ static void others_wait_for_a_backlog_before_they_reach_the_exact_quota(void **s
     assert_int_equal(write_as(&b, large, 200 * MIB, 1), EDQUOT);
 }
 
-static void the_backlog_of_a_silent_mount_keeps_its_room(void **state)
+static void the_backlog_of_a_silent_mount_keeps_its_room(void **)
 {
     uint64_t large = fill_quota();
 
-    (void)state;
     pass(FS_BUFFERING_SILENCE_MS, NULL);
     assert_int_equal(write_as(&b, large, 100 * MIB, 1), EDQUOT);
     end_period(&a);
     assert_int_equal(write_as(&b, large, 100 * MIB, 1), 0);
 }
 
-static void an_open_file_without_a_name_does_not_take_that_room(void **state)
+static void an_open_file_without_a_name_does_not_take_that_room(void **)
 {
     uint64_t large = fill_quota();
 
-    (void)state;
     assert_int_equal(RIG_CALL_AS(&b, UNLINK, Unlink, unlink, .directory = other_directory, .name = rig_text("large"))->error, 0);
     assert_int_equal(RIG_CALL_AS(&b, POLL, Poll, poll, .unnamed_inodes = &large, .n_unnamed_inodes = 1)->error, 0);
     assert_int_equal(write_as(&b, large, 100 * MIB, 1), FS_LEASED);
 }
 
-static void the_quota_of_a_subvolume_concerns_only_its_mounts(void **state)
+static void the_quota_of_a_subvolume_concerns_only_its_mounts(void **)
 {
     struct rig_mount tenant;
     uint64_t subvolume = add_tenant(&tenant, "t");
 
-    (void)state;
     assert_true(take(&a, directory));
     set_quota(subvolume, MIB, 0);
     assert_true(is_recalled(&tenant));
@@ -561,14 +535,13 @@ static void the_quota_of_a_subvolume_concerns_only_its_mounts(void **state)
     assert_false(take(&a, FS_ROOT_ID));
 }
 
-static void no_lowered_quota_rejects_a_backlog(void **state)
+static void no_lowered_quota_rejects_a_backlog(void **)
 {
     static const struct {
         bool is_of_subvolume, is_late;
         uint64_t bytes, files;
     } cases[] = {{false, false, 1, 0}, {false, true, 0, 1}, {true, true, 1, 0}, {true, false, 0, 1}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct rig_mount tenant;
         uint64_t subvolume = add_tenant(&tenant, arena_printf(&rig.arena, "t%zu", i));
@@ -590,12 +563,11 @@ static void no_lowered_quota_rejects_a_backlog(void **state)
     }
 }
 
-static void a_client_that_ignores_the_recall_cannot_pass_a_quota_by_much(void **state)
+static void a_client_that_ignores_the_recall_cannot_pass_a_quota_by_much(void **)
 {
     Fs__Expectation *expected = rig_expect(file, rig_inode(file)->version);
     uint32_t needles = 0, files = 0;
 
-    (void)state;
     assert_true(take(&a, directory));
     set_quota(0, 1, 0);
     for (; needles < 100; needles++) {
@@ -622,13 +594,12 @@ static void a_client_that_ignores_the_recall_cannot_pass_a_quota_by_much(void **
     assert_in_range(files, FS_BACKLOG_CHANGES_MAX, 2 * FS_BACKLOG_CHANGES_MAX + FS_BATCH_CALLS_MAX);
 }
 
-static void a_full_store_takes_the_largest_buffered_commit(void **state)
+static void a_full_store_takes_the_largest_buffered_commit(void **)
 {
     static const char block[FS_COMMIT_DATA_MAX / FS_COMMIT_EXTENTS_MAX];
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = sizeof block, .appends = true);
     Fs__Extent *extents[FS_COMMIT_EXTENTS_MAX];
 
-    (void)state;
     assert_true(take(&a, directory));
     Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
     Fs__Commit *commit =
@@ -644,12 +615,11 @@ static void a_full_store_takes_the_largest_buffered_commit(void **state)
     assert_int_equal(rig_inode(made->inode)->size, FS_COMMIT_DATA_MAX);
 }
 
-static void a_backlog_may_use_the_reserve_but_not_for_ever(void **state)
+static void a_backlog_may_use_the_reserve_but_not_for_ever(void **)
 {
     static const char block[FS_INLINE_BYTES];
     uint64_t stored_bytes = 0;
 
-    (void)state;
     assert_true(take(&a, directory));
     memory_map.is_full = true;
     Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
@@ -668,13 +638,12 @@ static void a_backlog_may_use_the_reserve_but_not_for_ever(void **state)
     assert_true(refusal->buffering == NULL && refusal->feed->recalled_period == a.period);
 }
 
-static void a_limited_mount_buffers_two_seconds_and_stops_at_its_limit(void **state)
+static void a_limited_mount_buffers_two_seconds_and_stops_at_its_limit(void **)
 {
     static const char block[FS_INLINE_BYTES];
     struct rig_mount tenant;
     uint64_t subvolume = add_tenant(&tenant, "t");
 
-    (void)state;
     assert_int_equal(reservations_new(&rig.store.reservations), 0);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = subvolume, .sets_rate = true, .rate_bytes = 100000, .sets_iops = true,
              .iops = 50);
@@ -693,7 +662,7 @@ static void a_limited_mount_buffers_two_seconds_and_stops_at_its_limit(void **st
     assert_true(take(&tenant, subvolume));
 }
 
-static void a_backlog_may_exceed_the_limit_but_not_for_ever(void **state)
+static void a_backlog_may_exceed_the_limit_but_not_for_ever(void **)
 {
     static const char block[FS_INLINE_BYTES];
     struct rig_mount tenant;
@@ -701,7 +670,6 @@ static void a_backlog_may_exceed_the_limit_but_not_for_ever(void **state)
     uint64_t stored_bytes = 0;
     uint32_t error = 0;
 
-    (void)state;
     assert_int_equal(reservations_new(&rig.store.reservations), 0);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = subvolume, .sets_rate = true, .rate_bytes = 1000);
     assert_non_null(rig_send_batch(&tenant, false)->buffering);
@@ -726,13 +694,12 @@ static bool admits_pin(const char *name)
     return fs_store_service.admits_pin(&rig.holder, name);
 }
 
-static void a_snapshot_waits_for_the_periods_of_its_own_scope(void **state)
+static void a_snapshot_waits_for_the_periods_of_its_own_scope(void **)
 {
     struct rig_mount tenant;
     uint64_t subvolume = add_tenant(&tenant, "t");
     const char *name = arena_printf(&rig.arena, "monday+%" PRIu64, subvolume);
 
-    (void)state;
     assert_true(take(&a, directory));
     assert_false(admits_pin(name));
     assert_true(is_recalled(&tenant) && !is_recalled(&a));
@@ -748,9 +715,8 @@ static void a_snapshot_waits_for_the_periods_of_its_own_scope(void **state)
     assert_true(admits_pin("all"));
 }
 
-static void a_snapshot_waits_until_a_new_holder_knows_the_periods(void **state)
+static void a_snapshot_waits_until_a_new_holder_knows_the_periods(void **)
 {
-    (void)state;
     assert_true(take(&a, directory));
     rig_take_over();
     rig.now_ms += 2 * FS_BUFFERING_RECALL_MS;
@@ -762,9 +728,8 @@ static void a_snapshot_waits_until_a_new_holder_knows_the_periods(void **state)
     assert_true(admits_pin("all"));
 }
 
-static void a_backup_waits_for_a_second(void **state)
+static void a_backup_waits_for_a_second(void **)
 {
-    (void)state;
     assert_true(admits_pin("backup:1"));
     assert_true(take(&a, directory));
     assert_false(admits_pin("backup:2"));
@@ -775,12 +740,11 @@ static void a_backup_waits_for_a_second(void **state)
     assert_true(admits_pin("backup:2"));
 }
 
-static void an_undo_waits_for_the_periods_of_its_own_scope(void **state)
+static void an_undo_waits_for_the_periods_of_its_own_scope(void **)
 {
     struct rig_mount tenant;
     Fs__Result *unused;
 
-    (void)state;
     add_tenant(&tenant, "t");
     Fs__Expectation *expected = rig_expect(file, rig_inode(file)->version);
 
@@ -797,12 +761,11 @@ static void an_undo_waits_for_the_periods_of_its_own_scope(void **state)
 }
 
 /* Also where the command has chosen the time at which the search for a single file begins. */
-static void the_undo_of_a_user_is_told_to_wait(void **state)
+static void the_undo_of_a_user_is_told_to_wait(void **)
 {
     Fs__Viewpoint *viewpoint = FS_MESSAGE(Viewpoint, viewpoint, .directory = FS_ROOT_ID);
     Fs__Position *positions[] = {NULL, FS_MESSAGE(Position, position, .time_ms = 1, .until_ms = INT64_MAX)};
 
-    (void)state;
     assert_true(take(&a, directory));
     for (size_t i = 0; i < ARRAY_LEN(positions); i++) {
         Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = rig_text("d/f"), .viewpoint = viewpoint, .position = positions[i]);
@@ -818,11 +781,10 @@ static void the_undo_of_a_user_is_told_to_wait(void **state)
 
 /* ---- bounds ---- */
 
-static void a_mount_with_too_many_leases_is_recalled_and_stays_protected(void **state)
+static void a_mount_with_too_many_leases_is_recalled_and_stays_protected(void **)
 {
     struct fs_txn t = {.holder = &rig.holder, .client = a.client, .call = FS_MESSAGE(Call, call, .client = a.client)};
 
-    (void)state;
     assert_true(take(&a, directory));
     for (uint64_t number = 100000; number < 100000 + 2 * FS_CLIENT_DIRECTORIES_MAX; number++)
         (void)fs_directory_grant(&t, number << FS_TAG_BITS, 0);

@@ -6,17 +6,15 @@
 
 static uint64_t file;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     file = rig_make(FS_ROOT_ID, "file", S_IFREG);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_audit();
     rig_stop();
     return 0;
@@ -57,11 +55,10 @@ static size_t extent_count(void)
 
 /* ---- names ---- */
 
-static void invalid_names_and_inodes_are_rejected(void **state)
+static void invalid_names_and_inodes_are_rejected(void **)
 {
     static const char *const invalid[] = {"", ".", "..", "a/b"};
 
-    (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
         assert_int_equal(rig_create(FS_ROOT_ID, invalid[i], S_IFREG)->error, EINVAL);
         assert_int_equal(rig_rename(FS_ROOT_ID, "file", FS_ROOT_ID, invalid[i])->error, EINVAL);
@@ -82,13 +79,12 @@ static void invalid_names_and_inodes_are_rejected(void **state)
     assert_int_equal(rig_call(FS_MESSAGE(Call, call, .client = 0))->error, ENOSYS);
 }
 
-static void times_versions_and_groups_follow_posix(void **state)
+static void times_versions_and_groups_follow_posix(void **)
 {
     const Fs__Inode *root = rig_inode(FS_ROOT_ID), *before = rig_inode(file);
     Fs__Attributes *a =
         FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE | FS_SET_ATIME, .mode = 02775, .uid = 1, .atime_s = -5);
 
-    (void)state;
     assert_true(root->mode == (S_IFDIR | 0755) && root->uid == 11 && root->gid == 12 && root->parent == FS_ROOT_ID);
     rig.now_ms += 1000;
     const Fs__Inode *set = RIG_CALL(COMMIT, Commit, commit, .inode = FS_ROOT_ID, .attributes = a)->inodes[0];
@@ -118,9 +114,8 @@ static void set_links(uint64_t id, uint32_t links)
     free(memory_map_swap(key, memory_row_new(key, arena_pack(&rig.arena, &row->base))));
 }
 
-static void only_files_have_a_limit_of_links(void **state)
+static void only_files_have_a_limit_of_links(void **)
 {
-    (void)state;
     set_links(file, FS_LINKS_MAX - 1);
     assert_int_equal(RIG_CALL(LINK, Link, link, .inode = file, .directory = FS_ROOT_ID, .name = rig_text("a"))->error, 0);
     assert_int_equal(RIG_CALL(LINK, Link, link, .inode = file, .directory = FS_ROOT_ID, .name = rig_text("b"))->error, EMLINK);
@@ -130,11 +125,10 @@ static void only_files_have_a_limit_of_links(void **state)
     set_links(FS_ROOT_ID, 3);
 }
 
-static void the_cost_of_a_name_does_not_depend_on_its_directory(void **state)
+static void the_cost_of_a_name_does_not_depend_on_its_directory(void **)
 {
     uint32_t reads = 0;
 
-    (void)state;
     for (uint32_t i = 0; i < FS_LIST_MAX + 10; i++) {
         rig_make(FS_ROOT_ID, numbered(4, i), S_IFREG);
         assert_true(i == 0 || memory_map.reads == reads);
@@ -146,11 +140,10 @@ static void the_cost_of_a_name_does_not_depend_on_its_directory(void **state)
     assert_true(r->n_entries == 11 && !r->has_more && memory_map.reads < 20);
 }
 
-static void a_page_has_few_long_links(void **state)
+static void a_page_has_few_long_links(void **)
 {
     uint8_t target[FS_TARGET_MAX];
 
-    (void)state;
     memset(target, 'x', sizeof target);
     for (uint32_t i = 0; i < 40; i++)
         RIG_CALL(CREATE, Create, create, .directory = FS_ROOT_ID, .name = {1, &(uint8_t){(uint8_t)('A' + i)}}, .mode = S_IFLNK,
@@ -159,7 +152,7 @@ static void a_page_has_few_long_links(void **state)
     assert_true(r->has_more && r->n_entries == 33);
 }
 
-static void a_damaged_row_is_never_an_absence(void **state)
+static void a_damaged_row_is_never_an_absence(void **)
 {
     struct row_key k;
     struct bytes key = row_of_number(&k, FS_ROW_INODE, file);
@@ -168,7 +161,6 @@ static void a_damaged_row_is_never_an_absence(void **state)
     struct memory_row *row = memory_map_swap(key, NULL);
     Fs__Result *r;
 
-    (void)state;
     assert_int_equal(rig_send(rig_serve, lookup, &r), DFS_ECORRUPT);
     memory_map_swap(key, memory_row_new(key, BYTES_NONE));
     assert_int_equal(rig_send(rig_serve, lookup, &r), DFS_ECORRUPT);
@@ -180,11 +172,10 @@ static uint32_t set_xattr(const char *name, size_t bytes)
     return RIG_CALL(SET_XATTR, SetXattr, set_xattr, .inode = file, .name = rig_text(name), .value = filled(bytes))->error;
 }
 
-static void xattrs_have_limits(void **state)
+static void xattrs_have_limits(void **)
 {
     uint32_t count = 0;
 
-    (void)state;
     assert_int_equal(set_xattr("", 1), ERANGE);
     assert_int_equal(set_xattr(numbered(FS_NAME_MAX + 1, 0), 1), ERANGE);
     assert_int_equal(set_xattr("a", FS_XATTR_BYTES_MAX + 1), E2BIG);
@@ -201,12 +192,11 @@ static void xattrs_have_limits(void **state)
 
 /* ---- content ---- */
 
-static void invalid_extents_are_rejected(void **state)
+static void invalid_extents_are_rejected(void **)
 {
     Fs__Needle *needle = rig_needle(10), foreign = *needle;
     Fs__Extent *twice[] = {EXTENT(.length = 5, .needle = 1), EXTENT(.offset = 5, .length = 5, .needle = 1, .needle_offset = 4)};
 
-    (void)state;
     assert_int_equal(commit_one(EXTENT(.length = 0), NULL), EINVAL);
     assert_int_equal(commit_one(EXTENT(.length = 2, .data = filled(1)), NULL), EINVAL);
     assert_int_equal(commit_one(EXTENT(.offset = FS_INLINE_BYTES, .length = 1, .data = filled(1)), NULL), EINVAL);
@@ -231,11 +221,10 @@ static void invalid_extents_are_rejected(void **state)
     assert_int_equal(RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 2, .length = UINT64_MAX)->error, EINVAL);
 }
 
-static void a_closed_grant_and_an_expired_client_commit_nothing(void **state)
+static void a_closed_grant_and_an_expired_client_commit_nothing(void **)
 {
     Fs__Needle *needle = rig_needle(1);
 
-    (void)state;
     rig.now_ms += RIG_HOUR_MS;
     rig_close_grants();
     assert_int_equal(commit_one(EXTENT(.length = 1, .needle = 1), needle), FS_GRANT_CLOSED);
@@ -243,9 +232,8 @@ static void a_closed_grant_and_an_expired_client_commit_nothing(void **state)
     assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, FS_CLIENT_EXPIRED);
 }
 
-static void a_commit_that_replaces_too_much_is_rejected(void **state)
+static void a_commit_that_replaces_too_much_is_rejected(void **)
 {
-    (void)state;
     fragment(FS_REPLACED_EXTENTS_MAX + 1);
     assert_int_equal(rig_write(file, 0, FS_REPLACED_EXTENTS_MAX + 1, 1, 0)->error, E2BIG);
     assert_int_equal(rig_write(file, 0, FS_REPLACED_EXTENTS_MAX, 1, 0)->error, 0);
@@ -253,9 +241,8 @@ static void a_commit_that_replaces_too_much_is_rejected(void **state)
 }
 
 /* Each small extent makes the transaction write a large inline one again. */
-static void a_commit_that_writes_too_much_is_rejected(void **state)
+static void a_commit_that_writes_too_much_is_rejected(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < 200; i++)
         assert_int_equal(commit_one(EXTENT(.length = FS_INLINE_BYTES, .data = filled(FS_INLINE_BYTES), .appends = true), NULL), 0);
     assert_int_equal(rig_write(file, 1, 1, 200, FS_INLINE_BYTES)->error, E2BIG);
@@ -278,9 +265,8 @@ static Fs__Result *move_range(uint64_t version, uint32_t count, uint32_t length)
                     .extents = extents);
 }
 
-static void a_move_of_one_layout_fits_and_a_larger_one_replaces_less(void **state)
+static void a_move_of_one_layout_fits_and_a_larger_one_replaces_less(void **)
 {
-    (void)state;
     fragment(FS_REPLACED_EXTENTS_MAX + 100);
     const Fs__Result *r = RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .extent_limit = UINT32_MAX);
     assert_true(r->layout->n_needles == FS_LAYOUT_EXTENTS_MAX && r->layout->end == FS_LAYOUT_EXTENTS_MAX);
@@ -290,11 +276,10 @@ static void a_move_of_one_layout_fits_and_a_larger_one_replaces_less(void **stat
     assert_int_equal(extent_count(), 101);
 }
 
-static void cleaning_is_due_by_dead_bytes_and_new_extents(void **state)
+static void cleaning_is_due_by_dead_bytes_and_new_extents(void **)
 {
     static const Fs__Cleaning after_commit[] = {FS__CLEANING__NOT_DUE, FS__CLEANING__DUE, FS__CLEANING__OVERDUE};
 
-    (void)state;
     for (uint64_t i = 0; i < 3; i++)
         assert_int_equal(rig_write(file, 2000 * i, 1, 1000, 2)->cleaning, after_commit[i]);
     assert_int_equal(RIG_CALL(MOVE, Move, move, .inode = file, .ends_pass = true)->cleaning, FS__CLEANING__NOT_DUE);
@@ -302,13 +287,12 @@ static void cleaning_is_due_by_dead_bytes_and_new_extents(void **state)
         assert_int_equal(rig_write(file, i, FS_NEEDLE_BYTES, 1, 0)->cleaning, i < 2 ? FS__CLEANING__NOT_DUE : FS__CLEANING__DUE);
 }
 
-static void shrinking_and_punching_work_in_steps_from_the_end(void **state)
+static void shrinking_and_punching_work_in_steps_from_the_end(void **)
 {
     const Fs__Result *r;
     uint64_t length = 2 * 2000;
     uint32_t calls = 0;
 
-    (void)state;
     for (uint64_t i = 0; i < 4; i++)
         assert_int_equal(rig_write(file, 2000 * i, 2, 1000, 2)->error, 0);
     assert_int_equal(rig_write(file, FS_FILE_BYTES_MAX - 1, 1, 1, 0)->error, 0);
@@ -348,11 +332,10 @@ static uint64_t planned_bytes(void)
 /* It keeps everything, and nearly all room has been used since it was set. */
 static const struct pin_terms costly_pin = {.newest = UINT64_MAX, .spared_through = UINT64_MAX};
 
-static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
+static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **)
 {
     const uint32_t eighth = FS_NEEDLE_BYTES / 8;
 
-    (void)state;
     rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
     rig_write(file, FS_NEEDLE_BYTES, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 2 * eighth, .length = 7 * eighth);
@@ -369,9 +352,8 @@ static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
     assert_int_equal(planned_bytes(), 9 * eighth);
 }
 
-static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
+static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **)
 {
-    (void)state;
     rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
     rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
@@ -382,9 +364,8 @@ static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
-static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **state)
+static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **)
 {
-    (void)state;
     rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
     rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
@@ -394,9 +375,8 @@ static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **stat
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
-static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
+static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **)
 {
-    (void)state;
     rig_write(file, 0, 100, 300, 100);
     rig.now_ms += FS_QUIET_MS - 1;
     rig_write(file, 1 << 20, 1, 1, 0);
@@ -407,9 +387,8 @@ static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
     assert_int_equal(planned_bytes(), 0);
 }
 
-static void a_fragmented_file_is_left_while_pins_forbid_copies(void **state)
+static void a_fragmented_file_is_left_while_pins_forbid_copies(void **)
 {
-    (void)state;
     rig.holder.base.space = (struct fs_space){.room_bytes = 1u << 30, .capacity_bytes = UINT64_C(1) << 40, .pins = costly_pin};
     rig_write(file, 0, 100, 300, 100);
     rig.now_ms += FS_QUIET_MS;
@@ -420,11 +399,10 @@ static void a_fragmented_file_is_left_while_pins_forbid_copies(void **state)
     assert_int_equal(planned_bytes(), 30000);
 }
 
-static void a_fragmented_file_that_is_newer_than_the_pins_is_rewritten(void **state)
+static void a_fragmented_file_that_is_newer_than_the_pins_is_rewritten(void **)
 {
     struct pin_terms older_pin = {.newest = memory_map.commits, .spared_through = memory_map.commits};
 
-    (void)state;
     rig.holder.base.space = (struct fs_space){.room_bytes = 1u << 30, .capacity_bytes = UINT64_C(1) << 40, .pins = older_pin};
     assert_true(older_pin.spared_through > 0);
     rig_write(file, 0, 100, 300, 100);
@@ -437,11 +415,10 @@ static void report_scan(void)
     assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .was_scanned = true)->error, 0);
 }
 
-static void a_scanned_range_is_rewritten_while_its_file_is_written(void **state)
+static void a_scanned_range_is_rewritten_while_its_file_is_written(void **)
 {
     const uint32_t piece = 4096, count = 20;
 
-    (void)state;
     rig_write(file, 0, piece, count, piece);
     report_scan();
     assert_int_equal(planned_bytes(), 0);
@@ -454,11 +431,10 @@ static void a_scanned_range_is_rewritten_while_its_file_is_written(void **state)
     assert_int_equal(planned_bytes(), 0);
 }
 
-static void a_scanned_range_waits_for_room(void **state)
+static void a_scanned_range_waits_for_room(void **)
 {
     const uint32_t piece = 4096, count = 20;
 
-    (void)state;
     for (uint32_t i = 0; i < count; i++)
         rig_write(file, (uint64_t)i * piece, piece, 1, 0);
     rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
@@ -468,11 +444,10 @@ static void a_scanned_range_waits_for_room(void **state)
     assert_int_equal(planned_bytes(), count * piece);
 }
 
-static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state)
+static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **)
 {
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
 
-    (void)state;
     assert_int_equal(rig_write(file, 0, 100, 1, 0)->error, 0);
     memory_map.is_full = true;
     rig_pass(FS_JOB_SPACE);
@@ -494,9 +469,8 @@ static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state
     assert_int_not_equal(rig_register(false), 0);
 }
 
-static void a_full_index_rejects_only_new_names(void **state)
+static void a_full_index_rejects_only_new_names(void **)
 {
-    (void)state;
     memory_map.rejects_growth = true;
     Fs__Result *rejection = rig_create(FS_ROOT_ID, "new", S_IFREG);
     assert_true(rejection->error == ENOSPC && !rejection->awaits_room);
@@ -521,11 +495,10 @@ static Fs__Result *on_snapshot(Fs__Call *call)
     return r;
 }
 
-static void a_snapshot_serves_reads_without_a_holder(void **state)
+static void a_snapshot_serves_reads_without_a_holder(void **)
 {
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__EXCLUSIVE);
 
-    (void)state;
     assert_int_equal(RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .lock = lock)->error, 0);
     rig.client = 0;
     rig.feed_id = 1;

@@ -8,9 +8,8 @@
 
 static uint64_t first, second, file;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     first = rig.client;
     second = rig_register(false);
@@ -18,9 +17,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_audit();
     rig_stop();
     return 0;
@@ -63,9 +61,8 @@ static const Fs__Lock *conflict_of_second(void)
         ->conflict;
 }
 
-static void a_silent_client_loses_a_wanted_lock_after_a_minute(void **state)
+static void a_silent_client_loses_a_wanted_lock_after_a_minute(void **)
 {
-    (void)state;
     assert_int_equal(lock_all(first), 0);
     pass_time(FS_CLIENT_SILENT_MS - 1);
     assert_true(conflict_of_second()->client == first && conflict_of_second()->pid == 77);
@@ -79,9 +76,8 @@ static void a_silent_client_loses_a_wanted_lock_after_a_minute(void **state)
     assert_int_equal(rig_count(rig_rows(FS_ROW_LOCKS)), 1);
 }
 
-static void a_silent_client_stays_if_the_lock_has_another_conflict(void **state)
+static void a_silent_client_stays_if_the_lock_has_another_conflict(void **)
 {
-    (void)state;
     assert_int_equal(lock_as(first, FS__LOCK_TYPE__SHARED, 0, 9), 0);
     assert_int_equal(lock_as(second, FS__LOCK_TYPE__SHARED, 0, 9), 0);
     pass_time(FS_CLIENT_SILENT_MS);
@@ -89,9 +85,8 @@ static void a_silent_client_stays_if_the_lock_has_another_conflict(void **state)
     assert_int_equal(poll_as(first)->error, 0);
 }
 
-static void any_client_expires_after_an_hour(void **state)
+static void any_client_expires_after_an_hour(void **)
 {
-    (void)state;
     pass_time(FS_CLIENT_EXPIRY_MS - 1);
     const Fs__Result *r = RIG_CALL(LIST_CLIENTS, ListClients, list_clients);
     assert_true(r->n_clients == 2 && r->clients[0]->id == first && r->clients[0]->silent_ms == FS_CLIENT_EXPIRY_MS - 1);
@@ -100,9 +95,8 @@ static void any_client_expires_after_an_hour(void **state)
     assert_int_equal(poll_as(second)->error, 0);
 }
 
-static void a_takeover_and_a_stall_begin_the_times_again(void **state)
+static void a_takeover_and_a_stall_begin_the_times_again(void **)
 {
-    (void)state;
     assert_int_equal(lock_all(first), 0);
     pass_time(FS_CLIENT_SILENT_MS - 1);
     rig_take_over();
@@ -117,11 +111,10 @@ static void a_takeover_and_a_stall_begin_the_times_again(void **state)
     assert_int_equal(lock_all(second), 0);
 }
 
-static void short_stalls_are_no_silence(void **state)
+static void short_stalls_are_no_silence(void **)
 {
     const uint64_t stall_ms = 2 * FS_CLIENTS_PERIOD_MS;
 
-    (void)state;
     assert_int_equal(lock_all(first), 0);
     rig_pass(FS_JOB_CLIENTS);
     for (int i = 0; i < 4; i++) {
@@ -134,9 +127,8 @@ static void short_stalls_are_no_silence(void **state)
     assert_int_equal(lock_all(second), 0);
 }
 
-static void leaving_and_eviction_release_locks(void **state)
+static void leaving_and_eviction_release_locks(void **)
 {
-    (void)state;
     assert_int_equal(lock_all(first), 0);
     const Fs__Result *r = RIG_CALL(LIST_CLIENTS, ListClients, list_clients);
     assert_true(r->clients[0]->has_locks && !r->clients[1]->has_locks);
@@ -148,9 +140,8 @@ static void leaving_and_eviction_release_locks(void **state)
     assert_int_equal(lock_all(rig_register(true)), 0);
 }
 
-static void ranges_are_joined_and_limited(void **state)
+static void ranges_are_joined_and_limited(void **)
 {
-    (void)state;
     for (uint64_t i = 0; i < 5; i++)
         assert_int_equal(lock_as(first, FS__LOCK_TYPE__SHARED, i * 3 % 5 * 10, i * 3 % 5 * 10 + 9), 0);
     assert_true(conflict_of_second()->first == 0 && conflict_of_second()->last == 49);
@@ -185,11 +176,10 @@ static void add_to_stored_clients(int32_t count)
     free(row);
 }
 
-static void the_number_of_clients_is_limited(void **state)
+static void the_number_of_clients_is_limited(void **)
 {
     const int32_t others = FS_SYSTEM_CLIENTS_MAX - 3;
 
-    (void)state;
     add_to_stored_clients(others);
     assert_int_not_equal(rig_register(false), 0);
     assert_int_equal(rig_register(false), 0);
@@ -198,9 +188,8 @@ static void the_number_of_clients_is_limited(void **state)
     add_to_stored_clients(-others);
 }
 
-static void a_client_that_has_left_takes_no_memory(void **state)
+static void a_client_that_has_left_takes_no_memory(void **)
 {
-    (void)state;
     assert_int_equal(lock_as(second, FS__LOCK_TYPE__EXCLUSIVE, 0, 9), 0);
     pass_time(FS_CLIENT_SILENT_MS);
     rig.client = first;
@@ -223,12 +212,11 @@ static const Fs__Result *register_as_release(const char *release)
     return call_as_release(release, FS_CALL(REGISTER_CLIENT, register_client, RIG_NEW(register)));
 }
 
-static void a_program_that_is_too_old_gets_the_reason(void **state)
+static void a_program_that_is_too_old_gets_the_reason(void **)
 {
     Fs__Call *get = FS_CALL(GET_FILE_SYSTEM, get_file_system, RIG_NEW(get_file_system));
     Fs__Call *list = FS_CALL(LIST_ENTRIES, list_entries, RIG_NEW(list_entries));
 
-    (void)state;
     assert_int_equal(register_as_release("")->error, EPROTONOSUPPORT);
     assert_int_equal(register_as_release("0.8.0")->error, EPROTONOSUPPORT);
     assert_string_equal(call_as_release("0.8.0", get)->reason, RELEASE_REJECTION);
@@ -243,9 +231,8 @@ static void a_program_that_is_too_old_gets_the_reason(void **state)
     assert_int_equal(call_as_release("", FS_CALL(POLL, poll, RIG_NEW(poll)))->error, 0);
 }
 
-static void the_release_of_a_mount_is_stored(void **state)
+static void the_release_of_a_mount_is_stored(void **)
 {
-    (void)state;
     rig_take_over();
     assert_string_equal(RIG_CALL(LIST_CLIENTS, ListClients, list_clients, .after = second - 1)->clients[0]->release, DFS_VERSION);
 }
@@ -261,11 +248,10 @@ static const Fs__Feed *follow(uint64_t client)
     return feed;
 }
 
-static void the_feed_has_the_changes_of_others(void **state)
+static void the_feed_has_the_changes_of_others(void **)
 {
     uint64_t other = rig_make(FS_ROOT_ID, "other", S_IFREG), since_ms = rig.now_ms;
 
-    (void)state;
     assert_true(follow(second)->is_reset);
     rig.client = first;
     memory_map.miss_at = 7;
@@ -292,9 +278,8 @@ static void the_feed_has_the_changes_of_others(void **state)
     assert_true(follow(second)->is_reset);
 }
 
-static void a_reader_that_is_far_behind_is_reset(void **state)
+static void a_reader_that_is_far_behind_is_reset(void **)
 {
-    (void)state;
     follow(first);
     for (uint32_t i = 0; i < FS_FEED_RESULT_MAX; i++)
         fs_feed_add(&rig.holder.feed, file, 0, first, false, false);
@@ -324,12 +309,11 @@ static void assert_data_version(bool is_kept, uint64_t *version)
     rig.client = first;
 }
 
-static void only_the_content_changes_the_data_version(void **state)
+static void only_the_content_changes_the_data_version(void **)
 {
     Fs__Attributes *attributes = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE | FS_SET_MTIME, .mode = 0600);
     uint64_t version = 0;
 
-    (void)state;
     follow(second);
     rig.client = first;
     rig_write(file, 0, 100000, 1, 0);
@@ -360,13 +344,12 @@ static void only_the_content_changes_the_data_version(void **state)
 }
 
 /* That release raises the version, and keeps the fields that it does not know. */
-static void a_change_by_an_older_holder_voids_the_data_version(void **state)
+static void a_change_by_an_older_holder_voids_the_data_version(void **)
 {
     struct row_key k;
     struct bytes key = row_of_number(&k, FS_ROW_INODE, file);
     Fs__InodeRow *row;
 
-    (void)state;
     rig_rename(FS_ROOT_ID, "file", FS_ROOT_ID, "moved");
     assert_int_equal(fs_inode_decode(&rig.arena, (*rig_rows_of(FS_ROW_INODE, file).first)->value, &row), 0);
     assert_true(row->data_version != 0 && row->data_version < row->inode->version);
@@ -397,9 +380,8 @@ static uint32_t wait_for_flock(uint64_t owner, Fs__LockType type, uint32_t waite
     return set_flock(owner, type, FS_MESSAGE(Waiter, waiter, .id = owner, .waited_ms = waited_ms));
 }
 
-static void waiters_are_served_in_the_order_in_which_they_began(void **state)
+static void waiters_are_served_in_the_order_in_which_they_began(void **)
 {
-    (void)state;
     assert_int_equal(wait_for_flock(1, EXCLUSIVE, 0), 0);
     assert_int_equal(wait_for_flock(3, EXCLUSIVE, 0), EAGAIN);
     assert_int_equal(wait_for_flock(4, EXCLUSIVE, 0), EAGAIN);
@@ -414,9 +396,8 @@ static void waiters_are_served_in_the_order_in_which_they_began(void **state)
     assert_int_equal(rig.holder.lock_queue.count, 0);
 }
 
-static void a_waiter_that_gives_up_or_falls_silent_loses_its_turn(void **state)
+static void a_waiter_that_gives_up_or_falls_silent_loses_its_turn(void **)
 {
-    (void)state;
     assert_int_equal(set_flock(1, EXCLUSIVE, NULL), 0);
     assert_int_equal(wait_for_flock(2, EXCLUSIVE, 0), EAGAIN);
     RIG_CALL(TEST_LOCK, TestLock, test_lock, .waiter = FS_MESSAGE(Waiter, waiter, .id = 2, .gives_up = true));
@@ -431,9 +412,8 @@ static void a_waiter_that_gives_up_or_falls_silent_loses_its_turn(void **state)
     assert_int_equal(set_flock(1, EXCLUSIVE, NULL), 0);
 }
 
-static void a_reader_yields_to_a_blocked_writer_for_a_limited_time(void **state)
+static void a_reader_yields_to_a_blocked_writer_for_a_limited_time(void **)
 {
-    (void)state;
     assert_int_equal(set_flock(1, SHARED, NULL), 0);
     for (uint32_t ms = 0; ms < FS_WAITER_YIELD_MS; ms += 100) {
         assert_int_equal(wait_for_flock(2, EXCLUSIVE, ms), EAGAIN);
@@ -446,9 +426,8 @@ static void a_reader_yields_to_a_blocked_writer_for_a_limited_time(void **state)
     assert_int_equal(set_flock(4, SHARED, NULL), 0);
 }
 
-static void the_number_of_queued_waiters_is_limited(void **state)
+static void the_number_of_queued_waiters_is_limited(void **)
 {
-    (void)state;
     assert_int_equal(set_flock(0, EXCLUSIVE, NULL), 0);
     for (uint64_t owner = 1; owner <= FS_WAITERS_MAX + 1; owner++)
         assert_int_equal(wait_for_flock(owner, EXCLUSIVE, 0), EAGAIN);
@@ -477,9 +456,8 @@ static uint64_t awaited_close(void)
     return r->last_close;
 }
 
-static void a_close_ends_no_lock_and_counts_only_for_a_while(void **state)
+static void a_close_ends_no_lock_and_counts_only_for_a_while(void **)
 {
-    (void)state;
     close_flock(1, false); /* it has no lock */
     assert_int_equal(rig.holder.closing_locks.count, 0);
     assert_int_equal(set_flock(1, SHARED, NULL), 0);
@@ -507,9 +485,8 @@ static void a_close_ends_no_lock_and_counts_only_for_a_while(void **state)
     assert_int_equal(awaited_close(), 0);
 }
 
-static void the_lock_of_a_silent_client_does_not_hide_a_close(void **state)
+static void the_lock_of_a_silent_client_does_not_hide_a_close(void **)
 {
-    (void)state;
     assert_int_equal(set_flock(1, SHARED, NULL), 0);
     rig.client = rig_register(false);
     assert_int_equal(
@@ -563,9 +540,8 @@ static void check_claims(const char *database_name, const char *lock_name)
     assert_int_equal(use_database(second)->error, 0);
 }
 
-static void lmdb_has_many_readers_or_one_writer(void **state)
+static void lmdb_has_many_readers_or_one_writer(void **)
 {
-    (void)state;
     check_claims("data.mdb", "lock.mdb");
     check_claims("samples", "samples-lock");
 }
@@ -582,9 +558,8 @@ static const Fs__Result *claim_while_opening(void)
     return use_database(first);
 }
 
-static void the_first_user_claims_before_it_shares_the_marker(void **state)
+static void the_first_user_claims_before_it_shares_the_marker(void **)
 {
-    (void)state;
     rig_make(FS_ROOT_ID, "data.mdb", S_IFREG);
     make_lock_file("lock.mdb", "\xde\xc0\xef\xbe");
     assert_true(claim_while_opening()->is_for_one_mount);
@@ -597,9 +572,8 @@ static void the_first_user_claims_before_it_shares_the_marker(void **state)
     assert_int_equal(use_database(second)->error, 0);
 }
 
-static void a_lock_file_of_another_program_needs_no_claim(void **state)
+static void a_lock_file_of_another_program_needs_no_claim(void **)
 {
-    (void)state;
     make_lock_file("file-lock", "12345\n");
     assert_int_equal(use_database(first)->database, 0);
     make_lock_file("..-lock", "\xde\xc0\xef\xbe");
@@ -607,9 +581,8 @@ static void a_lock_file_of_another_program_needs_no_claim(void **state)
 }
 
 /* As in two containers. */
-static void readers_on_two_hosts_may_have_the_same_process_id(void **state)
+static void readers_on_two_hosts_may_have_the_same_process_id(void **)
 {
-    (void)state;
     make_lock_file("lock.mdb", "\xde\xc0\xef\xbe");
     assert_int_equal(lock_as(first, EXCLUSIVE, 77, 77), 0);
     assert_int_equal(lock_as(second, EXCLUSIVE, 77, 77), 0);

@@ -17,9 +17,8 @@ static uint32_t set_collection(uint64_t subvolume, const char *name)
     return RIG_CALL(SET_COLLECTION, SetCollection, set_collection, .subvolume = subvolume, .collection = (char *)name)->error;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig.holder.is_on_ssd = true;
     fast = rig_subvolume("fast", 0, 0);
@@ -27,9 +26,8 @@ static int set_up(void **state)
     return (int)set_collection(fast, FAST);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -82,13 +80,12 @@ static Fs__Result *defer(uint64_t id)
     return RIG_CALL(COMMIT, Commit, commit, .inode = id, .n_extents = 1, .extents = &e, .defers = true);
 }
 
-static void a_subvolume_follows_its_file_system_unless_it_names_a_collection(void **state)
+static void a_subvolume_follows_its_file_system_unless_it_names_a_collection(void **)
 {
     uint64_t outside = rig_make(FS_ROOT_ID, "f", S_IFREG), inside = rig_make(plain, "f", S_IFREG);
     const Fs__Result *created = rig_create(fast, "f", S_IFREG);
     uint64_t own = created->inodes[0]->id;
 
-    (void)state;
     assert_string_equal(created->collection, FAST);
     assert_string_equal(collection_of_file(inside), "");
     assert_int_equal(set_collection(0, SLOW), 0);
@@ -104,11 +101,10 @@ static void a_subvolume_follows_its_file_system_unless_it_names_a_collection(voi
     assert_string_equal(RIG_CALL(GET_COLLECTION, GetCollection, get_collection, .subvolume = fast)->collection, SLOW);
 }
 
-static void only_a_command_sets_only_valid_names(void **state)
+static void only_a_command_sets_only_valid_names(void **)
 {
     char name[JOURNAL_NAME_MAX + 10] = "fs@";
 
-    (void)state;
     memset(name + 3, 'x', JOURNAL_NAME_MAX);
     assert_int_equal(set_collection(plain, name), EINVAL);
     assert_int_equal(set_collection(plain, "fs@"), EINVAL);
@@ -120,11 +116,10 @@ static void only_a_command_sets_only_valid_names(void **state)
     assert_int_equal(RIG_CALL(GET_COLLECTION, GetCollection, get_collection, .subvolume = fast)->error, EPERM);
 }
 
-static void a_row_remembers_a_bounded_number_of_earlier_collections(void **state)
+static void a_row_remembers_a_bounded_number_of_earlier_collections(void **)
 {
     char name[32];
 
-    (void)state;
     assert_int_equal(set_collection(fast, SLOW), 0);
     assert_int_equal(get(fast)->placement->n_earlier, 0); /* it was empty */
     rig_make(fast, "f", S_IFREG);
@@ -138,11 +133,10 @@ static void a_row_remembers_a_bounded_number_of_earlier_collections(void **state
     assert_int_equal(get(fast)->placement->n_earlier, FS_EARLIER_COLLECTIONS_MAX);
 }
 
-static void a_full_collection_stops_only_its_own_writers(void **state)
+static void a_full_collection_stops_only_its_own_writers(void **)
 {
     uint64_t own = rig_make(fast, "f", S_IFREG), other = rig_make(plain, "f", S_IFREG);
 
-    (void)state;
     set_room(FAST, 0);
     assert_true(usage_of(fast)->expects_room);
     rig.now_ms += FS_FULL_GRACE_MS;
@@ -173,11 +167,10 @@ static void survey(void)
     assert_false(s.after.continues);
 }
 
-static void only_the_trash_in_a_full_collection_goes_early(void **state)
+static void only_the_trash_in_a_full_collection_goes_early(void **)
 {
     uint64_t moved = rig_subvolume("moved", 0, 0);
 
-    (void)state;
     rig_call(FS_CALL(UNREGISTER_CLIENT, unregister_client, FS_MESSAGE(Unregister, unregister)));
     rig_use_no_key();
     assert_int_equal(set_collection(moved, FAST), 0);
@@ -203,9 +196,8 @@ static void only_the_trash_in_a_full_collection_goes_early(void **state)
     assert_int_equal(get(fast)->counters->trash_files, 1);
 }
 
-static void only_a_removed_subvolume_in_a_full_collection_goes_early(void **state)
+static void only_a_removed_subvolume_in_a_full_collection_goes_early(void **)
 {
-    (void)state;
     assert_int_equal(RIG_CALL(REMOVE_SUBVOLUME, RemoveSubvolume, remove_subvolume, .id = plain)->error, 0);
     rig.now_ms++;
     assert_int_equal(RIG_CALL(REMOVE_SUBVOLUME, RemoveSubvolume, remove_subvolume, .id = fast)->error, 0);
@@ -234,9 +226,8 @@ static uint64_t planned_bytes(const char *collection, const char *avoided)
     return bytes;
 }
 
-static void a_pass_cleans_the_needles_of_one_collection(void **state)
+static void a_pass_cleans_the_needles_of_one_collection(void **)
 {
-    (void)state;
     make_half_dead_file(plain, "f");
     make_half_dead_file(fast, "old");
     set_room(FAST, 1);
@@ -252,12 +243,11 @@ static void a_pass_cleans_the_needles_of_one_collection(void **state)
     assert_int_equal(planned_bytes(SLOW, NULL), HALF);
 }
 
-static void each_drain_names_its_collection(void **state)
+static void each_drain_names_its_collection(void **)
 {
     uint64_t truncated = rig_make(fast, "truncated", S_IFREG);
     char *avoided = (char *)FAST;
 
-    (void)state;
     assert_int_equal(defer(rig_make(fast, "f", S_IFREG))->error, 0);
     assert_int_equal(defer(rig_make(plain, "f", S_IFREG))->error, 0);
     assert_int_equal(defer(truncated)->error, 0);

@@ -22,9 +22,8 @@ static struct tree fill(uint64_t directory)
     return (struct tree){.directory = directory, .file = file};
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     trusted_client = rig.client;
     permit = NULL;
@@ -35,17 +34,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
 }
 
-static int admit(void *arg, struct map_txn *t)
+static int admit(void *, struct map_txn *t)
 {
-    (void)arg;
     return fs_store_service.admit_key(&rig.holder, t, rig.key);
 }
 
@@ -187,12 +184,11 @@ static void each_call_is_closed_or_confined(void **state)
     }
 }
 
-static void without_a_client_it_lists_only_its_own_files(void **state)
+static void without_a_client_it_lists_only_its_own_files(void **)
 {
     const Fs__Call__OpCase ops[] = {FS__CALL__OP_LOOKUP, FS__CALL__OP_LIST};
     uint64_t client = rig.client;
 
-    (void)state;
     rig.client = 0;
     for (size_t i = 0; i < ARRAY_LEN(ops); i++)
         try_call(protobuf_c_message_descriptor_get_field(&fs__call__descriptor, ops[i]));
@@ -200,12 +196,11 @@ static void without_a_client_it_lists_only_its_own_files(void **state)
     rig.client = client;
 }
 
-static void it_registers_at_its_own_root_and_unregisters_only_itself(void **state)
+static void it_registers_at_its_own_root_and_unregisters_only_itself(void **)
 {
     const Fs__Result *r = rig_call(FS_CALL(REGISTER_CLIENT, register_client, FS_MESSAGE(Register, register)));
     Fs__Call *unregister = FS_CALL(UNREGISTER_CLIENT, unregister_client, FS_MESSAGE(Unregister, unregister));
 
-    (void)state;
     assert_true(r->inodes[0]->id == own.directory && r->inodes[0]->parent == own.directory);
     assert_true(r->usage->bytes == 10000 && r->usage->files == 1 && r->usage->quota_bytes == 50000);
     assert_int_equal(RIG_CALL(POLL, Poll, poll)->usage->bytes, 10000);
@@ -214,11 +209,10 @@ static void it_registers_at_its_own_root_and_unregisters_only_itself(void **stat
     expect_only(rig_call(unregister), EPERM);
 }
 
-static void its_feed_has_only_its_own_inodes(void **state)
+static void its_feed_has_only_its_own_inodes(void **)
 {
     uint64_t key = rig.key, client = rig.client;
 
-    (void)state;
     rig.feed_id = rig.holder.feed.id;
     rig.feed_position = rig.holder.feed.position;
     rig_use_no_key();
@@ -233,13 +227,12 @@ static void its_feed_has_only_its_own_inodes(void **state)
     assert_true(feed->n_unnamed == 1 && feed->unnamed[0] == own.file);
 }
 
-static void it_delays_no_other_with_a_lease(void **state)
+static void it_delays_no_other_with_a_lease(void **)
 {
     Fs__Lookup *lookup = FS_MESSAGE(Lookup, lookup, .name = rig_text("f"));
     Fs__Unlink *unlink = FS_MESSAGE(Unlink, unlink, .name = rig_text("f"));
     Fs__Call *look = FS_CALL(LOOKUP, lookup, lookup), *remove = FS_CALL(UNLINK, unlink, unlink);
 
-    (void)state;
     look->uses_leases = true;
     remove->uses_leases = true;
     lookup->directory = neighbour.directory;
@@ -253,14 +246,13 @@ static void it_delays_no_other_with_a_lease(void **state)
     assert_int_equal(rig_call(remove)->error, FS_LEASED);
 }
 
-static void it_sees_and_returns_only_its_own_leases(void **state)
+static void it_sees_and_returns_only_its_own_leases(void **)
 {
     Fs__Call *look = FS_CALL(LOOKUP, lookup, FS_MESSAGE(Lookup, lookup, .directory = neighbour.directory, .name = rig_text("f")));
     Fs__Call *remove = FS_CALL(UNLINK, unlink, FS_MESSAGE(Unlink, unlink, .directory = neighbour.directory, .name = rig_text("f")));
     Fs__Call *watch = FS_CALL(WATCH_LEASES, watch_leases, FS_MESSAGE(WatchLeases, watch_leases));
     uint64_t key = rig.key, client = rig.client;
 
-    (void)state;
     look->uses_leases = true;
     remove->uses_leases = true;
     rig.key = 0;
@@ -292,13 +284,12 @@ static void it_sees_and_returns_only_its_own_leases(void **state)
     assert_int_equal(rig_call(remove)->error, 0);
 }
 
-static void it_keeps_only_its_own_files_open(void **state)
+static void it_keeps_only_its_own_files_open(void **)
 {
     uint64_t open_inodes[] = {own.file, neighbour.file, top.file};
     uint64_t key = rig.key, client = rig.client;
     Fs__Purge *purge = FS_MESSAGE(Purge, purge);
 
-    (void)state;
     rig_use_no_key();
     rig_unlink(own.directory, "f", false);
     rig_unlink(neighbour.directory, "f", false);
@@ -324,11 +315,10 @@ static int decode_read(Fs__Needle *needle)
     return fs_task_decode(&rig.arena, get_permit(), request, &task, &data);
 }
 
-static void it_neither_reads_nor_commits_the_needle_of_another(void **state)
+static void it_neither_reads_nor_commits_the_needle_of_another(void **)
 {
     Fs__Needle *needle = probe(FS__CALL__OP_GET_INODE, own, false)->layout->needles[0];
 
-    (void)state;
     assert_int_equal(decode_read(needle), 0);
     rig_confine(neighbour.directory);
     assert_int_equal(decode_read(needle), DFS_EINVAL);
@@ -336,9 +326,8 @@ static void it_neither_reads_nor_commits_the_needle_of_another(void **state)
     expect_only(SEND(MOVE, Move, move, .inode = neighbour.file, .n_needles = 1, .needles = &needle), EPERM);
 }
 
-static void it_restores_only_its_own_trash(void **state)
+static void it_restores_only_its_own_trash(void **)
 {
-    (void)state;
     uint64_t key = rig.key, client = rig.client;
     Fs__Undo *undo =
         FS_MESSAGE(Undo, undo, .since_ms = 1, .viewpoint = FS_MESSAGE(Viewpoint, viewpoint, .directory = own.directory));
@@ -357,9 +346,8 @@ static void it_restores_only_its_own_trash(void **state)
     assert_int_equal(rig_lookup(own.directory, "f")->error, 0);
 }
 
-static void a_snapshot_without_its_subvolume_shows_nothing(void **state)
+static void a_snapshot_without_its_subvolume_shows_nothing(void **)
 {
-    (void)state;
     permit = get_permit();
     permit->subvolume++;
     expect_only(SEND(POLL, Poll, poll), ESTALE);

@@ -16,16 +16,14 @@ static uint64_t file;
 static uint8_t *needles[NEEDLES_MAX]; /* their contents, by their keys */
 static uint32_t wakes;
 
-static void count_wake(void *arg, uint32_t partition, uint64_t file_system)
+static void count_wake(void *, uint32_t partition, uint64_t file_system)
 {
-    (void)arg;
     assert_true(partition == 1 && file_system == RIG_SYSTEM);
     wakes++;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig.store.drain = count_wake;
     rig.holder.is_on_ssd = true;
@@ -34,9 +32,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_audit();
     rig_stop();
     for (uint32_t i = 0; i < NEEDLES_MAX; i++) {
@@ -121,9 +118,8 @@ static void assert_not_deferred(void)
     assert_int_equal(RIG_CALL(POLL, Poll, poll, .n_open_inodes = 0)->usage->deferrable_bytes, 0);
 }
 
-static void the_limit_depends_on_the_ssd_and_the_room(void **state)
+static void the_limit_depends_on_the_ssd_and_the_room(void **)
 {
-    (void)state;
     assert_int_equal(defer(file, 10000, 1, 1)->usage->deferrable_bytes, FS_DEFERRABLE_BYTES);
     assert_int_equal(defer(file, 10000, FS_INLINE_BYTES + 1, 1)->error, EINVAL);
     assert_int_equal(defer(file, FS_FILE_BYTES_MAX, 1, 1)->error, EFBIG);
@@ -136,11 +132,10 @@ static void the_limit_depends_on_the_ssd_and_the_room(void **state)
     assert_int_equal(queued_contents(), 0);
 }
 
-static void the_queue_has_a_budget(void **state)
+static void the_queue_has_a_budget(void **)
 {
     uint64_t bytes = 0;
 
-    (void)state;
     while (defer(file, bytes, FS_INLINE_BYTES, 1)->error == 0) {
         bytes += FS_INLINE_BYTES;
         assert_true(bytes <= FS_DEFERRED_BYTES_MAX);
@@ -156,9 +151,8 @@ static void the_queue_has_a_budget(void **state)
     assert_int_equal(queued_contents(), 0);
 }
 
-static void deferred_bytes_count_once_against_the_quota(void **state)
+static void deferred_bytes_count_once_against_the_quota(void **)
 {
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = 5000);
     assert_int_equal(defer(file, 10000, 5000, 1)->error, 0);
     assert_int_equal(defer(file, 20000, 1, 1)->error, EDQUOT);
@@ -169,9 +163,8 @@ static void deferred_bytes_count_once_against_the_quota(void **state)
 
 /* ---- drains ---- */
 
-static void a_drain_joins_extents_and_keeps_the_version(void **state)
+static void a_drain_joins_extents_and_keeps_the_version(void **)
 {
-    (void)state;
     for (uint64_t i = 0; i < 10; i++)
         defer(file, i * 4096, 4096, 1);
     uint64_t version = rig_inode(file)->version;
@@ -181,9 +174,8 @@ static void a_drain_joins_extents_and_keeps_the_version(void **state)
     assert_int_equal(rig_inode(file)->version, version);
 }
 
-static void a_new_holder_drains_by_its_own_plan(void **state)
+static void a_new_holder_drains_by_its_own_plan(void **)
 {
-    (void)state;
     defer(file, 10000, 100, 1);
     Fs__Drain *drain = store_needle(plan_from(0)->drains[0]);
 
@@ -196,9 +188,8 @@ static void a_new_holder_drains_by_its_own_plan(void **state)
     assert_true(wakes == 1 && rig.store.deferred_bytes == 0);
 }
 
-static void a_drain_needs_an_open_grant_and_no_key(void **state)
+static void a_drain_needs_an_open_grant_and_no_key(void **)
 {
-    (void)state;
     defer(file, 10000, 100, 1);
     Fs__Drain *drain = plan_from(0)->drains[0];
 
@@ -213,9 +204,8 @@ static void a_drain_needs_an_open_grant_and_no_key(void **state)
     assert_int_equal(queued_contents(), 1);
 }
 
-static void a_pass_goes_on_after_a_damaged_file(void **state)
+static void a_pass_goes_on_after_a_damaged_file(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < FS_DRAINS_MAX + 5; i++)
         defer(rig_make(FS_ROOT_ID, arena_printf(&rig.arena, "%u", i), S_IFREG), 10000, 100, 1);
     struct memory_row *damaged = *rig_rows(FS_ROW_EXTENT).first;
@@ -234,9 +224,8 @@ static void a_pass_goes_on_after_a_damaged_file(void **state)
     damaged->value.n++;
 }
 
-static void a_removed_subvolume_leaves_the_queue(void **state)
+static void a_removed_subvolume_leaves_the_queue(void **)
 {
-    (void)state;
     for (int purges = 0; purges <= 1; purges++) {
         char *name = arena_printf(&rig.arena, "%d", purges);
         uint64_t id = RIG_CALL(CREATE_SUBVOLUME, CreateSubvolume, create_subvolume, .name = name)->subvolumes[0]->id;
@@ -335,13 +324,12 @@ static Fs__Move *read_for_cleaning(const struct image *content)
     return move;
 }
 
-static void no_drain_changes_what_a_file_has(void **state)
+static void no_drain_changes_what_a_file_has(void **)
 {
     struct image expected = {0};
     const Fs__Result *plans[2] = {NULL, NULL};
     Fs__Move *move = NULL;
 
-    (void)state;
     for (uint32_t step = 0; step < STEPS; step++) {
         const Fs__Result **plan = &plans[below(2)];
         uint32_t kind = below(11);

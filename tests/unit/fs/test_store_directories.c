@@ -67,9 +67,8 @@ static void give_back(uint64_t client, const Fs__LeaseNotice *notice)
             .directory = notice->directory);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     writer = rig.client;
     reader = rig_register(false);
@@ -79,16 +78,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_stop();
     return 0;
 }
 
-static void a_lease_stands_while_its_client_polls(void **state)
+static void a_lease_stands_while_its_client_polls(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory));
     for (int i = 0; i < 10; i++) {
         rig.now_ms += FS_LEASE_MS / 2;
@@ -106,9 +103,8 @@ static void a_lease_stands_while_its_client_polls(void **state)
     assert_int_equal(touch_as(writer, file), 0);
 }
 
-static void an_idle_client_delays_nothing_and_keeps_its_other_leases(void **state)
+static void an_idle_client_delays_nothing_and_keeps_its_other_leases(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory) && lease(reader, FS_ROOT_ID));
     uint64_t epoch = poll_as(reader)->lease_epoch;
 
@@ -119,9 +115,8 @@ static void an_idle_client_delays_nothing_and_keeps_its_other_leases(void **stat
     assert_int_equal(create_as(writer, FS_ROOT_ID, "g"), FS_LEASED);
 }
 
-static void only_a_removal_waits_for_the_names_of_the_kernel(void **state)
+static void only_a_removal_waits_for_the_names_of_the_kernel(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory));
     assert_int_equal(create_as(writer, directory, "g"), FS_LEASED);
     const Fs__LeaseNotice *first = notice_of(reader);
@@ -138,20 +133,18 @@ static void only_a_removal_waits_for_the_names_of_the_kernel(void **state)
     assert_int_equal(unlink_as(writer, directory, "f"), 0);
 }
 
-static void the_entries_of_a_subdirectory_recall_no_lease_on_its_parent(void **state)
+static void the_entries_of_a_subdirectory_recall_no_lease_on_its_parent(void **)
 {
     Fs__Attributes *private = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE, .mode = 0700);
 
-    (void)state;
     assert_true(lease(reader, FS_ROOT_ID));
     assert_int_equal(create_as(writer, directory, "g"), 0);
     assert_int_equal(CALL_AS(writer, COMMIT, Commit, commit, .inode = directory, .attributes = private)->error, FS_LEASED);
     assert_true(notice_of(reader)->needs_names);
 }
 
-static void each_recall_doubles_the_time_without_leases(void **state)
+static void each_recall_doubles_the_time_without_leases(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory));
     for (uint32_t pause_ms = QUIET_MS; pause_ms <= 4 * QUIET_MS; pause_ms *= 2) {
         assert_int_equal(touch_as(writer, file), FS_LEASED);
@@ -164,9 +157,8 @@ static void each_recall_doubles_the_time_without_leases(void **state)
     }
 }
 
-static void an_unanswered_notice_ends_all_leases_of_its_client(void **state)
+static void an_unanswered_notice_ends_all_leases_of_its_client(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory) && lease(reader, FS_ROOT_ID));
     uint64_t epoch = poll_as(reader)->lease_epoch;
 
@@ -179,9 +171,8 @@ static void an_unanswered_notice_ends_all_leases_of_its_client(void **state)
     assert_true(poll_as(reader)->lease_epoch > epoch);
 }
 
-static void each_unanswered_notice_doubles_the_time_without_leases_for_its_client(void **state)
+static void each_unanswered_notice_doubles_the_time_without_leases_for_its_client(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory));
     for (uint32_t pause_ms = QUIET_MS; pause_ms <= 4 * QUIET_MS; pause_ms *= 2) {
         assert_true(poll_as(reader)->renews_leases);
@@ -195,9 +186,8 @@ static void each_unanswered_notice_doubles_the_time_without_leases_for_its_clien
     }
 }
 
-static void a_rename_out_of_a_leased_directory_leaves_a_lease_on_the_inode(void **state)
+static void a_rename_out_of_a_leased_directory_leaves_a_lease_on_the_inode(void **)
 {
-    (void)state;
     assert_true(lease(reader, directory));
     assert_int_equal(CALL_AS(reader, RENAME, Rename, rename, .directory = directory, .name = rig_text("f"),
                              .new_directory = FS_ROOT_ID, .new_name = rig_text("f"))
@@ -208,9 +198,8 @@ static void a_rename_out_of_a_leased_directory_leaves_a_lease_on_the_inode(void 
     assert_int_equal(unlink_as(writer, FS_ROOT_ID, "f"), 0);
 }
 
-static void a_new_holder_delays_every_change_of_another_client(void **state)
+static void a_new_holder_delays_every_change_of_another_client(void **)
 {
-    (void)state;
     rig_take_over();
     rig.holder.leases.inherited_until_ms = rig.now_ms + TERM_MS;
     assert_int_equal(create_as(writer, directory, "g"), FS_LEASED);
@@ -219,9 +208,8 @@ static void a_new_holder_delays_every_change_of_another_client(void **state)
     assert_int_equal(touch_as(writer, file), 0);
 }
 
-static void the_removal_of_a_key_says_how_long_its_leases_last(void **state)
+static void the_removal_of_a_key_says_how_long_its_leases_last(void **)
 {
-    (void)state;
     rig_use_new_key(true);
     uint64_t key = rig.key;
 
@@ -233,11 +221,10 @@ static void the_removal_of_a_key_says_how_long_its_leases_last(void **state)
     assert_int_equal(touch_as(writer, file), FS_LEASED);
 }
 
-static void a_page_has_inodes_and_on_request_layouts(void **state)
+static void a_page_has_inodes_and_on_request_layouts(void **)
 {
     Fs__DirectoryRequest *request = FS_MESSAGE(DirectoryRequest, directory_request, .directory = directory, .limit = 1);
 
-    (void)state;
     rig_write(rig_make(directory, "g", S_IFREG), 0, 10, 1, 0);
     const Fs__DirectoryLease *page = ask(writer, request)->directory_lease;
 
@@ -252,11 +239,10 @@ static void a_page_has_inodes_and_on_request_layouts(void **state)
     assert_int_equal(ask(writer, request)->error, EINVAL);
 }
 
-static void a_damaged_neighbour_only_ends_the_page(void **state)
+static void a_damaged_neighbour_only_ends_the_page(void **)
 {
     struct row_key k;
 
-    (void)state;
     uint64_t damaged = rig_make(directory, "g", S_IFREG);
 
     free(memory_map_swap(row_of_number(&k, FS_ROW_INODE, damaged), NULL));
@@ -266,9 +252,8 @@ static void a_damaged_neighbour_only_ends_the_page(void **state)
     assert_true(r->directory_lease->n_entries == 1 && !r->directory_lease->is_at_end);
 }
 
-static void a_limited_subvolume_gets_no_contents_ahead(void **state)
+static void a_limited_subvolume_gets_no_contents_ahead(void **)
 {
-    (void)state;
     rig.client = 0;
     uint64_t subvolume = rig_subvolume("limited", 0, 0);
     Fs__DirectoryRequest *request =
@@ -321,9 +306,8 @@ static void lease_and_report(void)
     rig.now_ms += TERM_MS;
 }
 
-static void a_file_may_be_open_after_its_lease_has_ended(void **state)
+static void a_file_may_be_open_after_its_lease_has_ended(void **)
 {
-    (void)state;
     lease_and_report();
     assert_int_equal(CALL_AS(writer, RENAME, Rename, rename, .directory = directory, .name = rig_text("f"),
                              .new_directory = FS_ROOT_ID, .new_name = rig_text("f"))
@@ -332,27 +316,24 @@ static void a_file_may_be_open_after_its_lease_has_ended(void **state)
     assert_true(stays_after(writer, new_unlink(FS_ROOT_ID)));
 }
 
-static void it_is_not_open_after_the_next_reports(void **state)
+static void it_is_not_open_after_the_next_reports(void **)
 {
-    (void)state;
     lease_and_report();
     assert_int_equal(touch_as(writer, file), 0);
     report_nothing(reader);
     assert_false(stays_after(writer, new_unlink(directory)));
 }
 
-static void the_lessee_may_have_a_file_open_that_it_removes(void **state)
+static void the_lessee_may_have_a_file_open_that_it_removes(void **)
 {
-    (void)state;
     lease_and_report();
     assert_true(stays_after(reader, new_unlink(directory)));
 }
 
-static void unless_it_says_otherwise(void **state)
+static void unless_it_says_otherwise(void **)
 {
     Fs__Call *removal = new_unlink(directory);
 
-    (void)state;
     lease_and_report();
     removal->closed_inode = file;
     assert_false(stays_after(reader, removal));
@@ -376,11 +357,10 @@ static uint32_t walk(uint64_t client, uint64_t subvolume, uint32_t count)
     return granted;
 }
 
-static void no_client_and_no_subvolume_takes_all_leases(void **state)
+static void no_client_and_no_subvolume_takes_all_leases(void **)
 {
     const uint64_t greedy = 7, other = 8, third = 9;
 
-    (void)state;
     assert_int_equal(walk(1, greedy, FS_CLIENT_DIRECTORIES_MAX + 1000), FS_CLIENT_DIRECTORIES_MAX);
     rig.now_ms += TERM_MS;
     assert_int_equal(walk(1, greedy, 1000), 1000);

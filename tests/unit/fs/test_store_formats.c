@@ -54,9 +54,8 @@ static void assert_migrated(void)
     assert_int_equal(stored_counters()->keys, KEYS);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     rig.client = 0;
     for (uint32_t i = 0; i < KEYS; i++)
@@ -64,17 +63,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_audit();
     rig_stop();
     return 0;
 }
 
-static void the_first_step_of_the_sweep_migrates_also_a_full_store(void **state)
+static void the_first_step_of_the_sweep_migrates_also_a_full_store(void **)
 {
-    (void)state;
     memory_map.is_full = true;
     for (uint32_t format = 0; format <= FS_FORMAT_2; format += FS_FORMAT_2) {
         inherit_format(format);
@@ -83,9 +80,8 @@ static void the_first_step_of_the_sweep_migrates_also_a_full_store(void **state)
     }
 }
 
-static void a_change_that_comes_earlier_does_so_whichever_block_it_misses(void **state)
+static void a_change_that_comes_earlier_does_so_whichever_block_it_misses(void **)
 {
-    (void)state;
     for (uint32_t read = 1; read < 4 + 2 * KEYS; read++) {
         char name[] = {(char)('a' + read), '\0'};
 
@@ -96,9 +92,8 @@ static void a_change_that_comes_earlier_does_so_whichever_block_it_misses(void *
     }
 }
 
-static void a_read_and_a_rejection_store_nothing(void **state)
+static void a_read_and_a_rejection_store_nothing(void **)
 {
-    (void)state;
     inherit_format(0);
     assert_int_equal(RIG_CALL(GET_FILE_SYSTEM, GetFileSystem, get_file_system)->file_system->format, FS_FORMAT_3);
     assert_int_equal(rig_unlink(FS_ROOT_ID, "absent", false)->error, ENOENT);
@@ -107,9 +102,8 @@ static void a_read_and_a_rejection_store_nothing(void **state)
     assert_migrated();
 }
 
-static void a_removed_file_system_returns_in_the_new_format(void **state)
+static void a_removed_file_system_returns_in_the_new_format(void **)
 {
-    (void)state;
     assert_int_equal(
         RIG_CALL(REMOVE_FILE_SYSTEM, RemoveFileSystem, remove_file_system, .entry = rig_entry(0), .is_forced = true)->error, 0);
     inherit_format(0);
@@ -117,9 +111,8 @@ static void a_removed_file_system_returns_in_the_new_format(void **state)
     assert_migrated();
 }
 
-static void a_caller_cannot_choose_a_format(void **state)
+static void a_caller_cannot_choose_a_format(void **)
 {
-    (void)state;
     assert_int_equal(stored_system()->format, FS_FORMAT_3); /* the rig has asked for the first */
 }
 

@@ -7,9 +7,8 @@
 
 static uint64_t administrator, file;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     administrator = rig.client;
     file = rig_make(FS_ROOT_ID, "file", S_IFREG);
@@ -17,18 +16,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig.key = 0;
     rig_audit();
     rig_stop();
     return 0;
 }
 
-static int admit(void *arg, struct map_txn *t)
+static int admit(void *, struct map_txn *t)
 {
-    (void)arg;
     return fs_store_service.admit_key(&rig.holder, t, rig.key);
 }
 
@@ -54,9 +51,8 @@ static uint32_t lock(Fs__LockType type)
 }
 
 /* It goes through the descriptor, so it covers future calls too. */
-static void only_the_calls_of_a_mount_are_open(void **state)
+static void only_the_calls_of_a_mount_are_open(void **)
 {
-    (void)state;
     for (int is_read_only = 0; is_read_only <= 1; is_read_only++) {
         rig_use_new_key(is_read_only);
         for (unsigned i = 0; i < fs__call__descriptor.n_fields; i++) {
@@ -77,9 +73,8 @@ static void only_the_calls_of_a_mount_are_open(void **state)
     }
 }
 
-static void a_key_acts_only_as_its_own_clients(void **state)
+static void a_key_acts_only_as_its_own_clients(void **)
 {
-    (void)state;
     rig_use_new_key(false);
     uint64_t others[] = {0, administrator, rig.client};
 
@@ -91,9 +86,8 @@ static void a_key_acts_only_as_its_own_clients(void **state)
     }
 }
 
-static void a_read_only_key_takes_only_shared_locks(void **state)
+static void a_read_only_key_takes_only_shared_locks(void **)
 {
-    (void)state;
     rig_use_new_key(true);
     assert_int_equal(lock(FS__LOCK_TYPE__EXCLUSIVE), EROFS);
     assert_int_equal(lock(FS__LOCK_TYPE__SHARED), 0);
@@ -110,11 +104,10 @@ static uint32_t commit(Fs__Needle *needle, bool is_move)
         ->error;
 }
 
-static void a_commit_needs_the_proof_of_its_own_key(void **state)
+static void a_commit_needs_the_proof_of_its_own_key(void **)
 {
     Fs__Needle *needle = rig_needle(100);
 
-    (void)state;
     rig_use_new_key(false);
     needle->proof = fs_needle_proof(permit(), needle);
     rig_use_new_key(false);
@@ -131,11 +124,10 @@ static void a_commit_needs_the_proof_of_its_own_key(void **state)
     assert_int_equal(commit(needle, false), EINVAL); /* a proof from a layout does not share the needle */
 }
 
-static void removing_a_key_evicts_only_its_clients(void **state)
+static void removing_a_key_evicts_only_its_clients(void **)
 {
     Fs__Result *result;
 
-    (void)state;
     rig_use_new_key(false);
     uint64_t key = rig.key, client = rig.client;
 
@@ -154,9 +146,8 @@ static void removing_a_key_evicts_only_its_clients(void **state)
     assert_int_equal(memory_map_run(admit, NULL), DFS_EDENIED);
 }
 
-static void a_key_ends_with_its_file_system(void **state)
+static void a_key_ends_with_its_file_system(void **)
 {
-    (void)state;
     rig_use_new_key(false);
     uint64_t key = rig.key;
 

@@ -594,13 +594,12 @@ static void run_seed(uint64_t seed)
     rig_stop();
 }
 
-static void random_calls_agree_with_the_model(void **state)
+static void random_calls_agree_with_the_model(void **)
 {
     const char *chosen = getenv("SEED"), *rounds = getenv("DFS_TEST_ROUNDS");
     uint64_t first = chosen != NULL ? strtoull(chosen, NULL, 10) : 1;
     uint64_t count = chosen != NULL ? 1 : rounds != NULL ? strtoull(rounds, NULL, 10) : SEEDS;
 
-    (void)state;
     for (uint64_t seed = first; seed < first + count; seed++) {
         print_message("seed %" PRIu64 "\n", seed);
         run_seed(seed);

@@ -10,9 +10,8 @@
 
 static uint64_t mount, file;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     mount = rig.client;
     file = rig_make(FS_ROOT_ID, "file", S_IFREG);
@@ -21,9 +20,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_stop();
     return 0;
 }
@@ -75,9 +73,8 @@ static uint32_t add_parts(uint32_t count, uint32_t added, uint64_t part_bytes)
     return set_value(file, arena_pack(&rig.arena, &state.base));
 }
 
-static void only_a_command_sets_the_info(void **state)
+static void only_a_command_sets_the_info(void **)
 {
-    (void)state;
     assert_int_equal(set_info(file, "saved", false), EOPNOTSUPP);
     enable_buckets();
     assert_int_equal(set_info(file, "saved", false), 0);
@@ -94,9 +91,8 @@ static void only_a_command_sets_the_info(void **state)
     assert_int_equal(get_value(file)->inodes[0]->xattrs, 0);
 }
 
-static void a_restore_leaves_a_directory_implicit(void **state)
+static void a_restore_leaves_a_directory_implicit(void **)
 {
-    (void)state;
     enable_buckets();
     uint64_t directory = rig_make(FS_ROOT_ID, "directory", S_IFDIR);
 
@@ -116,9 +112,8 @@ static void a_restore_leaves_a_directory_implicit(void **state)
     assert_false(get_state(directory)->is_implicit);
 }
 
-static void parts_are_added_in_steps(void **state)
+static void parts_are_added_in_steps(void **)
 {
-    (void)state;
     enable_buckets();
     assert_int_equal(add_parts(PARTS, PARTS, 10), EINVAL);
     assert_int_equal(add_parts(2, 2, 5001), EINVAL);

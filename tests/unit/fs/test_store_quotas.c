@@ -15,9 +15,8 @@
 static uint64_t tenant, other, file;
 static char filler[FS_XATTR_BYTES_MAX];
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(filler, 'x', sizeof filler);
     rig_start();
     tenant = rig_subvolume("tenant", QUOTA_BYTES, 0);
@@ -26,9 +25,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -136,9 +134,8 @@ static void nothing_escapes_the_quota(void **state)
     }
 }
 
-static void a_file_system_has_the_same_limit_and_a_quota_of_files_raises_it(void **state)
+static void a_file_system_has_the_same_limit_and_a_quota_of_files_raises_it(void **)
 {
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = tenant, .sets_bytes = true);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = QUOTA_BYTES);
     repeat_until_rejected(add_xattr);
@@ -146,11 +143,10 @@ static void a_file_system_has_the_same_limit_and_a_quota_of_files_raises_it(void
     assert_int_equal(add_xattr(STEPS_MAX), 0);
 }
 
-static void what_is_deleted_is_no_longer_counted(void **state)
+static void what_is_deleted_is_no_longer_counted(void **)
 {
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .offset = FS_INLINE_BYTES, .length = 4, .data = rig_text("data"));
 
-    (void)state;
     for (uint32_t step = 0; step < 3; step++)
         assert_true(add_dead_bytes(step) == 0 && add_link(step) == 0 && add_tiny_extents(step + 20) == 0);
     assert_int_equal(RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 20100, .length = 100)->error, 0);
@@ -173,11 +169,10 @@ static void what_is_deleted_is_no_longer_counted(void **state)
 }
 
 /* A command is not limited, and so stands for release 0.4.0. */
-static void a_subvolume_above_the_limit_can_shrink(void **state)
+static void a_subvolume_above_the_limit_can_shrink(void **)
 {
     uint64_t client = rig.client;
 
-    (void)state;
     rig_use_no_key();
     for (uint32_t step = 0; step < 2 * LIMIT_BYTES / sizeof filler; step++)
         assert_int_equal(add_xattr(step), 0);
@@ -189,11 +184,10 @@ static void a_subvolume_above_the_limit_can_shrink(void **state)
     assert_int_equal(rig_unlink(tenant, name_of(1), false)->error, 0);
 }
 
-static void metadata_that_an_older_holder_has_deleted_stops_nobody(void **state)
+static void metadata_that_an_older_holder_has_deleted_stops_nobody(void **)
 {
     Fs__Counters c = FS__COUNTERS__INIT;
 
-    (void)state;
     c.files = 10;
     c.metadata_bytes = LIMIT_BYTES;
     c.trash_metadata_bytes = -1;
@@ -205,12 +199,11 @@ static void metadata_that_an_older_holder_has_deleted_stops_nobody(void **state)
     assert_int_equal(c.metadata_bytes, 0);
 }
 
-static void only_a_command_can_ignore_the_quotas(void **state)
+static void only_a_command_can_ignore_the_quotas(void **)
 {
     Fs__Call *call =
         FS_CALL(CREATE, create, FS_MESSAGE(Create, create, .directory = tenant, .name = rig_text("new"), .mode = S_IFREG));
 
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = tenant, .sets_files = true, .files = 1);
     call->ignores_quotas = true;
     rig_confine(tenant);
@@ -233,9 +226,8 @@ static const Fs__Result *fill_trash(uint64_t directory)
     }
 }
 
-static void a_trash_of_metadata_makes_its_writer_wait_and_is_trimmed(void **state)
+static void a_trash_of_metadata_makes_its_writer_wait_and_is_trimmed(void **)
 {
-    (void)state;
     rig_make(other, "precious", S_IFREG);
     rig_unlink(other, "precious", false);
     rig.holder.base.space.room_bytes = 4 * QUOTA_BYTES;
@@ -253,9 +245,8 @@ static void a_trash_of_metadata_makes_its_writer_wait_and_is_trimmed(void **stat
     assert_int_equal(add_xattr(0), 0);
 }
 
-static void the_key_of_a_file_system_is_stopped_too(void **state)
+static void the_key_of_a_file_system_is_stopped_too(void **)
 {
-    (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = QUOTA_BYTES);
     rig.holder.base.space.room_bytes = 4 * QUOTA_BYTES;
     rig_use_new_key(false);
@@ -271,12 +262,11 @@ static uint32_t lock_byte(uint64_t id, uint64_t offset, Fs__LockType type)
     return error;
 }
 
-static void the_mounts_of_a_subvolume_share_a_limit_of_locks(void **state)
+static void the_mounts_of_a_subvolume_share_a_limit_of_locks(void **)
 {
     const uint32_t limit = FS_LOCKS_BASE + QUOTA_BYTES / FS_QUOTA_PER_LOCK, per_file = 64;
     uint64_t id = 0;
 
-    (void)state;
     rig_confine(tenant);
     uint64_t first_client = rig.client;
 
@@ -299,11 +289,10 @@ static void the_mounts_of_a_subvolume_share_a_limit_of_locks(void **state)
     assert_int_equal(lock_byte(file, 2, FS__LOCK_TYPE__SHARED), 0);
 }
 
-static void a_flood_of_reports_keeps_only_its_own_trash(void **state)
+static void a_flood_of_reports_keeps_only_its_own_trash(void **)
 {
     static uint64_t ids[FS_POLL_INODES_MAX];
 
-    (void)state;
     rig_make(other, "f", S_IFREG);
     rig_unlink(other, "f", false);
     rig_unlink(tenant, "file", false);
@@ -318,7 +307,7 @@ static void a_flood_of_reports_keeps_only_its_own_trash(void **state)
     assert_true(fs_tenant_find(&rig.holder.tenants, tenant)->reported.size <= FS_TENANT_REPORT_SLOTS);
 }
 
-static void uncommitted_needles_are_limited(void **state)
+static void uncommitted_needles_are_limited(void **)
 {
     Fs__Key *permit = FS_MESSAGE(Key, key, .subvolume = tenant, .quota_bytes = QUOTA_BYTES, .collection = (char *)"");
     Fs__Needle *needle = rig_needle(QUOTA_BYTES);
@@ -326,7 +315,6 @@ static void uncommitted_needles_are_limited(void **state)
     uint32_t count = 0;
     struct row_key k;
 
-    (void)state;
     rig.store.holders[1] = &rig.holder;
     rig.holder.base.space.room_bytes = 100 * QUOTA_BYTES;
     while (count < 100 && fs_store_admit_needle(&rig.store, 1, permit, QUOTA_BYTES))
@@ -376,11 +364,10 @@ static uint64_t used_bytes(void)
     return RIG_CALL(POLL, Poll, poll, .subvolume = 0)->usage->bytes;
 }
 
-static void unnamed_files_share_the_quota_until_they_are_closed(void **state)
+static void unnamed_files_share_the_quota_until_they_are_closed(void **)
 {
     uint64_t first = make_unnamed(tenant, QUOTA_BYTES - 2), second = make_unnamed(tenant, 1);
 
-    (void)state;
     assert_int_equal(rig_write(second, 1, 1, 1, 0)->subvolume_usage->bytes, QUOTA_BYTES);
     assert_int_equal(rig_write(second, 2, 1, 1, 0)->error, EDQUOT);
     assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, EDQUOT);
@@ -394,22 +381,20 @@ static void unnamed_files_share_the_quota_until_they_are_closed(void **state)
     assert_int_equal(rig_write(file, 0, QUOTA_BYTES - 2, 1, 0)->error, 0);
 }
 
-static void an_undo_does_not_count_an_open_file_twice(void **state)
+static void an_undo_does_not_count_an_open_file_twice(void **)
 {
     uint64_t id = make_unnamed(tenant, QUOTA_BYTES);
 
-    (void)state;
     assert_int_equal(rig_undo("tenant/scratch", 0, false)->changes[0]->error, 0);
     report_open(id);
     assert_int_equal(used_bytes(), QUOTA_BYTES);
     assert_int_equal(counters_of(tenant)->unnamed_files, 0);
 }
 
-static void an_unnamed_file_counts_until_its_last_mount_is_gone(void **state)
+static void an_unnamed_file_counts_until_its_last_mount_is_gone(void **)
 {
     uint64_t id = make_unnamed(tenant, 1000), first_client = rig.client;
 
-    (void)state;
     rig_confine(tenant);
     report_open(id);
     assert_int_equal(used_bytes(), 1000);
@@ -425,9 +410,8 @@ static void an_unnamed_file_counts_until_its_last_mount_is_gone(void **state)
     assert_int_equal(used_bytes(), 0);
 }
 
-static void one_subvolume_cannot_fill_the_table_of_unnamed_files(void **state)
+static void one_subvolume_cannot_fill_the_table_of_unnamed_files(void **)
 {
-    (void)state;
     for (uint64_t id = 2; id < FS_UNNAMED_MAX + 2; id++)
         fs_unnamed_open(&rig.holder.unnamed, (struct fs_unnamed_file){.inode = id, .client = 1, .subvolume = other});
     assert_int_equal(counters_of(other)->unnamed_files, FS_SUBVOLUME_UNNAMED_MAX);

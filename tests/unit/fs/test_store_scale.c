@@ -102,11 +102,10 @@ static void expect_few_attempts(const char *what)
     assert_in_range(attempts, 2, COLD_ATTEMPTS_MAX);
 }
 
-static int start_file_system(void **state)
+static int start_file_system(void **)
 {
     Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = (char *)"scale", .id = SYSTEM, .partition = 1);
 
-    (void)state;
     set_up(1, CACHE_BYTES, NULL);
     store = (struct fs_store){.loop = loop, .undo_days = 1};
     take();
@@ -114,9 +113,8 @@ static int start_file_system(void **state)
     return 0;
 }
 
-static int stop_file_system(void **state)
+static int stop_file_system(void **)
 {
-    (void)state;
     release();
     tear_down();
     arena_release(&arena);
@@ -163,12 +161,11 @@ static void work_on_files(const char *what, enum work work, uint64_t first, uint
                   (double)(fake.reads - reads) / (double)count);
 }
 
-static void a_large_directory_is_listed_and_restored_in_few_attempts(void **state)
+static void a_large_directory_is_listed_and_restored_in_few_attempts(void **)
 {
     uint64_t tenth = file_count / 10;
     Fs__Undo *undo = FS_MESSAGE(Undo, undo, .since_ms = 1);
 
-    (void)state;
     work_on_files("create, the first tenth", CREATING, 0, tenth);
     work_on_files("create, up to the last tenth", CREATING, tenth, file_count - 2 * tenth);
     work_on_files("create, the last tenth", CREATING, file_count - tenth, tenth);
@@ -219,13 +216,12 @@ static bool is_swept(void)
     return CALL(GET_FILE_SYSTEM, GetFileSystem, get_file_system)->file_system->state == FS__STATE__SWEPT;
 }
 
-static void a_fragmented_file_is_changed_in_few_attempts(void **state)
+static void a_fragmented_file_is_changed_in_few_attempts(void **)
 {
     uint64_t id =
         CALL(CREATE, Create, create, .directory = FS_ROOT_ID, .name = {1, (uint8_t *)"f"}, .mode = S_IFREG)->inodes[0]->id;
     const Fs__Result *r;
 
-    (void)state;
     for (uint64_t i = 0; i < EXTENTS; i += 1000)
         write_extents(id, 2 * i, 2, 1000, 0);
     take_over();

@@ -26,9 +26,8 @@ static Fs__Result *create(uint64_t directory, const char *name, uint32_t mode, u
     return SEND(CREATE, Create, create, .directory = directory, .name = rig_text(name), .mode = mode, .uid = owner, .gid = owner);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     public = create(FS_ROOT_ID, "public", S_IFDIR | 01777, ROOT)->inodes[0]->id;
     private_directory = create(FS_ROOT_ID, "private", S_IFDIR | 0770, ROOT)->inodes[0]->id;
@@ -37,9 +36,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     caller = NULL;
     rig_check();
     rig_stop();
@@ -121,39 +119,35 @@ static void expect_no_rights_of_root(void)
     expect_out_of_reach(private_file, "private");
 }
 
-static void root_is_the_anonymous_user(void **state)
+static void root_is_the_anonymous_user(void **)
 {
-    (void)state;
     use_key(FS__SQUASH__SQUASH_ROOT);
     is_by_user = false;
     expect_no_rights_of_root();
     expect_out_of_reach(users_file, "users");
 }
 
-static void a_mount_may_act_as_any_user_but_root(void **state)
+static void a_mount_may_act_as_any_user_but_root(void **)
 {
-    (void)state;
     use_key(FS__SQUASH__SQUASH_ROOT);
     expect_no_rights_of_root();
     assert_int_equal(open_file(users_file, R_OK | W_OK), 0);
     assert_int_equal(create(public, "new", S_IFREG, USER)->inodes[0]->uid, USER);
 }
 
-static void no_claim_counts_if_all_are_squashed(void **state)
+static void no_claim_counts_if_all_are_squashed(void **)
 {
-    (void)state;
     use_key(FS__SQUASH__SQUASH_ALL);
     expect_no_rights_of_root();
     expect_out_of_reach(users_file, "users");
     assert_int_equal(create(public, "new", S_IFREG, USER)->inodes[0]->uid, ANONYMOUS);
 }
 
-static void no_program_gets_the_rights_of_root(void **state)
+static void no_program_gets_the_rights_of_root(void **)
 {
     uint64_t program = create(public, "program", S_IFREG | 04777, ROOT)->inodes[0]->id;
     uint64_t inheriting = create(public, "inheriting", S_IFDIR | 02777, ROOT)->inodes[0]->id;
 
-    (void)state;
     use_key(FS__SQUASH__SQUASH_ROOT);
     assert_int_equal(write_file(program), EPERM);
     assert_int_equal(SET(program, .mask = FS_SET_MODE, .mode = 0777)->error, 0);
@@ -165,14 +159,13 @@ static void no_program_gets_the_rights_of_root(void **state)
     assert_int_equal(SET(new->id, .mask = FS_SET_MODE, .mode = 02755)->inodes[0]->mode, S_IFREG | 0755);
 }
 
-static void group_0_gives_no_rights(void **state)
+static void group_0_gives_no_rights(void **)
 {
     /* u::rw, u:3000:r, g::rw, m::rw, o:: */
     static const char acl[] = "\2\0\0\0\1\0\6\0\xff\xff\xff\xff\2\0\4\0\xb8\x0b\0\0\4\0\6\0\xff\xff\xff\xff"
                               "\x10\0\6\0\xff\xff\xff\xff\x20\0\0\0\xff\xff\xff\xff";
     uint32_t groups[] = {ROOT};
 
-    (void)state;
     SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_file, .name = rig_text(FS_ACCESS_ACL_XATTR),
          .value = fs_binary(bytes_of(acl, sizeof acl - 1)));
     SET(users_file, .mask = FS_SET_MODE | FS_SET_GID, .mode = 0660, .gid = ROOT);
@@ -187,11 +180,10 @@ static void group_0_gives_no_rights(void **state)
     assert_int_equal(write_file(users_file), EACCES);
 }
 
-static void the_mark_of_a_clone_is_the_only_trusted_xattr_that_shows(void **state)
+static void the_mark_of_a_clone_is_the_only_trusted_xattr_that_shows(void **)
 {
     const ProtobufCBinaryData mark = rig_text(CLONE_MARK_XATTR), other = rig_text("trusted.other");
 
-    (void)state;
     assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_directory, .name = mark)->error, 0);
     assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_directory, .name = other)->error, 0);
     SET(private_directory, .mask = FS_SET_MODE, .mode = 0);

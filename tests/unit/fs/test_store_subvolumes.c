@@ -12,18 +12,16 @@
 
 static uint64_t limited, other;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     limited = rig_subvolume("limited", QUOTA_BYTES, QUOTA_FILES);
     other = rig_subvolume("other", 0, 0);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_check();
     rig_stop();
     return 0;
@@ -79,11 +77,10 @@ static void sweep(void)
     }
 }
 
-static void creation_is_validated_and_can_be_repeated(void **state)
+static void creation_is_validated_and_can_be_repeated(void **)
 {
     const Fs__Result *again = rig_create_subvolume("limited", 1, 1);
 
-    (void)state;
     assert_true(again->existed && again->subvolumes[0]->id == limited && again->subvolumes[0]->quota_bytes == QUOTA_BYTES);
     rig_make(FS_ROOT_ID, "plain", S_IFDIR);
     assert_int_equal(rig_create_subvolume("plain", 0, 0)->error, EEXIST);
@@ -93,13 +90,12 @@ static void creation_is_validated_and_can_be_repeated(void **state)
     assert_int_equal(rig_create_subvolume("new", 0, 0)->error, ENOSPC);
 }
 
-static void quotas_are_exact_and_stop_no_other(void **state)
+static void quotas_are_exact_and_stop_no_other(void **)
 {
     uint64_t directory = rig_make(limited, "d", S_IFDIR);
     uint64_t file = make_file(directory, "f", QUOTA_BYTES);
     uint64_t unnamed = rig_make(limited, "unnamed", S_IFREG);
 
-    (void)state;
     assert_int_equal(rig_write(file, QUOTA_BYTES, 1, 1, 0)->error, EDQUOT);
     assert_int_equal(rig_write(file, 0, 500, 1, 0)->subvolume_usage->bytes, QUOTA_BYTES);
     assert_int_equal(rig_create(limited, "fourth", S_IFREG)->error, EDQUOT);
@@ -114,14 +110,13 @@ static void quotas_are_exact_and_stop_no_other(void **state)
     assert_int_equal(rig_write(file, QUOTA_BYTES, 1, 1, 0)->subvolume_usage->quota_bytes, 2 * QUOTA_BYTES);
 }
 
-static void a_survey_finds_the_fullest_of_many_in_steps(void **state)
+static void a_survey_finds_the_fullest_of_many_in_steps(void **)
 {
     struct fullest_subvolumes found = {0};
     struct rig_step s = {FS_JOB_SUBVOLUME_SURVEY, .after = {.limit = 512, .sums = &found}};
     uint32_t steps = 0;
     char name[16];
 
-    (void)state;
     for (uint32_t i = 1; i <= 300; i++) {
         snprintf(name, sizeof name, "s%u", i);
         make_file(rig_subvolume(name, QUOTA_BYTES, 0), "f", i);
@@ -140,11 +135,10 @@ static void a_survey_finds_the_fullest_of_many_in_steps(void **state)
         assert_int_equal(found.list[i].bytes, 301 - i);
 }
 
-static void nothing_crosses_a_boundary(void **state)
+static void nothing_crosses_a_boundary(void **)
 {
     uint64_t file = rig_make(other, "f", S_IFREG);
 
-    (void)state;
     discard_file(rig_make(FS_ROOT_ID, "plain", S_IFDIR), "old", 10);
     assert_int_equal(link_to(file, limited, "f"), EXDEV);
     assert_int_equal(link_to(file, FS_ROOT_ID, "f"), EXDEV);
@@ -158,9 +152,8 @@ static void nothing_crosses_a_boundary(void **state)
     assert_int_equal(rig_undo("", 1, false)->changes[0]->error, EXDEV);
 }
 
-static void an_undo_goes_on_after_a_full_subvolume(void **state)
+static void an_undo_goes_on_after_a_full_subvolume(void **)
 {
-    (void)state;
     discard_file(limited, "first", QUOTA_BYTES);
     discard_file(limited, "second", 1);
     RIG_CALL(RESIZE, Resize, resize, .inode = make_file(limited, "truncated", 1));
@@ -173,9 +166,8 @@ static void an_undo_goes_on_after_a_full_subvolume(void **state)
     assert_int_equal(rig_lookup(other, "f")->error, 0);
 }
 
-static void an_excessive_trash_costs_only_its_own_subvolume(void **state)
+static void an_excessive_trash_costs_only_its_own_subvolume(void **)
 {
-    (void)state;
     discard_file(other, "precious", 10);
     rig.holder.base.space.room_bytes = QUOTA_BYTES;
     for (int i = 0; i < 6; i++)
@@ -196,11 +188,10 @@ static void an_excessive_trash_costs_only_its_own_subvolume(void **state)
     assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, 0);
 }
 
-static void a_removal_can_be_undone_until_it_is_due(void **state)
+static void a_removal_can_be_undone_until_it_is_due(void **)
 {
     uint64_t file = make_file(other, "f", 5000), trusted = rig.client;
 
-    (void)state;
     discard_file(other, "old", 10);
     rig_confine(other);
     rig.key = 0;
@@ -230,9 +221,8 @@ static void a_removal_can_be_undone_until_it_is_due(void **state)
     assert_int_equal(get(other)->state, FS__STATE__ACTIVE);
 }
 
-static void a_full_store_deletes_the_oldest_removed_one_first(void **state)
+static void a_full_store_deletes_the_oldest_removed_one_first(void **)
 {
-    (void)state;
     memory_map.is_full = true;
     assert_int_equal(remove_subvolume(other, false, false), 0);
     rig.now_ms += 1;
@@ -245,12 +235,11 @@ static void a_full_store_deletes_the_oldest_removed_one_first(void **state)
 }
 
 /* Each step is the first of a new holder. */
-static void the_sweep_survives_a_takeover_after_each_step(void **state)
+static void the_sweep_survives_a_takeover_after_each_step(void **)
 {
     uint64_t kept = make_file(limited, "kept", 10), shared = make_file(other, "shared", 10), directory = other;
     uint32_t steps = 0;
 
-    (void)state;
     for (int depth = 0; depth < 40; depth++) {
         assert_int_equal(rig_write(rig_make(directory, "a", S_IFREG), 0, 10, 20, 100)->error, 0);
         assert_int_equal(link_to(shared, directory, "z"), 0);
@@ -278,12 +267,11 @@ static void the_sweep_survives_a_takeover_after_each_step(void **state)
     rig_audit();
 }
 
-static void the_check_misses_no_lost_row_and_the_file_system_leaves_none(void **state)
+static void the_check_misses_no_lost_row_and_the_file_system_leaves_none(void **)
 {
     const char types[] = {FS_ROW_SUBVOLUME, FS_ROW_SUBVOLUME_COUNTERS, FS_ROW_SUBVOLUME_NAME, FS_ROW_SUBVOLUME_KEY, FS_ROW_REMOVAL,
                           FS_ROW_KEY};
 
-    (void)state;
     RIG_CALL(ADD_KEY, AddKey, add_key, .subvolume = limited);
     assert_int_equal(remove_subvolume(other, false, false), 0);
     for (size_t i = 0; i < sizeof types; i++)
@@ -293,13 +281,12 @@ static void the_check_misses_no_lost_row_and_the_file_system_leaves_none(void **
     assert_int_equal(memory_map.count, 1);
 }
 
-static void a_labelled_key_is_added_once(void **state)
+static void a_labelled_key_is_added_once(void **)
 {
     Fs__AddKey *add = FS_MESSAGE(AddKey, add_key, .subvolume = other, .label = (char *)"node");
     Fs__Call *call = FS_CALL(ADD_KEY, add_key, add);
     uint64_t id = rig_call(call)->keys[0]->id;
 
-    (void)state;
     assert_int_equal(rig_call(call)->keys[0]->id, id);
     assert_int_equal(rig_call(call)->keys[0]->proof_secret.len, 0);
     add->is_read_only = true;
@@ -308,9 +295,8 @@ static void a_labelled_key_is_added_once(void **state)
     assert_int_equal(RIG_CALL(LIST_KEYS, ListKeys, list_keys, .subvolume = other)->n_keys, 1);
 }
 
-static void one_subvolume_cannot_use_up_the_mounts_and_keys(void **state)
+static void one_subvolume_cannot_use_up_the_mounts_and_keys(void **)
 {
-    (void)state;
     rig_confine(limited);
     for (uint32_t i = 1; i <= FS_CLIENTS_MAX; i++)
         assert_int_equal(rig_register(false) != 0, i < FS_CLIENTS_MAX);
@@ -332,11 +318,10 @@ static void one_subvolume_cannot_use_up_the_mounts_and_keys(void **state)
     assert_int_equal(remove_subvolume(limited, true, false), 0);
 }
 
-static void the_mounts_of_a_shared_key_are_removed_in_batches(void **state)
+static void the_mounts_of_a_shared_key_are_removed_in_batches(void **)
 {
     uint64_t key = RIG_CALL(ADD_KEY, AddKey, add_key)->keys[0]->id;
 
-    (void)state;
     rig.key = key;
     for (uint32_t i = 0; i < 2 * FS_CLIENTS_MAX; i++)
         assert_int_not_equal(rig_register(false), 0);
@@ -392,7 +377,7 @@ static uint64_t tenant_of_new_mount(const char *subvolume)
     return tenant_of(rig.key, rig.client, any_call());
 }
 
-static void each_subvolume_and_bucket_has_its_own_turns(void **state)
+static void each_subvolume_and_bucket_has_its_own_turns(void **)
 {
     uint64_t key = RIG_CALL(ADD_KEY, AddKey, add_key)->keys[0]->id, stranger = key + 1;
     uint64_t of_other = tenant_of_new_mount("other"), of_limited = tenant_of_new_mount("limited"), of_all = tenant_of_new_mount("");
@@ -405,7 +390,6 @@ static void each_subvolume_and_bucket_has_its_own_turns(void **state)
                                 tenant_of(0, 0, any_call()),
                                 tenant_of(stranger, 0, any_call())};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(tenants); i++)
         for (size_t k = 0; k < i; k++)
             assert_int_not_equal(tenants[i], tenants[k]);
@@ -429,11 +413,10 @@ static const Fs__Result *register_exclusively(const char *subvolume, uint64_t di
     return rig_call(FS_CALL(REGISTER_CLIENT, register_client, r));
 }
 
-static void an_exclusive_mount_yields_only_when_it_is_silent(void **state)
+static void an_exclusive_mount_yields_only_when_it_is_silent(void **)
 {
     uint64_t first = register_exclusively("limited", 1, 1)->client;
 
-    (void)state;
     assert_int_equal(register_exclusively("limited", 1, 1)->error, 0);
     assert_int_equal(register_exclusively("limited", 1, 2)->error, EBUSY);
     assert_int_equal(register_exclusively("limited", 2, 2)->error, 0);
@@ -448,13 +431,12 @@ static void an_exclusive_mount_yields_only_when_it_is_silent(void **state)
     assert_int_equal(register_exclusively("limited", 1, 1)->error, EBUSY);
 }
 
-static void the_sweep_empties_the_queue_of_deferred_writes(void **state)
+static void the_sweep_empties_the_queue_of_deferred_writes(void **)
 {
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .offset = 2 * FS_INLINE_BYTES, .length = 4, .data = rig_text("data"));
     uint64_t file = rig_make(other, "f", S_IFREG);
     Fs__Commit *commit = FS_MESSAGE(Commit, commit, .inode = file, .n_extents = 1, .extents = &extent, .defers = true);
 
-    (void)state;
     assert_int_equal(rig_call(FS_CALL(COMMIT, commit, commit))->error, 0);
     assert_int_equal(RIG_CALL(RESIZE, Resize, resize, .inode = file)->error, 0);
     assert_int_equal(rig_call(FS_CALL(COMMIT, commit, commit))->error, 0);
@@ -466,11 +448,10 @@ static void the_sweep_empties_the_queue_of_deferred_writes(void **state)
     assert_int_equal(totals()->deferred_bytes, 0);
 }
 
-static void a_listing_has_pages(void **state)
+static void a_listing_has_pages(void **)
 {
     Fs__ListSubvolumes *list = FS_MESSAGE(ListSubvolumes, list_subvolumes, .limit = 1);
 
-    (void)state;
     assert_int_equal(remove_subvolume(limited, false, false), 0);
     const uint64_t expected[] = {rig_subvolume("l", 0, 0), limited, rig_subvolume("limited", 0, 0), other};
 
@@ -556,9 +537,8 @@ static void administer(const char *name)
     }
 }
 
-static void random_calls_that_miss_blocks_keep_the_rows_consistent(void **state)
+static void random_calls_that_miss_blocks_keep_the_rows_consistent(void **)
 {
-    (void)state;
     for (int i = 0; i < 10000; i++) {
         const char name[] = {(char)('a' + pick(4)), '\0'};
 

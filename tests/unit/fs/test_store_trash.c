@@ -4,16 +4,14 @@
 #include "gateway/fs/store/clients.h"
 #include "tests/support/fs_store_rig.h"
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_audit();
     rig_stop();
     return 0;
@@ -61,12 +59,11 @@ static const char *numbered(uint32_t number)
 
 /* ---- the sweep ---- */
 
-static void trash_stays_for_its_time_and_goes_in_steps(void **state)
+static void trash_stays_for_its_time_and_goes_in_steps(void **)
 {
     uint64_t id = rig_make(FS_ROOT_ID, "file", S_IFREG);
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
 
-    (void)state;
     remove_name(FS_ROOT_ID, "file", false);
     for (uint64_t i = 0; i < 5; i++)
         assert_int_equal(rig_write(id, 2000 * i, 1, 1000, 2)->usage->bytes, 0);
@@ -83,11 +80,10 @@ static void trash_stays_for_its_time_and_goes_in_steps(void **state)
     assert_true(memory_map.retired_count == 5 && rig_count(rig_rows(FS_ROW_GARBAGE)) == 0);
 }
 
-static void an_open_file_is_neither_swept_nor_purged(void **state)
+static void an_open_file_is_neither_swept_nor_purged(void **)
 {
     uint64_t open = make_file(FS_ROOT_ID, "open", 1), closed = make_file(FS_ROOT_ID, "closed", 1);
 
-    (void)state;
     assert_int_equal(loop_new("test", &rig.store.loop), 0);
     assert_int_equal(fs_holder_start(&rig.holder, NULL), 0);
     rig.now_ms += FS_LEASE_MS + FS_LEASE_MARGIN_MS; /* the leases of an earlier holder */
@@ -125,9 +121,8 @@ static size_t trash_after_sweep(void)
     return rig_count(rig_rows(FS_ROW_GARBAGE));
 }
 
-static void a_full_store_gives_up_the_trash_that_cannot_be_open(void **state)
+static void a_full_store_gives_up_the_trash_that_cannot_be_open(void **)
 {
-    (void)state;
     report_nothing();
     make_file(FS_ROOT_ID, "file", 1);
     remove_name(FS_ROOT_ID, "file", false);
@@ -142,9 +137,8 @@ static void a_full_store_gives_up_the_trash_that_cannot_be_open(void **state)
     assert_int_equal(trash_after_sweep(), 0);
 }
 
-static void a_trash_is_trimmed_to_the_room_or_twice_the_quota(void **state)
+static void a_trash_is_trimmed_to_the_room_or_twice_the_quota(void **)
 {
-    (void)state;
     for (int i = 0; i < 6; i++) {
         make_file(FS_ROOT_ID, "file", 100);
         remove_name(FS_ROOT_ID, "file", false);
@@ -159,11 +153,10 @@ static void a_trash_is_trimmed_to_the_room_or_twice_the_quota(void **state)
     assert_int_equal(trash_after_sweep(), 2);
 }
 
-static void a_small_and_recent_trash_goes_last(void **state)
+static void a_small_and_recent_trash_goes_last(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "file", FS_NEEDLE_BYTES);
 
-    (void)state;
     rewrite(id, 1);
     rewrite(id, 2);
     assert_int_equal(trash_after_sweep(), 2);
@@ -174,12 +167,11 @@ static void a_small_and_recent_trash_goes_last(void **state)
     assert_int_equal(trash_after_sweep(), 0);
 }
 
-static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
+static void deletions_do_not_fill_the_reserve_of_a_full_store(void **)
 {
     uint64_t early = make_file(FS_ROOT_ID, "early", 1), small = make_file(FS_ROOT_ID, "small", 1);
     uint64_t large = make_file(FS_ROOT_ID, "large", 1 << 20), truncated = make_file(FS_ROOT_ID, "truncated", 1);
 
-    (void)state;
     RIG_CALL(LINK, Link, link, .inode = large, .directory = FS_ROOT_ID, .name = rig_text("link"));
     uint64_t opened = make_file(FS_ROOT_ID, "opened", 1);
     report_nothing();
@@ -200,11 +192,10 @@ static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
 
 /* ---- undo and purge ---- */
 
-static void undo_without_a_time_reverts_the_last_loss_of_one_path(void **state)
+static void undo_without_a_time_reverts_the_last_loss_of_one_path(void **)
 {
     uint64_t directory = rig_make(FS_ROOT_ID, "d", S_IFDIR), id = make_file(directory, "f", 1);
 
-    (void)state;
     make_file(FS_ROOT_ID, "f", 9);
     rewrite(id, 2);
     rewrite(id, 3);
@@ -225,11 +216,10 @@ static void undo_without_a_time_reverts_the_last_loss_of_one_path(void **state)
     assert_int_equal(rig_undo("d/g", 0, false)->n_changes, 0);
 }
 
-static void undo_keeps_to_its_path_and_time_and_uses_a_new_directory(void **state)
+static void undo_keeps_to_its_path_and_time_and_uses_a_new_directory(void **)
 {
     uint64_t directory = rig_make(FS_ROOT_ID, "d", S_IFDIR);
 
-    (void)state;
     make_file(directory, "old", 1);
     remove_name(directory, "old", false);
     uint64_t since_ms = ++rig.now_ms;
@@ -251,9 +241,8 @@ static void undo_keeps_to_its_path_and_time_and_uses_a_new_directory(void **stat
     assert_true(size_of(directory, "old") == 0 && size_of(FS_ROOT_ID, "dd") == 0);
 }
 
-static void undo_finds_what_a_wrong_clock_has_dated_ahead(void **state)
+static void undo_finds_what_a_wrong_clock_has_dated_ahead(void **)
 {
-    (void)state;
     make_file(FS_ROOT_ID, "f", 7);
     rig.now_ms += RIG_DAY_MS;
     remove_name(FS_ROOT_ID, "f", false);
@@ -282,24 +271,22 @@ static void pass_a_date_during_the_walk(Fs__Call *call, Fs__Position **position)
     rig.now_ms += 1500;
 }
 
-static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **state)
+static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **)
 {
     Fs__Undo *undo = FS_MESSAGE(Undo, undo, .since_ms = rig.now_ms);
     Fs__Call *call = FS_CALL(UNDO, undo, undo);
 
-    (void)state;
     pass_a_date_during_the_walk(call, &undo->position);
     rig_repeat(call, &undo->position);
     assert_int_equal(size_of(FS_ROOT_ID, "ahead"), 7);
     assert_int_equal(size_of(FS_ROOT_ID, "new"), 0);
 }
 
-static void so_does_a_purge(void **state)
+static void so_does_a_purge(void **)
 {
     Fs__Purge *purge = FS_MESSAGE(Purge, purge, .is_dry = false);
     Fs__Call *call = FS_CALL(PURGE, purge, purge);
 
-    (void)state;
     pass_a_date_during_the_walk(call, &purge->position);
     rig_repeat(call, &purge->position);
     const Fs__Result *left = rig_purge("", true);
@@ -307,11 +294,10 @@ static void so_does_a_purge(void **state)
     expect_change(left, 0, "new", 0);
 }
 
-static void undo_by_default_gives_free_names_their_last_files(void **state)
+static void undo_by_default_gives_free_names_their_last_files(void **)
 {
     uint64_t since_ms = rig.now_ms;
 
-    (void)state;
     for (uint32_t size = 1; size <= 3; size++) {
         make_file(FS_ROOT_ID, "free", size);
         remove_name(FS_ROOT_ID, "free", false);
@@ -328,12 +314,11 @@ static void undo_by_default_gives_free_names_their_last_files(void **state)
 }
 
 /* Either may be removed before its database. */
-static void undo_restores_only_a_journal_that_is_newer_than_its_database(void **state)
+static void undo_restores_only_a_journal_that_is_newer_than_its_database(void **)
 {
     static const char *const names[] = {"db-journal", "db", "db-wal"};
     uint64_t since_ms = rig.now_ms;
 
-    (void)state;
     for (size_t i = 0; i < 3; i++, rig.now_ms++)
         make_file(FS_ROOT_ID, names[i], 1);
     for (size_t i = 0; i < 3; i++)
@@ -348,11 +333,10 @@ static void add_link(uint64_t id, uint64_t directory, const char *name)
     assert_int_equal(RIG_CALL(LINK, Link, link, .inode = id, .directory = directory, .name = rig_text(name))->error, 0);
 }
 
-static void undo_restores_every_name_of_a_file(void **state)
+static void undo_restores_every_name_of_a_file(void **)
 {
     uint64_t directory = rig_make(FS_ROOT_ID, "d", S_IFDIR), id = make_file(directory, "a", 1), since_ms = rig.now_ms;
 
-    (void)state;
     add_link(id, directory, "b");
     add_link(id, FS_ROOT_ID, "c");
     remove_name(directory, "a", false);
@@ -370,11 +354,10 @@ static void undo_restores_every_name_of_a_file(void **state)
     assert_true(rig_undo("", since_ms, false)->n_changes == 0 && rig_inode(id)->links == 3);
 }
 
-static void an_earlier_file_with_another_name_stays_within_reach(void **state)
+static void an_earlier_file_with_another_name_stays_within_reach(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1), since_ms = rig.now_ms;
 
-    (void)state;
     add_link(id, FS_ROOT_ID, "other");
     remove_name(FS_ROOT_ID, "f", false);
     make_file(FS_ROOT_ID, "f", 2);
@@ -388,11 +371,10 @@ static void an_earlier_file_with_another_name_stays_within_reach(void **state)
     }
 }
 
-static void the_end_of_a_lost_name_leaves_its_file_alone(void **state)
+static void the_end_of_a_lost_name_leaves_its_file_alone(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "a", 1);
 
-    (void)state;
     add_link(id, FS_ROOT_ID, "b");
     add_link(id, FS_ROOT_ID, "c");
     remove_name(FS_ROOT_ID, "c", false);
@@ -409,11 +391,10 @@ static void the_end_of_a_lost_name_leaves_its_file_alone(void **state)
     remove_name(FS_ROOT_ID, "a", false);
 }
 
-static void a_restored_content_does_not_hide_the_file_that_it_has_replaced(void **state)
+static void a_restored_content_does_not_hide_the_file_that_it_has_replaced(void **)
 {
     uint64_t since_ms = rig.now_ms;
 
-    (void)state;
     make_file(FS_ROOT_ID, "f", 1);
     rewrite(make_file(FS_ROOT_ID, "new", 2), 3);
     assert_int_equal(rig_rename(FS_ROOT_ID, "new", FS_ROOT_ID, "f")->error, 0);
@@ -421,22 +402,20 @@ static void a_restored_content_does_not_hide_the_file_that_it_has_replaced(void 
     assert_true(size_of(FS_ROOT_ID, "f") == 1 && rig_undo("", since_ms, false)->n_changes == 0);
 }
 
-static void a_restored_name_does_not_hide_a_later_truncation(void **state)
+static void a_restored_name_does_not_hide_a_later_truncation(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1), since_ms = rig.now_ms;
 
-    (void)state;
     remove_name(FS_ROOT_ID, "f", false);
     rewrite(id, 2);
     rig_undo("", since_ms, false);
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 1);
 }
 
-static void a_content_that_was_written_after_the_removal_is_lost_with_the_undo(void **state)
+static void a_content_that_was_written_after_the_removal_is_lost_with_the_undo(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1);
 
-    (void)state;
     remove_name(FS_ROOT_ID, "f", false);
     uint64_t truncated_ms = rig.now_ms += 5000;
     rewrite(id, 2);
@@ -446,11 +425,10 @@ static void a_content_that_was_written_after_the_removal_is_lost_with_the_undo(v
     assert_true(r->n_changes == 1 && r->changes[0]->size == 2);
 }
 
-static void what_an_undo_takes_from_a_removed_file_was_lost_with_its_name(void **state)
+static void what_an_undo_takes_from_a_removed_file_was_lost_with_its_name(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1), truncated_ms = rig.now_ms;
 
-    (void)state;
     rewrite(id, 2);
     uint64_t removed_ms = rig.now_ms += 5000;
     remove_name(FS_ROOT_ID, "f", false);
@@ -461,11 +439,10 @@ static void what_an_undo_takes_from_a_removed_file_was_lost_with_its_name(void *
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 2);
 }
 
-static void undo_without_a_time_keeps_what_an_earlier_undo_has_restored(void **state)
+static void undo_without_a_time_keeps_what_an_earlier_undo_has_restored(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1), since_ms = rig.now_ms;
 
-    (void)state;
     remove_name(FS_ROOT_ID, "f", false);
     make_file(FS_ROOT_ID, "f", 2);
     remove_name(FS_ROOT_ID, "f", false);
@@ -479,11 +456,10 @@ static void undo_without_a_time_keeps_what_an_earlier_undo_has_restored(void **s
 }
 
 /* The subdirectory is restored before the older entry of its parent. */
-static void restored_directories_have_their_earlier_mtime(void **state)
+static void restored_directories_have_their_earlier_mtime(void **)
 {
     uint64_t top = rig_make(FS_ROOT_ID, "top", S_IFDIR), sub = rig_make(top, "sub", S_IFDIR), since_ms = rig.now_ms;
 
-    (void)state;
     make_file(sub, "x", 1);
     rig.now_ms += 1001;
     make_file(top, "f", 1);
@@ -504,11 +480,10 @@ static void restored_directories_have_their_earlier_mtime(void **state)
     assert_int_equal(rig_inode(top)->mtime_s, rig.now_ms / 1000);
 }
 
-static void undo_restores_a_deep_tree_in_steps(void **state)
+static void undo_restores_a_deep_tree_in_steps(void **)
 {
     uint64_t ids[700] = {FS_ROOT_ID}, since_ms = rig.now_ms;
 
-    (void)state;
     for (size_t i = 1; i < 700; i++)
         ids[i] = rig_make(ids[i - 1], "directory", S_IFDIR);
     for (size_t i = 699; i-- > 0;)
@@ -526,11 +501,10 @@ static const Fs__Result *undo_as_user(uint64_t directory, Fs__Position *position
         FS_CALL(USER_UNDO, user_undo, FS_MESSAGE(Undo, undo, .since_ms = 1, .position = position, .viewpoint = viewpoint)));
 }
 
-static void the_position_of_a_user_hides_the_entries_of_others(void **state)
+static void the_position_of_a_user_hides_the_entries_of_others(void **)
 {
     uint64_t own = rig_make(FS_ROOT_ID, "own", S_IFDIR), other = rig_make(FS_ROOT_ID, "other", S_IFDIR);
 
-    (void)state;
     for (uint32_t i = 0; i < 4100; i++) {
         rig_make(other, "f", S_IFREG);
         remove_name(other, "f", false);
@@ -550,11 +524,10 @@ static void the_position_of_a_user_hides_the_entries_of_others(void **state)
     assert_null(r->position);
 }
 
-static void a_move_that_has_read_before_an_undo_replaces_nothing(void **state)
+static void a_move_that_has_read_before_an_undo_replaces_nothing(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 5);
 
-    (void)state;
     rewrite(id, 5);
     uint64_t version = rig_inode(id)->version;
     Fs__Needle *needle = rig_needle(5);
@@ -565,9 +538,8 @@ static void a_move_that_has_read_before_an_undo_replaces_nothing(void **state)
     assert_true(memory_map.retired_count == 1 && memory_map.retired[0].first.key == needle->key);
 }
 
-static void undo_respects_the_quota(void **state)
+static void undo_respects_the_quota(void **)
 {
-    (void)state;
     make_file(FS_ROOT_ID, "f", 10);
     remove_name(FS_ROOT_ID, "f", false);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = 9);
@@ -576,11 +548,10 @@ static void undo_respects_the_quota(void **state)
     assert_int_equal(rig_undo("f", 0, false)->error, 0);
 }
 
-static void purge_keeps_to_its_path(void **state)
+static void purge_keeps_to_its_path(void **)
 {
     uint64_t directory = rig_make(FS_ROOT_ID, "d", S_IFDIR), kept = make_file(FS_ROOT_ID, "dd", 1);
 
-    (void)state;
     rewrite(make_file(directory, "f", 1), 2);
     remove_name(directory, "f", false);
     remove_name(FS_ROOT_ID, "d", true);
@@ -600,11 +571,10 @@ static const Fs__Result *purge_as_command(Fs__Position *position)
     return r;
 }
 
-static void purge_waits_until_the_mounts_have_reported(void **state)
+static void purge_waits_until_the_mounts_have_reported(void **)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 1);
 
-    (void)state;
     remove_name(FS_ROOT_ID, "f", false);
     const Fs__Result *r = purge_as_command(NULL);
     uint64_t census = RIG_CALL(POLL, Poll, poll, .census = 0)->census;
@@ -641,9 +611,8 @@ static Fs__State state_of_system(void)
     return RIG_CALL(GET_FILE_SYSTEM, GetFileSystem, get_file_system)->file_system->state;
 }
 
-static void a_removed_file_system_is_restored_only_by_a_later_generation(void **state)
+static void a_removed_file_system_is_restored_only_by_a_later_generation(void **)
 {
-    (void)state;
     make_file(FS_ROOT_ID, "f", 7);
     assert_true(RIG_CALL(CREATE_FILE_SYSTEM, CreateFileSystem, create_file_system, .entry = rig_entry(0))->existed);
     assert_int_equal(remove_system(0, false), EBUSY);
@@ -660,9 +629,8 @@ static void a_removed_file_system_is_restored_only_by_a_later_generation(void **
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 7);
 }
 
-static void a_partition_is_used_again_once_it_is_swept(void **state)
+static void a_partition_is_used_again_once_it_is_swept(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < 300; i++)
         rewrite(make_file(FS_ROOT_ID, numbered(i), 1), 2);
     assert_int_equal(remove_system(0, true), 0);
@@ -692,9 +660,8 @@ static Fs__Result *add_entry(const char *name)
     return RIG_CALL(ADD_ENTRY, AddEntry, add_entry, .name = (char *)name);
 }
 
-static void the_list_keeps_a_partition_until_it_is_freed(void **state)
+static void the_list_keeps_a_partition_until_it_is_freed(void **)
 {
-    (void)state;
     assert_int_equal(add_entry("a")->error, EINVAL);
     rig_stop();
     rig_start_partition(0);

@@ -9,16 +9,14 @@
 static const struct subvolume_id ID = {.file_system = 1, .subvolume = 7};
 static struct subvolume_cache cache;
 
-static int fill_cache(void **state)
+static int fill_cache(void **)
 {
-    (void)state;
     subvolume_cache_put(&cache, ID, &(struct known_subvolume){.tenant = "web"}, START_MS);
     return 0;
 }
 
-static int release_cache(void **state)
+static int release_cache(void **)
 {
-    (void)state;
     subvolume_cache_release(&cache);
     return 0;
 }
@@ -30,19 +28,17 @@ static bool has_limit_after(uint64_t passed_ms)
     return subvolume_cache_get(&cache, ID, true, START_MS + passed_ms, &known);
 }
 
-static void test_one_transfer_of_a_busy_mount_asks_again(void **state)
+static void test_one_transfer_of_a_busy_mount_asks_again(void **)
 {
-    (void)state;
     assert_true(has_limit_after(999));
     assert_false(has_limit_after(1000));
     assert_true(has_limit_after(1001));
 }
 
-static void test_all_transfers_after_a_pause_wait_for_the_limit(void **state)
+static void test_all_transfers_after_a_pause_wait_for_the_limit(void **)
 {
     struct known_subvolume known = {.limit.iops = 5};
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         assert_false(has_limit_after(PROMISED_MS));
     subvolume_cache_put(&cache, ID, &known, START_MS + PROMISED_MS);
@@ -51,19 +47,17 @@ static void test_all_transfers_after_a_pause_wait_for_the_limit(void **state)
     assert_int_equal(known.limit.iops, 5);
 }
 
-static void test_failed_lookups_do_not_prolong_a_limit(void **state)
+static void test_failed_lookups_do_not_prolong_a_limit(void **)
 {
-    (void)state;
     for (uint64_t passed_ms = 0; passed_ms < 3 * PROMISED_MS; passed_ms += 100)
         if (has_limit_after(passed_ms))
             assert_in_range(passed_ms, 0, PROMISED_MS - 1);
 }
 
-static void test_a_name_does_not_age(void **state)
+static void test_a_name_does_not_age(void **)
 {
     struct known_subvolume known;
 
-    (void)state;
     assert_true(subvolume_cache_get(&cache, ID, false, START_MS + 10 * PROMISED_MS, &known));
     assert_string_equal(known.tenant, "web");
 }

@@ -5,9 +5,8 @@
 
 #define MIB (1u << 20)
 
-static void test_capacities(void **state)
+static void test_capacities(void **)
 {
-    (void)state;
     for (uint32_t bytes = 1; bytes <= BUFFER_BYTES_MAX; bytes += bytes / 16 + 1) {
         uint32_t capacity = buffer_capacity(bytes);
 
@@ -17,12 +16,11 @@ static void test_capacities(void **state)
     assert_int_equal(buffer_capacity(BUFFER_BYTES_MAX - 1), BUFFER_BYTES_MAX);
 }
 
-static void test_a_period_frees_only_what_it_did_not_need(void **state)
+static void test_a_period_frees_only_what_it_did_not_need(void **)
 {
     struct buffer_pool p = {0};
     char *first = buffer_pool_get(&p, MIB), *second = buffer_pool_get(&p, MIB);
 
-    (void)state;
     buffer_pool_put(&p, first, MIB);
     buffer_pool_put(&p, second, MIB);
     buffer_pool_end_period(&p, false);
@@ -36,11 +34,10 @@ static void test_a_period_frees_only_what_it_did_not_need(void **state)
     assert_int_equal(p.mapped_bytes, 0);
 }
 
-static void test_spares_of_other_sizes_stay_within_the_limit(void **state)
+static void test_spares_of_other_sizes_stay_within_the_limit(void **)
 {
     struct buffer_pool p = {.limit_bytes = UINT64_C(4) * MIB};
 
-    (void)state;
     for (uint32_t bytes = MIB / 8; bytes <= 4 * MIB; bytes += MIB / 8) {
         char *buffer = buffer_pool_get(&p, bytes);
 

@@ -23,41 +23,33 @@ static struct vdisk_request *submitted[SUBMITTED_MAX];
 static uint32_t submit_count, cancel_count;
 static uint64_t skipped_ns;
 
-void export_submit(struct export_user *u, struct export_request *r)
+void export_submit(struct export_user *, struct export_request *r)
 {
-    (void)u;
     assert_true(submit_count < SUBMITTED_MAX);
     submitted[submit_count++] = &r->io;
 }
 
-const char *export_tenant(const struct export_user *u)
+const char *export_tenant(const struct export_user *)
 {
-    (void)u;
     return "";
 }
 
-struct writers *export_writers(const struct export_user *u)
+struct writers *export_writers(const struct export_user *)
 {
-    (void)u;
     return NULL;
 }
 
-bool export_would_wait_anywhere(const struct export_user *u, bool awaits_limit)
+bool export_would_wait_anywhere(const struct export_user *, bool awaits_limit)
 {
-    (void)u;
     return awaits_limit;
 }
 
-void vdisk_note_stalled_client(struct vdisk *d, uint64_t since_ms)
+void vdisk_note_stalled_client(struct vdisk *, uint64_t)
 {
-    (void)d;
-    (void)since_ms;
 }
 
-uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
+uint64_t export_await_limit(struct export_user *, uint64_t)
 {
-    (void)u;
-    (void)bytes;
     return 0;
 }
 
@@ -66,23 +58,20 @@ bool export_is_same(const struct export_user *a, const struct export_user *b)
     return a->disk == b->disk;
 }
 
-void export_cancel(struct export_request *r)
+void export_cancel(struct export_request *)
 {
-    (void)r;
     cancel_count++;
 }
 
 /* In the first GiB, runs of 8 KiB are mapped and unmapped in turn; the rest is mapped.  All is reported one block at a time. */
-uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, bool *is_mapped)
+uint64_t vdisk_extent(const struct vdisk *, uint64_t offset, uint64_t length, bool *is_mapped)
 {
-    (void)d;
     *is_mapped = offset / 8192 % 2 == 0 || offset >> 30 != 0;
     return min_u64(length, 4096 - offset % 4096);
 }
 
-uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *base, uint64_t offset, uint64_t length, bool *is_changed)
+uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *, uint64_t offset, uint64_t length, bool *is_changed)
 {
-    (void)base;
     return vdisk_extent(d, offset, length, is_changed);
 }
 
@@ -96,15 +85,13 @@ void export_detach(struct export_user *u)
     u->disk = NULL;
 }
 
-static uint64_t fake_mono_ns(void *arg)
+static uint64_t fake_mono_ns(void *)
 {
-    (void)arg;
     return UINT64_C(1000000000) + skipped_ns;
 }
 
-static void stop_loop(struct loop_msg *msg)
+static void stop_loop(struct loop_msg *)
 {
-    (void)msg;
     loop_stop(loop);
 }
 
@@ -127,11 +114,10 @@ static void complete(uint32_t i, int rc)
     r->done(r, rc);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     static const struct clock_ops clock = {.mono_ns = fake_mono_ns};
 
-    (void)state;
     clock_set_ops(&clock);
     memset(&metrics, 0, sizeof metrics);
     submit_count = cancel_count = client_count = 0;
@@ -142,9 +128,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(sets); i++)
         connections_abort(&sets[i]);
     for (uint32_t i = 0; i < submit_count; i++)
@@ -158,11 +143,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void ignore_event(evutil_socket_t fd, short what, void *arg)
+static void ignore_event(evutil_socket_t, short, void *)
 {
-    (void)fd;
-    (void)what;
-    (void)arg;
 }
 
 /* Returns the client's end of a new connection. */
@@ -216,14 +198,13 @@ static ssize_t receive(int fd, char *out, size_t cap)
     return recv(fd, out, cap, 0);
 }
 
-static void test_any_split_gives_the_same_writes(void **state)
+static void test_any_split_gives_the_same_writes(void **)
 {
     static const uint32_t lengths[] = {1, 4096, 65535, 65536, 3, 300000, 70000, 512}, pieces[] = {65536, 27, 65537, 1, 4124, 200000};
     char *stream = malloc(MIB), *payloads[ARRAY_LEN(lengths)];
     int fd = connect_client();
     size_t total = 0;
 
-    (void)state;
     assert_non_null(stream);
     for (size_t i = 0; i < ARRAY_LEN(lengths); i++) {
         put_request(stream + total, NBD_CMD_WRITE, 0, i, lengths[i]);
@@ -247,12 +228,11 @@ static void test_any_split_gives_the_same_writes(void **state)
     close(fd);
 }
 
-static void test_outcomes(void **state)
+static void test_outcomes(void **)
 {
     int fd = connect_client();
     char in[64];
 
-    (void)state;
     for (uint64_t i = 0; i < 3; i++)
         send_request(fd, NBD_CMD_TRIM, 0, i, 4096);
     complete(2, 0);
@@ -265,11 +245,10 @@ static void test_outcomes(void **state)
     close(fd);
 }
 
-static void test_a_broken_connection_is_cancelled(void **state)
+static void test_a_broken_connection_is_cancelled(void **)
 {
     int fd = connect_client();
 
-    (void)state;
     send_request(fd, NBD_CMD_TRIM, 0, 0, 4096);
     send_request(fd, NBD_CMD_WRITE, 0, 0, 8);
     send_bytes(fd, "half", 4);
@@ -280,12 +259,11 @@ static void test_a_broken_connection_is_cancelled(void **state)
     assert_int_equal(metrics.connections, 1); /* the disk still has the request */
 }
 
-static void test_unread_requests_of_a_broken_connection_are_dropped(void **state)
+static void test_unread_requests_of_a_broken_connection_are_dropped(void **)
 {
     char requests[1100][NBD_REQUEST_BYTES];
     int fd = connect_client();
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(requests); i++)
         put_request(requests[i], NBD_CMD_TRIM, 0, i, 1);
     send_bytes(fd, (char *)requests, sizeof requests);
@@ -303,11 +281,10 @@ static void test_unread_requests_of_a_broken_connection_are_dropped(void **state
     close(fd);
 }
 
-static void test_connections_get_memory_in_turn(void **state)
+static void test_connections_get_memory_in_turn(void **)
 {
     int full = connect_client(), large = connect_client(), medium = connect_client(), small = connect_client();
 
-    (void)state;
     send_request(full, NBD_CMD_READ, 0, 0, 32 * MIB);
     send_request(full, NBD_CMD_READ, 0, 1, 16 * MIB);
     send_request(large, NBD_CMD_READ, 0, 2, 32 * MIB);
@@ -324,11 +301,10 @@ static void test_connections_get_memory_in_turn(void **state)
     close(small);
 }
 
-static void test_a_stalled_disk_leaves_memory_for_others(void **state)
+static void test_a_stalled_disk_leaves_memory_for_others(void **)
 {
     int stalled[2] = {connect_client(), connect_client()}, healthy = connect_client();
 
-    (void)state;
     for (uint32_t i = 0; i < 32; i++)
         send_request(stalled[i % 2], NBD_CMD_READ, 0, 0, 4 * MIB);
     assert_int_equal(submit_count, 12);
@@ -345,12 +321,11 @@ static void test_a_stalled_disk_leaves_memory_for_others(void **state)
     close(healthy);
 }
 
-static void test_a_stalled_client_gives_up_its_memory(void **state)
+static void test_a_stalled_client_gives_up_its_memory(void **)
 {
     int stalled = connect_client(), waiting = connect_client(), slow_disk = connect_client();
     char in[1];
 
-    (void)state;
     send_request(stalled, NBD_CMD_WRITE, 0, 0, 32 * MIB);
     send_request(slow_disk, NBD_CMD_READ, 0, 1, 32 * MIB);
     send_request(waiting, NBD_CMD_READ, 0, 2, MIB);
@@ -368,12 +343,11 @@ static void test_a_stalled_client_gives_up_its_memory(void **state)
     close(waiting);
 }
 
-static void test_a_stop_completes_what_was_begun(void **state)
+static void test_a_stop_completes_what_was_begun(void **)
 {
     int fd = connect_client();
     char in[64];
 
-    (void)state;
     send_request(fd, NBD_CMD_TRIM, 0, 7, 4096);
     connections_stop(&sets[0]);
     send_request(fd, NBD_CMD_TRIM, 0, 8, 4096);
@@ -386,13 +360,12 @@ static void test_a_stop_completes_what_was_begun(void **state)
     close(fd);
 }
 
-static void test_block_status(void **state)
+static void test_block_status(void **)
 {
     static char in[16384];
     const char *extents = in + 24;
     int fd = connect_client();
 
-    (void)state;
     send_request(fd, NBD_CMD_BLOCK_STATUS, 0, 100, 16384);
     complete(0, 0);
     assert_int_equal(receive(fd, in, sizeof in), 24 + 3 * NBD_EXTENT_BYTES);

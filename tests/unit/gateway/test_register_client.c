@@ -47,18 +47,16 @@ static int run_one(enum register_op op, int status, const char *body)
     return run(op, (struct canned_response){status, "", body}, (struct canned_response){0});
 }
 
-static void a_renewal_returns_requests(void **state)
+static void a_renewal_returns_requests(void **)
 {
-    (void)state;
     assert_int_equal(run_one(REGISTER_RENEW, 200, RENEWED), 0);
     assert_string_equal(canned_asked(&first, 0), "POST /journal HTTP/1.1");
     assert_non_null(strstr(first.asked[0], "\r\n\r\nop=renew&id=00000000000000ab&name=a%20b%26c"));
     assert_true(call.request_count == 1 && call.requests[0].kind == JOURNAL_REQUEST_PIN && call.requests[0].value == UINT64_MAX);
 }
 
-static void a_rejection_returns_the_register(void **state)
+static void a_rejection_returns_the_register(void **)
 {
-    (void)state;
     assert_int_equal(run_one(REGISTER_TAKE, 409, "{\"result\":\"held\",\"error\":\"no\\u001b\",\"leaseLeftMs\":9,"
                                                  "\"register\":{\"id\":\"ab\",\"epoch\":3,\"address\":\"host:1\"}}"), DFS_EBUSY);
     assert_true(call.lease_left_ms == 9 && call.reg.epoch == 3);
@@ -66,9 +64,8 @@ static void a_rejection_returns_the_register(void **state)
     assert_string_equal(call.error, "no?");
 }
 
-static void other_responses_are_never_taken_for_a_result(void **state)
+static void other_responses_are_never_taken_for_a_result(void **)
 {
-    (void)state;
     assert_int_equal(run_one(REGISTER_RENEW, 200, "{}"), DFS_EUNAVAILABLE);
     assert_int_equal(run_one(REGISTER_RENEW, 409, "{\"result\":\"of a newer version\"}"), DFS_EUNAVAILABLE);
     assert_int_equal(run_one(REGISTER_RENEW, 503, "{\"error\":\"no leader\"}"), DFS_EUNAVAILABLE);
@@ -77,9 +74,8 @@ static void other_responses_are_never_taken_for_a_result(void **state)
     assert_non_null(strstr(call.error, "requires the cluster key"));
 }
 
-static void a_master_without_the_route_is_not_the_last_word(void **state)
+static void a_master_without_the_route_is_not_the_last_word(void **)
 {
-    (void)state;
     assert_int_equal(run(REGISTER_GET, (struct canned_response)NO_ROUTE, (struct canned_response){200, "", RENEWED}), 0);
     assert_int_equal(run(REGISTER_GET, (struct canned_response)NO_ROUTE, (struct canned_response)NO_ROUTE), DFS_EUNSUPPORTED);
     assert_non_null(strstr(call.error, "-disableHttp"));

@@ -36,13 +36,12 @@ static struct samples calls_in(struct tenant_totals *totals, const char *prefix)
     return found;
 }
 
-static void test_totals_are_bounded_and_complete(void **state)
+static void test_totals_are_bounded_and_complete(void **)
 {
     struct tenant_totals *totals;
     struct tenant_load *load;
     char name[TENANT_NAME_MAX];
 
-    (void)state;
     assert_int_equal(tenant_totals_new(&totals), 0);
     assert_int_equal(tenant_load_new(&load), 0);
     for (uint32_t i = 1; i <= MANY; i++) {
@@ -63,13 +62,12 @@ static void test_totals_are_bounded_and_complete(void **state)
     tenant_totals_free(totals);
 }
 
-static void test_sizes_keep_the_fullest(void **state)
+static void test_sizes_keep_the_fullest(void **)
 {
     struct tenant_size full = {.name = "bucket:full", .bytes = 8, .quota_bytes = 10};
     struct text_buffer text = {0};
     struct tenant_sizes *sizes;
 
-    (void)state;
     assert_int_equal(tenant_sizes_new(&sizes), 0);
     tenant_sizes_note(sizes, 0, &full);
     full.bytes = 9;

@@ -310,9 +310,8 @@ static inline int fake_run_register(struct register_call *c)
 
 /* ---- the order of events ---- */
 
-static inline void fake_next_event(void *arg)
+static inline void fake_next_event(void *)
 {
-    (void)arg;
     if (fake.event_count == 0 || fake.is_paused)
         return;
     loop_timer_set(&fake.timer, 0);
@@ -459,9 +458,8 @@ void object_query_add(char *query, size_t cap, const char *key, const char *valu
     snprintf(query + strlen(query), cap - strlen(query), "&%s=%s", key, value != NULL ? value : "");
 }
 
-int master_assign_start(struct master_client *m, struct master_assign *a)
+int master_assign_start(struct master_client *, struct master_assign *a)
 {
-    (void)m;
     fake_add((struct fake_event){FAKE_ASSIGN, .owner = a});
     return 0;
 }
@@ -472,22 +470,17 @@ void master_assign_cancel(struct master_assign *a)
 }
 
 /* The masters of this cluster respond only to assigns and to calls about registers. */
-int master_call_start(struct master_client *m, struct master_call *c)
+int master_call_start(struct master_client *, struct master_call *)
 {
-    (void)m;
-    (void)c;
     return DFS_EUNAVAILABLE;
 }
 
-void master_call_cancel(struct master_call *c)
+void master_call_cancel(struct master_call *)
 {
-    (void)c;
 }
 
-const char *master_wrong_port_text(int status, struct bytes body)
+const char *master_wrong_port_text(int, struct bytes)
 {
-    (void)status;
-    (void)body;
     return NULL;
 }
 
@@ -508,9 +501,8 @@ bool master_client_avoids(struct master_client *m, uint32_t volume_id, const str
     return fake.is_avoided[volume_id] || fake.is_silent;
 }
 
-bool master_client_has_silent_server(const struct master_client *m)
+bool master_client_has_silent_server(const struct master_client *)
 {
-    (void)m;
     return false;
 }
 
@@ -519,10 +511,8 @@ void master_client_probe(struct master_client *m, uint32_t volume_id, const stru
     (void)m, (void)volume_id, (void)primary;
 }
 
-const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)
+const struct addr *master_client_local_replica(struct master_client *, uint32_t)
 {
-    (void)m;
-    (void)volume_id;
     return NULL;
 }
 
@@ -538,9 +528,8 @@ bool master_client_is_silent(const struct master_client *m, const struct addr *s
     return fake.is_silent;
 }
 
-int register_call_start(const struct object_client *c, struct register_call *call)
+int register_call_start(const struct object_client *, struct register_call *call)
 {
-    (void)c;
     fake_add((struct fake_event){FAKE_REGISTER, call, .call = memcpy(malloc(sizeof *call), call, sizeof *call)});
     call->exchange = (struct register_exchange *)&fake; /* marks the call as running */
     return 0;
@@ -560,9 +549,8 @@ bool failure_report_start(const struct object_client *c, struct failure_report *
     return false;
 }
 
-void failure_report_cancel(struct failure_report *r)
+void failure_report_cancel(struct failure_report *)
 {
-    (void)r;
 }
 
 #endif

@@ -7,13 +7,12 @@
 #include "net/sys/rand.h"
 #include "tests/support/tmpdir.h"
 
-static void an_id_belongs_to_a_locked_file(void **state)
+static void an_id_belongs_to_a_locked_file(void **)
 {
     char *dir = tmpdir_new("holder"), *one = tmpdir_path(dir, "one"), *two = tmpdir_path(dir, "two");
     int fd = -1, other_fd = -1;
     uint64_t id, other_id;
 
-    (void)state;
     assert_int_equal(rand_init(), 0);
     assert_int_equal(holder_id_lock(one, &fd, &id), 0);
     assert_int_equal(holder_id_lock(one, &other_fd, &other_id), DFS_EBUSY);

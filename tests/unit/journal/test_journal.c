@@ -269,9 +269,8 @@ static void crash(struct user *u)
 
 static int outcome;
 
-static void on_created(struct journal_create *c, int rc)
+static void on_created(struct journal_create *, int rc)
 {
-    (void)c;
     outcome = rc;
 }
 
@@ -287,9 +286,8 @@ static int create(uint64_t id, const char *name, uint64_t parent_id)
     return outcome;
 }
 
-static void on_changed(struct pin_change *p, int rc)
+static void on_changed(struct pin_change *, int rc)
 {
-    (void)p;
     outcome = rc;
 }
 
@@ -311,9 +309,8 @@ static struct journal_request request_for(enum journal_request_kind kind, unsign
     return request;
 }
 
-static void on_root(struct root_read *r, int rc)
+static void on_root(struct root_read *, int rc)
 {
-    (void)r;
     outcome = rc;
 }
 
@@ -358,9 +355,8 @@ static void begin(uint64_t seed, uint32_t cells)
     assert_int_equal(create(1, "one", 0), 0);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(users); i++)
         if (users[i].j != NULL)
             crash(&users[i]);
@@ -371,9 +367,8 @@ static int teardown(void **state)
 
 /* ---- tests ---- */
 
-static void a_closed_journal_has_only_its_checkpoint(void **state)
+static void a_closed_journal_has_only_its_checkpoint(void **)
 {
-    (void)state;
     begin(1, 8);
     assert_int_equal(create(2, "one", 0), DFS_EEXIST);
     struct user *u = open_as(0, 1);
@@ -390,9 +385,8 @@ static void a_closed_journal_has_only_its_checkpoint(void **state)
     assert_int_equal(u->rc, DFS_ENOTFOUND);
 }
 
-static void a_long_tail_starts_checkpoints_and_renews_its_ranges(void **state)
+static void a_long_tail_starts_checkpoints_and_renews_its_ranges(void **)
 {
-    (void)state;
     begin(2, 4);
     struct user *u = open_as(0, 1);
     append(u, 17000);
@@ -415,9 +409,8 @@ static void make_garbage(struct user *u, uint32_t records)
     journal_want_checkpoint(u->j);
 }
 
-static void garbage_is_deleted_in_runs_where_the_servers_can(void **state)
+static void garbage_is_deleted_in_runs_where_the_servers_can(void **)
 {
-    (void)state;
     begin(3, 4);
     struct user *u = open_as(0, 1);
     make_garbage(u, 2000);
@@ -436,9 +429,8 @@ static void garbage_is_deleted_in_runs_where_the_servers_can(void **state)
     expect_nothing_left();
 }
 
-static void nothing_is_acknowledged_without_a_lease(void **state)
+static void nothing_is_acknowledged_without_a_lease(void **)
 {
-    (void)state;
     begin(3, 4);
     struct user *old = open_as(0, 1), *new = start_opening(1, (struct journal_open_options){.name = "one"});
     append(old, 5);
@@ -459,9 +451,8 @@ static void nothing_is_acknowledged_without_a_lease(void **state)
 }
 
 /* The record stands for one whose write arrives after the takeover has deleted its id. */
-static void a_late_write_is_deleted_a_day_later(void **state)
+static void a_late_write_is_deleted_a_day_later(void **)
 {
-    (void)state;
     begin(4, 4);
     struct user *u = open_as(0, 1);
     append(u, 3);
@@ -478,11 +469,10 @@ static void a_late_write_is_deleted_a_day_later(void **state)
     assert_null(late->data);
 }
 
-static void a_root_that_calls_its_manifest_dead_keeps_it(void **state)
+static void a_root_that_calls_its_manifest_dead_keeps_it(void **)
 {
     struct journal_root root;
     struct bytes encoded;
-    (void)state;
     begin(4, 4);
     struct fake_needle *stored = fake_find(&fake_register(1, "")->root);
     assert_int_equal(journal_root_decode(bytes_of(stored->data, stored->bytes), &root), 0);
@@ -496,9 +486,8 @@ static void a_root_that_calls_its_manifest_dead_keeps_it(void **state)
     journal_root_release(&root);
 }
 
-static void a_takeover_waits_for_a_volume_unless_loss_is_accepted(void **state)
+static void a_takeover_waits_for_a_volume_unless_loss_is_accepted(void **)
 {
-    (void)state;
     begin(5, 4);
     struct user *u = open_as(0, 1);
     append(u, 6);
@@ -532,11 +521,10 @@ static void a_takeover_waits_for_a_volume_unless_loss_is_accepted(void **state)
     expect_prefix(u->values, 4);
 }
 
-static void a_waiting_takeover_retries_only_one_read(void **state)
+static void a_waiting_takeover_retries_only_one_read(void **)
 {
     const uint32_t outage_ms = 10000;
 
-    (void)state;
     begin(5, 4);
     struct user *u = open_as(0, 1);
     append(u, 6);
@@ -557,17 +545,15 @@ static void a_waiting_takeover_retries_only_one_read(void **state)
     expect_prefix(u->values, 6);
 }
 
-static void on_read(struct journal_read *r, int rc)
+static void on_read(struct journal_read *, int rc)
 {
-    (void)r;
     outcome = rc;
 }
 
-static void garbage_waits_for_reads(void **state)
+static void garbage_waits_for_reads(void **)
 {
     struct record got;
 
-    (void)state;
     begin(6, 1);
     struct user *u = open_as(0, 1);
     large_percent = 100;
@@ -590,9 +576,8 @@ static void garbage_waits_for_reads(void **state)
     RUN_UNTIL(outcome == DFS_ENOTFOUND);
 }
 
-static void a_full_store_is_reported_and_can_be_emptied(void **state)
+static void a_full_store_is_reported_and_can_be_emptied(void **)
 {
-    (void)state;
     begin(7, 4);
     struct user *u = open_as(0, 1);
     append(u, 1);
@@ -607,9 +592,8 @@ static void a_full_store_is_reported_and_can_be_emptied(void **state)
     expect_nothing_left();
 }
 
-static void writes_that_the_reserve_rejects_do_not_enlarge_the_root(void **state)
+static void writes_that_the_reserve_rejects_do_not_enlarge_the_root(void **)
 {
-    (void)state;
     begin(12, 1);
     struct user *u = open_as(0, 1);
     fake.is_full = true;
@@ -624,11 +608,10 @@ static void writes_that_the_reserve_rejects_do_not_enlarge_the_root(void **state
     expect_nothing_left();
 }
 
-static void a_pin_can_be_dropped_while_no_checkpoint_can_be_stored(void **state)
+static void a_pin_can_be_dropped_while_no_checkpoint_can_be_stored(void **)
 {
     struct journal_request waiting = request_for(JOURNAL_REQUEST_PIN, 3, 0), unknown = request_for(99, 4, 0);
 
-    (void)state;
     begin(11, 1);
     struct user *u = open_as(0, 1);
     journal_apply_request(u->j, &unknown);
@@ -654,9 +637,8 @@ static void a_pin_can_be_dropped_while_no_checkpoint_can_be_stored(void **state)
 }
 
 /* Every failed attempt to store the root gives up the ranges, and new ones are ordered. */
-static void an_outage_does_not_use_up_the_ranges(void **state)
+static void an_outage_does_not_use_up_the_ranges(void **)
 {
-    (void)state;
     begin(12, 1);
     struct user *u = open_as(0, 1);
     append(u, 1);
@@ -675,9 +657,8 @@ static void an_outage_does_not_use_up_the_ranges(void **state)
     expect_nothing_left();
 }
 
-static void pins_keep_much_garbage_outside_the_root(void **state)
+static void pins_keep_much_garbage_outside_the_root(void **)
 {
-    (void)state;
     begin(8, CELLS_MAX);
     for (unsigned pin = 0; pin < 2; pin++) {
         struct user *u = open_as(0, 1);
@@ -700,9 +681,8 @@ static void pins_keep_much_garbage_outside_the_root(void **state)
     expect_nothing_left();
 }
 
-static void the_largest_pin_table_is_not_part_of_each_commit(void **state)
+static void the_largest_pin_table_is_not_part_of_each_commit(void **)
 {
-    (void)state;
     begin(9, 1);
     struct user *u = open_as(0, 1);
     for (unsigned pin = 0; pin <= JOURNAL_PINS_MAX; pin++) {
@@ -725,9 +705,8 @@ static void the_largest_pin_table_is_not_part_of_each_commit(void **state)
     assert_int_equal(check_pins(1), JOURNAL_PINS_MAX);
 }
 
-static void the_last_clone_takes_its_removed_ancestors_with_it(void **state)
+static void the_last_clone_takes_its_removed_ancestors_with_it(void **)
 {
-    (void)state;
     begin(10, 2);
     struct user *u = open_as(0, 1);
     append(u, 3);
@@ -866,9 +845,8 @@ static void a_takeover_in_parts_may_crash_at_every_step(void **state)
     assert_true(steps > 20); /* each part has four blobs, a manifest, a root and a commit */
 }
 
-static void an_opening_for_one_epoch_deposes_no_later_holder(void **state)
+static void an_opening_for_one_epoch_deposes_no_later_holder(void **)
 {
-    (void)state;
     begin(13, 1);
     struct user *holder = open_as(0, 1);
     struct user *u = start_opening(1, (struct journal_open_options){.id = 1, .force = true, .next_epoch = 2});
@@ -884,9 +862,8 @@ static void an_opening_for_one_epoch_deposes_no_later_holder(void **state)
     RUN_UNTIL(u->is_open);
 }
 
-static void an_opening_for_one_epoch_fails_after_a_rename(void **state)
+static void an_opening_for_one_epoch_fails_after_a_rename(void **)
 {
-    (void)state;
     begin(13, 1);
     struct user *u = open_as(0, 1);
     journal_rename(u->j, "two");
@@ -905,9 +882,8 @@ static bool has_closed_with_slow_deletes(const struct user *u)
     return u->j == NULL;
 }
 
-static void deletes_that_fail_slowly_do_not_prevent_the_closing(void **state)
+static void deletes_that_fail_slowly_do_not_prevent_the_closing(void **)
 {
-    (void)state;
     begin(14, 1);
     struct user *u = open_as(0, 1);
     for (uint32_t i = 1; i <= 2; i++) { /* the garbage of the second checkpoint misses the first batch */
@@ -964,9 +940,8 @@ static void load_manifest(const struct journal_needle *needle, struct manifest *
         stored_value(&out->cells[i]);
 }
 
-static void on_rolled_back(struct journal_rollback *r, int rc)
+static void on_rolled_back(struct journal_rollback *, int rc)
 {
-    (void)r;
     outcome = rc;
 }
 
@@ -1087,12 +1062,11 @@ static void rollbacks_keep_every_pin_and_leak_nothing(void **state)
     roll_back_at_random(2 * rounds, 1100, 12); /* with dead lists */
 }
 
-static void only_the_newest_undo_pins_are_kept(void **state)
+static void only_the_newest_undo_pins_are_kept(void **)
 {
     const uint32_t limit = JOURNAL_PINS_MAX / 4;
     struct root_read r = {0};
 
-    (void)state;
     begin(3, 1);
     fake.lease_is_over = true;
     struct user *u = open_as(0, 1);

@@ -65,17 +65,13 @@ static void add_pin(const char *name, uint64_t tag)
     snprintf(pin->name, sizeof pin->name, "%s", name);
 }
 
-static uint64_t certain_s(void *arg, uint64_t span_s)
+static uint64_t certain_s(void *, uint64_t)
 {
-    (void)arg;
-    (void)span_s;
     return min_u64(known_s, now_s);
 }
 
-static void note_request(void *arg, const struct journal_request *request, bool is_early)
+static void note_request(void *, const struct journal_request *request, bool)
 {
-    (void)arg;
-    (void)is_early;
     requests[request_count++] = *request;
 }
 
@@ -269,21 +265,19 @@ static void begin_year(void)
     set_plan("hourly=24,daily=7,weekly=4,monthly=6", 0);
 }
 
-static void a_year_with_outages_keeps_exactly_the_right_snapshots(void **state)
+static void a_year_with_outages_keeps_exactly_the_right_snapshots(void **)
 {
     uint64_t random = 1;
 
-    (void)state;
     begin_year();
     live_until(NEW_YEAR_S + 370 * DAY_S, false, true, &random);
     assert_true(has("auto-20270101-000000") && has("backup:0123abcd:1"));
 }
 
-static void a_year_with_wrong_clocks_loses_no_period_and_leaves_no_surplus(void **state)
+static void a_year_with_wrong_clocks_loses_no_period_and_leaves_no_surplus(void **)
 {
     uint64_t random = 2;
 
-    (void)state;
     begin_year();
     live_until(NEW_YEAR_S + 370 * DAY_S, true, false, &random);
     live_until(known_s + 200 * DAY_S, false, false, &random);
@@ -292,9 +286,8 @@ static void a_year_with_wrong_clocks_loses_no_period_and_leaves_no_surplus(void 
 
 /* ---- single rules ---- */
 
-static void a_racing_clock_removes_nothing(void **state)
+static void a_racing_clock_removes_nothing(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_DISK, 0);
     set_plan("daily=3", 0);
     pass(5, DAY_S);
@@ -307,9 +300,8 @@ static void a_racing_clock_removes_nothing(void **state)
     assert_int_equal(root.pins.count, 3);
 }
 
-static void an_expiry_time_that_lags_delays_a_removal_only_as_long(void **state)
+static void an_expiry_time_that_lags_delays_a_removal_only_as_long(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_DISK, 0);
     set_plan("daily=1", 0);
     settle();
@@ -321,9 +313,8 @@ static void an_expiry_time_that_lags_delays_a_removal_only_as_long(void **state)
     assert_int_equal(root.pins.count, 1);
 }
 
-static void a_run_of_failures_removes_nothing_and_stays_overdue(void **state)
+static void a_run_of_failures_removes_nothing_and_stays_overdue(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_DISK, 0);
     set_plan("daily=3", 0);
     pass(5, DAY_S);
@@ -336,9 +327,8 @@ static void a_run_of_failures_removes_nothing_and_stays_overdue(void **state)
     assert_true(root.pins.count == 3 && has("auto-20280105-000000"));
 }
 
-static void a_marked_snapshot_outlasts_its_turn_and_an_outage(void **state)
+static void a_marked_snapshot_outlasts_its_turn_and_an_outage(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_DISK, 0);
     set_plan("daily=1", 0);
     settle();
@@ -353,9 +343,8 @@ static void a_marked_snapshot_outlasts_its_turn_and_an_outage(void **state)
     assert_int_equal(root.pins.count, 1);
 }
 
-static void only_a_plan_that_may_gives_up_snapshots(void **state)
+static void only_a_plan_that_may_gives_up_snapshots(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_FS, 3);
     set_plan("daily=3,whenFull=drop", PLAN_EACH_SCOPE);
     set_plan("daily=3", 2);
@@ -370,9 +359,8 @@ static void only_a_plan_that_may_gives_up_snapshots(void **state)
     assert_int_equal(review_once(0), 1);
 }
 
-static void a_removed_subvolume_keeps_its_snapshots_for_their_time(void **state)
+static void a_removed_subvolume_keeps_its_snapshots_for_their_time(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_FS, 1);
     set_plan("daily=2,monthly=2", 1);
     pass(5, DAY_S);
@@ -399,12 +387,11 @@ static bool finds_surplus(const char *text, uint64_t scope)
 }
 
 /* Also the newest snapshot goes if the new plan takes one at once. */
-static void the_losses_of_a_change_are_those_that_follow(void **state)
+static void the_losses_of_a_change_are_those_that_follow(void **)
 {
     static const char *const texts[] = {"hourly=1",          "daily=2",           "daily=5,monthly=1",
                                         "daily=5,monthly=2", "daily=9,monthly=9", "weekly=2"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         struct snapshot_plan plan = parsed(texts[i], 0);
         struct text_buffer names = {0};
@@ -428,9 +415,8 @@ static void the_losses_of_a_change_are_those_that_follow(void **state)
     }
 }
 
-static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void **state)
+static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_FS, 2);
     add_pin("auto-20270101-000000+1", 1798761600); /* a user's */
     set_plan("daily=5,monthly=2", 1);
@@ -458,9 +444,8 @@ static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void 
     assert_true(root.pins.count < before);
 }
 
-static void plans_leave_a_tenth_of_each_limit(void **state)
+static void plans_leave_a_tenth_of_each_limit(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_DISK, 0);
     assert_true(fits("hourly=3685", 0, 0) && !fits("hourly=3685,daily=1", 0, 0));
     begin(JOURNAL_KIND_FS, 0);
@@ -474,9 +459,8 @@ static void plans_leave_a_tenth_of_each_limit(void **state)
     assert_true(fits("daily=2", PLAN_EACH_SCOPE, 5000) && fits("none", PLAN_EACH_SCOPE, 5000) && !fits("daily=1", 0, 900));
 }
 
-static void new_subvolumes_do_not_stop_the_older_ones(void **state)
+static void new_subvolumes_do_not_stop_the_older_ones(void **)
 {
-    (void)state;
     begin(JOURNAL_KIND_FS, 1000);
     set_plan("daily=3", PLAN_EACH_SCOPE);
     pass(5, DAY_S);
@@ -485,7 +469,7 @@ static void new_subvolumes_do_not_stop_the_older_ones(void **state)
     assert_int_equal(plan_summary_overdue_s(&root.plans.summary, now_s), 5 * DAY_S);
 }
 
-static void the_text_is_strict(void **state)
+static void the_text_is_strict(void **)
 {
     static const char *const wrong[] = {"",
                                         "daily",
@@ -504,7 +488,6 @@ static void the_text_is_strict(void **state)
     struct snapshot_plan plan = parsed("whenfull=drop, Monthly = 9999,weekly=9999,daily=9999,hourly=9999", 0);
     struct snapshot_plan week = parsed("daily=7", 0), less = parsed("hourly=500,daily=6", 0), more = parsed("daily=7,weekly=1", 0);
 
-    (void)state;
     assert_string_equal(plan_format(&plan).text, "hourly=9999,daily=9999,weekly=9999,monthly=9999,whenFull=drop");
     assert_true(plan_shortens(&week, &less) && plan_shortens(&week, &plan) && !plan_shortens(&week, &more));
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
@@ -512,13 +495,12 @@ static void the_text_is_strict(void **state)
 }
 
 /* The checksum is made to fit, so the decoder sees each value. */
-static void damaged_plans_are_rejected_or_harmless(void **state)
+static void damaged_plans_are_rejected_or_harmless(void **)
 {
     struct journal_root decoded;
     struct journal_header h;
     struct bytes needle, payload;
 
-    (void)state;
     begin(JOURNAL_KIND_FS, 2);
     assert_int_equal(journal_root_encode(&root, &needle), 0);
     assert_int_equal(be16_get(needle.p + 6), 1); /* as release 0.7.0 writes it */

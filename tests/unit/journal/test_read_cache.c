@@ -28,17 +28,15 @@ static char *dir;
 static char expected[RUN_MAX * ENTRY], got[RUN_MAX * ENTRY];
 static int result;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("read-cache");
     fault_install(NULL);
     return loop_new("test", &loop);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fault_release();
     read_cache_free(cache);
     cache = NULL;
@@ -85,9 +83,8 @@ static void fill(uint64_t key, uint32_t first, uint32_t count)
         clock_sleep_ms(1);
 }
 
-static void on_read(struct cache_read *r, int rc)
+static void on_read(struct cache_read *, int rc)
 {
-    (void)r;
     result = rc;
     loop_stop(loop);
 }
@@ -129,9 +126,8 @@ static void fill_batches(uint64_t first, uint32_t count)
             fill(first + i, entry, 1);
 }
 
-static void runs_are_read_from_memory_and_from_the_file(void **state)
+static void runs_are_read_from_memory_and_from_the_file(void **)
 {
-    (void)state;
     open_cache(16 * MIB);
     assert_false(hits(1, 0, 1));
     fill(1, 0, RUN_MAX);
@@ -148,11 +144,10 @@ static void runs_are_read_from_memory_and_from_the_file(void **state)
     assert_int_equal(read_cache_stats(cache).capacity_bytes, 16 * MIB);
 }
 
-static void the_whole_key_must_match(void **state)
+static void the_whole_key_must_match(void **)
 {
     struct cache_run run;
 
-    (void)state;
     open_cache(MIB);
     fill(1, 0, 2);
     run = run_of(1, 0, 1);
@@ -164,9 +159,8 @@ static void the_whole_key_must_match(void **state)
     assert_false(hits(1, 1, 1));
 }
 
-static void a_scattered_run_is_filled_again(void **state)
+static void a_scattered_run_is_filled_again(void **)
 {
-    (void)state;
     open_cache(MIB);
     for (uint32_t i = 32; i-- > 0;)
         fill(1, i, 1);
@@ -176,9 +170,8 @@ static void a_scattered_run_is_filled_again(void **state)
     assert_true(hits(1, 0, 32));
 }
 
-static void entries_that_are_read_outlive_the_others(void **state)
+static void entries_that_are_read_outlive_the_others(void **)
 {
-    (void)state;
     open_cache(8 * MIB);
     fill_batches(1, 16);
     fill_batches(17, 1);
@@ -192,11 +185,10 @@ static void entries_that_are_read_outlive_the_others(void **state)
     assert_true(read_cache_stats(cache).used_bytes <= 8 * MIB);
 }
 
-static void a_scan_does_not_empty_a_full_cache(void **state)
+static void a_scan_does_not_empty_a_full_cache(void **)
 {
     uint32_t kept = 0;
 
-    (void)state;
     open_cache(4 * MIB);
     fill_batches(1, 8);
     for (uint64_t key = 100; key < 5000; key++)
@@ -206,9 +198,8 @@ static void a_scan_does_not_empty_a_full_cache(void **state)
     assert_true(kept >= 7);
 }
 
-static void fills_are_dropped_while_the_disk_hangs(void **state)
+static void fills_are_dropped_while_the_disk_hangs(void **)
 {
-    (void)state;
     open_cache(16 * MIB);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .every = 1, .delay_ms = FAULT_UNTIL_RELEASED});
     fill_batches(1, 16);
@@ -220,9 +211,8 @@ static void fills_are_dropped_while_the_disk_hangs(void **state)
     assert_true(hits(17, 0, 3));
 }
 
-static void a_failed_write_costs_only_its_batch(void **state)
+static void a_failed_write_costs_only_its_batch(void **)
 {
-    (void)state;
     open_cache(10 * MIB);
     fill_batches(1, 20);
     while (fault_count(FAULT_WRITE) < 20)
@@ -233,9 +223,8 @@ static void a_failed_write_costs_only_its_batch(void **state)
     assert_true(hits(23, 0, 1));
 }
 
-static void a_failed_read_forgets_the_run(void **state)
+static void a_failed_read_forgets_the_run(void **)
 {
-    (void)state;
     open_cache(16 * MIB);
     fill_batches(1, 18);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .every = 1, .err = EIO});
@@ -245,9 +234,8 @@ static void a_failed_read_forgets_the_run(void **state)
     assert_true(hits(1, 2, 1));
 }
 
-static void a_hanging_read_times_out(void **state)
+static void a_hanging_read_times_out(void **)
 {
-    (void)state;
     open_cache(16 * MIB);
     fill_batches(1, 18);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .every = 1, .delay_ms = FAULT_UNTIL_RELEASED});
@@ -258,23 +246,21 @@ static void a_hanging_read_times_out(void **state)
     assert_true(hits(1, 0, 100));
 }
 
-static void a_missing_directory_is_named(void **state)
+static void a_missing_directory_is_named(void **)
 {
     char error[READ_CACHE_ERROR_MAX], *missing = tmpdir_path(dir, "missing");
 
-    (void)state;
     assert_int_equal(read_cache_new(missing, MIB, ENTRY, &cache, error), DFS_ENOTFOUND);
     assert_non_null(strstr(error, missing));
     free(missing);
 }
 
-static void the_index_keeps_live_entries_across_the_wrap_of_positions(void **state)
+static void the_index_keeps_live_entries_across_the_wrap_of_positions(void **)
 {
     const uint64_t live = 20000, first = (UINT64_C(1) << 32) - 5 * live / 2;
     struct cache_index x;
     uint64_t found = 0, position;
 
-    (void)state;
     assert_int_equal(cache_index_init(&x, live), 0);
     for (x.start = x.end = first; x.end < first + 3 * live;) {
         x.start += x.end - x.start == live;

@@ -25,12 +25,11 @@ static uint32_t renew(struct room_watch *w, uint64_t now_ms, struct collection_r
     return rooms.count;
 }
 
-static void the_last_known_room_stays_until_nobody_wants_it(void **state)
+static void the_last_known_room_stays_until_nobody_wants_it(void **)
 {
     struct room_watch w = {0};
     struct collection_room room;
 
-    (void)state;
     assert_true(get(&w, 1, 0, &room));
     assert_true(room.room_bytes == UINT64_MAX);
     renew(&w, 0, (struct collection_room){.room_bytes = 7, .smallest_disk_bytes = 9});
@@ -42,12 +41,11 @@ static void the_last_known_room_stays_until_nobody_wants_it(void **state)
     room_watch_release(&w);
 }
 
-static void a_collection_without_disks_is_awaited_only_once(void **state)
+static void a_collection_without_disks_is_awaited_only_once(void **)
 {
     struct room_watch w = {0};
     struct collection_room room;
 
-    (void)state;
     get(&w, 1, 0, &room);
     assert_true(room_watch_awaits(&w, "s3@1"));
     renew(&w, 0, (struct collection_room){0});
@@ -55,12 +53,11 @@ static void a_collection_without_disks_is_awaited_only_once(void **state)
     room_watch_release(&w);
 }
 
-static void many_collections_take_turns_and_are_bounded(void **state)
+static void many_collections_take_turns_and_are_bounded(void **)
 {
     struct room_watch w = {0};
     struct collection_room room;
 
-    (void)state;
     for (uint32_t i = 0; i <= ROOM_WATCH_MAX; i++)
         assert_int_equal(get(&w, i, 0, &room), i < ROOM_WATCH_MAX);
     for (uint64_t round = 1; round <= 2; round++) {

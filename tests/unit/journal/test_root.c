@@ -68,14 +68,13 @@ static int decode(struct bytes needle, const char *stored)
     return 0;
 }
 
-static void the_stored_bytes_stay_the_same(void **state)
+static void the_stored_bytes_stay_the_same(void **)
 {
     const struct bytes pieces[] = {BYTES_LIT("da"), BYTES_NONE, BYTES_LIT("ta")};
     char header[JOURNAL_HEADER_BYTES];
     struct journal_header h;
     struct bytes out;
 
-    (void)state;
     journal_header_encode(&(struct journal_header){JOURNAL_RECORD, ID, 7, 78, .last_failed = 70}, pieces, 3, header);
     assert_memory_equal(header, unhex(stored_record).p, sizeof header);
     assert_int_equal(journal_header_decode(unhex(stored_record), &h, &out), 0);
@@ -90,11 +89,10 @@ static void the_stored_bytes_stay_the_same(void **state)
     expect_bytes(&out, stored_list);
 }
 
-static void any_damage_is_rejected(void **state)
+static void any_damage_is_rejected(void **)
 {
     const char *const all[] = {stored_root, stored_pins, stored_list};
 
-    (void)state;
     for (size_t k = 0; k < ARRAY_LEN(all); k++) {
         size_t n = unhex(all[k]).n;
         struct journal_header h;
@@ -120,9 +118,8 @@ static void any_damage_is_rejected(void **state)
     }
 }
 
-static void only_the_root_of_a_file_system_has_the_flag(void **state)
+static void only_the_root_of_a_file_system_has_the_flag(void **)
 {
-    (void)state;
     for (enum journal_kind kind = JOURNAL_KIND_MAP; kind <= JOURNAL_KIND_FS; kind++) {
         struct journal_root partition = root, decoded;
         struct journal_header h;
@@ -144,13 +141,12 @@ static void only_the_root_of_a_file_system_has_the_flag(void **state)
     }
 }
 
-static void the_collection_of_a_disk_needs_its_flag(void **state)
+static void the_collection_of_a_disk_needs_its_flag(void **)
 {
     struct journal_root disk = root, decoded;
     struct journal_header h;
     struct bytes out, payload;
 
-    (void)state;
     strcpy(disk.collection, "dfs-data@fast");
     assert_int_equal(journal_root_encode(&disk, &out), 0);
     assert_int_equal(be16_get(out.p + 6), 2);
@@ -179,11 +175,10 @@ static void the_collection_of_a_disk_needs_its_flag(void **state)
     free((void *)(uintptr_t)out.p);
 }
 
-static void a_pin_keeps_what_its_checkpoint_could_use(void **state)
+static void a_pin_keeps_what_its_checkpoint_could_use(void **)
 {
     struct journal_pin v[] = {{.checkpoint = 2}, {.checkpoint = 2}, {.checkpoint = 5}, {.checkpoint = 6}, {.checkpoint = 9}};
 
-    (void)state;
     for (uint32_t count = 0; count <= ARRAY_LEN(v); count++) {
         for (uint64_t born = 0; born < 12; born++) {
             for (uint64_t died = born; died < 12; died++) {
@@ -197,11 +192,10 @@ static void a_pin_keeps_what_its_checkpoint_could_use(void **state)
     }
 }
 
-static void only_equal_unpinnable_runs_are_joined(void **state)
+static void only_equal_unpinnable_runs_are_joined(void **)
 {
     struct dead_runs runs = {0};
 
-    (void)state;
     for (uint64_t key = 0; key <= ROOT_RANGE_IDS_MAX; key++)
         assert_int_equal(dead_runs_add(&runs, &(struct dead_run){{1, 1, key}, .count = 1}), 0);
     assert_true(runs.count == 2 && runs.v[0].count == ROOT_RANGE_IDS_MAX);
@@ -219,7 +213,7 @@ static void only_equal_unpinnable_runs_are_joined(void **state)
     free(runs.v);
 }
 
-static void the_oldest_covering_pin_is_found(void **state)
+static void the_oldest_covering_pin_is_found(void **)
 {
     struct journal_pin v[] = {{.name = "a+8", .checkpoint = 2},      {.name = "a+7", .checkpoint = 3},
                               {.name = "backup:x", .checkpoint = 5}, {.name = "claim=b+7", .checkpoint = 6},
@@ -227,7 +221,6 @@ static void the_oldest_covering_pin_is_found(void **state)
     const uint64_t expected[] = {3, 3, 3, 3, 5, 5, 6, 7, UINT64_MAX};
     struct scope_index index;
 
-    (void)state;
     assert_int_equal(scope_index_build(&(struct journal_pins){.v = v, .count = ARRAY_LEN(v)}, &index), 0);
     for (uint64_t born = 0; born < ARRAY_LEN(expected); born++)
         assert_int_equal(scope_index_oldest(&index, 7, born), expected[born]);
@@ -235,12 +228,11 @@ static void the_oldest_covering_pin_is_found(void **state)
     free(index.v);
 }
 
-static void users_leave_pins_for_backups(void **state)
+static void users_leave_pins_for_backups(void **)
 {
     static struct journal_pin v[FS_USER_PINS_MAX];
     struct journal_pins pins = {.v = v, .count = FS_USER_PINS_MAX - 1};
 
-    (void)state;
     for (uint32_t i = 0; i < FS_USER_PINS_MAX; i++)
         snprintf(v[i].name, sizeof v[i].name, "s+%u", i + 1);
     assert_null(journal_pins_limit(&pins, JOURNAL_KIND_FS, "t+1"));

@@ -27,11 +27,10 @@ static struct journal_root busy_root(void)
     return root;
 }
 
-static void a_root_returns_to_its_pin(void **state)
+static void a_root_returns_to_its_pin(void **)
 {
     struct journal_root root = busy_root();
 
-    (void)state;
     add_dead(&root, 100, 2, 5); /* only the older pin uses it */
     add_dead(&root, 200, 5, 6); /* in use again, as is the next */
     add_dead(&root, 300, 1, 9);
@@ -67,12 +66,11 @@ static struct bytes encoded(uint32_t dead_runs, struct rate_limit limit)
     return file;
 }
 
-static void several_dead_lists_are_kept(void **state)
+static void several_dead_lists_are_kept(void **)
 {
     struct bytes file = encoded(DEAD_LIST_RUNS_MAX + 1, (struct rate_limit){0});
     struct saved_journals saved;
 
-    (void)state;
     assert_int_equal(saved_journals_decode(file, &saved), 0);
     assert_string_equal(saved.collection, "dfs-log");
     const struct journal_root *root = saved_journals_find(&saved, 7);
@@ -84,9 +82,8 @@ static void several_dead_lists_are_kept(void **state)
     free((void *)(uintptr_t)file.p);
 }
 
-static void a_limit_is_saved(void **state)
+static void a_limit_is_saved(void **)
 {
-    (void)state;
     for (uint64_t iops = 0; iops <= 1; iops++) {
         struct bytes file = encoded(2, (struct rate_limit){.iops = iops});
         struct saved_journals saved;
@@ -116,9 +113,8 @@ static void reject_all_damage(struct bytes file)
     free(p);
 }
 
-static void damage_is_rejected(void **state)
+static void damage_is_rejected(void **)
 {
-    (void)state;
     reject_all_damage(encoded(2, (struct rate_limit){0}));
     reject_all_damage(encoded(2, (struct rate_limit){1, 2}));
 }

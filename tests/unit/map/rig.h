@@ -40,11 +40,10 @@ static inline void on_opened(void *arg)
     ((struct holder *)arg)->is_open = true;
 }
 
-static inline void on_closed(void *arg, int rc, const char *error)
+static inline void on_closed(void *arg, int rc, const char *)
 {
     struct holder *h = arg;
 
-    (void)error;
     h->map = NULL;
     h->is_open = false;
     h->rc = rc;

@@ -9,17 +9,15 @@
 
 static struct holder holder;
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     set_up(1, 1u << 20, &tiny_sizes);
     open_as(&holder, 1);
     return 0;
 }
 
-static int finish(void **state)
+static int finish(void **)
 {
-    (void)state;
     end(&holder, map_abort);
     tear_down();
     return 0;
@@ -86,15 +84,13 @@ static void expect_few_tables(uint32_t stride)
     do_rows((struct rows){0, rows, stride, GET});
 }
 
-static void keys_in_order_end_in_large_tables(void **state)
+static void keys_in_order_end_in_large_tables(void **)
 {
-    (void)state;
     expect_few_tables(1);
 }
 
-static void scattered_keys_end_in_large_tables(void **state)
+static void scattered_keys_end_in_large_tables(void **)
 {
-    (void)state;
     expect_few_tables(3571);
 }
 
@@ -118,12 +114,11 @@ static int visit_long_keys(struct map_txn *t, void *arg)
 }
 
 /* With a block for each of these keys, a table would end at 130 of them. */
-static void keys_that_differ_only_at_the_end_share_large_tables(void **state)
+static void keys_that_differ_only_at_the_end_share_large_tables(void **)
 {
     const uint32_t rows = 2000;
     uint32_t most_entries = 0;
 
-    (void)state;
     cache->sizes.table_bytes = 64u << 10;
     cache->sizes.memtable_bytes = 64u << 10;
     cache->sizes.level1_bytes = 128u << 10;
@@ -170,19 +165,17 @@ static int visit_rows_in_removal(struct map_txn *t, void *rows)
     return visit_rows(t, rows);
 }
 
-static int put_short_key(struct map_txn *t, void *arg)
+static int put_short_key(struct map_txn *t, void *)
 {
-    (void)arg;
     map_put(t, BYTES_LIT("counter"), BYTES_LIT("1"));
     return 0;
 }
 
-static void growth_is_rejected_in_steps(void **state)
+static void growth_is_rejected_in_steps(void **)
 {
     struct rows more = {640, 641, 1, PUT};
     struct lsm_buffer manifest = {0};
 
-    (void)state;
     do_rows((struct rows){0, 640, 1, PUT});
     flush(&holder);
     assert_int_equal(lsm_manifest_encode(&holder.map->tree, &manifest), 0);
@@ -232,9 +225,8 @@ static void list_tables_up_to(uint64_t listed_bytes)
 }
 
 /* Release 0.5.0 left such a map with a tail whose checkpoint it could not store. */
-static void a_manifest_outgrows_a_blob_during_a_takeover(void **state)
+static void a_manifest_outgrows_a_blob_during_a_takeover(void **)
 {
-    (void)state;
     cache->sizes.memtable_bytes = 1u << 20;
     cache->sizes.table_bytes = 4096;
     list_tables_up_to(JOURNAL_BLOB_MAX - 3 * MAP_KEY_MAX);

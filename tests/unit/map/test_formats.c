@@ -51,14 +51,13 @@ static void expect_bytes(const struct lsm_buffer *b, const char *hex)
     assert_memory_equal(b->p, expected.p, expected.n);
 }
 
-static void a_table_and_its_manifest_are_written_as_always(void **state)
+static void a_table_and_its_manifest_are_written_as_always(void **)
 {
     struct lsm_builder b = {.block_bytes = 20};
     struct lsm_manifest m = {.version = 1, .label = "hi", .label_bytes = 2, .unique = 9};
     struct lsm_buffer out = {0};
     struct lsm_table *table;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(entries); i++)
         assert_int_equal(lsm_builder_add(&b, &entries[i]), 0);
     assert_int_equal(lsm_builder_finish(&b, &table), 0);
@@ -73,13 +72,12 @@ static void a_table_and_its_manifest_are_written_as_always(void **state)
     lsm_builder_release(&b);
 }
 
-static void they_are_read_as_always(void **state)
+static void they_are_read_as_always(void **)
 {
     struct lsm_manifest m;
     struct lsm_block index, block;
     struct bytes label;
 
-    (void)state;
     assert_int_equal(map_manifest_label(from_hex(manifest_hex), &label), 0);
     assert_true(bytes_eq(label, BYTES_LIT("hi")));
     assert_int_equal(lsm_manifest_decode(from_hex(manifest_hex), &m), 0);
@@ -102,7 +100,7 @@ static void they_are_read_as_always(void **state)
     lsm_manifest_release(&m);
 }
 
-static void a_record_is_written_and_read_as_always(void **state)
+static void a_record_is_written_and_read_as_always(void **)
 {
     const struct lsm_change changes[] = {
         {LSM_PUT, .entry = {BYTES_LIT("k"), .value = BYTES_LIT("vw")}},
@@ -114,7 +112,6 @@ static void a_record_is_written_and_read_as_always(void **state)
     char header[LSM_RECORD_HEADER_BYTES];
     uint64_t unique;
 
-    (void)state;
     assert_int_equal(lsm_record_take_header(&p, &(uint8_t){0}, &unique), 0);
     assert_int_equal(unique, 9);
     lsm_record_header(header, 1, unique);
@@ -131,13 +128,12 @@ static void a_record_is_written_and_read_as_always(void **state)
     lsm_buffer_release(&out);
 }
 
-static void a_later_version_is_told_from_damage(void **state)
+static void a_later_version_is_told_from_damage(void **)
 {
     struct bytes whole = from_hex(manifest_hex);
     struct lsm_manifest m;
     uint64_t unique;
 
-    (void)state;
     assert_int_equal(lsm_manifest_decode(bytes_of(whole.p, whole.n - 1), &m), DFS_ECORRUPT);
     assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsD\0\0\0\1\0\0"), &m), DFS_ECORRUPT);
     assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsM\0\0\0\4"), &m), DFS_EVERSION);

@@ -29,11 +29,10 @@ static uint32_t use(struct partition_home *h, const char *callers, uint32_t seco
     return moves;
 }
 
-static void test_only_a_clear_majority_counts(void **state)
+static void test_only_a_clear_majority_counts(void **)
 {
     struct partition_home h = {0};
 
-    (void)state;
     assert_int_equal(use(&h, "aab", 60) + use(&h, "a ", 60) + use(&h, " ", 60), 0);
     assert_int_equal(use(&h, "abbbbbbbbc", 15), 1);
     assert_string_equal(h.site, "b");
@@ -43,9 +42,8 @@ static void test_only_a_clear_majority_counts(void **state)
     assert_string_equal(h.site, "");
 }
 
-static void test_alternating_use_stops_moving_it(void **state)
+static void test_alternating_use_stops_moving_it(void **)
 {
-    (void)state;
     for (uint32_t seconds = 5; seconds <= 320; seconds *= 2) {
         struct partition_home h = {0};
         uint32_t moves = 0;
@@ -56,11 +54,10 @@ static void test_alternating_use_stops_moving_it(void **state)
     }
 }
 
-static void test_old_moves_are_forgotten(void **state)
+static void test_old_moves_are_forgotten(void **)
 {
     struct partition_home h = {0};
 
-    (void)state;
     assert_int_equal(use(&h, "a", 100) + use(&h, "b", 100) + use(&h, "a", 4000), 3);
     assert_int_equal(use(&h, "b", 30), 1);
 }

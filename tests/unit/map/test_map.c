@@ -7,17 +7,15 @@
 
 static struct holder holder;
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     set_up(1, 1u << 20, &tiny_sizes);
     open_as(&holder, 1);
     return 0;
 }
 
-static int finish(void **state)
+static int finish(void **)
 {
-    (void)state;
     end(&holder, map_abort);
     tear_down();
     return 0;
@@ -100,9 +98,8 @@ static void change_rows(uint32_t first, uint32_t end_row, bool deletes)
     assert_int_equal(transact(holder.map, write_rows, &(struct rows){first, end_row, deletes}), 0);
 }
 
-static int take_unique(struct map_txn *t, void *arg)
+static int take_unique(struct map_txn *t, void *)
 {
-    (void)arg;
     be64_put(map_respond(t, 8), map_unique(t));
     return 0;
 }
@@ -111,7 +108,7 @@ static int take_unique(struct map_txn *t, void *arg)
 
 /* ---- durability ---- */
 
-static void a_transaction_waits_for_the_records_that_it_has_read(void **state)
+static void a_transaction_waits_for_the_records_that_it_has_read(void **)
 {
     struct call put = {.run = put_key, .arg = TEXT("new")}, delete = {.run = write_rows, .arg = &(struct rows){0, 5, true}};
     struct call waiting[] = {
@@ -121,7 +118,6 @@ static void a_transaction_waits_for_the_records_that_it_has_read(void **state)
         {.run = count_keys, .arg = TEXT("row00002")}, /* it jumps the gap that the one before has found */
     };
 
-    (void)state;
     change_rows(0, 9, false);
     fake.rejected_kind = JOURNAL_RECORD;
     start(holder.map, &put);
@@ -138,11 +134,10 @@ static void a_transaction_waits_for_the_records_that_it_has_read(void **state)
     assert_true(put.rc == 0 && waiting[0].rc == 0 && waiting[1].rc == DFS_ENOTFOUND && waiting[2].response == 4);
 }
 
-static void a_checkpoint_has_no_pending_record(void **state)
+static void a_checkpoint_has_no_pending_record(void **)
 {
     struct call put = {.run = put_key, .arg = TEXT("pending")}, get = {.run = get_key, .arg = TEXT("pending")};
 
-    (void)state;
     change_rows(0, 3, false);
     fake.rejected_kind = JOURNAL_RECORD;
     start(holder.map, &put);
@@ -160,12 +155,11 @@ static void a_checkpoint_has_no_pending_record(void **state)
     assert_int_equal(key_count(holder.map), 3);
 }
 
-static void a_read_needs_the_lease(void **state)
+static void a_read_needs_the_lease(void **)
 {
     struct call get = {.run = get_key, .arg = TEXT("key")};
     struct holder successor;
 
-    (void)state;
     RUN_UNTIL(fake.event_count == 0);
     fake.holds_renewals = true;
     skipped_ms += JOURNAL_LEASE_MAX_MS;
@@ -186,11 +180,10 @@ static void a_read_needs_the_lease(void **state)
     end(&successor, map_close);
 }
 
-static void waiting_transactions_share_a_record(void **state)
+static void waiting_transactions_share_a_record(void **)
 {
     struct call calls[50];
 
-    (void)state;
     fake.rejected_kind = JOURNAL_RECORD;
     for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
         calls[i] = (struct call){.run = put_key, .arg = TEXT("key")};
@@ -207,20 +200,18 @@ static void waiting_transactions_share_a_record(void **state)
 static uint32_t attempts_run;
 
 /* Stores its place among the attempts. */
-static int take_place(struct map_txn *t, void *place)
+static int take_place(struct map_txn *, void *place)
 {
-    (void)t;
     *(uint32_t *)place = attempts_run++;
     return 0;
 }
 
-static void tenants_take_turns(void **state)
+static void tenants_take_turns(void **)
 {
     static struct call calls[51];
     uint32_t places[ARRAY_LEN(calls)];
     const size_t last = ARRAY_LEN(calls) - 1;
 
-    (void)state;
     for (size_t i = 0; i <= last; i++) {
         calls[i] = (struct call){.run = take_place, .arg = &places[i], .call.tenant = i == last ? 2 : 1};
         start(holder.map, &calls[i]);
@@ -231,12 +222,11 @@ static void tenants_take_turns(void **state)
         assert_true(places[i - 1] < places[i]);
 }
 
-static void unique_numbers_rise_across_holders(void **state)
+static void unique_numbers_rise_across_holders(void **)
 {
     struct call c = {.run = take_unique};
     uint64_t last = 0;
 
-    (void)state;
     for (int i = 0; i < 4; i++) {
         assert_int_equal(complete(holder.map, &c), 0);
         assert_true(c.response > last);
@@ -266,7 +256,7 @@ static int put_sized(struct map_txn *t, void *arg)
     return 0;
 }
 
-static void the_limits_hold_exactly(void **state)
+static void the_limits_hold_exactly(void **)
 {
     const size_t half = MAP_BATCH_MAX / 2 - MAP_WRITE_OVERHEAD - 1;
     struct {
@@ -286,7 +276,6 @@ static void the_limits_hold_exactly(void **state)
     };
     struct call c = {.call.ticket.session = open_session(holder.map), .run = put_sized};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         c.call.ticket.counter++;
         c.arg = &cases[i].sizes;
@@ -298,13 +287,12 @@ static void the_limits_hold_exactly(void **state)
 
 /* ---- sessions ---- */
 
-static void a_ticket_takes_effect_once(void **state)
+static void a_ticket_takes_effect_once(void **)
 {
     uint64_t session = open_session(holder.map);
     struct call first = {.call.ticket = {session, 255, 7}, .run = take_unique}, again = first;
     struct call failed = {.call.ticket = {session, 0, 1}, .run = get_key, .arg = TEXT("key")};
 
-    (void)state;
     reopen(map_close); /* both now wait for the session's block */
     start(holder.map, &first);
     assert_int_equal(complete(holder.map, &again), 0);
@@ -334,13 +322,12 @@ static int count_own_keys(struct map_txn *t, void *count)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static void an_idle_session_ends(void **state)
+static void an_idle_session_ends(void **)
 {
     struct call idle = {.call.ticket = {open_session(holder.map), 0, 1}, .run = take_unique};
     struct call busy = {.call.ticket = {open_session(holder.map), 0, 1}, .run = take_unique};
     int count;
 
-    (void)state;
     for (int i = 0; i < 20; i++)
         open_session(holder.map);
     assert_int_equal(complete(holder.map, &idle), 0);
@@ -357,12 +344,11 @@ static void an_idle_session_ends(void **state)
     assert_int_equal(idle.attempts, 0);
 }
 
-static void a_kept_session_ends_after_30_days(void **state)
+static void a_kept_session_ends_after_30_days(void **)
 {
     struct call idle = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
     int count;
 
-    (void)state;
     map_keep_sessions(holder.map);
     assert_int_equal(complete(holder.map, &idle), 0);
     for (int days = 7; days <= 35; days += 7) {
@@ -382,14 +368,13 @@ static uint64_t open_owned_session(uint64_t owner, uint32_t limit)
     return c.response;
 }
 
-static void an_owner_ends_only_its_own_idle_sessions(void **state)
+static void an_owner_ends_only_its_own_idle_sessions(void **)
 {
     enum { LIMIT = 8, ROWS_PER_SESSION = 4 };
     struct call foreign = {.call.ticket = {.session = open_owned_session(1, LIMIT), .counter = 1}, .run = take_unique};
     struct call busy = {.call.ticket = {.session = open_owned_session(2, LIMIT)}, .run = take_unique};
     int count;
 
-    (void)state;
     reopen(map_close); /* so that attempts miss blocks */
     map_keep_sessions(holder.map);
     for (int i = 0; i < 10 * LIMIT; i++) {
@@ -422,14 +407,13 @@ static int add_sessions(struct map_txn *t, void *arg)
     return 0;
 }
 
-static void many_idle_sessions_end_only_those_that_were_out_of_use(void **state)
+static void many_idle_sessions_end_only_those_that_were_out_of_use(void **)
 {
     const uint64_t hour_ms = 3600000;
     struct call unused = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
     uint64_t last = 0;
     int count;
 
-    (void)state;
     map_keep_sessions(holder.map);
     skipped_ms += 48 * hour_ms;
     struct call in_use = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
@@ -479,12 +463,11 @@ static void change_pin(enum journal_request_kind kind)
     RUN_UNTIL((journal_pin_count(holder.map->journal) == 1) == (kind == JOURNAL_REQUEST_PIN));
 }
 
-static void the_pin_of_a_check_expires_after_a_day(void **state)
+static void the_pin_of_a_check_expires_after_a_day(void **)
 {
     const struct journal *j = holder.map->journal;
     uint64_t began_ms = skipped_ms;
 
-    (void)state;
     change_pin(JOURNAL_REQUEST_PIN);
     journal_apply_request(holder.map->journal, &(struct journal_request){JOURNAL_REQUEST_PIN, .name = MAP_CHECK_PIN_PREFIX "1"});
     RUN_UNTIL(journal_pin_count(j) == 2);
@@ -519,14 +502,13 @@ static int expect_needle(void *count, const struct journal_needle *needle)
     return fake_has(&needle->fid) ? 0 : DFS_ENOTFOUND;
 }
 
-static void a_pin_keeps_its_tables_and_the_needles_of_its_rows(void **state)
+static void a_pin_keeps_its_tables_and_the_needles_of_its_rows(void **)
 {
     struct lsm_retirement pinned = {new_object(), 1, 0, 0}, later = {new_object(), 1, 0, 0}, unnamed = {new_object(), 1, 0, 0};
     struct root_read read;
     struct map *old;
     int tables = 0;
 
-    (void)state;
     change_rows(0, 200, false);
     assert_int_equal(transact(holder.map, name_object, &pinned), 0);
     change_pin(JOURNAL_REQUEST_PIN);
@@ -567,12 +549,11 @@ static int retire_many(struct map_txn *t, void *stride)
     return 0;
 }
 
-static void many_retirements_leave_the_root_small(void **state)
+static void many_retirements_leave_the_root_small(void **)
 {
     struct root_read read;
     uint32_t runs = 0;
 
-    (void)state;
     change_pin(JOURNAL_REQUEST_PIN);
     assert_int_equal(transact(holder.map, retire_many, &(uint64_t){1}), 0);
     flush(&holder);
@@ -595,12 +576,11 @@ static int retire_scattered(struct map_txn *t, void *round)
 }
 
 /* Each checkpoint has too few runs for a dead list of its own.  DFS_TEST_ROUNDS=1000 retires a million ids. */
-static void slow_deletes_delay_no_handover_and_leave_the_root_small(void **state)
+static void slow_deletes_delay_no_handover_and_leave_the_root_small(void **)
 {
     const char *rounds = getenv("DFS_TEST_ROUNDS");
     struct lsm_retirement object = {new_object(), 1, 1, 0};
 
-    (void)state;
     fake.holds_deletes = true;
     for (uint64_t round = rounds != NULL ? strtoull(rounds, NULL, 10) : 14; round > 0; round--) {
         assert_int_equal(transact(holder.map, retire_scattered, &round), 0);
@@ -621,11 +601,10 @@ static int retire_if_full(struct map_txn *t, void *arg)
     return map_is_full(t) ? retire(t, arg) : DFS_EBUSY;
 }
 
-static void a_full_store_can_be_emptied(void **state)
+static void a_full_store_can_be_emptied(void **)
 {
     struct lsm_retirement object = {new_object(), 1, 1, 0};
 
-    (void)state;
     change_rows(0, 400, false);
     assert_int_equal(transact(holder.map, retire_if_full, &object), DFS_EBUSY);
     fake.is_full = true;
@@ -656,12 +635,11 @@ static bool note_unfinished(uint32_t *most)
     return holder.map->checkpoint.last_record == holder.map->log.last && is_quiet(holder.map);
 }
 
-static void a_full_store_is_compacted_with_little_room(void **state)
+static void a_full_store_is_compacted_with_little_room(void **)
 {
     uint32_t most = 0;
     uint64_t entries = 0;
 
-    (void)state;
     cache->sizes.level1_bytes = 1u << 20;
     for (uint32_t i = 0; i < 800; i += 100) {
         change_rows(i, i + 100, false);
@@ -682,9 +660,8 @@ static void a_full_store_is_compacted_with_little_room(void **state)
     assert_int_equal(key_count(holder.map), 700);
 }
 
-static void a_rejected_output_replaces_no_input(void **state)
+static void a_rejected_output_replaces_no_input(void **)
 {
-    (void)state;
     cache->sizes.level1_bytes = 1u << 20;
     for (uint32_t i = 0; i < 800; i += 100) {
         change_rows(i, i + 100, false);
@@ -718,13 +695,12 @@ static int write_wide_rows(struct map_txn *t, void *arg)
     return 0;
 }
 
-static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
+static void the_last_of_the_reserve_is_enough_to_free_space(void **)
 {
     struct lsm_retirement object = {new_object(), 1, 1, 0};
     struct rows rows[40];
     struct call calls[ARRAY_LEN(rows)];
 
-    (void)state;
     cache->sizes.block_bytes = 16u << 10;
     cache->sizes.table_bytes = 2u << 20;
     cache->sizes.memtable_bytes = 3u << 20;
@@ -766,11 +742,10 @@ static int write_long_keys(struct map_txn *t, void *arg)
     return 0;
 }
 
-static void a_large_manifest_may_use_the_last_of_the_reserve(void **state)
+static void a_large_manifest_may_use_the_last_of_the_reserve(void **)
 {
     struct lsm_retirement object = {new_object(), 1, 1, 0};
 
-    (void)state;
     cache->sizes.level1_bytes = 16u << 20;
     for (uint32_t i = 0; holder.map->journal->root.manifest.bytes < 300u << 10; i += 100) {
         assert_int_equal(transact(holder.map, write_long_keys, &(struct rows){i, i + 100, false}), 0);
@@ -783,9 +758,8 @@ static void a_large_manifest_may_use_the_last_of_the_reserve(void **state)
     assert_true(holder.map->journal->root.manifest.bytes > 256u << 10);
 }
 
-static void a_large_record_from_before_the_store_was_full_blocks_no_delete(void **state)
+static void a_large_record_from_before_the_store_was_full_blocks_no_delete(void **)
 {
-    (void)state;
     fake.is_full = fake.has_low_reserve = true;
     assert_int_equal(transact(holder.map, write_wide_rows, &(struct rows){0, 300, false}), 0);
     assert_int_equal(transact(holder.map, delete_key, (char[]){"w"}), 0);
@@ -794,9 +768,8 @@ static void a_large_record_from_before_the_store_was_full_blocks_no_delete(void 
 
 /* ---- tables ---- */
 
-static void a_corrupt_block_is_read_again_and_then_reported(void **state)
+static void a_corrupt_block_is_read_again_and_then_reported(void **)
 {
-    (void)state;
     change_rows(0, 20, false);
     reopen(map_close);
     fake.damages_unverified = true;
@@ -821,11 +794,10 @@ static void a_corrupt_block_is_read_again_and_then_reported(void **state)
     RUN_UNTIL(holder.map->tree.levels[0].count < 4);
 }
 
-static void a_scan_passes_deleted_keys_once(void **state)
+static void a_scan_passes_deleted_keys_once(void **)
 {
     struct call scan = {.run = count_keys};
 
-    (void)state;
     cache->sizes.table_bytes = cache->sizes.memtable_bytes = 1u << 20;
     cache->sizes.dense_tombstones = UINT32_MAX;
     cache->capacity = 0;
@@ -851,9 +823,8 @@ static uint64_t table_bytes(void)
     return bytes;
 }
 
-static void deleted_ranges_give_their_space_back(void **state)
+static void deleted_ranges_give_their_space_back(void **)
 {
-    (void)state;
     change_rows(0, 1000, false);
     flush(&holder);
     uint64_t before = table_bytes();
@@ -863,11 +834,10 @@ static void deleted_ranges_give_their_space_back(void **state)
 }
 
 /* As in a mass deletion of objects, whose rows in the trash overlap nothing in the next level. */
-static void tombstones_leave_a_large_level_first(void **state)
+static void tombstones_leave_a_large_level_first(void **)
 {
     const struct lsm_compaction *compaction = &holder.map->compaction;
 
-    (void)state;
     change_rows(0, 1000, false);
     flush(&holder);
     cache->sizes.dense_tombstones = UINT32_MAX;
@@ -885,9 +855,8 @@ static void tombstones_leave_a_large_level_first(void **state)
     assert_int_equal(key_count(holder.map), 1000);
 }
 
-static void small_tables_do_not_cause_a_rewrite_of_level_1(void **state)
+static void small_tables_do_not_cause_a_rewrite_of_level_1(void **)
 {
-    (void)state;
     cache->sizes.level1_bytes = 1u << 20;
     change_rows(0, 1000, false);
     flush(&holder);
@@ -902,12 +871,11 @@ static void small_tables_do_not_cause_a_rewrite_of_level_1(void **state)
 }
 
 /* Each of them needs more than the least that a transaction may hold, and the cache has no room. */
-static void large_transactions_take_turns(void **state)
+static void large_transactions_take_turns(void **)
 {
     char *starts[] = {TEXT("a"), TEXT("i"), TEXT("q")};
     struct call scans[ARRAY_LEN(starts)];
 
-    (void)state;
     cache->sizes = (struct lsm_sizes){4096, 1u << 20, 1u << 20, 8u << 20, 10, 32, 64, 0, 0};
     cache->capacity = 0;
     for (char key = 'a'; key <= 'z'; key++)
@@ -981,14 +949,13 @@ static void read_new_tables(struct known_tables *known, bool is_read[SOME_ROWS])
 }
 
 /* Every second round compacts a lower level without a flush, so that known tables hide the rows of new ones. */
-static void new_tables_have_all_new_rows_and_no_deleted_one(void **state)
+static void new_tables_have_all_new_rows_and_no_deleted_one(void **)
 {
     static struct known_tables known;
     bool exists[SOME_ROWS] = {0}, was_read[SOME_ROWS] = {0};
     uint32_t read_count = 0, existing_count = 0;
     unsigned seed = 1;
 
-    (void)state;
     cache->sizes.dense_tombstones = UINT32_MAX;
     for (uint32_t round = 0; round < 120; round++) {
         uint32_t first = (uint32_t)rand_r(&seed) % (SOME_ROWS - 150);
@@ -1018,12 +985,11 @@ static void new_tables_have_all_new_rows_and_no_deleted_one(void **state)
 
 /* ---- the end ---- */
 
-static void a_map_can_end_in_every_state(void **state)
+static void a_map_can_end_in_every_state(void **)
 {
     void (*const ways[])(struct map *m) = {map_close, map_abort, map_free};
     struct call late = {.run = put_key, .arg = TEXT("late")};
 
-    (void)state;
     for (uint32_t turns = 0; turns < 90; turns++) {
         if (!holder.is_open)
             open_as(&holder, 1);

@@ -30,9 +30,8 @@ static uint64_t real_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-static uint64_t test_ns(void *arg)
+static uint64_t test_ns(void *)
 {
-    (void)arg;
     return real_ns() + skipped_s * NS_PER_S;
 }
 
@@ -62,9 +61,8 @@ struct holding {
 
 static uint32_t takeovers, holdings;
 
-static void *held(void *arg, uint32_t index, struct map *map)
+static void *held(void *, uint32_t, struct map *)
 {
-    (void)arg, (void)index, (void)map;
     takeovers++;
     holdings++;
     return calloc(1, sizeof(struct holding));
@@ -73,9 +71,8 @@ static void *held(void *arg, uint32_t index, struct map *map)
 /* The tenant of the calls that begin next, which is 0 or 1.  The key of a call of tenant 1 has a leading zero. */
 static uint64_t tenant;
 
-static uint64_t tenant_of(void *state, uint64_t key, struct bytes request)
+static uint64_t tenant_of(void *, uint64_t, struct bytes request)
 {
-    (void)state, (void)key;
     return request.p[1] == '0' && request.n > 2;
 }
 
@@ -256,9 +253,8 @@ static void check_calls(struct gateway *g)
         assert_int_equal(result_of(&calls[i]), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     fake_start(loop, 1);
     calls = calloc(CALLS_MAX, sizeof *calls);
     call_count = takeovers = 0;
@@ -266,9 +262,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     crash(&tool);
     for (size_t i = 0; i < ARRAY_LEN(gateways); i++)
         crash(&gateways[i]);
@@ -290,9 +285,8 @@ static void start_pair(void)
 
 /* ---- tests ---- */
 
-static void gateways_that_start_together_agree_and_create_only_what_is_called(void **state)
+static void gateways_that_start_together_agree_and_create_only_what_is_called(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < ARRAY_LEN(gateways); i++) {
         start(&gateways[i], i + 1);
         begin_add(&gateways[i], 3);
@@ -305,9 +299,8 @@ static void gateways_that_start_together_agree_and_create_only_what_is_called(vo
     assert_int_equal(result_of(begin_add(a, PARTITIONS)), DFS_EINVAL);
 }
 
-static void calls_beyond_the_slots_wait_and_large_responses_arrive(void **state)
+static void calls_beyond_the_slots_wait_and_large_responses_arrive(void **)
 {
-    (void)state;
     start_pair();
     for (uint32_t i = 0; i < 2 * MAP_SESSION_SLOTS + 10; i++) {
         begin_add(a, 0);
@@ -319,12 +312,11 @@ static void calls_beyond_the_slots_wait_and_large_responses_arrive(void **state)
 }
 
 /* The other tenant has more changes than there are slots, and more reads than fit in the batches. */
-static void a_tenant_does_not_wait_for_all_calls_of_another(void **state)
+static void a_tenant_does_not_wait_for_all_calls_of_another(void **)
 {
     static const enum verb verbs[] = {ADD, COUNT_SESSIONS};
     const uint32_t queued = 5 * MAP_SESSION_SLOTS;
 
-    (void)state;
     start_pair();
     for (size_t v = 0; v < ARRAY_LEN(verbs); v++) {
         done_count = 0;
@@ -339,9 +331,8 @@ static void a_tenant_does_not_wait_for_all_calls_of_another(void **state)
     }
 }
 
-static void an_ended_session_leaves_only_sent_calls_in_doubt(void **state)
+static void an_ended_session_leaves_only_sent_calls_in_doubt(void **)
 {
-    (void)state;
     start_pair();
     for (struct gateway *g = a; g <= b; g++) {
         g->p->all[0]->calls.session += 1000;
@@ -381,9 +372,8 @@ static enum peer_entry_kind send_to_holder(struct peer_entry entry)
     return response_kind;
 }
 
-static void a_replayed_request_opens_no_session(void **state)
+static void a_replayed_request_opens_no_session(void **)
 {
-    (void)state;
     start_pair();
     struct peer_entry open = {PEER_OPEN_SESSION, .ticket.counter = a->p->all[0]->challenge};
 
@@ -397,12 +387,11 @@ static void on_rejection(struct peer_call *call, int rc, const struct peer_entry
     peer_call_release(call);
 }
 
-static void a_heartbeat_to_another_partition_is_rejected(void **state)
+static void a_heartbeat_to_another_partition_is_rejected(void **)
 {
     struct peer_call call = {.done = on_rejection};
     struct text_buffer request = {0};
 
-    (void)state;
     start_pair();
     assert_int_equal(result_of(begin_add(b, 1)), 0);
     member_encode(&(struct member){.id = 1, .address = "127.0.0.1:1"}, &request);
@@ -421,11 +410,10 @@ static bool reads_with_aes(void)
     return uses_aes;
 }
 
-static void aes_is_used_only_while_both_ends_have_it(void **state)
+static void aes_is_used_only_while_both_ends_have_it(void **)
 {
     static const bool ends[][2] = {{true, true}, {false, true}, {true, true}, {true, false}, {false, false}};
 
-    (void)state;
     start_pair();
     for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
         a->p->has_aes = ends[i][0];
@@ -435,9 +423,8 @@ static void aes_is_used_only_while_both_ends_have_it(void **state)
     }
 }
 
-static void a_gateway_is_alone_only_if_no_other_can_have_cached_a_result(void **state)
+static void a_gateway_is_alone_only_if_no_other_can_have_cached_a_result(void **)
 {
-    (void)state;
     start(a, 1);
     struct test_call *added = begin_add(a, 1);
 
@@ -462,9 +449,8 @@ static void a_gateway_is_alone_only_if_no_other_can_have_cached_a_result(void **
     RUN_UNTIL(partitions_view(a->p).gateways == 1);
 }
 
-static void an_unreachable_holder_keeps_its_partition_until_its_lease_ends(void **state)
+static void an_unreachable_holder_keeps_its_partition_until_its_lease_ends(void **)
 {
-    (void)state;
     start(a, 1);
     snprintf(a->client.address, sizeof a->client.address, "127.0.0.2:%u", http_server_port(a->p->server));
     assert_int_equal(result_of(begin_add(a, 0)), 0);
@@ -480,9 +466,8 @@ static void an_unreachable_holder_keeps_its_partition_until_its_lease_ends(void 
     assert_int_equal(result_of(waiting), 0);
 }
 
-static void a_lost_partition_is_not_replaced_by_an_empty_one(void **state)
+static void a_lost_partition_is_not_replaced_by_an_empty_one(void **)
 {
-    (void)state;
     start(a, 1);
     struct test_call *added = begin_add(a, 1);
 
@@ -506,9 +491,8 @@ static void a_lost_partition_is_not_replaced_by_an_empty_one(void **state)
     assert_int_equal(result_of(begin_add(b, 2)), 0);
 }
 
-static void a_lost_first_partition_is_not_replaced_either(void **state)
+static void a_lost_first_partition_is_not_replaced_either(void **)
 {
-    (void)state;
     start(a, 1);
     assert_int_equal(result_of(begin_add(a, 1)), 0);
     crash(a);
@@ -538,9 +522,8 @@ static bool skip_to_heartbeat(void)
     return false;
 }
 
-static void a_gateway_knows_without_calls_that_it_cannot_reach_a_holder(void **state)
+static void a_gateway_knows_without_calls_that_it_cannot_reach_a_holder(void **)
 {
-    (void)state;
     start_pair();
     snprintf(b->client.address, sizeof b->client.address, "127.0.0.2:%u", http_server_port(b->p->server));
     assert_int_equal(result_of(begin_add(b, 1)), 0);
@@ -561,9 +544,8 @@ static bool skip_second(void)
     return false;
 }
 
-static void an_excluded_gateway_calls_the_others_and_learns_the_end_from_them(void **state)
+static void an_excluded_gateway_calls_the_others_and_learns_the_end_from_them(void **)
 {
-    (void)state;
     start_pair();
     assert_int_equal(result_of(begin_add(b, 1)), 0);
     assert_int_equal(load(b), 1);
@@ -580,9 +562,8 @@ static void an_excluded_gateway_calls_the_others_and_learns_the_end_from_them(vo
     check_calls(a);
 }
 
-static void an_excluded_gateway_that_is_alone_asks_the_leader(void **state)
+static void an_excluded_gateway_that_is_alone_asks_the_leader(void **)
 {
-    (void)state;
     start(b, 2);
     assert_int_equal(result_of(begin_add(b, 0)), 0);
     fake.excluded_gateway = b->client.address;
@@ -592,9 +573,8 @@ static void an_excluded_gateway_that_is_alone_asks_the_leader(void **state)
     RUN_UNTIL(load(b) == 1);
 }
 
-static void a_gateway_that_has_ended_is_not_reported(void **state)
+static void a_gateway_that_has_ended_is_not_reported(void **)
 {
-    (void)state;
     start_pair();
     assert_int_equal(result_of(begin_add(b, 1)), 0);
     RUN_UNTIL(a->p->pings.last_holder == 2);
@@ -607,9 +587,8 @@ static void a_gateway_that_has_ended_is_not_reported(void **state)
     }
 }
 
-static void checks_of_writes_do_not_pile_up_sessions(void **state)
+static void checks_of_writes_do_not_pile_up_sessions(void **)
 {
-    (void)state;
     start_pair();
     assert_int_equal(result_of(begin_add(b, 1)), 0);
     RUN_UNTIL((members_find(a->p, 2) != NULL && member_holds(members_find(a->p, 2), 1)) || skip_to_heartbeat());
@@ -626,9 +605,8 @@ static void checks_of_writes_do_not_pile_up_sessions(void **state)
 }
 
 /* Its responses to the heartbeats arrive, so no call stalls. */
-static void a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls(void **state)
+static void a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls(void **)
 {
-    (void)state;
     start_pair();
     RUN_UNTIL(b->p->placement.member_count == 1 && b->p->placement.heartbeat.exchange == NULL && fake.event_count == 0);
     fake.holds_renewals = fake.lease_is_over = true;
@@ -657,9 +635,8 @@ static bool skip_idle_second(void)
     return false;
 }
 
-static void partitions_that_do_not_exist_are_looked_up_in_turn(void **state)
+static void partitions_that_do_not_exist_are_looked_up_in_turn(void **)
 {
-    (void)state;
     start(a, 1);
     RUN_UNTIL(load(a) == 1 && looked_up_since(a, 1) == PARTITIONS - 1);
     skipped_s += 100;
@@ -670,18 +647,16 @@ static void partitions_that_do_not_exist_are_looked_up_in_turn(void **state)
     assert_true(clock_mono_ms() - since_ms >= 4000 * (PARTITIONS - 3));
 }
 
-static void a_gateway_starts_with_few_lookups_at_a_time(void **state)
+static void a_gateway_starts_with_few_lookups_at_a_time(void **)
 {
-    (void)state;
     partition_count = PARTITIONS_MAX;
     start(a, 1);
     RUN_UNTIL(load(a) == 1 && looked_up_since(a, 1) == PARTITIONS_MAX - 1);
     assert_in_range(fake.most_events, 1, 16);
 }
 
-static void a_successor_finds_the_partitions_that_are_newer_than_itself(void **state)
+static void a_successor_finds_the_partitions_that_are_newer_than_itself(void **)
 {
-    (void)state;
     start(a, 1);
     RUN_UNTIL(load(a) == 1);
     start(b, 2);
@@ -693,9 +668,8 @@ static void a_successor_finds_the_partitions_that_are_newer_than_itself(void **s
     RUN_UNTIL(load(b) == 3);
 }
 
-static void a_tool_needs_a_gateway_and_holds_nothing(void **state)
+static void a_tool_needs_a_gateway_and_holds_nothing(void **)
 {
-    (void)state;
     start(&tool, 9);
     assert_int_equal(result_of(begin_add(&tool, 2)), DFS_ENOTFOUND);
     assert_null(fake_register(0, "s3/0"));
@@ -712,9 +686,8 @@ static void a_tool_needs_a_gateway_and_holds_nothing(void **state)
     assert_non_null(strstr(last_error, "no gateway is running"));
 }
 
-static void a_tool_that_waits_out_outages_outlasts_all_gateways(void **state)
+static void a_tool_that_waits_out_outages_outlasts_all_gateways(void **)
 {
-    (void)state;
     start(a, 1);
     start(&tool, 9);
     tool.p->options.waits_out_outages = true;
@@ -735,9 +708,8 @@ static void a_tool_that_waits_out_outages_outlasts_all_gateways(void **state)
     assert_int_equal(result_of(unlimited), 0);
 }
 
-static void partitions_spread_over_gateways_that_join_and_leave(void **state)
+static void partitions_spread_over_gateways_that_join_and_leave(void **)
 {
-    (void)state;
     start(a, 1);
     for (uint32_t i = 0; i < PARTITIONS; i++)
         begin_add(a, i);
@@ -778,11 +750,10 @@ static void disturb(struct gateway *g)
     }
 }
 
-static void changes_run_once_despite_lost_responses_crashes_and_handovers(void **state)
+static void changes_run_once_despite_lost_responses_crashes_and_handovers(void **)
 {
     const char *rounds = getenv("DFS_TEST_ROUNDS");
 
-    (void)state;
     for (uint32_t i = 0; i < ARRAY_LEN(gateways); i++)
         start(&gateways[i], i + 1);
     for (uint64_t round = rounds != NULL ? min_u64(strtoull(rounds, NULL, 10), CALLS_MAX / 20) : 80; round > 0; round--) {

@@ -317,14 +317,13 @@ static uint32_t run_round(uint64_t seed)
     return deepest;
 }
 
-static void the_map_agrees_with_leveldb(void **state)
+static void the_map_agrees_with_leveldb(void **)
 {
     const char *text = getenv("DFS_TEST_ROUNDS"), *tmp = getenv("TMPDIR");
     uint64_t rounds = text != NULL ? strtoull(text, NULL, 10) : 3;
     leveldb_options_t *options = leveldb_options_create();
     char path[512], *error = NULL;
 
-    (void)state;
     read_options = leveldb_readoptions_create();
     write_options = leveldb_writeoptions_create();
     leveldb_options_set_create_if_missing(options, 1);

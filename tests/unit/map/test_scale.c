@@ -159,13 +159,12 @@ static uint32_t list_pages(const char *what, struct listing l, uint32_t times)
     return c.attempts;
 }
 
-static int get_rows(struct map_txn *t, void *arg)
+static int get_rows(struct map_txn *t, void *)
 {
     char key[KEY_BYTES];
     struct bytes value;
     int result = 0;
 
-    (void)arg;
     for (uint64_t i = 0; i < PAGE; i++) {
         int rc = map_get(t, key_of(key, 'o', rand_mix64(i) % rows), &value);
 
@@ -211,13 +210,12 @@ static void scan_expected_rows(void)
                     holder.map->tree.levels[0].count + LSM_LEVELS + page_bytes / cache->sizes.table_bytes);
 }
 
-static void costs_do_not_grow_with_the_map(void **state)
+static void costs_do_not_grow_with_the_map(void **)
 {
     const struct listing first = {.from = "o"};
     struct call gets = {.run = get_rows};
     uint64_t sample = rows / 20;
 
-    (void)state;
     set_up(1, CACHE_BYTES, NULL);
     if (rows < 1000000) /* for as many levels and blocks in less time */
         cache->sizes = (struct lsm_sizes){512, 32u << 10, 128u << 10, 128u << 10, 10, 32, 64, 0, 0};

@@ -19,15 +19,13 @@ static struct topology topology;
 static struct monitor monitor = {.topology = &topology};
 static struct findings all;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     return topology_init(&topology, 1 << 20);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     topology_release(&topology);
     return 0;
 }
@@ -59,11 +57,10 @@ static bool has_a_cause(void)
     return findings_cause_of(&all, findings_find(&all, FINDING_UNDER_REPLICATED, "")) != NULL;
 }
 
-static void only_the_replicas_that_it_has_left_stale_count(void **state)
+static void only_the_replicas_that_it_has_left_stale_count(void **)
 {
     const enum finding_kind causes[] = {FINDING_DISK_FULL, FINDING_CERTIFICATE};
 
-    (void)state;
     for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++) {
         begin_with(causes[i]);
         add(FINDING_STALE, "a:1", NOW_S, NULL);
@@ -77,9 +74,8 @@ static void only_the_replicas_that_it_has_left_stale_count(void **state)
     }
 }
 
-static void a_certificate_does_not_explain_writes_that_a_disk_has_lost(void **state)
+static void a_certificate_does_not_explain_writes_that_a_disk_has_lost(void **)
 {
-    (void)state;
     begin_with(FINDING_CERTIFICATE);
     add(FINDING_STALE, SERVER, NOW_S, "Check the disk.");
     assert_false(has_a_cause());

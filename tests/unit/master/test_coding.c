@@ -48,9 +48,8 @@ static struct code_policy code_of(const char *text)
     return code;
 }
 
-static void a_code_survives_what_it_promises(void **state)
+static void a_code_survives_what_it_promises(void **)
 {
-    (void)state;
     for (unsigned k = 0; k <= CODE_POLICY_SHARDS_MAX; k++) {
         for (unsigned m = 0; m <= CODE_POLICY_SHARDS_MAX; m++) {
             struct code_policy code;
@@ -84,12 +83,11 @@ static int round_trip(struct policy_change *change)
     return in.rc;
 }
 
-static void only_a_policy_with_a_code_needs_the_new_field(void **state)
+static void only_a_policy_with_a_code_needs_the_new_field(void **)
 {
     struct collection_policy p = {.fields = POLICY_QUOTA, .quota_bytes = 1, .collection = "c"};
     struct policy_change change = policy_as_change(&p);
 
-    (void)state;
     assert_int_equal(change.replaces, 31);
     p.fields |= POLICY_CODE;
     p.code = (struct code_policy){10, 4, 2, DOMAIN_RACK, 77};
@@ -101,9 +99,8 @@ static void only_a_policy_with_a_code_needs_the_new_field(void **state)
 }
 
 /* A subset is a part of a spread if the positions that it leaves can still make up for the missing racks. */
-static void a_spread_is_as_large_as_any_subset(void **state)
+static void a_spread_is_as_large_as_any_subset(void **)
 {
-    (void)state;
     for (unsigned world = 0; world < WORLDS; world++) {
         struct spread spread = {.count = (uint8_t)(1 + rand_below(5)), .domain = DOMAIN_RACK};
         unsigned offered = 1 + rand_below(SERVERS), most = 0, chosen = 0;
@@ -126,7 +123,7 @@ static void a_spread_is_as_large_as_any_subset(void **state)
     }
 }
 
-static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
+static void the_spare_domains_hold_for_every_choice_of_racks(void **)
 {
     static const struct replica_report report = {.uses = {1}};
     static const struct replica replica;
@@ -134,7 +131,6 @@ static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
     struct code_policy code = {3, 4, 1, DOMAIN_RACK, 0};
     struct shard_set_view *s = &v.sets[0];
 
-    (void)state;
     v.code = &code;
     *s = (struct shard_set_view){
         .record = {.id = 1, .data_shards = code.k, .parity_shards = code.m}, .state = SHARD_SET_OLD, .count = SERVERS};
@@ -169,7 +165,7 @@ static void the_spare_domains_hold_for_every_choice_of_racks(void **state)
     }
 }
 
-static void the_space_is_that_of_the_manual(void **state)
+static void the_space_is_that_of_the_manual(void **)
 {
     static const struct {
         const char *code;
@@ -178,7 +174,6 @@ static void the_space_is_that_of_the_manual(void **state)
     const struct volume_content small_files = {4160 * 1000000ull, 1000000}, tiny_files = {200 * 1000000ull, 1000000};
     const struct replica absurd = {.size_bytes = UINT64_MAX, .file_count = UINT64_MAX >> 16};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct code_policy code = code_of(cases[i].code);
 
@@ -190,12 +185,11 @@ static void the_space_is_that_of_the_manual(void **state)
     }
 }
 
-static void garbage_without_a_stub_is_seen_and_padding_is_not(void **state)
+static void garbage_without_a_stub_is_seen_and_padding_is_not(void **)
 {
     struct replica r = {.size_bytes = 100000, .file_count = 10};
     struct code_policy code = code_of("10+4");
 
-    (void)state;
     assert_true(space_garbage_share(&r, code.k, space_shard_bytes(space_content(&r), &code)) == 0);
     r.size_bytes = 50u << 20;
     assert_true(space_garbage_share(&r, code.k, 10u << 20) > 0.45);
@@ -207,11 +201,10 @@ static void garbage_without_a_stub_is_seen_and_padding_is_not(void **state)
     assert_true(space_garbage_share(&r, code.k, 1u << 20) > 0.39);
 }
 
-static void only_long_records_in_a_replica_count_as_unencoded(void **state)
+static void only_long_records_in_a_replica_count_as_unencoded(void **)
 {
     struct replica r = {.size_bytes = 100u << 20, .file_count = 1000, .coded_kib = 80u << 10};
 
-    (void)state;
     assert_true(space_unencoded_share(&r) > 0.79);
     assert_in_range(space_decode_bytes(&r), 20u << 20, 21u << 20);
     r.file_count = (80u << 20) / 256; /* they could all be short, and every encode would leave them where they are */
@@ -223,13 +216,12 @@ static void keep_sentence(void *text, const char *sentence)
     snprintf(text, SENTENCE_MAX, "%s", sentence);
 }
 
-static void the_summary_names_the_worst_volume(void **state)
+static void the_summary_names_the_worst_volume(void **)
 {
     struct coding_counts sum = {0}, one = {.volumes = 1, .k = 4, .m = 2, .spare_domains = 2, .saved_bytes = 1 << 20};
     char text[SENTENCE_MAX] = "";
     struct reporter s = {0, keep_sentence, text};
 
-    (void)state;
     coding_counts_add(&sum, &(struct coding_counts){.waiting = 1});
     coding_counts_say_summary(&sum, &s);
     assert_string_equal(text, "");

@@ -72,7 +72,7 @@ static const struct condition *volume_of(const char *replication, const char *le
     return &v;
 }
 
-static void the_replication_changes_only_when_its_replicas_are_in_sync(void **state)
+static void the_replication_changes_only_when_its_replicas_are_in_sync(void **)
 {
     static const struct {
         const char *replication, *members, *wanted, *disk;
@@ -91,7 +91,6 @@ static void the_replication_changes_only_when_its_replicas_are_in_sync(void **st
         {"001", "SS", NULL, "nvme", CONVERTING_DISK_TYPE}, {"001", "HH", "002", "ssd", CONVERTING_PLACEMENT},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         const struct condition *v = volume_of(cases[i].replication, cases[i].members);
 
@@ -101,11 +100,10 @@ static void the_replication_changes_only_when_its_replicas_are_in_sync(void **st
     }
 }
 
-static void a_volume_is_not_misplaced_while_the_log_has_its_old_replication(void **state)
+static void a_volume_is_not_misplaced_while_the_log_has_its_old_replication(void **)
 {
     static struct condition v;
 
-    (void)state;
     v = *volume_of("001", "HH");
     v.set_view.set.replication = 0;
     condition_judge(&v);
@@ -114,11 +112,10 @@ static void a_volume_is_not_misplaced_while_the_log_has_its_old_replication(void
 }
 
 /* VolumeCopy is safe only for a volume that rejects writes. */
-static void a_conversion_never_uses_volume_copy(void **state)
+static void a_conversion_never_uses_volume_copy(void **)
 {
     static struct condition v, aim;
 
-    (void)state;
     v = *volume_of("000", "H");
     v.set_view.set.flags = SET_IS_UNMANAGED;
     condition_judge(&v);
@@ -131,12 +128,11 @@ static void a_conversion_never_uses_volume_copy(void **state)
     assert_true(unmanaged_accepts_copy(NULL, &aim));
 }
 
-static void the_replicas_on_the_wrong_disk_type_are_those_that_leave(void **state)
+static void the_replicas_on_the_wrong_disk_type_are_those_that_leave(void **)
 {
     static const char *const orders[] = {"HSS", "SHS", "SSH", "HSHS"};
     static struct condition aim;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
         struct placement stay;
 
@@ -147,12 +143,11 @@ static void the_replicas_on_the_wrong_disk_type_are_those_that_leave(void **stat
     }
 }
 
-static void a_conversion_that_waits_keeps_its_new_replica(void **state)
+static void a_conversion_that_waits_keeps_its_new_replica(void **)
 {
     static const char *const orders[] = {"SHH", "HSH", "HHS"};
     static struct condition aim, marked;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
         const struct condition *v = volume_of("001", orders[i]);
 
@@ -164,7 +159,7 @@ static void a_conversion_that_waits_keeps_its_new_replica(void **state)
     }
 }
 
-static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **state)
+static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **)
 {
     static struct repair_stats stats = {
         .volumes = 9,
@@ -174,7 +169,6 @@ static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **state)
     static const struct file_count files;
     static struct findings all;
 
-    (void)state;
     findings_clear(&all, 1);
     check_replicas(&(struct cluster_check){NULL, &stats, &files, 1, &all, false});
     assert_int_equal(all.count, 1);

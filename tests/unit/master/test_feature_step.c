@@ -13,7 +13,7 @@
 #define OWN_CLUSTER 7u
 #define TOO_OLD     FEATURE_PLACEMENT
 
-static void only_disks_that_were_never_balanced_lose_the_setting(void **state)
+static void only_disks_that_were_never_balanced_lose_the_setting(void **)
 {
     static const struct {
         uint32_t feature_version, max_volume_id, locations, entries;
@@ -22,7 +22,6 @@ static void only_disks_that_were_never_balanced_lose_the_setting(void **state)
         {FEATURE_MULTI_VOTER, 5, 2, 3}, {FEATURE_SETS, 5, 2, 1},       {FEATURE_REQUIRED, 5, 2, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct fsm before = {.feature_version = rows[i].feature_version,
                              .ids.max_volume_id = rows[i].max_volume_id,
@@ -67,7 +66,7 @@ static bool halts_beside(uint32_t feature_version, const struct other_master oth
     return n.phase == NODE_HALTED;
 }
 
-static void it_halts_only_beside_a_running_master_that_cannot_follow(void **state)
+static void it_halts_only_beside_a_running_master_that_cannot_follow(void **)
 {
     const struct other_master old = {TOO_OLD, FEATURE_SETS, OWN_CLUSTER, true};
     const struct other_master stopped = {TOO_OLD, FEATURE_SETS, OWN_CLUSTER, false};
@@ -75,7 +74,6 @@ static void it_halts_only_beside_a_running_master_that_cannot_follow(void **stat
     const struct other_master previous = {FEATURE_REQUIRED, FEATURE_SETS, OWN_CLUSTER, true};
     const struct other_master ahead = {FEATURE_REQUIRED, FEATURE_REQUIRED, OWN_CLUSTER, true};
 
-    (void)state;
     assert_true(halts_beside(FEATURE_SETS, (struct other_master[]){old, previous}));
     assert_false(halts_beside(FEATURE_SETS, (struct other_master[]){stopped, previous}));
     assert_false(halts_beside(FEATURE_SETS, (struct other_master[]){foreign, previous}));

@@ -15,16 +15,14 @@ static struct fsm a;
 
 #define APPLY(...) assert_int_equal(fsm_apply(&a, &(struct entry){__VA_ARGS__}), 0)
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
 
-static void numbers_only_rise(void **state)
+static void numbers_only_rise(void **)
 {
-    (void)state;
     APPLY(ENTRY_IMPORT, .ids = {.key_high_water = 9, .max_volume_id = 8, .term_base = 7, .servers = 6});
     APPLY(ENTRY_KEYS, .ids = {.key_high_water = 1, .servers = 2});
     assert_true(a.ids.key_high_water == 9 && a.ids.max_volume_id == 8 && a.ids.term_base == 7 && a.ids.servers == 2);
@@ -34,12 +32,11 @@ static void numbers_only_rise(void **state)
     assert_int_equal(a.feature_version, FEATURE_MULTI_VOTER);
 }
 
-static void emptied_volumes_are_bounded_and_survive_a_snapshot(void **state)
+static void emptied_volumes_are_bounded_and_survive_a_snapshot(void **)
 {
     struct codec snapshot = {0};
     uint32_t digest = fsm_digest(&a);
 
-    (void)state;
     for (uint32_t serial = 1; serial <= FSM_EMPTIED_MAX; serial++)
         assert_int_equal(fsm_apply(&a, &ENTRY_EMPTIED(100000 - serial, serial)), 0);
     fsm_encode(&a, &snapshot);
@@ -54,9 +51,8 @@ static void emptied_volumes_are_bounded_and_survive_a_snapshot(void **state)
     assert_int_equal(fsm_digest(&a), digest);
 }
 
-static void plans_name_places_that_there_are(void **state)
+static void plans_name_places_that_there_are(void **)
 {
-    (void)state;
     APPLY(ENTRY_LOCATION, .location = {.number = 2});
     APPLY(ENTRY_PLAN, .plan = {5, 1, {1}});
     assert_int_equal(a.location_count + a.plan_count, 0);
@@ -73,11 +69,10 @@ static void plans_name_places_that_there_are(void **state)
     assert_true(fsm_plan(&a, 5) == NULL && fsm_plan(&a, 6) != NULL && fsm_plan(&a, 7) == NULL);
 }
 
-static void a_lock_goes_by_its_token(void **state)
+static void a_lock_goes_by_its_token(void **)
 {
     struct entry e = {ENTRY_LOCK, .lock.token = 1};
 
-    (void)state;
     for (uint32_t i = 0; i <= FSM_LOCKS_MAX; i++) {
         snprintf(e.lock.name, sizeof e.lock.name, "%u", i);
         assert_int_equal(fsm_apply(&a, &e), 0);
@@ -90,11 +85,10 @@ static void a_lock_goes_by_its_token(void **state)
     assert_null(fsm_lock(&a, "3"));
 }
 
-static void a_newer_entry_is_told_from_a_broken_one(void **state)
+static void a_newer_entry_is_told_from_a_broken_one(void **)
 {
     struct entry e;
 
-    (void)state;
     assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\1\0\0\0\4\0\0\1\2"), &e), 0);
     assert_true(e.op == ENTRY_MADE && e.volume_id == 258);
     assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\2\0\0\0\4\0\0\1\2"), &e), DFS_EVERSION);
@@ -103,12 +97,11 @@ static void a_newer_entry_is_told_from_a_broken_one(void **state)
     assert_int_equal(entry_decode(BYTES_LIT("\0\5\0\1\0\0\0\5\0\0\1\2"), &e), DFS_ECORRUPT);
 }
 
-static void a_recovered_cluster_names_all_before_it(void **state)
+static void a_recovered_cluster_names_all_before_it(void **)
 {
     static const char first[] = "01234567-89ab-cdef-0123-4567fffe0000";
     char id[] = "01234567-89ab-cdef-0123-4567fffe0000";
 
-    (void)state;
     for (int i = 0; i < 3; i++) {
         uuid_make_successor(id);
         assert_true(uuid_succeeds(id, first) && !uuid_succeeds(first, id) && !uuid_succeeds(id, id) && !uuid_succeeds(id, ""));
@@ -129,11 +122,10 @@ static struct fsm through_a_snapshot(void)
     return again;
 }
 
-static void min_replicas_needs_its_feature_version(void **state)
+static void min_replicas_needs_its_feature_version(void **)
 {
     struct entry e;
 
-    (void)state;
     assert_int_equal(entry_decode(BYTES_LIT("\0\14\0\1\0\0\0\1\3"), &e), DFS_ECORRUPT);
     assert_int_equal(entry_decode(BYTES_LIT("\0\14\0\1\0\0\0\1\1"), &e), 0);
     assert_int_equal(fsm_apply(&a, &e), 0);
@@ -143,11 +135,10 @@ static void min_replicas_needs_its_feature_version(void **state)
     assert_int_equal(through_a_snapshot().min_replicas, MIN_REPLICAS_MAJORITY);
 }
 
-static void a_cluster_is_new_until_it_meets_older_data(void **state)
+static void a_cluster_is_new_until_it_meets_older_data(void **)
 {
     uint32_t digest = fsm_digest(&a);
 
-    (void)state;
     assert_int_equal(fsm_apply(&a, &ENTRY_CLUSTER_IS_NEW), 0);
     APPLY(ENTRY_VOID, .volume_id = 1);
     assert_true(through_a_snapshot().is_new);
@@ -161,11 +152,10 @@ static void a_cluster_is_new_until_it_meets_older_data(void **state)
     assert_false(through_a_snapshot().is_new);
 }
 
-static void the_log_records_that_it_may_lack_sets(void **state)
+static void the_log_records_that_it_may_lack_sets(void **)
 {
     uint32_t digest = fsm_digest(&a);
 
-    (void)state;
     assert_int_equal(fsm_apply(&a, &ENTRY_MAY_LACK_SETS), 0);
     assert_true(through_a_snapshot().may_lack_sets);
     assert_int_equal(a.location_count, 0);
@@ -174,12 +164,11 @@ static void the_log_records_that_it_may_lack_sets(void **state)
     assert_false(through_a_snapshot().may_lack_sets);
 }
 
-static void the_state_of_balancing_is_bounded_and_invisible_to_older_masters(void **state)
+static void the_state_of_balancing_is_bounded_and_invisible_to_older_masters(void **)
 {
     uint32_t digest = fsm_digest(&a);
     struct codec snapshot = {0};
 
-    (void)state;
     assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_OFF)), 0);
     assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_RUN, BALANCE_RUN_CANCELLED)), 0);
     assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_MODE, 99)), 0);
@@ -220,13 +209,12 @@ static uint32_t fields_of(const char *collection)
     return p != NULL ? p->fields : 0;
 }
 
-static void the_end_of_a_raise_removes_only_the_temporary_replications(void **state)
+static void the_end_of_a_raise_removes_only_the_temporary_replications(void **)
 {
     static const char *const marked[] = {"plain", "limited", "confirmed", "absent"};
     const struct replica_placement three = {.same_rack = 2};
     struct codec snapshot = {0};
 
-    (void)state;
     APPLY(ENTRY_FEATURE, .feature_version = FEATURE_LATEST);
     assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(REPLICATION_RAISING, three))), 0);
     assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, UINT64_MAX)), 0);
@@ -248,13 +236,12 @@ static void the_end_of_a_raise_removes_only_the_temporary_replications(void **st
     assert_int_equal(fields_of("own") & fields_of("confirmed"), POLICY_REPLICATION);
 }
 
-static void the_last_allowlist_survives_a_snapshot(void **state)
+static void the_last_allowlist_survives_a_snapshot(void **)
 {
     uint32_t digest = fsm_digest(&a);
     struct codec snapshot = {0};
     struct entry e;
 
-    (void)state;
     assert_int_equal(fsm_apply_bytes(&a, BYTES_LIT("\0\26\0\1\0\0\0\13\0\0\0\7private")), 0);
     assert_string_equal(a.allowlist, "private");
     assert_int_equal(a.feature_version, FEATURE_ALLOWLIST);

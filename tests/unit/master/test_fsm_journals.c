@@ -51,28 +51,25 @@ static int check_and_apply(struct journal_change change)
     return rc;
 }
 
-static int enable(void **state)
+static int enable(void **)
 {
-    (void)state;
     APPLY(ENTRY_FEATURE, .feature_version = FEATURE_JOURNALS);
     CHANGE(APPLIED, JOURNAL_ENABLE, NAMES);
     CHANGE(APPLIED, JOURNAL_CREATE, {.id = 7, .name = "vm", .root.key = 1});
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
 
-static void journals_need_their_feature_version(void **state)
+static void journals_need_their_feature_version(void **)
 {
     struct codec bytes = {0};
     struct entry e;
 
-    (void)state;
     APPLY(ENTRY_FEATURE, .feature_version = FEATURE_MIN_REPLICAS);
     APPLY(ENTRY_JOURNAL_CHANGE, .journal_change = {.action = JOURNAL_ENABLE, NAMES});
     assert_false(fsm_journals_enabled(&a.journals));
@@ -84,7 +81,7 @@ static void journals_need_their_feature_version(void **state)
     codec_release(&bytes);
 }
 
-static void the_stored_bytes_stay_readable(void **state)
+static void the_stored_bytes_stay_readable(void **)
 {
     static const char entry[] = "\0\15\0\1\0\0\0\146" "\4" "\0\0\0\0\0\0\0\7" "\0\1a" "\1" "\0\0\0\0\0\0\0\2" "\0\0\0\0\0\0\0\3" "\0\1b"
                                 "\0\0\7\320" "\0\0\0\0\0\0\0\4" "\0\0\0\5" "\0\0\0\0\0\0\0\6" "\0\0\0\10" "\0\0\0\0\0\0\0\11"
@@ -92,7 +89,6 @@ static void the_stored_bytes_stay_readable(void **state)
     const struct journal_register *r;
     struct entry e;
 
-    (void)state;
     assert_int_equal(entry_decode(BYTES_LIT(entry), &e), 0);
     r = &e.journal_change.reg;
     assert_true(e.op == ENTRY_JOURNAL_CHANGE && e.journal_change.action == JOURNAL_COMMIT && e.journal_change.release);
@@ -103,9 +99,8 @@ static void the_stored_bytes_stay_readable(void **state)
     assert_int_equal(r->usage.pins, 13);
 }
 
-static void the_s3_collection_is_named_once_or_by_a_rebuild(void **state)
+static void the_s3_collection_is_named_once_or_by_a_rebuild(void **)
 {
-    (void)state;
     CHANGE(APPLIED, JOURNAL_ENABLE, .log_collection = "other", .data_collection = "names", .s3_collection = "s3");
     CHANGE(0, JOURNAL_ENABLE, NAMES, .s3_collection = "dfs-s3");
     assert_true(strcmp(a.journals.log_collection, "dfs-log") == 0 && strcmp(a.journals.s3_collection, "s3") == 0);
@@ -115,9 +110,8 @@ static void the_s3_collection_is_named_once_or_by_a_rebuild(void **state)
     assert_string_equal(a.journals.s3_collection, "dfs-s3");
 }
 
-static void each_service_names_only_its_own_collection(void **state)
+static void each_service_names_only_its_own_collection(void **)
 {
-    (void)state;
     CHANGE(APPLIED, JOURNAL_ENABLE, NAMES, .fs_collection = "fs");
     assert_true(a.journals.s3_collection[0] == '\0' && strcmp(a.journals.fs_collection, "fs") == 0);
     CHANGE(0, JOURNAL_ENABLE, NAMES, .fs_collection = "dfs-fs");
@@ -129,7 +123,7 @@ static void each_service_names_only_its_own_collection(void **state)
     assert_true(strcmp(a.journals.s3_collection, "s3") == 0 && strcmp(a.journals.fs_collection, "dfs-fs") == 0);
 }
 
-static void the_content_collections_end_an_entry(void **state)
+static void the_content_collections_end_an_entry(void **)
 {
     const struct {
         struct bytes end;
@@ -144,7 +138,6 @@ static void the_content_collections_end_an_entry(void **state)
     };
     struct codec start = {0};
 
-    (void)state;
     entry_encode(&(struct entry){ENTRY_JOURNAL_CHANGE, .journal_change = {.action = JOURNAL_ENABLE, NAMES}}, &start);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         char stored[256];
@@ -167,9 +160,8 @@ static void the_content_collections_end_an_entry(void **state)
     codec_release(&start);
 }
 
-static void a_register_keeps_the_collection_of_its_disk(void **state)
+static void a_register_keeps_the_collection_of_its_disk(void **)
 {
-    (void)state;
     for (uint64_t iops = 0; iops < 2; iops++) {
         struct entry stored = {ENTRY_JOURNAL_REGISTER, .journal.reg = {.id = 7, .limit.iops = iops, .collection = "dfs-data@x"}};
         struct codec out = {0};
@@ -183,9 +175,8 @@ static void a_register_keeps_the_collection_of_its_disk(void **state)
     }
 }
 
-static void a_repeated_change_takes_effect_once(void **state)
+static void a_repeated_change_takes_effect_once(void **)
 {
-    (void)state;
     CHANGE(0, JOURNAL_ENABLE, .log_collection = "other", .data_collection = "names");
     CHANGE(0, JOURNAL_CREATE, {.id = 7, .name = "vm"});
     CHANGE(DFS_EEXIST, JOURNAL_CREATE, {.id = 8, .name = "vm"});
@@ -210,9 +201,8 @@ static void a_repeated_change_takes_effect_once(void **state)
     assert_true(a.journals.all[0].reg.holder == 0 && a.journals.all[0].reg.root.key == 4);
 }
 
-static void a_removed_journal_stays_removed(void **state)
+static void a_removed_journal_stays_removed(void **)
 {
-    (void)state;
     CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
     CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 2}, .drop_name = true);
     assert_true(fsm_journals_find_name(&a.journals, "vm") == NULL && fsm_journals_find_name(&a.journals, "") == NULL);
@@ -252,11 +242,10 @@ static void restart_from_snapshot(void)
     codec_release(&bytes);
 }
 
-static void the_summary_of_plans_follows_the_root(void **state)
+static void the_summary_of_plans_follows_the_root(void **)
 {
     const struct plan_summary plans = {.count = 2, .due_s = 3, .review_s = 4, .drops_when_full = true, .first = "daily=7"};
 
-    (void)state;
     CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
     CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 8, .plans = plans});
     CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .version = 1, .root.key = 8}); /* a failed opening */
@@ -269,9 +258,8 @@ static void the_summary_of_plans_follows_the_root(void **state)
     assert_int_equal(stored->count, 0);
 }
 
-static void their_number_is_limited(void **state)
+static void their_number_is_limited(void **)
 {
-    (void)state;
     add_journals_up_to(6553);
     assert_string_equal(count_note(), "");
     add_journals_up_to(6554);
@@ -289,9 +277,8 @@ static void their_number_is_limited(void **state)
     CHANGE(APPLIED, JOURNAL_CREATE, {.id = 8, .name = "more"});
 }
 
-static void many_pins_are_noted(void **state)
+static void many_pins_are_noted(void **)
 {
-    (void)state;
     CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
     CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 2, .usage.pins = JOURNAL_PINS_MAX * 3 / 4});
     assert_string_equal(count_note(), "");
@@ -299,9 +286,8 @@ static void many_pins_are_noted(void **state)
     assert_non_null(strstr(count_note(), "'vm' has 3277 snapshots"));
 }
 
-static void outdated_registers_wait_for_a_rebuild(void **state)
+static void outdated_registers_wait_for_a_rebuild(void **)
 {
-    (void)state;
     CHANGE(APPLIED, JOURNAL_CREATE, {.id = 8, .name = "db"});
     APPLY(ENTRY_KEYS, .ids.unconfirmed = true); /* an operator may have copied a volume */
     assert_false(fsm_journals_need_rebuild(&a.journals));
@@ -328,9 +314,8 @@ static void outdated_registers_wait_for_a_rebuild(void **state)
     CHANGE(APPLIED, JOURNAL_TAKE, {.id = 9, .epoch = 2048, .holder = 1});
 }
 
-static void a_rebuild_that_finds_nothing_gives_the_collections_back(void **state)
+static void a_rebuild_that_finds_nothing_gives_the_collections_back(void **)
 {
-    (void)state;
     APPLY(ENTRY_FEATURE, .feature_version = FEATURE_JOURNALS);
     CHANGE(DFS_ESTALE, JOURNAL_CREATE, {.id = 7, .name = "vm"});
     CHANGE(APPLIED, JOURNAL_REBUILD_BEGIN, NAMES);
@@ -343,7 +328,7 @@ static void a_rebuild_that_finds_nothing_gives_the_collections_back(void **state
 }
 
 /* The bytes are those of the first release with attachments. */
-static void an_attachment_follows_its_serial(void **state)
+static void an_attachment_follows_its_serial(void **)
 {
     static const char stored[] = "\0\0\0\0\0\0\0\2"
                                  "\0\0\0\0\0\0\0\5\0\1a\0"
@@ -357,7 +342,6 @@ static void an_attachment_follows_its_serial(void **state)
         .has_arrived = true,
         .fences = {{.gateway = {.id = 4, .text = "c"}, .disk_name_crc = 9, .ends_with_clients = true}}};
 
-    (void)state;
     reg.attachment = first;
     CHANGE(APPLIED, JOURNAL_TAKE, .reg = reg);
     reg.attachment.serial = 2;
@@ -388,13 +372,12 @@ static void an_attachment_follows_its_serial(void **state)
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 #define TEST_ENABLED(f) cmocka_unit_test_setup_teardown(f, enable, teardown)
 
-static void a_client_is_stored_with_its_connection(void **state)
+static void a_client_is_stored_with_its_connection(void **)
 {
     struct fsm_journal stored = {.reg = {.id = 1, .attachment = {3, {5, "a", 9, true}, .is_released = true}}}, read = {0};
     const struct attachment *got = &read.reg.attachment;
     struct codec out = {0};
 
-    (void)state;
     stored.reg.attachment.target = (struct gateway_name){.id = 6, .text = "b", .connection = 8};
     fsm_journal_code(&out, &stored);
     struct codec in = codec_reader(codec_written(&out));
@@ -404,9 +387,8 @@ static void a_client_is_stored_with_its_connection(void **state)
     codec_release(&out);
 }
 
-static void a_limit_is_stored_with_or_without_an_attachment(void **state)
+static void a_limit_is_stored_with_or_without_an_attachment(void **)
 {
-    (void)state;
     for (uint64_t serial = 0; serial <= 1; serial++) {
         struct fsm_journal stored = {.reg = {.id = 1, .attachment.serial = serial, .limit.iops = 500}}, read = {0};
         struct codec out = {0};

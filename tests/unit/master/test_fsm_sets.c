@@ -12,17 +12,15 @@
 
 static struct fsm a;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (uint32_t number = 1; number <= FSM_MEMBERS_MAX; number++)
         fsm_apply(&a, &(struct entry){ENTRY_LOCATION, .location = {.number = number}});
     return fsm_apply(&a, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SETS});
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
@@ -55,11 +53,10 @@ static struct set_record found(uint32_t volume_id)
     return set;
 }
 
-static void a_change_needs_the_generation_that_it_names(void **state)
+static void a_change_needs_the_generation_that_it_names(void **)
 {
     uint32_t empty = fsm_digest(&a);
 
-    (void)state;
     change(1, set_of(7, 2, 1));
     assert_int_equal(found(7).generation, 0);
     change(0, set_of(7, 1, FSM_MEMBERS_MAX));
@@ -75,9 +72,8 @@ static void a_change_needs_the_generation_that_it_names(void **state)
     assert_true(fsm_digest(&a) == empty && a.sets.bytes == 0 && a.sets.rows.page_count == 0);
 }
 
-static void a_drop_voids_what_was_on_its_way(void **state)
+static void a_drop_voids_what_was_on_its_way(void **)
 {
-    (void)state;
     change(0, set_of(UINT32_MAX, 1, 2));
     change(0, set_of(2, 1, 2));
     fsm_apply(&a, &(struct entry){ENTRY_DROP, .collection = 1});
@@ -92,13 +88,12 @@ static void a_drop_voids_what_was_on_its_way(void **state)
     assert_true(fsm_sets_in_collection(&a.sets, 0) != 0 && fsm_sets_in_collection(&without_rows, 1) == 0);
 }
 
-static void its_bytes_stay(void **state)
+static void its_bytes_stay(void **)
 {
     static const uint8_t entry[] = {0, 10, 0, 1, 0, 0, 0, 31, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 3, 47, 16, 141, 207, 175, 219, 12, 21,
                                     10, 6, 2, 0, 0, 0, 1, 0x85, 0, 0, 2};
     struct set_record set;
 
-    (void)state;
     assert_int_equal(fsm_apply_bytes(&a, bytes_of(entry, sizeof entry)), 0);
     set = found(7);
     assert_true(set.generation == 3 && set.collection == fsm_collection_hash("photos") && fsm_replica_count(set.replication) == 2);
@@ -106,13 +101,12 @@ static void its_bytes_stay(void **state)
                 set.members[1].part == 5);
 }
 
-static void a_million_go_through_a_snapshot(void **state)
+static void a_million_go_through_a_snapshot(void **)
 {
     const uint32_t count = 1u << 20;
     struct fsm again = {0};
     struct codec snapshot = {0};
 
-    (void)state;
     for (uint32_t i = 0; i < count; i++)
         change(0, set_of((i ^ 0x55555) + 1, 1, 2));
     fsm_encode(&a, &snapshot);
@@ -138,7 +132,7 @@ static uint32_t digest_of_file(struct codec *file)
     return digest;
 }
 
-static void a_snapshot_moves_on_and_outlasts_its_log(void **state)
+static void a_snapshot_moves_on_and_outlasts_its_log(void **)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
     struct raftlog j = {.raft_cluster_id = 1, .self_id = 1, .term = 1};
@@ -146,7 +140,6 @@ static void a_snapshot_moves_on_and_outlasts_its_log(void **state)
     struct raftlog_write w = {0};
     struct codec bytes = {0};
 
-    (void)state;
     for (uint32_t id = 1; id <= 10000; id++) /* several pieces */
         change(0, set_of(id, 1, 1 + id % 5));
     fsm_encode(&a, &bytes);

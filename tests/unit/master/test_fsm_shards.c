@@ -11,17 +11,15 @@
 
 static struct fsm a;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (uint32_t number = 1; number <= 100; number++)
         fsm_apply(&a, &(struct entry){ENTRY_LOCATION, .location = {.number = number}});
     return fsm_apply(&a, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SHARDS});
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
@@ -71,12 +69,11 @@ static uint32_t generation_of(uint32_t volume_id, uint64_t id)
     return r.generation;
 }
 
-static void a_change_needs_the_generation_that_it_names(void **state)
+static void a_change_needs_the_generation_that_it_names(void **)
 {
     uint32_t empty = fsm_digest(&a);
     struct shard_record elsewhere = record_of(7, 5, 2);
 
-    (void)state;
     change(1, record_of(7, 5, 2));
     assert_int_equal(a.shards.count, 0);
     change(0, record_of(7, 5, 1));
@@ -93,11 +90,10 @@ static void a_change_needs_the_generation_that_it_names(void **state)
     assert_true(fsm_digest(&a) == empty && a.shards.bytes == 0 && a.shards.count == 0 && a.shards.volumes.count == 0);
 }
 
-static void invalid_records_are_rejected(void **state)
+static void invalid_records_are_rejected(void **)
 {
     struct shard_record wrong[7];
 
-    (void)state;
     for (size_t i = 0; i < 7; i++)
         wrong[i] = record_of(7, 5, 1);
     wrong[0].id = 0;
@@ -115,11 +111,10 @@ static void invalid_records_are_rejected(void **state)
     assert_int_equal(change_set(0, set_of(7, 1, (struct set_coding){.ids = {5}})), DFS_ECORRUPT);
 }
 
-static void a_full_record_forgets_only_released_holders(void **state)
+static void a_full_record_forgets_only_released_holders(void **)
 {
     struct shard_record r = record_of(7, 5, 1);
 
-    (void)state;
     assert_true(shard_record_put(&r, 0, 4, HOLDER_RELEASED));
     for (uint32_t location = 5; r.count < FSM_HOLDERS_MAX; location++)
         assert_true(shard_record_put(&r, 0, location, HOLDER_FORMER));
@@ -130,14 +125,13 @@ static void a_full_record_forgets_only_released_holders(void **state)
 }
 
 /* Some of the shard sets belong to volumes without a replica set, before, between and after the others. */
-static void a_snapshot_has_every_shard_set(void **state)
+static void a_snapshot_has_every_shard_set(void **)
 {
     struct set_coding coding = {{0, 9}, {SHARD_SET_UNLISTED, SHARD_SET_CURRENT}, 3};
     struct codec snapshot = {0};
     struct fsm again = {0};
     struct set_record set;
 
-    (void)state;
     for (uint32_t id = 1; id <= 3000; id++) {
         if (id % 2 == 0 && id < 2900)
             change_set(0, set_of(id, 1, id % 4 == 0 ? coding : (struct set_coding){0}));
@@ -154,7 +148,7 @@ static void a_snapshot_has_every_shard_set(void **state)
     fsm_release(&again);
 }
 
-static void the_bytes_stay(void **state)
+static void the_bytes_stay(void **)
 {
     static const char set_bytes[] = "\0\0\0\0"
                                     "\0\0\0\7"
@@ -181,7 +175,6 @@ static void the_bytes_stay(void **state)
     struct shard_record r = record_of(7, 5, 1);
     struct codec c = {0};
 
-    (void)state;
     set_change_code(&c, &(uint32_t){0}, &set);
     assert_true(bytes_eq(codec_written(&c), bytes_of(set_bytes, SET_CHANGE_BYTES(1) + SET_CODING_BYTES)));
     codec_release(&c);
@@ -199,13 +192,12 @@ static void supersede(uint32_t volume_id, uint64_t encoded_ns)
     assert_int_equal(fsm_apply(&a, &(struct entry){ENTRY_SUPERSEDE, .superseded = {volume_id, encoded_ns}}), 0);
 }
 
-static void superseded_shards_stay_so_in_a_snapshot(void **state)
+static void superseded_shards_stay_so_in_a_snapshot(void **)
 {
     struct fsm copy = {0};
     struct codec c = {0};
     uint32_t digest = fsm_digest(&a);
 
-    (void)state;
     supersede(7, 100);
     supersede(7, 50);
     supersede(9, 0);

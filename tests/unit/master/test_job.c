@@ -16,33 +16,27 @@ static struct jobs jobs;
 
 /* ---- a server that never responds ---- */
 
-static void mute_message(struct grpc_call *call, struct bytes message)
+static void mute_message(struct grpc_call *call, struct bytes)
 {
-    (void)message;
     ((struct pair *)grpc_call_server_arg(call))->messages++;
 }
 
-static void mute_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void mute_closed(struct grpc_call *, enum grpc_status, struct bytes)
 {
-    (void)call;
-    (void)status;
-    (void)text;
 }
 
 static const struct grpc_call_ops mute_ops = {.on_message = mute_message, .on_closed = mute_closed};
 static const struct grpc_method mute = {"/mute", &mute_ops, 0, PERM_PUBLIC};
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     pair_new(&pair, &mute, 1);
     jobs_init(&jobs, pair.loop, &topology);
     return topology_init(&topology, LIMIT);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (struct data_node *n = topology.nodes; n != NULL; n = n->next)
         data_node_close(n);
     jobs_release(&jobs);
@@ -117,12 +111,11 @@ static const struct job_kind sealing = {.name = "sealing", .volume_is = "being s
 static const struct job_kind removal = {.name = "removal", .whole_collection = true, .release = on_release};
 static const struct job_kind by_two = {.name = "by two", .start = on_start, .at_once = 2, .release = on_release};
 
-static void one_job_has_a_volume(void **state)
+static void one_job_has_a_volume(void **)
 {
     struct topo_volume *v = add_volume(add_node(), 7, "c");
     struct job a = {0}, b = {0};
 
-    (void)state;
     assert_int_equal(job_begin(&jobs, &a, &sealing, NULL), 0);
     assert_int_equal(job_begin(&jobs, &b, &repair, NULL), 0);
     assert_null(job_on_volume(&jobs, v));
@@ -140,13 +133,12 @@ static void one_job_has_a_volume(void **state)
     job_end(&a, 0, "");
 }
 
-static void a_volume_that_comes_back_is_still_taken(void **state)
+static void a_volume_that_comes_back_is_still_taken(void **)
 {
     struct data_node *n = add_node();
     struct topo_volume *v = add_volume(n, 7, "c");
     struct job a = {0}, b = {0};
 
-    (void)state;
     assert_int_equal(job_begin(&jobs, &a, &sealing, NULL), 0);
     assert_int_equal(job_begin(&jobs, &b, &repair, NULL), 0);
     assert_int_equal(job_take(&a, v), 0);
@@ -163,14 +155,13 @@ static void a_volume_that_comes_back_is_still_taken(void **state)
     job_end(&b, 0, "");
 }
 
-static void a_collection_may_be_had_as_a_whole(void **state)
+static void a_collection_may_be_had_as_a_whole(void **)
 {
     struct data_node *n = add_node();
     struct topo_volume *in = add_volume(n, 1, "c"), *beside = add_volume(n, 2, "d");
     struct trial a = {0}, b = {0}, waits = {0};
     struct job growth = {0}, other = {0};
 
-    (void)state;
     order_count = 0;
     assert_int_equal(job_begin(&jobs, &other, &repair, NULL), 0);
     assert_int_equal(job_begin(&jobs, &a.job, &removal, "c"), 0);
@@ -197,12 +188,11 @@ static void a_collection_may_be_had_as_a_whole(void **state)
     job_end(&other, 0, "");
 }
 
-static void jobs_begin_in_order_and_so_many_at_a_time(void **state)
+static void jobs_begin_in_order_and_so_many_at_a_time(void **)
 {
     struct trial t[5] = {0};
     struct job unbound = {0};
 
-    (void)state;
     order_count = 0;
     for (size_t i = 0; i < ARRAY_LEN(t); i++)
         assert_int_equal(job_begin(&jobs, &t[i].job, &by_two, NULL), 0);
@@ -228,12 +218,11 @@ static void jobs_begin_in_order_and_so_many_at_a_time(void **state)
     job_end(&unbound, 0, "");
 }
 
-static void who_waits_is_told_once(void **state)
+static void who_waits_is_told_once(void **)
 {
     struct trial t = {0}, first = {0}, second = {0}, third = {0}, gone = {0};
     struct trial *all[] = {&first, &second, &third, &gone};
 
-    (void)state;
     assert_int_equal(job_begin(&jobs, &t.job, &repair, NULL), 0);
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         all[i]->waiter.fn = on_told;
@@ -248,11 +237,10 @@ static void who_waits_is_told_once(void **state)
     assert_string_equal(third.why, "the disk is broken");
 }
 
-static void who_is_told_may_begin_the_job_again(void **state)
+static void who_is_told_may_begin_the_job_again(void **)
 {
     struct trial t = {.waiter.fn = on_told, .begins = &repair};
 
-    (void)state;
     assert_int_equal(job_begin(&jobs, &t.job, &repair, NULL), 0);
     job_wait(&t.job, &t.waiter);
     job_end(&t.job, 0, "");
@@ -263,12 +251,11 @@ static void who_is_told_may_begin_the_job_again(void **state)
     assert_false(jobs_any(&jobs, &repair));
 }
 
-static void nobody_waits_long_for_a_master_that_stops(void **state)
+static void nobody_waits_long_for_a_master_that_stops(void **)
 {
     struct trial runs = {.waiter.fn = on_told}, waits = {.waiter.fn = on_told}, quick = {.waiter.fn = on_told};
     static const struct job_kind one = {.name = "one", .start = on_start, .at_once = 1, .release = on_release};
 
-    (void)state;
     order_count = 0;
     assert_int_equal(job_begin(&jobs, &runs.job, &one, NULL), 0);
     assert_int_equal(job_begin(&jobs, &waits.job, &one, NULL), 0);
@@ -291,22 +278,19 @@ static void nobody_waits_long_for_a_master_that_stops(void **state)
 static int responded;
 static enum grpc_status response_status;
 
-static void on_response(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
+static void on_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
-    (void)message;
-    (void)response;
     responded++;
     response_status = status;
     job_end(arg, DFS_EIO, "");
 }
 
-static void a_job_ends_when_its_server_is_gone(void **state)
+static void a_job_ends_when_its_server_is_gone(void **)
 {
     VolumeServerPb__DeleteCollectionRequest req = VOLUME_SERVER_PB__DELETE_COLLECTION_REQUEST__INIT;
     struct data_node *n = add_node();
     struct trial t = {.waiter.fn = on_told};
 
-    (void)state;
     responded = 0;
     assert_int_equal(job_begin(&jobs, &t.job, &repair, NULL), 0);
     job_wait(&t.job, &t.waiter);

@@ -19,9 +19,8 @@ static struct topology topology;
 static struct data_node *nodes[NODES];
 static const struct placement_filter anywhere;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     assert_int_equal(topology_init(&topology, LIMIT), 0);
     for (unsigned i = 0; i < NODES; i++) {
         assert_int_equal(topology_node(&topology, &(struct addr){.host = "h", .port = (uint16_t)(i + 1)}, &nodes[i]), 0);
@@ -33,9 +32,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     topology_release(&topology);
     return 0;
 }
@@ -139,12 +137,11 @@ static int recount_layout(struct volume_layout *l, void *filter)
     return 0;
 }
 
-static void sums_and_lanes_agree_with_a_recount(void **state)
+static void sums_and_lanes_agree_with_a_recount(void **)
 {
     static const char *const centers[] = {"", "", "d0", "d1"}, *const racks[] = {"", "", "r0", "r2"};
     static const char *const servers[] = {"", "", "h:3", "n5"};
 
-    (void)state;
     for (int i = 0; i < 10000; i++) {
         struct placement_filter f = {bytes_str(centers[rand_below(4)]), bytes_str(racks[rand_below(4)]),
                                      bytes_str(servers[rand_below(4)]), COLLECTION_USER};
@@ -166,11 +163,10 @@ static struct volume_layout *report_many(uint64_t size)
     return report(0, MANY, size);
 }
 
-static void the_one_volume_with_room_is_found(void **state)
+static void the_one_volume_with_room_is_found(void **)
 {
     struct volume_layout *l = report_many(LIMIT - 1);
 
-    (void)state;
     assert_null(volume_layout_pick_roomy(l, &anywhere, 1, 1, 1));
     assert_true(volume_layout_crowded(l, &anywhere));
     report(777 % NODES, 777, 8); /* vacuumed */
@@ -184,7 +180,7 @@ static void the_one_volume_with_room_is_found(void **state)
         assert_ptr_equal(volume_layout_pick_roomy(l, &anywhere, 1000, 1, now_ms), topology_find(&topology, MANY + 1));
 }
 
-static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **state)
+static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **)
 {
     const struct placement_filter filters[] = {
         anywhere, {.data_center = BYTES_LIT("d0")}, {.rack = BYTES_LIT("r0")},
@@ -193,7 +189,6 @@ static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **state
     uint32_t got[ARRAY_LEN(filters)][NODES] = {{0}};
     struct volume_layout *l = report_many(8);
 
-    (void)state;
     for (uint32_t i = 0; i < NODES; i++)
         for (size_t f = 0; f < ARRAY_LEN(filters); f++)
             got[f][volume_layout_pick(l, &filters[f], 1, 1, 1)->id % NODES]++;
@@ -202,17 +197,15 @@ static void places_that_are_asked_for_in_turn_each_spread_their_ids(void **state
             assert_int_equal(got[f][i], placement_filter_match(&filters[f], nodes[i]) ? each[f] : 0);
 }
 
-static void mark(struct topo_volume *v, void *arg)
+static void mark(struct topo_volume *v, void *)
 {
-    (void)arg;
     v->version = 1;
 }
 
-static void a_scan_misses_nothing_while_the_table_grows(void **state)
+static void a_scan_misses_nothing_while_the_table_grows(void **)
 {
     uint32_t cursor = 0;
 
-    (void)state;
     for (uint32_t i = 1; i <= MANY; i++)
         report(0, i * 7, 8);
     assert_true(topology_scan(&topology, &cursor, mark, NULL));
@@ -224,9 +217,8 @@ static void a_scan_misses_nothing_while_the_table_grows(void **state)
         assert_int_equal(topology_find(&topology, i * 7)->version, 1);
 }
 
-static void a_spare_replica_that_has_become_the_newest_is_asked_for(void **state)
+static void a_spare_replica_that_has_become_the_newest_is_asked_for(void **)
 {
-    (void)state;
     report(0, 1, 500);
     report(1, 1, 400);
     report(2, 1, 300);

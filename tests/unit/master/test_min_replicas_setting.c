@@ -9,7 +9,7 @@
 #include "master/sets/min_replicas_setting.h"
 #include "needle/check.h"
 
-static void the_value_needs_more_than_half_of_the_masters(void **state)
+static void the_value_needs_more_than_half_of_the_masters(void **)
 {
     /* A letter is a master: '-' auto, 'a' all, 'm' majority, 'o' one.  A capital letter is a master that is down. */
     static const struct {
@@ -36,7 +36,6 @@ static void the_value_needs_more_than_half_of_the_masters(void **state)
     static const char letters[] = "-amo-AMO";
     static struct raft_view view;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct fsm fsm = {.is_new = rows[i].is_new, .min_replicas = rows[i].now};
         struct min_replicas_decision d;
@@ -53,11 +52,10 @@ static void the_value_needs_more_than_half_of_the_masters(void **state)
     }
 }
 
-static void a_majority_is_more_than_half_of_the_replicas(void **state)
+static void a_majority_is_more_than_half_of_the_replicas(void **)
 {
     static const uint32_t majority[] = {0, 1, 2, 2, 3, 3};
 
-    (void)state;
     for (uint32_t replicas = 1; replicas < ARRAY_LEN(majority); replicas++) {
         assert_int_equal(min_replicas_required(MIN_REPLICAS_ALL, replicas), replicas);
         assert_int_equal(min_replicas_required(MIN_REPLICAS_MAJORITY, replicas), majority[replicas]);

@@ -163,12 +163,11 @@ static bool check_growth(struct world *w, struct loop *loop, int best)
     return placed;
 }
 
-static void volumes_are_created_and_repaired_as_well_as_possible(void **state)
+static void volumes_are_created_and_repaired_as_well_as_possible(void **)
 {
     struct loop *loop;
     unsigned exact = 0;
 
-    (void)state;
     rand_seed_for_tests(SEED);
     assert_int_equal(loop_new("test", &loop), 0);
     for (unsigned i = 0; i < TOPOLOGIES; i++) {
@@ -197,12 +196,11 @@ static bool can_be_completed(const struct world *w, unsigned present, unsigned d
     return false;
 }
 
-static void a_degraded_volume_can_be_completed_by_the_absent_servers(void **state)
+static void a_degraded_volume_can_be_completed_by_the_absent_servers(void **)
 {
     struct loop *loop;
     unsigned degraded = 0;
 
-    (void)state;
     rand_seed_for_tests(SEED);
     assert_int_equal(loop_new("test", &loop), 0);
     for (unsigned i = 0; i < TOPOLOGIES; i++) {

@@ -32,15 +32,13 @@ static void change(struct policy_change c)
     codec_release(&bytes);
 }
 
-static int enable(void **state)
+static int enable(void **)
 {
-    (void)state;
     return fsm_apply(&a, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_POLICIES});
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
@@ -63,13 +61,12 @@ static void policies_need_their_feature_version(void **state)
     assert_int_equal(a.policies.count, 0);
 }
 
-static void the_stored_bytes_stay_readable(void **state)
+static void the_stored_bytes_stay_readable(void **)
 {
     char file[] = "DFSPOLCY\0\0\0\1" STORED_CHANGE "CRC!", entry[] = STORED_ENTRY;
     size_t n = sizeof file - 1;
     struct fsm from_file = {0};
 
-    (void)state;
     assert_int_equal(fsm_apply_bytes(&a, BYTES_LIT(STORED_ENTRY)), 0);
     assert_is_stored_policy(fsm_policies_find(&a.policies, fsm_collection_hash("photos")));
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), DFS_ECORRUPT);
@@ -81,11 +78,10 @@ static void the_stored_bytes_stay_readable(void **state)
     assert_int_equal(fsm_apply_bytes(&a, bytes_of(entry, sizeof entry - 1)), DFS_EVERSION);
 }
 
-static void a_change_touches_only_its_fields(void **state)
+static void a_change_touches_only_its_fields(void **)
 {
     uint32_t empty = fsm_digest(&a);
 
-    (void)state;
     CHANGE(POLICY_USAGE, .fields = POLICY_USAGE, .usage_bytes = 7);
     assert_int_equal(a.policies.count, 0);
     CHANGE(POLICY_QUOTA, .fields = POLICY_QUOTA, .quota_bytes = 9);
@@ -101,13 +97,12 @@ static void a_change_touches_only_its_fields(void **state)
     assert_true(a.policies.count == 0 && fsm_digest(&a) == empty);
 }
 
-static void their_number_is_limited_and_a_snapshot_has_all(void **state)
+static void their_number_is_limited_and_a_snapshot_has_all(void **)
 {
     struct policy_change c = {POLICY_QUOTA, {.fields = POLICY_QUOTA, .quota_bytes = 1}};
     struct codec bytes = {0};
     struct fsm copy = {0};
 
-    (void)state;
     for (uint32_t i = 0; i <= FSM_POLICIES_MAX; i++) {
         snprintf(c.to.collection, sizeof c.to.collection, "c%u", i);
         change(c);
@@ -126,7 +121,7 @@ static void their_number_is_limited_and_a_snapshot_has_all(void **state)
     assert_non_null(fsm_policies_find(&a.policies, fsm_collection_hash(c.to.collection)));
 }
 
-static void offline_volumes_count_against_a_quota(void **state)
+static void offline_volumes_count_against_a_quota(void **)
 {
     static const struct {
         uint64_t now_s, online_bytes;
@@ -149,7 +144,6 @@ static void offline_volumes_count_against_a_quota(void **state)
     };
     struct quota_state q = {0};
 
-    (void)state;
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         struct quota_sample s = {steps[i].now_s * 1000, steps[i].online_bytes, steps[i].online_volumes, steps[i].volumes,
                                  steps[i].servers_up, false, 6000};
@@ -159,7 +153,7 @@ static void offline_volumes_count_against_a_quota(void **state)
 }
 
 /* The names and texts are those that programs and other releases rely on. */
-static void each_setting_keeps_its_texts(void **state)
+static void each_setting_keeps_its_texts(void **)
 {
     static const struct {
         const char *parameter, *value, *json, *shown;
@@ -173,7 +167,6 @@ static void each_setting_keeps_its_texts(void **state)
     };
     const struct policy_setting *s = policy_settings;
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++, s++) {
         struct collection_policy p = {0}, back = {0};
         json_t *object = json_loads(cases[i].json, 0, NULL);

@@ -56,7 +56,7 @@ static void expect(const struct raft_view *v, const char *health, const char *wo
         fail_msg("want %s, '%s' and not '%s'; it is %s:\n%s", health, words, not_words, group_health(v), said);
 }
 
-static void each_shape_of_a_group_has_its_advice(void **state)
+static void each_shape_of_a_group_has_its_advice(void **)
 {
     static const struct {
         const char *masters;
@@ -83,7 +83,6 @@ static void each_shape_of_a_group_has_its_advice(void **state)
     };
     struct raft_view v;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         make_view(&v, cases[i].masters);
         expect(&v, cases[i].health, cases[i].words, cases[i].not_words);
@@ -91,32 +90,29 @@ static void each_shape_of_a_group_has_its_advice(void **state)
     }
 }
 
-static void who_takes_no_part_advises_no_recovery(void **state)
+static void who_takes_no_part_advises_no_recovery(void **)
 {
     struct raft_view v;
 
-    (void)state;
     make_view(&v, "fdd");
     v.role = MASTER_HALTED;
     snprintf(v.trouble, sizeof v.trouble, "superseded");
     expect(&v, "down", "superseded", "-recover");
 }
 
-static void a_notice_needs_an_operator(void **state)
+static void a_notice_needs_an_operator(void **)
 {
     struct raft_view v;
 
-    (void)state;
     make_view(&v, "Lff");
     snprintf(v.notices[v.notice_count++], RAFT_TEXT_MAX, "another key");
     expect(&v, "degraded", "another key", "down");
 }
 
-static void a_member_is_found_with_or_without_its_grpc_port(void **state)
+static void a_member_is_found_with_or_without_its_grpc_port(void **)
 {
     struct raft_view v;
 
-    (void)state;
     make_view(&v, "Lff");
     assert_ptr_equal(member_named(&v, "m2:9333"), &v.members[1]);
     assert_ptr_equal(member_named(&v, "m3:9333.1"), &v.members[2]);

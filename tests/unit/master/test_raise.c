@@ -8,20 +8,18 @@ static struct replica_placement nth(unsigned n)
     return (struct replica_placement){(uint8_t)(n / 16), (uint8_t)(n / 4 % 4), (uint8_t)(n % 4)};
 }
 
-static void more_replicas_do_not_replace_a_rack(void **state)
+static void more_replicas_do_not_replace_a_rack(void **)
 {
     const struct replica_placement servers = {0, 0, 2}, racks = {0, 1, 0};
 
-    (void)state;
     assert_false(replication_covers(servers, racks));
     assert_false(replication_covers(racks, servers));
     assert_true(replication_covers(racks, (struct replica_placement){0, 0, 1}));
     assert_int_equal(replica_placement_to_byte(replication_covering(servers, racks)), 11);
 }
 
-static void the_covering_replication_is_the_weakest_that_covers_both(void **state)
+static void the_covering_replication_is_the_weakest_that_covers_both(void **)
 {
-    (void)state;
     for (unsigned pair = 0; pair < 48 * 48; pair++) {
         struct replica_placement a = nth(pair / 48), b = nth(pair % 48), both = replication_covering(a, b);
 

@@ -71,31 +71,28 @@ static void lead(const char *leader)
     relay->timer.fn(relay->timer.arg);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     struct loop *loop;
 
-    (void)state;
     view = (struct raft_view){.role = MASTER_FOLLOWER, .leader = "a", .leader_at.host = "127.0.0.1"};
     return loop_new("test", &loop) != 0 || relay_new(loop, &view, &relay) != 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
     struct loop *loop = relay->loop;
 
-    (void)state;
     assert_int_equal(relay->held_bytes, 0);
     relay_free(relay);
     loop_free(loop);
     return 0;
 }
 
-static void an_assign_follows_each_leader(void **state)
+static void an_assign_follows_each_leader(void **)
 {
     struct noted n;
 
-    (void)state;
     begin(&n, BY_LEADER, 10);
     n.relay_task.until_ms = UINT64_MAX;
     lead("a");
@@ -105,11 +102,10 @@ static void an_assign_follows_each_leader(void **state)
     assert_string_equal(n.steps, "a-b-H");
 }
 
-static void without_a_leader_only_lookups_are_handled_here(void **state)
+static void without_a_leader_only_lookups_are_handled_here(void **)
 {
     struct noted in_part, unknown, assign;
 
-    (void)state;
     lead("");
     begin(&in_part, BY_LEADER_IF_ANY, 0);
     begin(&unknown, BY_LEADER_FIRST, 0);
@@ -122,11 +118,10 @@ static void without_a_leader_only_lookups_are_handled_here(void **state)
     assert_string_equal(assign.steps, "N");
 }
 
-static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
+static void a_growth_is_sent_again_only_when_nothing_was_done(void **)
 {
     struct noted rejected, broken;
 
-    (void)state;
     begin(&rejected, BY_LEADER_ONCE, 0);
     begin(&broken, BY_LEADER_ONCE, 0);
     relay_task_retry(&rejected.relay_task, true);
@@ -140,11 +135,10 @@ static void a_growth_is_sent_again_only_when_nothing_was_done(void **state)
     assert_string_equal(rejected.steps, "ab-D");
 }
 
-static void a_vacuum_waits_again_after_each_leader_but_not_forever(void **state)
+static void a_vacuum_waits_again_after_each_leader_but_not_forever(void **)
 {
     struct noted n;
 
-    (void)state;
     begin(&n, BY_LEADER_LONG, 0);
     for (char next[] = "b"; relay->count != 0; next[0]++) {
         n.relay_task.until_ms = 1;
@@ -154,12 +148,11 @@ static void a_vacuum_waits_again_after_each_leader_but_not_forever(void **state)
     assert_string_equal(n.steps, "abcdeN");
 }
 
-static void errands_are_bounded_and_end_at_a_stop(void **state)
+static void errands_are_bounded_and_end_at_a_stop(void **)
 {
     static struct noted many[RELAY_TASKS_MAX];
     struct noted more;
 
-    (void)state;
     begin(&many[0], BY_LEADER, RELAY_BYTES_MAX);
     begin(&more, BY_LEADER, 1);
     assert_string_equal(more.steps, "M");

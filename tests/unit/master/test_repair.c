@@ -23,9 +23,8 @@
 static struct data_node nodes[SERVERS];
 static char said[16384];
 
-static void append(void *arg, const char *text)
+static void append(void *, const char *text)
 {
-    (void)arg;
     snprintf(said + strlen(said), sizeof said - strlen(said), "%s\n", text);
 }
 
@@ -65,7 +64,7 @@ static const struct condition *volume_of(const char *letters)
     return &v;
 }
 
-static void the_better_replica_is_never_retired(void **state)
+static void the_better_replica_is_never_retired(void **)
 {
     static const struct {
         const char *replicas;
@@ -74,7 +73,6 @@ static void the_better_replica_is_never_retired(void **state)
                  {"CCo", false}, {"FUF", false}, {"FGo", false}, {"FFn", false}, {"FWl", false}, {"FWF", false}, {"FFW", false},
                  {"FWb", true},  {"FWm", false}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         const struct condition *v = volume_of(cases[i].replicas);
 
@@ -83,7 +81,7 @@ static void the_better_replica_is_never_retired(void **state)
     }
 }
 
-static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void **state)
+static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void **)
 {
     static const struct {
         uint32_t member_count, member_key, own_count, own_key;
@@ -91,7 +89,6 @@ static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void 
     } cases[] = {{0, 0, 0, 0, false}, {1, 7, 0, 0, true},    {1, 7, 1, 7, false},  {1, 7, 1, 8, true},  {1, 7, 2, 8, true},
                  {1, 0, 0, 0, false}, {20, 7, 20, 8, false}, {21, 7, 20, 7, true}, {1, 7, 20, 8, true}, {1, 7, 20, 7, false}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         uint64_t member_keys[REPORT_KEYS_MAX] = {cases[i].member_key};
         uint64_t own_keys[REPORT_KEYS_MAX] = {cases[i].own_key};
@@ -108,13 +105,12 @@ static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void 
     }
 }
 
-static void a_new_replica_of_an_unmanaged_set_is_left_to_the_controller(void **state)
+static void a_new_replica_of_an_unmanaged_set_is_left_to_the_controller(void **)
 {
     static const struct replica_report broken = {.state = DFS_PB__REPLICA_STATE__REPLICA_BROKEN};
     static struct condition v;
     struct replica_view *newcomer = &v.set_view.replicas[2];
 
-    (void)state;
     v = *volume_of("FFo");
     assert_false(condition_will_join(&v, newcomer));
     v.set_view.set.flags = SET_IS_UNMANAGED | SET_WAS_MANAGED;
@@ -149,9 +145,8 @@ static uint32_t mass_loss(const char *letters)
     return went;
 }
 
-static void the_mass_failure_guard_is_for_a_quarter_or_a_rack(void **state)
+static void the_mass_failure_guard_is_for_a_quarter_or_a_rack(void **)
 {
-    (void)state;
     assert_int_equal(mass_loss("xx.."), 0);
     assert_int_equal(mass_loss("xxo."), 0);
     assert_int_equal(mass_loss("xxx........."), 3);
@@ -166,12 +161,11 @@ static struct room_claim copy_of(uint64_t bytes)
     return (struct room_claim){.bytes = bytes};
 }
 
-static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
+static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **)
 {
     struct node_uuid dirs[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
     struct repair_node d = {.node = &nodes[0]};
 
-    (void)state;
     nodes[0] = (struct data_node){.up = true,
                                   .keeps_sets = true,
                                   .max_volumes = 2,
@@ -189,7 +183,7 @@ static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
     assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(8)));
 }
 
-static void a_drained_replica_gets_the_best_other_directory(void **state)
+static void a_drained_replica_gets_the_best_other_directory(void **)
 {
     struct node_uuid dirs[] = {
         {.room_bytes = 5000}, {.room_bytes = 5000}, {.room_bytes = 1000}, {.room_bytes = 9000, .disk_type = 1}};
@@ -200,7 +194,6 @@ static void a_drained_replica_gets_the_best_other_directory(void **state)
     struct repair_nodes ds = {0};
     struct repair_node *d;
 
-    (void)state;
     nodes[0] = (struct data_node){.up = true, .uuids = dirs, .uuid_count = 1, .disks = disks, .disk_count = 4};
     assert_non_null(d = repair_nodes_of(&ds, &nodes[0]));
     d->dirs[0].shards = 7;
@@ -220,13 +213,12 @@ static void a_drained_replica_gets_the_best_other_directory(void **state)
     repair_nodes_release(&ds);
 }
 
-static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **state)
+static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **)
 {
     static struct repair_node servers[3];
     static struct condition v;
     struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
 
-    (void)state;
     v = *volume_of("FFF");
     for (uint32_t i = 0; i < 3; i++) {
         servers[i].node = &nodes[i];
@@ -246,12 +238,11 @@ static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **sta
     assert_true(stay.count == 2 && placement_has(stay.nodes, stay.count, &nodes[2]));
 }
 
-static void an_unreadable_replica_is_not_given_up_for_one_on_another_drained_disk(void **state)
+static void an_unreadable_replica_is_not_given_up_for_one_on_another_drained_disk(void **)
 {
     static const struct replica_report unreadable = {.move_unreadable = true};
     static struct condition v;
 
-    (void)state;
     v = *volume_of("FF");
     for (uint32_t i = 0; i < 2; i++) {
         struct replica_view *c = &v.set_view.replicas[i];
@@ -264,11 +255,10 @@ static void an_unreadable_replica_is_not_given_up_for_one_on_another_drained_dis
     }
 }
 
-static void a_move_keeps_the_racks_and_the_hosts(void **state)
+static void a_move_keeps_the_racks_and_the_hosts(void **)
 {
     const struct condition *v = volume_of("FF");
 
-    (void)state;
     nodes[2] = (struct data_node){0};
     strcpy(nodes[1].addr.host, "second");
     assert_true(choice_move_is_safe(v, &nodes[0], &nodes[2]));
@@ -290,12 +280,11 @@ static const struct findings *report(const struct repair_stats *c)
     return &all;
 }
 
-static void advice_that_does_not_fit_becomes_a_note(void **state)
+static void advice_that_does_not_fit_becomes_a_note(void **)
 {
     struct repair_stats c = {.volumes = 3, .with = {[TRAIT_UNAVAILABLE] = 3}, .unavailable.count = 3};
     const struct findings *all;
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         memset(c.unavailable.first[i], 'a' + i, 400);
     all = report(&c);
@@ -304,7 +293,7 @@ static void advice_that_does_not_fit_becomes_a_note(void **state)
         assert_non_null(strstr(said, c.unavailable.first[i]));
 }
 
-static void a_repair_is_told_in_sentences(void **state)
+static void a_repair_is_told_in_sentences(void **)
 {
     struct repair_stats c = {.volumes = 40,
                              .with = {[TRAIT_UNDER_REPLICATED] = 12, [TRAIT_BACKFILLING] = 2},
@@ -312,7 +301,6 @@ static void a_repair_is_told_in_sentences(void **state)
                              .left_bytes = 17ull << 30,
                              .absent = {{{.url = "10.0.0.7:8080", .volumes = 12, .since_s = 120}}, 1}};
 
-    (void)state;
     report(&c);
     assert_string_equal(said, "12 volumes are under-replicated. "
                               "12 replicas on 10.0.0.7:8080 have been offline since 1970-01-01 00:02:00 UTC.\n"
@@ -324,11 +312,10 @@ static void a_repair_is_told_in_sentences(void **state)
     assert_true(repair_stats_needs_operator(&c));
 }
 
-static void a_loss_is_remembered_through_many_restarts(void **state)
+static void a_loss_is_remembered_through_many_restarts(void **)
 {
     static struct history h;
 
-    (void)state;
     history_note(&h, 1, &(struct event){EVENT_DIR_LOST, "a:1", 0, 3, NULL});
     for (uint32_t i = 0; i < HISTORY_LINES_MAX + 2; i++)
         history_note(&h, 2, &(struct event){EVENT_BACK, "b:1", 0, 0, NULL});

@@ -47,7 +47,7 @@ static struct collection_room room_for(const char *xyz)
     return room_of_placement(&topology, &query);
 }
 
-static void each_replica_needs_its_own_domain(void **state)
+static void each_replica_needs_its_own_domain(void **)
 {
     static const struct {
         const char *replication, *cluster;
@@ -71,7 +71,6 @@ static void each_replica_needs_its_own_domain(void **state)
         {"111", "Aa900 Aa900 Ab900 Ba40 Ca40", 80},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         set_cluster(cases[i].cluster);
         uint64_t bytes = room_for(cases[i].replication).room_bytes;
@@ -81,9 +80,8 @@ static void each_replica_needs_its_own_domain(void **state)
     }
 }
 
-static void free_and_reclaimable_space_differ(void **state)
+static void free_and_reclaimable_space_differ(void **)
 {
-    (void)state;
     set_cluster("Aa100");
     disks[0][0].trash_bytes = 20;
     disks[0][0].garbage_bytes = 3;
@@ -99,9 +97,8 @@ static void free_and_reclaimable_space_differ(void **state)
     assert_int_equal(room_for("000").cleaning_bytes, 600);
 }
 
-static void a_shared_device_counts_once_for_each_type(void **state)
+static void a_shared_device_counts_once_for_each_type(void **)
 {
-    (void)state;
     set_cluster("Aa100 Aa900");
     disks[0][1] = disks[0][0];
     disks[0][1].number = 1;
@@ -114,9 +111,8 @@ static void a_shared_device_counts_once_for_each_type(void **state)
     assert_int_equal(room_for("000").smallest_disk_bytes, 0);
 }
 
-static void slots_limit_what_is_usable(void **state)
+static void slots_limit_what_is_usable(void **)
 {
-    (void)state;
     set_cluster("Aa900");
     topology.size_limit_bytes = 10;
     nodes[0].volume_count = 2;
@@ -126,11 +122,10 @@ static void slots_limit_what_is_usable(void **state)
     assert_int_equal(room_for("000").room_bytes, 900);
 }
 
-static void gateways_cannot_use_the_last_megabyte_of_a_server(void **state)
+static void gateways_cannot_use_the_last_megabyte_of_a_server(void **)
 {
     const uint64_t mib = 1u << 20;
 
-    (void)state;
     set_cluster("Aa0 Aa0");
     topology.size_limit_bytes = 64 * mib;
     for (uint32_t i = 0; i < 2; i++) {
@@ -144,9 +139,8 @@ static void gateways_cannot_use_the_last_megabyte_of_a_server(void **state)
     assert_int_equal(room_for("000").room_bytes, 6 * mib);
 }
 
-static void degraded_writes_count_only_when_no_others_fit(void **state)
+static void degraded_writes_count_only_when_no_others_fit(void **)
 {
-    (void)state;
     set_cluster("Aa0 Aa500 Aa700 Ab900 Ab900");
     assert_int_equal(room_for("002").room_bytes, 0);
     query.min_replicas = MIN_REPLICAS_MAJORITY;
@@ -155,9 +149,8 @@ static void degraded_writes_count_only_when_no_others_fit(void **state)
     assert_int_equal(room_for("002").room_bytes, 10);
 }
 
-static void an_outage_is_no_lack_of_space(void **state)
+static void an_outage_is_no_lack_of_space(void **)
 {
-    (void)state;
     set_cluster("Aa100 Aa500");
     nodes[0].up = false;
     nodes[0].away = true;
@@ -166,18 +159,16 @@ static void an_outage_is_no_lack_of_space(void **state)
     assert_int_equal(room_for("001").room_bytes, 500);
 }
 
-static void absurd_reports_are_bounded(void **state)
+static void absurd_reports_are_bounded(void **)
 {
-    (void)state;
     set_cluster("Aa0 Aa0 Aa0");
     for (uint32_t i = 0; i < 3; i++)
         disks[i][0].total_bytes = disks[i][0].capacity_bytes = disks[i][0].free_bytes = UINT64_MAX >> i;
     assert_in_range(room_for("001").room_bytes, 1, INT64_MAX);
 }
 
-static void a_copy_leaves_the_clients_share(void **state)
+static void a_copy_leaves_the_clients_share(void **)
 {
-    (void)state;
     set_cluster("Aa0");
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){.bytes = 80}), 90);
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){.bytes = 8000}), 8287);
@@ -185,9 +176,8 @@ static void a_copy_leaves_the_clients_share(void **state)
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){80, 0.5, true}), 80 + 4375 + 450);
 }
 
-static void the_files_of_other_programs_are_no_capacity(void **state)
+static void the_files_of_other_programs_are_no_capacity(void **)
 {
-    (void)state;
     set_cluster("Aa2000 Aa500");
     disks[0][0].capacity_bytes = RESERVE_BYTES + 4000;
     assert_int_equal(room_for("001").capacity_bytes, 4000);
@@ -197,9 +187,8 @@ static void the_files_of_other_programs_are_no_capacity(void **state)
     assert_int_not_equal(room_for("001").smallest_disk_bytes, 0);
 }
 
-static void quotas_on_one_device_add_up(void **state)
+static void quotas_on_one_device_add_up(void **)
 {
-    (void)state;
     set_cluster("Aa100");
     disks[0][1] = disks[0][0];
     disks[0][1].number = disks[0][1].space = 1;
@@ -207,9 +196,8 @@ static void quotas_on_one_device_add_up(void **state)
     assert_int_equal(room_for("000").room_bytes, 200);
 }
 
-static void automatic_slots_last_as_long_as_the_room(void **state)
+static void automatic_slots_last_as_long_as_the_room(void **)
 {
-    (void)state;
     set_cluster("Aa900");
     disks[0][0].free_slots = 8;
     assert_int_equal(data_node_trial_slots(&nodes[0], DISK_TYPE_ANY, 0), 8);

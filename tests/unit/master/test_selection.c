@@ -38,11 +38,10 @@ static void check(uint32_t limit, uint32_t stride)
     assert_false(s.has_more);
 }
 
-static void the_least_keys_are_kept(void **state)
+static void the_least_keys_are_kept(void **)
 {
     static const uint32_t limits[] = {1, 2, 17, KEYS - 1, KEYS, KEYS + 1};
 
-    (void)state;
     for (size_t i = 0; i < sizeof limits / sizeof *limits; i++)
         for (uint32_t stride = 1; stride < KEYS; stride++)
             check(limits[i], stride);

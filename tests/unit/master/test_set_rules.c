@@ -99,7 +99,7 @@ static void build_view(uint8_t wanted, uint8_t flags, const char *words)
     volume.inside_count = (uint8_t)min_u64(volume.replica_count, flags & SET_IS_UNMANAGED ? wanted : REPLICAS);
 }
 
-static void by_the_table(void **state)
+static void by_the_table(void **)
 {
     static const struct {
         uint8_t wanted, flags;
@@ -199,7 +199,6 @@ static void by_the_table(void **state)
         {2, MANAGED | SET_IS_DELETED, "O0", "F loose"},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char letters[REPLICAS + 1] = "", got[32];
         struct decision v;
@@ -220,7 +219,7 @@ static void by_the_table(void **state)
     }
 }
 
-static void with_min_replicas(void **state)
+static void with_min_replicas(void **)
 {
     static const struct {
         uint8_t wanted, required, flags;
@@ -277,7 +276,6 @@ static void with_min_replicas(void **state)
         {3, 2, 0, "O O%", "FFu"},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char got[REPLICAS + 2] = "=";
         struct decision v;
@@ -294,7 +292,7 @@ static void with_min_replicas(void **state)
     }
 }
 
-static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
+static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **)
 {
     static const struct {
         uint8_t required, flags;
@@ -307,7 +305,6 @@ static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
         {2, DEGRADABLE, "FP FN FL", "..."},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char got[REPLICAS + 1] = "";
         struct decision v;
@@ -325,23 +322,21 @@ static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
     }
 }
 
-static void a_joiner_of_a_short_set_is_listed(void **state)
+static void a_joiner_of_a_short_set_is_listed(void **)
 {
     struct decision v;
 
-    (void)state;
     build_view(3, MANAGED | SET_IS_UNMANAGED, "F! F! F Oc");
     rules_judge(&s, &v);
     assert_true(v.changes && v.set.count == 4 && v.set.members[0].location == 3 && v.set.members[1].location == 4);
 }
 
-static void a_new_replica_settles_who_is_listed(void **state)
+static void a_new_replica_settles_who_is_listed(void **)
 {
     static const struct {
         const char *replicas, *order; /* of the members, by their positions in `replicas` */
     } rows[] = {{"F Fb Fw Oc", "1342"}, {"F F! F! Oc", "1423"}, {"F F- Fw Oc", "134"}, {"F F Fw Oc", "1234"}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char order[REPLICAS + 1] = "";
         struct decision v;
@@ -355,11 +350,10 @@ static void a_new_replica_settles_who_is_listed(void **state)
     }
 }
 
-static void a_replica_without_a_source_settles_nothing(void **state)
+static void a_replica_without_a_source_settles_nothing(void **)
 {
     struct decision v;
 
-    (void)state;
     build_view(2, SET_IS_UNMANAGED | SET_IS_PUBLISHED, "F! F! O+");
     rules_judge(&s, &v);
     assert_false(v.set.flags & SET_WAS_MANAGED);
@@ -399,7 +393,7 @@ static bool a_full_member_is_left(const struct decision *v)
     return false;
 }
 
-static void the_log_names_the_member_that_leaves_until_its_move_has_ended(void **state)
+static void the_log_names_the_member_that_leaves_until_its_move_has_ended(void **)
 {
     static const struct {
         const char *replicas;
@@ -407,7 +401,6 @@ static void the_log_names_the_member_that_leaves_until_its_move_has_ended(void *
     } rows[] = {{"F F If", true}, {"F F I!", false}};
     struct decision v;
 
-    (void)state;
     build_view(2, MANAGED, "F F");
     assert_int_equal(rules_replace(&s, 2, 3, &v), 0);
     assert_true(!v.set.members[0].leaving && v.set.members[1].leaving && !v.set.members[2].leaving);
@@ -420,7 +413,7 @@ static void the_log_names_the_member_that_leaves_until_its_move_has_ended(void *
     }
 }
 
-static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(void **state)
+static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(void **)
 {
     static const struct {
         const char *replicas;
@@ -431,7 +424,6 @@ static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(vo
         {"F F F", 3, true, 0}, {"F F F", 3, false, DFS_EDENIED}, {"F F F?", 3, true, DFS_EDENIED}, {"F", 1, true, DFS_EDENIED}};
     struct decision v;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         build_view(rows[i].wanted, MANAGED, rows[i].replicas);
         s.replicas[0].disk_draining = rows[i].is_drained;
@@ -441,25 +433,23 @@ static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(vo
     }
 }
 
-static void a_member_does_not_retire_while_the_other_one_steps_down(void **state)
+static void a_member_does_not_retire_while_the_other_one_steps_down(void **)
 {
     struct decision v;
 
-    (void)state;
     build_view(1, DEGRADABLE, "FPr FL");
     rules_judge(&s, &v);
     assert_int_equal(v.orders[0], DFS_PB__ORDER_KIND__ORDER_NONE);
     assert_int_equal(v.orders[1], DFS_PB__ORDER_KIND__ORDER_STEP_DOWN);
 }
 
-static void whatever_servers_say(void **state)
+static void whatever_servers_say(void **)
 {
     static int (*const asked[])(const struct set_view *, uint32_t, struct decision *) = {rules_backfill, rules_retire, rules_abandon,
                                                                                         rules_accept};
     uint32_t changes = 0;
     struct decision v;
 
-    (void)state;
     for (uint32_t round = 0; round < 300000; round++) {
         if (!random_survey())
             continue;
@@ -490,11 +480,10 @@ static struct decision judge_switch(uint8_t wanted, uint8_t flags, const char *w
     return v;
 }
 
-static void the_set_follows_only_a_move_that_is_vouched_for(void **state)
+static void the_set_follows_only_a_move_that_is_vouched_for(void **)
 {
     struct decision v = judge_switch(2, MANAGED, "F F", 9, GENERATION);
 
-    (void)state;
     assert_true(v.changes && v.set.count == 2 && v.set.members[0].location == 9 && v.set.members[0].role == ROLE_FULL);
     v = judge_switch(2, MANAGED, "F F A!", 3, GENERATION);
     assert_true(v.changes && v.set.count == 2 && v.set.members[0].location == 3);
@@ -506,11 +495,10 @@ static void the_set_follows_only_a_move_that_is_vouched_for(void **state)
     assert_false(judge_switch(2, MANAGED | SET_IS_UNCONFIRMED, "F F", 9, GENERATION).follows_move);
 }
 
-static void a_member_in_another_directory_stays_until_its_server_has_reported(void **state)
+static void a_member_in_another_directory_stays_until_its_server_has_reported(void **)
 {
     struct decision v;
 
-    (void)state;
     for (int heard = 0; heard < 2; heard++) {
         build_view(2, MANAGED, heard ? "F F-" : "F F?");
         s.replicas[1].elsewhere = true;
@@ -519,12 +507,11 @@ static void a_member_in_another_directory_stays_until_its_server_has_reported(vo
     }
 }
 
-static void a_move_begins_only_in_a_quiet_set(void **state)
+static void a_move_begins_only_in_a_quiet_set(void **)
 {
     static const char *const rejected[] = {"F F?", "F F I", "I F", "Fs F", "Fr F"};
     struct decision v;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rejected); i++) {
         build_view(2, MANAGED, rejected[i]);
         assert_int_equal(rules_move(&s, 1, &v), DFS_EDENIED);
@@ -537,11 +524,10 @@ static void a_move_begins_only_in_a_quiet_set(void **state)
     assert_true(rules_move(&s, 1, &v) == 0 && v.changes && v.set.flags == (MANAGED | SET_IS_UNMANAGED));
 }
 
-static void what_a_move_has_left_does_not_count_as_moved_by_hand(void **state)
+static void what_a_move_has_left_does_not_count_as_moved_by_hand(void **)
 {
     struct decision v;
 
-    (void)state;
     for (int left = 0; left < 3; left++) {
         build_view(1, MANAGED | SET_IS_UNMANAGED, "Fg O0");
         s.replicas[1].draining = left == 1;

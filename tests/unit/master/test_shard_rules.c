@@ -123,9 +123,8 @@ static void delete_record(unsigned flags)
         v.holders[i].role = HOLDER_RELEASED;
 }
 
-static void another_replica_verifies_before_it_is_current(void **state)
+static void another_replica_verifies_before_it_is_current(void **)
 {
-    (void)state;
     begin(SHARD_SET_NEXT);
     list(OTHER, SHARD_SET_CURRENT);
     v.record.encoder = 2;
@@ -142,9 +141,8 @@ static void another_replica_verifies_before_it_is_current(void **state)
     assert_true(becomes(SHARD_SET_CURRENT) && set_coding_state(&d.coding, OTHER) == SHARD_SET_OLD);
 }
 
-static void a_failed_next_is_dropped(void **state)
+static void a_failed_next_is_dropped(void **)
 {
-    (void)state;
     for (int fault = 0; fault < 6; fault++) {
         begin(SHARD_SET_NEXT);
         v.record.verifier = 1;
@@ -221,11 +219,10 @@ static bool cast_doubt(int n)
     }
 }
 
-static void retirement_takes_every_replica_in_every_round(void **state)
+static void retirement_takes_every_replica_in_every_round(void **)
 {
     static const enum shard_set_state rounds[] = {SHARD_SET_OLD, SHARD_SET_CLOSED, SHARD_SET_UNLISTED};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rounds); i++) {
         for (int n = 0; begin(rounds[i]), cast_doubt(n); n++)
             assert_false(judge());
@@ -243,9 +240,8 @@ static void retirement_takes_every_replica_in_every_round(void **state)
     assert_true(becomes(SHARD_SET_OLD));
 }
 
-static void a_former_holder_stays_while_it_may_have_more(void **state)
+static void a_former_holder_stays_while_it_may_have_more(void **)
 {
-    (void)state;
     begin(SHARD_SET_CURRENT);
     struct holder_view *former = &v.holders[1], *incoming = add_holder(1, HOLDER_INCOMING, SHARD(INTACT));
 
@@ -272,9 +268,8 @@ static void a_former_holder_stays_while_it_may_have_more(void **state)
     assert_true(judge() && role_of(former) == HOLDER_ADMITTED);
 }
 
-static void reports_replace_a_lost_record(void **state)
+static void reports_replace_a_lost_record(void **)
 {
-    (void)state;
     begin(SHARD_SET_CURRENT);
     lose_record();
     v.holders[2].state = SHARD(UNUSABLE);
@@ -292,9 +287,8 @@ static void reports_replace_a_lost_record(void **state)
     assert_true(becomes(SHARD_SET_OLD) && set_coding_find(&d.coding, SHARD_SET_CURRENT) == OTHER);
 }
 
-static void a_replica_is_replaced_only_if_another_is_sound(void **state)
+static void a_replica_is_replaced_only_if_another_is_sound(void **)
 {
-    (void)state;
     begin(SHARD_SET_UNLISTED);
     delete_record(0);
     v.holders[0].state = v.holders[1].state = SHARD(GONE);
@@ -306,9 +300,8 @@ static void a_replica_is_replaced_only_if_another_is_sound(void **state)
     assert_true(!judge() && d.replaces_users && !shard_rules_restore(&c));
 }
 
-static void a_current_shard_set_is_restored_but_not_for_an_outage(void **state)
+static void a_current_shard_set_is_restored_but_not_for_an_outage(void **)
 {
-    (void)state;
     begin(SHARD_SET_CURRENT);
     reports[0].uses[0] = ID;
     go_away(&v.holders[0], LONG_AGO_MS);
@@ -318,9 +311,8 @@ static void a_current_shard_set_is_restored_but_not_for_an_outage(void **state)
     assert_true(!judge() && shard_rules_restore(&c));
 }
 
-static void a_deleted_shard_set_waits_for_its_holders(void **state)
+static void a_deleted_shard_set_waits_for_its_holders(void **)
 {
-    (void)state;
     begin(SHARD_SET_UNLISTED);
     s.set.flags |= SET_IS_DELETED;
     reports[0].uses[0] = ID;
@@ -335,9 +327,8 @@ static void a_deleted_shard_set_waits_for_its_holders(void **state)
     assert_true(judge() && d.record.generation == 0);
 }
 
-static void a_shard_that_is_stored_after_the_deletion_is_removed(void **state)
+static void a_shard_that_is_stored_after_the_deletion_is_removed(void **)
 {
-    (void)state;
     begin(SHARD_SET_UNLISTED);
     struct holder_view *rebuilder = add_holder(1, HOLDER_INCOMING, SHARD(GONE));
 
@@ -353,9 +344,8 @@ static void a_shard_that_is_stored_after_the_deletion_is_removed(void **state)
     assert_true(judge() && role_of(renamed) == HOLDER_RELEASED);
 }
 
-static void a_full_record_lets_its_holders_remove_their_files(void **state)
+static void a_full_record_lets_its_holders_remove_their_files(void **)
 {
-    (void)state;
     for (int is_deleted = 0; is_deleted <= 1; is_deleted++) {
         begin(is_deleted ? SHARD_SET_UNLISTED : SHARD_SET_CURRENT);
         while (v.count < FSM_HOLDERS_MAX)
@@ -371,11 +361,10 @@ static void a_full_record_lets_its_holders_remove_their_files(void **state)
     }
 }
 
-static void a_backfill_onto_a_closed_shard_set_is_not_admitted(void **state)
+static void a_backfill_onto_a_closed_shard_set_is_not_admitted(void **)
 {
     struct decision decision;
 
-    (void)state;
     begin(SHARD_SET_CLOSED);
     add_replica(ROLE_BACKFILLING);
     reports[2].state = REPLICA(BACKFILLED);
@@ -389,11 +378,10 @@ static void a_backfill_onto_a_closed_shard_set_is_not_admitted(void **state)
     assert_true(set_coding_equal(&decision.set.coding, &s.set.coding));
 }
 
-static void no_replica_is_retired_while_shards_are_missing(void **state)
+static void no_replica_is_retired_while_shards_are_missing(void **)
 {
     struct decision decision;
 
-    (void)state;
     begin(SHARD_SET_CURRENT);
     add_replica(ROLE_OUTSIDE);
     assert_int_equal(rules_retire(&s, 3, &decision), 0);

@@ -167,9 +167,8 @@ static void assert_shares(struct writes w, uint64_t least, uint64_t most)
         assert_in_range(100 * slots * w.at[i] / (w.total * nodes[i]->max_volumes), least, most);
 }
 
-static void any_number_of_servers_shares_the_writes(void **state)
+static void any_number_of_servers_shares_the_writes(void **)
 {
-    (void)state;
     for (uint32_t count = 4; count <= 13; count++) {
         begin(count, 100);
         grow(true);
@@ -178,9 +177,8 @@ static void any_number_of_servers_shares_the_writes(void **state)
     }
 }
 
-static void small_writes_use_one_volume_of_a_disk_at_a_time_and_all_servers_evenly(void **state)
+static void small_writes_use_one_volume_of_a_disk_at_a_time_and_all_servers_evenly(void **)
 {
-    (void)state;
     for (uint32_t count = 3; count <= 13; count++) {
         for (uint32_t block = 1; block <= 32; block *= 32) {
             begin(count, 100);
@@ -209,9 +207,8 @@ static int volumes_at_once(uint64_t ms, uint32_t ids, uint64_t each_bytes)
     return __builtin_popcountll(picked);
 }
 
-static void disjoint_sets_take_small_writes_side_by_side(void **state)
+static void disjoint_sets_take_small_writes_side_by_side(void **)
 {
-    (void)state;
     for (uint32_t sets = 2; sets <= 4; sets++) {
         begin(3 * sets, 100);
         grow(false);
@@ -226,9 +223,8 @@ static void disjoint_sets_take_small_writes_side_by_side(void **state)
     }
 }
 
-static void a_turn_ends_with_its_time_its_bytes_or_its_volume(void **state)
+static void a_turn_ends_with_its_time_its_bytes_or_its_volume(void **)
 {
-    (void)state;
     begin(5, 100);
     grow(true);
     assert_true(volumes_at_once(0, LAYOUT_BUSY_IDS / 2, 100) > 1); /* the layout is not busy yet */
@@ -252,9 +248,8 @@ static void a_turn_ends_with_its_time_its_bytes_or_its_volume(void **state)
     assert_ptr_not_equal(pick_at(2 * WRITE_TURN_MS, 1, 100), v);
 }
 
-static void volumes_on_the_same_disks_take_small_writes_one_after_the_other(void **state)
+static void volumes_on_the_same_disks_take_small_writes_one_after_the_other(void **)
 {
-    (void)state;
     begin(3, 100);
     grow(true);
     assert_true(layout->volume_count > 1);
@@ -265,9 +260,8 @@ static void volumes_on_the_same_disks_take_small_writes_one_after_the_other(void
     assert_int_equal(pick_at(10 * WRITE_TURN_MS, 1, 100)->id, 2);
 }
 
-static void added_servers_get_their_share(void **state)
+static void added_servers_get_their_share(void **)
 {
-    (void)state;
     for (uint32_t before = 3; before <= 6; before++) {
         for (uint32_t added = 1; added <= 9; added++) {
             begin(before, 100);
@@ -279,9 +273,8 @@ static void added_servers_get_their_share(void **state)
     }
 }
 
-static void unequal_servers_fill_evenly(void **state)
+static void unequal_servers_fill_evenly(void **)
 {
-    (void)state;
     begin(3, 200);
     add_nodes(2, 100);
     grow(true);
@@ -307,11 +300,10 @@ static uint32_t volumes_in_rack(const char *rack)
 }
 
 /* A volume without it would leave a part of its room unusable. */
-static void a_rack_with_half_of_the_room_gets_every_volume(void **state)
+static void a_rack_with_half_of_the_room_gets_every_volume(void **)
 {
     const struct replica_placement two_racks = {.other_racks = 1};
 
-    (void)state;
     for (uint32_t half = 2; half <= 8; half++) {
         begin(2 * half, 100);
         assert_int_equal(volume_layout_get(&topology, BYTES_LIT("c"), two_racks, (struct ttl){0}, DISK_TYPE_HDD, &layout), 0);
@@ -323,9 +315,8 @@ static void a_rack_with_half_of_the_room_gets_every_volume(void **state)
     }
 }
 
-static void small_servers_get_writes_beside_one_that_gets_all(void **state)
+static void small_servers_get_writes_beside_one_that_gets_all(void **)
 {
-    (void)state;
     begin(1, 300);
     add_nodes(6, 100);
     grow(true);
@@ -333,9 +324,8 @@ static void small_servers_get_writes_beside_one_that_gets_all(void **state)
     assert_shares(write_blobs(), 75, 125);
 }
 
-static void three_servers_get_no_further_volume(void **state)
+static void three_servers_get_no_further_volume(void **)
 {
-    (void)state;
     begin(2, 100);
     add_nodes(1, 300);
     grow(true);
@@ -343,11 +333,10 @@ static void three_servers_get_no_further_volume(void **state)
     assert_int_equal(spread_plan_stripe(layout, nodes[0], false, NOW_MS).width, 0);
 }
 
-static void a_second_volume_on_the_same_disks_does_not_widen_the_stripe(void **state)
+static void a_second_volume_on_the_same_disks_does_not_widen_the_stripe(void **)
 {
     struct replica_placement two = {.same_rack = 1};
 
-    (void)state;
     begin(3, 100);
     assert_int_equal(volume_layout_get(&topology, BYTES_LIT("c"), two, (struct ttl){0}, DISK_TYPE_HDD, &layout), 0);
     grow(true);
@@ -361,34 +350,30 @@ static void a_second_volume_on_the_same_disks_does_not_widen_the_stripe(void **s
     }
 }
 
-static void a_light_load_gets_one_volume_for_each_disk(void **state)
+static void a_light_load_gets_one_volume_for_each_disk(void **)
 {
-    (void)state;
     begin(5, 100);
     grow(false);
     assert_int_equal(layout->volume_count, 2);
 }
 
-static void the_last_slots_are_kept(void **state)
+static void the_last_slots_are_kept(void **)
 {
-    (void)state;
     begin(5, 2);
     grow(true);
     assert_int_equal(layout->volume_count, 2);
 }
 
-static void a_server_that_fits_no_placement_causes_no_growth(void **state)
+static void a_server_that_fits_no_placement_causes_no_growth(void **)
 {
-    (void)state;
     begin(4, 100);
     snprintf(nodes[3]->rack, sizeof nodes[3]->rack, "alone");
     grow(true);
     assert_int_equal(layout->volume_count, 2);
 }
 
-static void streams_stay_on_their_nodes_only_if_most_have_one(void **state)
+static void streams_stay_on_their_nodes_only_if_most_have_one(void **)
 {
-    (void)state;
     begin(12, 100);
     grow(true);
     for (uint32_t i = 0; i < 12; i++) {
@@ -400,9 +385,8 @@ static void streams_stay_on_their_nodes_only_if_most_have_one(void **state)
     assert_true(spread_plan_stripe(layout, nodes[0], true, NOW_MS + 60000).is_local);
 }
 
-static void the_peers_of_a_slow_server_keep_their_writes(void **state)
+static void the_peers_of_a_slow_server_keep_their_writes(void **)
 {
-    (void)state;
     begin(9, 100);
     grow(true);
     uint32_t version = spread_plan_stripe(layout, NULL, false, NOW_MS).version;
@@ -417,9 +401,8 @@ static void the_peers_of_a_slow_server_keep_their_writes(void **state)
     assert_shares(write_blobs(), 70, 130);
 }
 
-static void the_kept_slots_serve_to_avoid_a_slow_server(void **state)
+static void the_kept_slots_serve_to_avoid_a_slow_server(void **)
 {
-    (void)state;
     begin(3, 4);
     create_volume(&anywhere);
     create_volume(&anywhere);
@@ -446,14 +429,13 @@ static uint64_t exchange(struct server_speed s[3], uint32_t with_first_ms, uint3
     return now_ms;
 }
 
-static void only_a_lasting_difference_makes_a_server_slow(void **state)
+static void only_a_lasting_difference_makes_a_server_slow(void **)
 {
     static const struct {
         uint32_t with_first_ms, other_ms, seconds;
         bool is_slow;
     } rows[] = {{2000, 20, 12, true}, {2000, 20, 5, false}, {2000, 1000, 60, false}, {90, 1, 60, false}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct server_speed s[3] = {0};
         uint64_t now_ms = exchange(s, 10, 10, NOW_MS, 3);
@@ -465,12 +447,11 @@ static void only_a_lasting_difference_makes_a_server_slow(void **state)
     }
 }
 
-static void a_slow_server_is_tried_again(void **state)
+static void a_slow_server_is_tried_again(void **)
 {
     struct server_speed s[3] = {0};
     uint64_t now_ms = exchange(s, 2000, 20, NOW_MS, 12) + 60000;
 
-    (void)state;
     assert_false(server_speed_is_avoided(&s[0], now_ms));
     assert_true(server_speed_is_slow(&s[0], now_ms));
     now_ms = exchange(s, 2000, 20, now_ms, 2);

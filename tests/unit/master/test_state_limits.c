@@ -22,17 +22,15 @@ static void add_location(uint32_t number)
     assert_int_equal(fsm_apply(&a, &(struct entry){ENTRY_LOCATION, .location = {.number = number}}), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     for (uint32_t number = 1; number <= MEMBERS + 1; number++)
         add_location(number);
     return fsm_apply(&a, &(struct entry){ENTRY_FEATURE, .feature_version = FEATURE_SHARDS});
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     fsm_release(&a);
     return 0;
 }
@@ -118,25 +116,22 @@ static void run_into_limit(bool (*change)(uint32_t, uint32_t), uint64_t *bytes, 
     assert_true(change(FITTING + 1, MEMBERS));
 }
 
-static void a_full_list_of_volumes_is_still_repaired(void **state)
+static void a_full_list_of_volumes_is_still_repaired(void **)
 {
-    (void)state;
     run_into_limit(change_set, &a.sets.bytes, FSM_NEW_SETS_BYTES_MAX - FITTING * SET_CHANGE_BYTES(MEMBERS),
                    "list of volumes has used 99 %");
 }
 
-static void a_full_list_of_coded_volumes_is_still_repaired(void **state)
+static void a_full_list_of_coded_volumes_is_still_repaired(void **)
 {
-    (void)state;
     run_into_limit(change_shard_set, &a.shards.bytes, FSM_NEW_SHARDS_BYTES_MAX - FITTING * SHARD_CHANGE_BYTES(MEMBERS),
                    "list of coded volumes has used 99 %");
 }
 
-static void many_policies_are_noted(void **state)
+static void many_policies_are_noted(void **)
 {
     struct policy_change c = {POLICY_QUOTA, {.fields = POLICY_QUOTA, .quota_bytes = 1}};
 
-    (void)state;
     for (uint32_t i = 0; i < 3277; i++) {
         assert_false(is_noted(""));
         snprintf(c.to.collection, sizeof c.to.collection, "c%u", i);
@@ -145,9 +140,8 @@ static void many_policies_are_noted(void **state)
     assert_true(is_noted("3277 policies, and the limit is 4096"));
 }
 
-static void known_directories_work_at_their_limit(void **state)
+static void known_directories_work_at_their_limit(void **)
 {
-    (void)state;
     for (uint32_t number = a.location_count + 1; number <= FSM_LOCATIONS_MAX + 1; number++)
         add_location(number);
     restart();
@@ -156,12 +150,11 @@ static void known_directories_work_at_their_limit(void **state)
 }
 
 /* A master forgets the types when it restarts, and so has room again once one is no longer reported. */
-static void a_further_disk_type_counts_as_hdd(void **state)
+static void a_further_disk_type_counts_as_hdd(void **)
 {
     struct disk_types types = {0};
     char name[16];
 
-    (void)state;
     for (uint32_t type = 1; type < 32; type++) {
         snprintf(name, sizeof name, "t%u", type);
         assert_int_equal(disk_types_add(&types, name), type);

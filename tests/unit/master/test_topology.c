@@ -20,15 +20,13 @@
 static struct topology topology;
 static struct loop *loop;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return topology_init(&topology, LIMIT);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     topology_release(&topology);
     return 0;
 }
@@ -75,11 +73,10 @@ static struct topo_volume *pick(struct volume_layout *l, uint64_t now_ms)
     return volume_layout_pick(l, &f, 1, 0, now_ms);
 }
 
-static void a_volume_is_writable_when_all_copies_are_there_and_take_writes(void **state)
+static void a_volume_is_writable_when_all_copies_are_there_and_take_writes(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
 
-    (void)state;
     assert_int_equal(report(a, 7, "", "001", 8, false), 0);
     assert_int_equal(layout("", "001")->writable_count, 0);
     assert_string_equal(volume_layout_why_not(&topology, topology_find(&topology, 7)), "missing copies");
@@ -101,11 +98,10 @@ static void a_volume_is_writable_when_all_copies_are_there_and_take_writes(void 
     assert_null(topology_find(&topology, 7));
 }
 
-static void a_full_beat_replaces_the_list(void **state)
+static void a_full_beat_replaces_the_list(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
 
-    (void)state;
     a->heartbeat_seq = 1;
     for (uint32_t id = 1; id <= 5; id++)
         assert_int_equal(report(a, id, "c", "000", 8, false), 0);
@@ -121,12 +117,11 @@ static void a_full_beat_replaces_the_list(void **state)
 }
 
 /* Two servers with a volume 7 each that have nothing in common. */
-static void who_came_first_keeps_the_number(void **state)
+static void who_came_first_keeps_the_number(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
     char text[REJECTED_REPLICA_TEXT_MAX];
 
-    (void)state;
     assert_int_equal(report(a, 7, "ours", "000", 8, false), 0);
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), DFS_EEXIST);
     assert_int_equal(report(b, 7, "ours", "001", 8, false), DFS_EEXIST);
@@ -150,11 +145,10 @@ static void who_came_first_keeps_the_number(void **state)
     assert_ptr_equal(topology_find(&topology, 7)->replicas[0].node, b);
 }
 
-static void a_member_is_believed_before_a_stranger(void **state)
+static void a_member_is_believed_before_a_stranger(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
 
-    (void)state;
     a->membership = MEMBERSHIP_MEMBER;
     b->membership = MEMBERSHIP_PENDING;
     assert_int_equal(report(b, 7, "theirs", "000", 8, false), 0);
@@ -180,12 +174,11 @@ static void a_member_is_believed_before_a_stranger(void **state)
 
 /* A folder was copied to another server, and both are there: writes go to one of them, so clients may know of no other.  It is the
  * one that has more; when it goes, or the replication grows, they are told of the next. */
-static void one_copy_too_many_is_not_named(void **state)
+static void one_copy_too_many_is_not_named(void **)
 {
     static const char *const placements[] = {"000", "001"};
     struct data_node *n[] = {add_node("h1", 1, "d", "r", 10), add_node("h2", 1, "d", "r", 10), add_node("h3", 1, "d", "r", 10)};
 
-    (void)state;
     for (uint32_t copies = 1; copies <= 2; copies++) {
         const char *placement = placements[copies - 1];
         uint32_t id = 6 + copies;
@@ -210,12 +203,11 @@ static void one_copy_too_many_is_not_named(void **state)
 }
 
 /* One of the two restarts: an older copy is read meanwhile, but what it took would be out of sight afterwards. */
-static void an_older_copy_that_stands_in_takes_no_writes(void **state)
+static void an_older_copy_that_stands_in_takes_no_writes(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
     struct topo_volume *v;
 
-    (void)state;
     assert_int_equal(report(a, 7, "", "000", 500, false), 0);
     assert_int_equal(report(b, 7, "", "000", 400, false), 0);
     v = topology_find(&topology, 7);
@@ -237,11 +229,10 @@ static void an_older_copy_that_stands_in_takes_no_writes(void **state)
     assert_null(volume_layout_why_not(&topology, v));
 }
 
-static void copies_are_configured_one_after_the_other(void **state)
+static void copies_are_configured_one_after_the_other(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
 
-    (void)state;
     assert_int_equal(report(a, 7, "", "001", 8, false), 0);
     assert_int_equal(report(b, 7, "", "001", 8, false), 0);
     assert_int_equal(report(a, 7, "", "010", 8, false), 0);
@@ -254,22 +245,20 @@ static void copies_are_configured_one_after_the_other(void **state)
     assert_int_equal(layout("", "001")->volume_count, 0);
 }
 
-static void reports_that_lie_are_refused(void **state)
+static void reports_that_lie_are_refused(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
 
-    (void)state;
     assert_int_equal(report(a, 0, "c", "000", 8, false), DFS_EINVAL);
     assert_int_equal(report(a, 1, "../x", "000", 8, false), DFS_EINVAL);
     assert_int_equal(report(a, 1, "a/b", "000", 8, false), DFS_EINVAL);
     assert_int_equal(topology.volume_count, 0);
 }
 
-static void a_volume_moves_when_its_placement_changes(void **state)
+static void a_volume_moves_when_its_placement_changes(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
 
-    (void)state;
     assert_int_equal(report(a, 3, "", "000", 8, false), 0);
     assert_int_equal(report(a, 3, "", "001", 8, false), 0);
     assert_int_equal(layout("", "000")->volume_count, 0);
@@ -277,13 +266,12 @@ static void a_volume_moves_when_its_placement_changes(void **state)
     assert_int_equal(layout("", "001")->volume_count, 1);
 }
 
-static void picking_runs_in_short_stretches_and_spreads(void **state)
+static void picking_runs_in_short_stretches_and_spreads(void **)
 {
     struct data_node *nodes[3];
     uint32_t count[9] = {0}, runs = 0, last = 0;
     struct volume_layout *l;
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         nodes[i] = add_node("h", i + 1, "d", "r", 10);
     for (uint32_t id = 1; id <= 6; id++)
@@ -302,13 +290,12 @@ static void picking_runs_in_short_stretches_and_spreads(void **state)
     (void)runs;
 }
 
-static void one_location_is_sticky_for_a_run(void **state)
+static void one_location_is_sticky_for_a_run(void **)
 {
     struct data_node *a = add_node("h", 1, "d", "r", 10);
     struct volume_layout *l;
     uint32_t first;
 
-    (void)state;
     for (uint32_t id = 1; id <= 4; id++)
         assert_int_equal(report(a, id, "", "000", 8, false), 0);
     l = layout("", "000");
@@ -334,12 +321,11 @@ static unsigned volumes_picked(struct volume_layout *l)
     return picked;
 }
 
-static void volumes_on_the_same_rotational_disks_fill_in_turn(void **state)
+static void volumes_on_the_same_rotational_disks_fill_in_turn(void **)
 {
     struct disk_report disk = {.number = 0, .latencies.flushes = DISK_LATENCY_SLOW};
     struct data_node *nodes[3];
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         nodes[i] = add_node("h", 1 + 2 * i, "d", "r", 10);
     for (uint32_t id = 1; id <= 3; id++) {
@@ -361,14 +347,13 @@ static void volumes_on_the_same_rotational_disks_fill_in_turn(void **state)
     assert_int_equal(volumes_picked(layout("", "001")), 1 << 2 | 1 << 3);
 }
 
-static void what_was_handed_out_counts(void **state)
+static void what_was_handed_out_counts(void **)
 {
     struct data_node *a = add_node("h", 1, "d", "r", 10);
     struct placement_filter f = {0};
     struct volume_layout *l;
     struct topo_volume *v;
 
-    (void)state;
     assert_int_equal(report(a, 1, "", "000", 8, false), 0);
     assert_int_equal(report(a, 2, "", "000", LIMIT / 2, false), 0);
     l = layout("", "000");
@@ -385,13 +370,12 @@ static void what_was_handed_out_counts(void **state)
     assert_true(volume_room_expected(&v->due->room, &l->sizes) >= LIMIT);
 }
 
-static void a_filter_is_kept_to(void **state)
+static void a_filter_is_kept_to(void **)
 {
     struct data_node *a = add_node("h1", 1, "east", "r1", 10), *b = add_node("h2", 1, "west", "r2", 10);
     struct placement_filter east = {.data_center = BYTES_LIT("east")}, none = {.rack = BYTES_LIT("r9")};
     struct placement_filter node = {.data_node = BYTES_LIT("h2:1")};
 
-    (void)state;
     assert_int_equal(report(a, 1, "", "000", 8, false), 0);
     assert_int_equal(report(b, 2, "", "000", 8, false), 0);
     for (int i = 0; i < 100; i++) {
@@ -472,13 +456,12 @@ static bool possible(struct replica_placement rp)
     return false;
 }
 
-static void random_topologies_are_placed_exactly(void **state)
+static void random_topologies_are_placed_exactly(void **)
 {
     static const char *const placements[] = {"000", "001", "010", "100", "002", "011", "110", "111", "020", "200", "012"};
     struct grower g = {.loop = loop, .topology = &topology};
     unsigned placed = 0, refused = 0, missed = 0;
 
-    (void)state;
     for (int round = 0; round < 10000; round++) {
         unsigned nodes = 1 + rand_below(9);
         struct placement_filter f = {0};
@@ -515,12 +498,11 @@ static void random_topologies_are_placed_exactly(void **state)
     assert_int_equal(missed, 0);
 }
 
-static void two_servers_on_a_host_are_one_host(void **state)
+static void two_servers_on_a_host_are_one_host(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct replica_placement rp = {.same_rack = 1};
 
-    (void)state;
     add_node("big", 1, "d", "r", 1000);
     add_node("big", 2, "d", "r", 1000);
     add_node("small", 1, "d", "r", 2);
@@ -536,13 +518,12 @@ static void two_servers_on_a_host_are_one_host(void **state)
 }
 
 /* Volumes one by one, as small steps bring them: whatever the placement, no server that could have had one is left behind. */
-static void volumes_are_spread_evenly_one_by_one(void **state)
+static void volumes_are_spread_evenly_one_by_one(void **)
 {
     static const char *const placements[] = {"000", "001", "010", "100"};
     struct grower g = {.loop = loop, .topology = &topology};
     struct placement_filter f = {0};
 
-    (void)state;
     for (size_t r = 0; r < ARRAY_LEN(placements); r++) {
         struct replica_placement rp;
 
@@ -578,14 +559,13 @@ static void volumes_are_spread_evenly_one_by_one(void **state)
 }
 
 /* Of servers that are alike to a layout, the emptier one: a large one takes more than a small one. */
-static void slots_fill_evenly(void **state)
+static void slots_fill_evenly(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct replica_placement rp = {0};
     struct placement_filter f = {0};
     struct data_node *small = add_node("small", 1, "d", "r", 10), *big = add_node("big", 1, "d", "r", 100);
 
-    (void)state;
     for (int volume = 0; volume < 55; volume++) {
         struct data_node *out[GROWTH_REPLICAS_MAX];
         uint32_t count;
@@ -598,7 +578,7 @@ static void slots_fill_evenly(void **state)
     assert_in_range(big->pending_volumes, 49, 51);
 }
 
-static void a_silent_server_is_the_last_choice(void **state)
+static void a_silent_server_is_the_last_choice(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct replica_placement rp = {0};
@@ -609,7 +589,6 @@ static void a_silent_server_is_the_last_choice(void **state)
     uint32_t count;
     char reason[1024];
 
-    (void)state;
     data_node_allocation_sent(silent, now_ms - DATA_NODE_SILENT_MS);
     data_node_allocation_sent(silent, now_ms); /* more calls are no answer */
     for (int i = 0; i < 2; i++) {
@@ -627,11 +606,10 @@ static void a_silent_server_is_the_last_choice(void **state)
     assert_int_equal(data_node_silence_ms(silent, now_ms + 100000), 0);
 }
 
-static void volumes_that_fail_together_are_one_failure(void **state)
+static void volumes_that_fail_together_are_one_failure(void **)
 {
     struct data_node *n = add_node("h1", 1, "d", "r", 10);
 
-    (void)state;
     for (int i = 0; i < 7; i++)
         data_node_allocation_failed(n, 1000, "no");
     assert_int_equal(n->backoff_until_ms, 1000 + DATA_NODE_BACKOFF_MS);
@@ -639,7 +617,7 @@ static void volumes_that_fail_together_are_one_failure(void **state)
     assert_int_equal(n->backoff_until_ms, 1000 + 3 * DATA_NODE_BACKOFF_MS);
 }
 
-static void a_refusal_says_what_was_looked_at(void **state)
+static void a_refusal_says_what_was_looked_at(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct placement_filter f = {.data_center = BYTES_LIT("d")};
@@ -648,7 +626,6 @@ static void a_refusal_says_what_was_looked_at(void **state)
     uint32_t count;
     char reason[1024];
 
-    (void)state;
     add_node("h1", 1, "d", "r", 0);
     add_node("h2", 1, "e", "r", 5);
     tired = add_node("h3", 1, "d", "r", 5);
@@ -660,12 +637,11 @@ static void a_refusal_says_what_was_looked_at(void **state)
     assert_non_null(strstr(reason, "replication 001 needs 2 servers"));
 }
 
-static void a_volume_just_made_outlives_a_beat_from_before(void **state)
+static void a_volume_just_made_outlives_a_beat_from_before(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
     struct volume_report r = {.id = 3, .version = 3, .size_bytes = 8, .fresh = true};
 
-    (void)state;
     a->heartbeat_seq = 5;
     assert_int_equal(topology_report(&topology, a, &r), 0);
     a->heartbeat_seq++;
@@ -676,7 +652,7 @@ static void a_volume_just_made_outlives_a_beat_from_before(void **state)
     assert_null(topology_find(&topology, 3));
 }
 
-static void names_only_asked_for_are_forgotten(void **state)
+static void names_only_asked_for_are_forgotten(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
     struct replica_placement rp = {0};
@@ -684,7 +660,6 @@ static void names_only_asked_for_are_forgotten(void **state)
     struct volume_layout *l;
     char name[32];
 
-    (void)state;
     assert_int_equal(report(a, 1, "kept", "000", 8, false), 0);
     assert_int_equal(volume_layout_get(&topology, BYTES_LIT("used"), rp, ttl, DISK_TYPE_HDD, &l), 0);
     l->users++;
@@ -703,13 +678,12 @@ static void names_only_asked_for_are_forgotten(void **state)
 }
 
 /* Growth does not know the disk that a server chose; the next heartbeat tells it.  And of too many copies, the first may go. */
-static void ids_go_on_when_the_first_copy_is_elsewhere(void **state)
+static void ids_go_on_when_the_first_copy_is_elsewhere(void **)
 {
     struct data_node *a = add_node("h1", 1, "d", "r", 10), *b = add_node("h2", 1, "d", "r", 10);
     struct volume_report r = {.id = 3, .version = 3, .size_bytes = 8};
     struct volume_layout *l;
 
-    (void)state;
     assert_int_equal(topology_report(&topology, a, &r), 0);
     l = layout("", "000");
     assert_int_equal(pick(l, 1)->id, 3);
@@ -724,12 +698,11 @@ static void ids_go_on_when_the_first_copy_is_elsewhere(void **state)
         assert_ptr_equal(pick(l, now_ms)->replicas[0].node, b);
 }
 
-static void a_loading_server_may_name_what_it_says(void **state)
+static void a_loading_server_may_name_what_it_says(void **)
 {
     struct data_node *n = add_node("h1", 1, "d", "r", 10);
     char none[] = "", photos[] = "photos", x[] = "x", *names[] = {none, photos, x};
 
-    (void)state;
     assert_false(data_node_may_name(n, ""));
     n->loading = true;
     assert_true(data_node_may_name(n, "anything")); /* one that does not say */
@@ -746,12 +719,11 @@ static void a_loading_server_may_name_what_it_says(void **state)
     assert_true(data_node_may_name(n, "photo"));
 }
 
-static void some_slots_are_kept_for_others(void **state)
+static void some_slots_are_kept_for_others(void **)
 {
     struct data_node *n = add_node("h1", 1, "d", "r", 0);
     static const uint64_t row[][3] = {{0, 0, 0}, {1, 0, 0}, {2, 0, 1}, {8, 0, 4}, {8, 3, 4}, {8, 6, 2}, {8, 8, 0}, {100, 0, 4}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(row); i++) {
         struct topology_sums sums;
 
@@ -764,14 +736,13 @@ static void some_slots_are_kept_for_others(void **state)
 }
 
 /* A collection that many write to gets a volume on each disk, unless the operator has said how many there should be. */
-static void demand_is_spread_over_disks(void **state)
+static void demand_is_spread_over_disks(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct data_node *a = add_node("h1", 1, "d", "r", 10);
     char uuids[3][DATA_NODE_UUID_BYTES + 1];
     struct volume_layout *l;
 
-    (void)state;
     assert_int_equal(report(a, 1, "c", "000", 8, false), 0);
     l = layout("c", "000");
     for (uint32_t i = 0; i + 1 < LAYOUT_BUSY_IDS; i++)
@@ -796,12 +767,11 @@ static void demand_is_spread_over_disks(void **state)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 /* A new leader finishes a volume without knowing on which types it was placed. */
-static void a_replica_takes_another_disk_type_when_its_own_has_no_slot(void **state)
+static void a_replica_takes_another_disk_type_when_its_own_has_no_slot(void **)
 {
     struct data_node *n = add_node("h1", 1, "d", "r", 3);
     uint8_t ssd = disk_types_add(&topology.disk_types, "ssd"), nvme = disk_types_add(&topology.disk_types, "nvme");
 
-    (void)state;
     data_node_share(n, ssd)->max_volumes = 2;
     assert_int_equal(data_node_pick_disk_type(n, DISK_TYPE_HDD), DISK_TYPE_HDD);
     assert_int_equal(data_node_pick_disk_type(n, DISK_TYPE_ANY), ssd);

@@ -17,9 +17,8 @@
 static uint64_t now_ms;
 static struct gateway_links links;
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     now_ms = 1000000;
     memset(&links, 0, sizeof links);
     return 0;
@@ -47,23 +46,21 @@ static uint64_t fail_once(struct hold_down *h)
     return out_ms;
 }
 
-static void test_the_time_doubles_with_each_relapse(void **state)
+static void test_the_time_doubles_with_each_relapse(void **)
 {
     static const uint64_t expected_ms[] = {0, 10000, 20000, 40000, 40000};
     struct hold_down h = {0};
 
-    (void)state;
     for (size_t i = 0; i < sizeof expected_ms / sizeof *expected_ms; i++)
         assert_int_equal(fail_once(&h), expected_ms[i]);
     spend(&h, false, HOLD_DOWN_RELAPSE_MS);
     assert_int_equal(fail_once(&h), 0);
 }
 
-static void test_the_aftermath_of_an_outage_is_no_relapse(void **state)
+static void test_the_aftermath_of_an_outage_is_no_relapse(void **)
 {
     struct hold_down h = {0};
 
-    (void)state;
     spend(&h, true, 2000);
     spend(&h, false, 500);
     spend(&h, true, HOLD_DOWN_SETTLE_MS - 1000);
@@ -72,11 +69,10 @@ static void test_the_aftermath_of_an_outage_is_no_relapse(void **state)
     assert_int_equal(fail_once(&h), HOLD_DOWN_MIN_MS);
 }
 
-static void test_a_flapping_node_stays_out_and_returns_soon_after(void **state)
+static void test_a_flapping_node_stays_out_and_returns_soon_after(void **)
 {
     struct hold_down h = {0};
 
-    (void)state;
     assert_int_equal(fail_once(&h), 0);
     for (int round = 0; round < 100; round++) {
         spend(&h, true, 2000);
@@ -86,11 +82,10 @@ static void test_a_flapping_node_stays_out_and_returns_soon_after(void **state)
     assert_int_equal(fail_once(&h), HOLD_DOWN_MIN_MS);
 }
 
-static void test_an_early_end_keeps_the_history(void **state)
+static void test_an_early_end_keeps_the_history(void **)
 {
     struct hold_down h = {0};
 
-    (void)state;
     fail_once(&h);
     spend(&h, true, 1000);
     spend(&h, false, 1000);
@@ -165,9 +160,8 @@ static void test_who_is_faulty(void **state)
     }
 }
 
-static void test_a_verdict_lasts_as_long_as_the_reports(void **state)
+static void test_a_verdict_lasts_as_long_as_the_reports(void **)
 {
-    (void)state;
     assert_string_equal(after(3, 3, "ac bc c"), "c");
     assert_string_equal(after(60, 3, "ac bc"), "c");
     assert_string_equal(after(1, 3, "a b"), "");
@@ -178,17 +172,15 @@ static void test_a_verdict_lasts_as_long_as_the_reports(void **state)
     assert_int_equal(links.count, 0);
 }
 
-static void test_a_verdict_outlasts_the_end_of_a_witness(void **state)
+static void test_a_verdict_outlasts_the_end_of_a_witness(void **)
 {
-    (void)state;
     assert_string_equal(after(3, 3, "ac bc c"), "c");
     assert_string_equal(after(60, 3, "ac"), "c");
     assert_string_equal(after(1, 3, "a"), "");
 }
 
-static void test_a_gateway_that_has_ended_forwards_no_calls(void **state)
+static void test_a_gateway_that_has_ended_forwards_no_calls(void **)
 {
-    (void)state;
     links.census[SERVICE_S3] = (struct gateway_census){.running = 3, .ended = 1};
     assert_string_equal(after(4, 3, "ac c"), "");
     links.census[SERVICE_S3].running = 2;
@@ -196,18 +188,16 @@ static void test_a_gateway_that_has_ended_forwards_no_calls(void **state)
 }
 
 /* The gateways forget one another when the holder of partition 0 cannot be reached. */
-static void test_one_complaint_is_not_enough_when_the_lists_have_shrunk(void **state)
+static void test_one_complaint_is_not_enough_when_the_lists_have_shrunk(void **)
 {
-    (void)state;
     after(1, 3, "a b c");
     assert_string_equal(after(20, 2, "ab b"), "");
 }
 
-static void test_bad_reports_change_nothing(void **state)
+static void test_bad_reports_change_nothing(void **)
 {
     char form[128];
 
-    (void)state;
     assert_int_equal(send_form("service=s3&address=a:1&peer0=b:1,c:1"), DFS_EINVAL);
     assert_int_equal(send_form("service=s3&address=a:1&peer0=b:1&peer0.fault=x"), DFS_EINVAL);
     assert_int_equal(send_form("service=s3&peer0=b:1"), DFS_EINVAL);

@@ -20,15 +20,13 @@ static struct topology topology;
 static struct loop *loop;
 static const struct placement_filter anywhere;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return topology_init(&topology, LIMIT);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     topology_release(&topology);
     return 0;
 }
@@ -75,12 +73,11 @@ static uint32_t hand_out(struct volume_layout *l, uint32_t max, uint64_t each)
 
 /* ---- the estimate ---- */
 
-static void ids_are_valued_by_what_arrives(void **state)
+static void ids_are_valued_by_what_arrives(void **)
 {
     struct volume_room r = {0};
     struct room_sizes s = {0};
 
-    (void)state;
     volume_room_hand_out(&r, &s, 1000, 0);
     assert_int_equal(volume_room_expected(&r, &s), 1000 * ROOM_EXPECTED_BYTES);
     volume_room_arrived(&r, &s, 900, 900 * 100000ull);
@@ -96,12 +93,11 @@ static void ids_are_valued_by_what_arrives(void **state)
     assert_int_equal(room_each_bytes(&s), 2000);
 }
 
-static void told_sizes_count_as_told(void **state)
+static void told_sizes_count_as_told(void **)
 {
     struct volume_room r = {0};
     struct room_sizes s = {0};
 
-    (void)state;
     volume_room_hand_out(&r, &s, 10, 1000000);
     volume_room_hand_out(&r, &s, 30, 0);
     assert_int_equal(volume_room_expected(&r, &s), 10 * 1000000 + 30 * ROOM_EXPECTED_BYTES);
@@ -109,12 +105,11 @@ static void told_sizes_count_as_told(void **state)
     assert_int_equal(volume_room_expected(&r, &s), 5 * 1000000 + 15 * 5000);
 }
 
-static void ids_never_used_do_not_count_for_ever(void **state)
+static void ids_never_used_do_not_count_for_ever(void **)
 {
     struct volume_room r = {0};
     struct room_sizes s = {0};
 
-    (void)state;
     volume_room_hand_out(&r, &s, 1024, 0);
     volume_room_decay(&r);
     assert_int_equal(volume_room_expected(&r, &s), 1024 * ROOM_EXPECTED_BYTES); /* they may be a moment old */
@@ -127,9 +122,8 @@ static void ids_never_used_do_not_count_for_ever(void **state)
     assert_int_equal(volume_room_doubt(&r, &s, LIMIT), 0);
 }
 
-static void sums_do_not_wrap(void **state)
+static void sums_do_not_wrap(void **)
 {
-    (void)state;
     for (int round = 0; round < 20000; round++) {
         struct volume_room r = {0};
         struct room_sizes s = {0};
@@ -159,11 +153,10 @@ static void sums_do_not_wrap(void **state)
 
 /* ---- holding back ---- */
 
-static void no_id_is_handed_out_that_would_come_too_late(void **state)
+static void no_id_is_handed_out_that_would_come_too_late(void **)
 {
     static const uint64_t sizes[] = {1000, 100000, 1000000};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         uint64_t each = sizes[i], files = LIMIT * 3 / 4 / each;
         struct data_node *a;
@@ -190,11 +183,10 @@ static void no_id_is_handed_out_that_would_come_too_late(void **state)
     }
 }
 
-static void the_first_ids_may_be_large(void **state)
+static void the_first_ids_may_be_large(void **)
 {
     struct volume_layout *l;
 
-    (void)state;
     l = report(add_node(1, "r"), 1, 1, 8, 0, 0);
     assert_in_range(hand_out(l, 1000, 0), 48, ROOM_FIRST_IDS);
     /* That doubt costs one more volume, not one for each lot. */
@@ -206,12 +198,11 @@ static void the_first_ids_may_be_large(void **state)
     assert_int_equal(volume_layout_pick_roomy(l, &anywhere, 1, 0, 1 + LAYOUT_RUN_MS)->id, 1);
 }
 
-static void a_lot_goes_where_all_of_it_fits(void **state)
+static void a_lot_goes_where_all_of_it_fits(void **)
 {
     struct data_node *a = add_node(1, "r");
     struct volume_layout *l = report(a, 1, 1, LIMIT / 2, LIMIT / 2 / 10000, 0);
 
-    (void)state;
     assert_null(volume_layout_pick_roomy(l, &anywhere, 3200, 0, 1)); /* 32 MB: half the limit is left */
     assert_int_equal(volume_layout_pick_roomy(l, &anywhere, 2000, 0, 1)->id, 1);
     report(a, 2, 1, 8, 0, 1);
@@ -223,12 +214,11 @@ static void a_lot_goes_where_all_of_it_fits(void **state)
     assert_null(volume_layout_pick_roomy(l, &anywhere, UINT64_MAX, 0, 1)); /* a second such lot: no empty one is left */
 }
 
-static void each_location_is_held_back_for_itself(void **state)
+static void each_location_is_held_back_for_itself(void **)
 {
     struct data_node *a = add_node(1, "r");
     struct volume_layout *l = NULL;
 
-    (void)state;
     for (uint32_t id = 1; id <= 3; id++)
         l = report(a, id, 1, LIMIT - 2 * STEP, (LIMIT - 2 * STEP) / 100000, id);
     assert_in_range(hand_out(l, 1000, 0), 3 * STEP / 100000, 3 * STEP / 100000 + 3);
@@ -236,12 +226,11 @@ static void each_location_is_held_back_for_itself(void **state)
     assert_int_equal(volume_layout_pick_roomy(l, &anywhere, 1, 0, 1)->id, 2);
 }
 
-static void copies_report_the_same_ids(void **state)
+static void copies_report_the_same_ids(void **)
 {
     struct data_node *a = add_node(1, "r"), *b = add_node(2, "r");
     struct volume_layout *l;
 
-    (void)state;
     report(a, 1, 2, 8, 0, 0);
     l = report(b, 1, 2, 8, 0, 0);
     assert_int_equal(hand_out(l, 40, 0), 40);
@@ -260,13 +249,12 @@ static void copies_report_the_same_ids(void **state)
     assert_int_equal(expected(1), 2 * 1000);
 }
 
-static void a_wrong_estimate_does_not_eat_all_slots(void **state)
+static void a_wrong_estimate_does_not_eat_all_slots(void **)
 {
     struct data_node *a = add_node(1, "r");
     struct volume_layout *l = report(a, 1, 1, STEP * 8, 8, 0);
     uint32_t grown = 1;
 
-    (void)state;
     /* Files of 4 MB until now; from here on small ones, of which no report tells. */
     while (grown < 50 && (hand_out(l, 100000, 0), volume_layout_need(l, &anywhere) != LAYOUT_NEEDS_NONE))
         report(a, ++grown, 1, 8, 0, 0);
@@ -279,12 +267,11 @@ static void a_wrong_estimate_does_not_eat_all_slots(void **state)
     assert_int_equal(volume_layout_need(l, &anywhere), LAYOUT_NEEDS_SOON);
 }
 
-static void who_takes_a_full_one_takes_one_that_may_not_be(void **state)
+static void who_takes_a_full_one_takes_one_that_may_not_be(void **)
 {
     struct data_node *a = add_node(1, "r");
     struct volume_layout *l;
 
-    (void)state;
     report(a, 1, 1, LIMIT - 100, 1000, 1);
     l = report(a, 2, 1, 8, 0, 2);
     assert_int_not_equal(hand_out(l, 1000000, 100000), 0);
@@ -292,13 +279,12 @@ static void who_takes_a_full_one_takes_one_that_may_not_be(void **state)
         assert_int_equal(volume_layout_pick(l, &anywhere, 1, 100000, now_ms)->id, 2);
 }
 
-static void places_are_crowded_each_for_itself(void **state)
+static void places_are_crowded_each_for_itself(void **)
 {
     struct data_node *a = add_node(1, "r1"), *b = add_node(2, "r2");
     struct placement_filter r1 = {.rack = BYTES_LIT("r1")}, r2 = {.rack = BYTES_LIT("r2")}, r3 = {.rack = BYTES_LIT("r3")};
     struct volume_layout *l;
 
-    (void)state;
     report(a, 1, 1, LIMIT - 1, 1000, 0);
     l = report(b, 2, 1, LIMIT / 2, 1000, 0);
     assert_true(volume_layout_crowded(l, &r1));
@@ -317,7 +303,7 @@ static void places_are_crowded_each_for_itself(void **state)
 
 /* ---- growing ---- */
 
-static void hope_ends_where_nothing_can_be_placed(void **state)
+static void hope_ends_where_nothing_can_be_placed(void **)
 {
     struct jobs jobs = {0};
     struct grower g = {.loop = loop, .topology = &topology, .jobs = &jobs, .step = 1};
@@ -326,7 +312,6 @@ static void hope_ends_where_nothing_can_be_placed(void **state)
     uint64_t now_ms = loop_now_ms(loop);
     char reason[1024];
 
-    (void)state;
     jobs_init(&jobs, loop, &topology);
     r.layout = l;
     assert_true(volume_growth_hopeful(l, &anywhere, now_ms));
@@ -343,7 +328,7 @@ static void hope_ends_where_nothing_can_be_placed(void **state)
     jobs_release(&jobs);
 }
 
-static void a_node_in_maintenance_gets_nothing_new(void **state)
+static void a_node_in_maintenance_gets_nothing_new(void **)
 {
     struct grower g = {.loop = loop, .topology = &topology};
     struct data_node *a = add_node(1, "r"), *b = add_node(2, "r"), *c = add_node(3, "r"), *out[GROWTH_REPLICAS_MAX];
@@ -352,7 +337,6 @@ static void a_node_in_maintenance_gets_nothing_new(void **state)
     char reason[1024];
     uint32_t count;
 
-    (void)state;
     report(a, 1, 1, 8, 0, 0);
     l = report(b, 2, 1, 8, 0, 0);
     report(a, 3, 2, 8, 0, 0);

@@ -1,11 +1,10 @@
 /* needle/bytes.h: views, big-endian numbers at any address, the grid of eight. */
 #include "needle_test.h"
 
-static void numbers(void **state)
+static void numbers(void **)
 {
     uint8_t b[16];
 
-    (void)state;
     for (size_t at = 0; at < 8; at++) {
         be16_put(b + at, 0x0102);
         assert_memory_equal(b + at, "\x01\x02", 2);
@@ -19,9 +18,8 @@ static void numbers(void **state)
     }
 }
 
-static void views(void **state)
+static void views(void **)
 {
-    (void)state;
     assert_true(bytes_eq(BYTES_NONE, bytes_of("x", 0)));
     assert_true(bytes_eq(BYTES_LIT("ab"), bytes_str("ab")));
     assert_false(bytes_eq(BYTES_LIT("ab"), BYTES_LIT("abc")));
@@ -32,9 +30,8 @@ static void views(void **state)
     assert_int_equal(bytes_skip_bom(BYTES_LIT("\xef\xbb\xbf")).n + bytes_skip_bom(BYTES_NONE).n, 0);
 }
 
-static void grid(void **state)
+static void grid(void **)
 {
-    (void)state;
     assert_int_equal(align8_up(0), 0);
     assert_int_equal(align8_up(1), 8);
     assert_int_equal(align8_up(8), 8);

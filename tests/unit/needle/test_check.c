@@ -5,14 +5,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void failing_check_aborts_and_says_where(void **state)
+static void failing_check_aborts_and_says_where(void **)
 {
     char text[512] = "";
     int fds[2], status;
     ssize_t n;
     pid_t pid;
 
-    (void)state;
     assert_int_equal(pipe(fds), 0);
     pid = fork();
     if (pid == 0) {
@@ -32,11 +31,10 @@ static void failing_check_aborts_and_says_where(void **state)
     assert_non_null(strstr(text, "check failed: 1 + 1 == 3"));
 }
 
-static void passing_check_evaluates_once(void **state)
+static void passing_check_evaluates_once(void **)
 {
     int n = 0;
 
-    (void)state;
     CHECK(++n == 1);
     assert_int_equal(n, 1);
 }

@@ -10,7 +10,7 @@
 
 #include "needle/err.h"
 
-static void names_as_text(void **state)
+static void names_as_text(void **)
 {
     static const struct {
         const char *name, *text;
@@ -33,7 +33,6 @@ static void names_as_text(void **state)
     };
     char text[COLLECTION_NAME_MAX + 1], again[COLLECTION_NAME_MAX + 1];
 
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof *good; i++) {
         assert_int_equal(collection_name_text(bytes_str(good[i].name), text), 0);
         assert_string_equal(text, good[i].text);
@@ -44,11 +43,10 @@ static void names_as_text(void **state)
     assert_false(collection_name_is(bytes_str("photo"), "photos"));
 }
 
-static void names_that_no_file_can_have(void **state)
+static void names_that_no_file_can_have(void **)
 {
     char longest[COLLECTION_NAME_MAX + 1], text[COLLECTION_NAME_MAX + 1] = "untouched";
 
-    (void)state;
     assert_int_equal(collection_name_text(bytes_str("a/b"), text), DFS_EINVAL);
     assert_int_equal(collection_name_text(bytes_of("a\0b", 3), text), DFS_EINVAL);
     memset(longest, 'c', sizeof longest);

@@ -17,11 +17,10 @@ static uint32_t crc_by_bits(uint32_t crc, const uint8_t *p, size_t n)
     return ~crc;
 }
 
-static void known_values(void **state)
+static void known_values(void **)
 {
     uint8_t bytes[1024];
 
-    (void)state;
     for (size_t i = 0; i < sizeof bytes; i++)
         bytes[i] = (uint8_t)i;
     assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
@@ -37,12 +36,11 @@ static void known_values(void **state)
     assert_int_equal(crc32c_mask(0xbb25a722), 0xf0c86123);
 }
 
-static void implementations_agree(void **state)
+static void implementations_agree(void **)
 {
     uint64_t seed = test_seed();
     uint8_t buf[5000];
 
-    (void)state;
     rnd_fill(&seed, buf, sizeof buf);
     for (size_t n = 0; n < 600; n++) {
         size_t at = rnd_below(&seed, 64);
@@ -57,12 +55,11 @@ static void implementations_agree(void **state)
     }
 }
 
-static void pieces_and_combination(void **state)
+static void pieces_and_combination(void **)
 {
     uint64_t seed = test_seed();
     uint8_t buf[3000], zeros[3000] = {0};
 
-    (void)state;
     rnd_fill(&seed, buf, sizeof buf);
     for (int i = 0; i < 500; i++) {
         size_t n = rnd_below(&seed, sizeof buf), cut = rnd_below(&seed, n + 1);
@@ -74,11 +71,10 @@ static void pieces_and_combination(void **state)
     assert_int_equal(crc32c_zeros(crc32c_zeros(5, (uint64_t)1 << 40), 77), crc32c_zeros(5, ((uint64_t)1 << 40) + 77));
 }
 
-static void masks_round_trip(void **state)
+static void masks_round_trip(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 10000; i++) {
         uint32_t crc = (uint32_t)rnd(&seed);
         assert_int_equal(crc32c_unmask(crc32c_mask(crc)), crc);
@@ -89,12 +85,11 @@ static void masks_round_trip(void **state)
 }
 
 /* The vector code must not look behind the last byte: put it against a page that cannot be read. */
-static void stays_inside_its_bytes(void **state)
+static void stays_inside_its_bytes(void **)
 {
     size_t page = (size_t)sysconf(_SC_PAGESIZE);
     uint8_t *p = mmap(NULL, 3 * page, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
-    (void)state;
     assert_true(p != MAP_FAILED);
     assert_int_equal(mprotect(p + page, page, PROT_READ | PROT_WRITE), 0);
     memset(p + page, 0xa5, page);
@@ -105,12 +100,11 @@ static void stays_inside_its_bytes(void **state)
     munmap(p, 3 * page);
 }
 
-static void streams_agree_with_single_runs(void **state)
+static void streams_agree_with_single_runs(void **)
 {
     static char data[CRC_STREAMS * 1100 + 1];
     uint64_t seed = 5;
 
-    (void)state;
     for (size_t i = 0; i < sizeof data; i++)
         data[i] = (char)rnd(&seed);
     for (size_t n = 0; n <= 1100; n++) {

@@ -48,11 +48,10 @@ static void check_loss(struct erasure_code code, const struct shards *whole, uin
         fail_msg("%u+%u does not restore the shards %#x", code.data, code.parity, lost);
 }
 
-static void test_every_loss_up_to_10_plus_4(void **state)
+static void test_every_loss_up_to_10_plus_4(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t k = 2; k <= 10; k++)
         for (uint8_t m = 1; m <= 4; m++) {
             struct erasure_code code = {k, m};
@@ -63,11 +62,10 @@ static void test_every_loss_up_to_10_plus_4(void **state)
         }
 }
 
-static void test_random_losses_of_all_codes(void **state)
+static void test_random_losses_of_all_codes(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (unsigned k = 2; k < ERASURE_SHARDS_MAX; k++)
         for (unsigned m = 1; k + m <= ERASURE_SHARDS_MAX; m++) {
             struct erasure_code code = {(uint8_t)k, (uint8_t)m};
@@ -83,24 +81,22 @@ static void test_random_losses_of_all_codes(void **state)
         }
 }
 
-static void test_only_wanted_shards_are_written(void **state)
+static void test_only_wanted_shards_are_written(void **)
 {
     struct erasure_coder coder;
 
-    (void)state;
     assert_int_equal(erasure_coder_init(&coder, (struct erasure_code){2, 3}, 0x1c, 0x05), 0);
     assert_int_equal(coder.sources, 0x0c);
     assert_int_equal(coder.targets, 0x01);
 }
 
 /* The file has the same range of each of the 14 shard files that SeaweedFS 4.48 made of a volume with random files. */
-static void test_parity_is_that_of_seaweedfs(void **state)
+static void test_parity_is_that_of_seaweedfs(void **)
 {
     struct bytes file = read_file("tests/fixtures/seaweedfs_stripe.bin");
     struct erasure_coder coder;
     struct shards s = {0};
 
-    (void)state;
     assert_int_equal(file.n, 14 * BYTES);
     memcpy(s.bytes, file.p, 10 * BYTES);
     erasure_coder_init_parity(&coder, (struct erasure_code){10, 4});
@@ -109,13 +105,12 @@ static void test_parity_is_that_of_seaweedfs(void **state)
     free((void *)file.p);
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
     static const uint64_t good[][2] = {{2, 1}, {4, 2}, {10, 4}, {23, 1}, {2, 22}};
     static const uint64_t bad[][2] = {{1, 1}, {4, 0}, {24, 1}, {2, 23}, {260, 2}, {4, UINT64_MAX - 1}};
     struct erasure_code code;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(good); i++) {
         assert_int_equal(erasure_code_make(good[i][0], good[i][1], &code), 0);
         assert_true(code.data == good[i][0] && code.parity == good[i][1]);

@@ -3,9 +3,8 @@
 
 #include <errno.h>
 
-static void table(void **state)
+static void table(void **)
 {
-    (void)state;
 #define X(name, value, text, retryable)                     \
     assert_string_equal(dfs_err_name(name), #name);         \
     assert_string_equal(dfs_err_text(value), text);         \
@@ -14,11 +13,10 @@ static void table(void **state)
 #undef X
 }
 
-static void codes_are_dense_and_texts_plain(void **state)
+static void codes_are_dense_and_texts_plain(void **)
 {
     int expected = 0;
 
-    (void)state;
 #define X(name, value, text, retryable)                                                    \
     assert_int_equal(value, expected--);                                                   \
     assert_true(strlen(text) > 1 && (text)[0] >= 'a' && (text)[0] <= 'z');                 \
@@ -27,11 +25,10 @@ static void codes_are_dense_and_texts_plain(void **state)
 #undef X
 }
 
-static void unknown_values(void **state)
+static void unknown_values(void **)
 {
     static const int values[] = {1, 2, -30, -31, -1000, INT32_MAX, INT32_MIN};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(values); i++) {
         assert_string_equal(dfs_err_name(values[i]), "DFS_E?");
         assert_string_equal(dfs_err_text(values[i]), "unknown error");
@@ -39,7 +36,7 @@ static void unknown_values(void **state)
     }
 }
 
-static void from_errno(void **state)
+static void from_errno(void **)
 {
     static const struct {
         int err, rc;
@@ -52,7 +49,6 @@ static void from_errno(void **state)
         {ENFILE, DFS_ENOFILES},  {ENOBUFS, DFS_ENOMEM},     {0, DFS_EIO},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         assert_int_equal(dfs_err_from_errno(rows[i].err), rows[i].rc);
     for (int e = -2; e < 300; e++)

@@ -25,7 +25,7 @@ static int parse_path_exact(const char *path, struct fid_path *out, char **keep)
     return fid_parse_path(bytes_of(*keep, n), out);
 }
 
-static void good_ids(void **state)
+static void good_ids(void **)
 {
     static const struct {
         const char *text;
@@ -45,7 +45,6 @@ static void good_ids(void **state)
     };
     struct fid fid;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         assert_int_equal(parse_exact(rows[i].text, &fid), 0);
         assert_int_equal(fid.volume_id, rows[i].fid.volume_id);
@@ -54,7 +53,7 @@ static void good_ids(void **state)
     }
 }
 
-static void bad_ids(void **state)
+static void bad_ids(void **)
 {
     static const char *const rows[] = {
         "", ",", "3", "3,", ",01637037d6", "3,637037d6", "3,0000000000000000001637037d6", "3,01637037dg",
@@ -66,7 +65,6 @@ static void bad_ids(void **state)
     };
     struct fid fid = {99, 98, 97};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         if (parse_exact(rows[i], &fid) != DFS_EINVAL)
             fail_msg("'%s' was taken for a file id", rows[i]);
@@ -74,16 +72,15 @@ static void bad_ids(void **state)
     }
 }
 
-static void zero_bytes_are_no_text(void **state)
+static void zero_bytes_are_no_text(void **)
 {
     struct fid fid;
 
-    (void)state;
     assert_int_equal(fid_parse(bytes_of("3,01637037d6\0", 13), &fid), DFS_EINVAL);
     assert_int_equal(fid_parse(bytes_of("3\0,01637037d6", 13), &fid), DFS_EINVAL);
 }
 
-static void paths(void **state)
+static void paths(void **)
 {
     static const struct {
         const char *path;
@@ -136,7 +133,6 @@ static void paths(void **state)
         {"/3,ffffffffffffffff00000000_1", 0, "", ""},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct fid_path fp;
         char *keep;
@@ -154,11 +150,10 @@ static void paths(void **state)
     }
 }
 
-static void format_known(void **state)
+static void format_known(void **)
 {
     char text[FID_TEXT_MAX];
 
-    (void)state;
     assert_int_equal(fid_format(&(struct fid){3, 0x637037d6, 1}, text), 12);
     assert_string_equal(text, "3,01637037d6");
     fid_format(&(struct fid){3, 0x00000001, 0x0100}, text);
@@ -169,11 +164,10 @@ static void format_known(void **state)
     assert_string_equal(text, "3,0abc0000000d");
 }
 
-static void round_trip(void **state)
+static void round_trip(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 20000; i++) {
         struct fid in = {(uint32_t)rnd(&seed) | 1, (uint32_t)rnd(&seed), rnd(&seed) >> rnd_below(&seed, 64)}, out;
         char text[FID_TEXT_MAX];
@@ -185,11 +179,10 @@ static void round_trip(void **state)
     }
 }
 
-static void cookies(void **state)
+static void cookies(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     assert_true(cookie_eq(0, 0));
     assert_true(cookie_eq(UINT32_MAX, UINT32_MAX));
     assert_false(cookie_eq(0, UINT32_MAX));

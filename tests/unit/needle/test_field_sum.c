@@ -74,18 +74,16 @@ static void check_every_bit(struct record r)
 }
 
 /* The cookies are enough for sums that would begin with f1. */
-static void every_flipped_bit_is_noticed(void **state)
+static void every_flipped_bit_is_noticed(void **)
 {
-    (void)state;
     for (uint8_t version = NEEDLE_V1; version <= NEEDLE_V3; version++)
         for (uint32_t data_bytes = 1; data_bytes <= NEEDLE_ALIGN; data_bytes++)
             for (uint32_t cookie = 1; cookie <= 300; cookie++)
                 check_every_bit(encode(version, file_of(cookie), data_bytes));
 }
 
-static void marked_files_keep_their_padding(void **state)
+static void marked_files_keep_their_padding(void **)
 {
-    (void)state;
     for (uint32_t data_bytes = 0; data_bytes <= NEEDLE_ALIGN; data_bytes++) {
         struct record r = encode(NEEDLE_V3, file_of(data_bytes == 0 ? 7 : 0), data_bytes);
         struct needle n = decode(&r);
@@ -95,18 +93,16 @@ static void marked_files_keep_their_padding(void **state)
 }
 
 /* Earlier releases write zeros, and SeaweedFS the size and then zeros. */
-static void older_paddings_have_no_sum(void **state)
+static void older_paddings_have_no_sum(void **)
 {
-    (void)state;
     for (size_t n = 1; n <= NEEDLE_ALIGN; n++) {
         assert_int_equal(field_sum_get(bytes_of("\0\0\0\0\0\0\0\0", n)), 0);
         assert_int_equal(field_sum_get(bytes_of("\x7f\xff\xff\xff\0\0\0\0", n)), 0);
     }
 }
 
-static void a_variant_has_the_sum_of_its_record(void **state)
+static void a_variant_has_the_sum_of_its_record(void **)
 {
-    (void)state;
     for (uint8_t version = NEEDLE_V1; version <= NEEDLE_V3; version++)
         for (uint32_t data_bytes = 1; data_bytes <= NEEDLE_ALIGN; data_bytes++) {
             struct needle changed = file_of(0x9a3c0001);
@@ -121,11 +117,10 @@ static void a_variant_has_the_sum_of_its_record(void **state)
         }
 }
 
-static void a_renewed_padding_fits_the_changed_record(void **state)
+static void a_renewed_padding_fits_the_changed_record(void **)
 {
     struct record r = encode(NEEDLE_V3, file_of(7), 5), wanted = encode(NEEDLE_V3, file_of(6), 5);
 
-    (void)state;
     be32_put(r.bytes, 6);
     assert_true(decode(&r).sum_differs);
     needle_renew_padding(NEEDLE_V3, r.bytes, r.end);

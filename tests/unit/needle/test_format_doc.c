@@ -70,11 +70,10 @@ static const struct expected volumes[] = {
     {"dat v2", "idx v2 4", NEEDLE_V2, 4, 0xc5f61f6b, 0x0b, 0x3f, 36, 0x44606d7d, 0x0f, 0x6b0daea9, 0, 0, 0x60},
 };
 
-static void dats_decode(void **state)
+static void dats_decode(void **)
 {
     char *page = page_text();
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(volumes); i++) {
         const struct expected *e = &volumes[i];
         uint8_t dat[DUMP_MAX];
@@ -114,11 +113,10 @@ static void dats_decode(void **state)
     free(page);
 }
 
-static void indexes_decode(void **state)
+static void indexes_decode(void **)
 {
     char *page = page_text();
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(volumes); i++) {
         const struct expected *e = &volumes[i];
         uint8_t dat[DUMP_MAX], idx[DUMP_MAX];
@@ -139,11 +137,10 @@ static void indexes_decode(void **state)
 }
 
 /* Numbers that the text states. */
-static void figures_hold(void **state)
+static void figures_hold(void **)
 {
     char *page = page_text();
 
-    (void)state;
     assert_non_null(strstr(page, "the CRC is e3069283, and the masked form is\nc78ab0e5"));
     assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
     assert_int_equal(crc32c_mask(0xe3069283), 0xc78ab0e5);

@@ -124,19 +124,17 @@ static void records_of(const struct golden *g)
     free_bytes(wanted);
 }
 
-static void records(void **state)
+static void records(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(goldens); i++)
         records_of(&goldens[i]);
 }
 
 /* Every good record encodes to the bytes that SeaweedFS wrote, but for the padding, which is theirs to choose. */
-static void records_encode_back(void **state)
+static void records_encode_back(void **)
 {
     static uint8_t out[1 << 20];
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(goldens); i++) {
         struct bytes dat = golden_file(goldens[i].path, ".dat");
         uint8_t version = goldens[i].version;
@@ -162,9 +160,8 @@ static void records_encode_back(void **state)
 }
 
 /* The rows point at records of the same key and size. */
-static void indexes_agree(void **state)
+static void indexes_agree(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(goldens); i++) {
         const struct golden *g = &goldens[i];
         struct bytes dat = golden_file(g->path, ".dat"), idx = golden_file(g->path, ".idx");
@@ -192,11 +189,10 @@ static void indexes_agree(void **state)
 }
 
 /* The reading rule for records of Size 0, tried without the index, gives what the index says. */
-static void empties_are_told_from_tombstones(void **state)
+static void empties_are_told_from_tombstones(void **)
 {
     unsigned tombstones = 0, empties = 0;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(goldens); i++) {
         const struct golden *g = &goldens[i];
         struct bytes dat = golden_file(g->path, ".dat"), idx = golden_file(g->path, ".idx");

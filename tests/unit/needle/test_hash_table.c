@@ -69,9 +69,8 @@ static void assert_contents(void)
         assert_matches(hash_of(i));
 }
 
-static void entries_survive_growth_and_removals(void **state)
+static void entries_survive_growth_and_removals(void **)
 {
-    (void)state;
     assert_contents();
     for (uint32_t i = 0; i < ENTRIES; i++) {
         insert(i, hash_of(i));
@@ -89,13 +88,12 @@ static void entries_survive_growth_and_removals(void **state)
     assert_int_equal(hash_table_bytes(&table), 0);
 }
 
-static void a_search_goes_on_while_the_table_grows(void **state)
+static void a_search_goes_on_while_the_table_grows(void **)
 {
     const uint32_t matches = 4;
     uint32_t expected = matches, next = 0;
     const struct entry *e;
 
-    (void)state;
     while (next < matches)
         insert(next++, 7);
     HASH_FOREACH_MATCH (e, &table, 7, link) {

@@ -3,7 +3,7 @@
 
 #include "needle/idx.h"
 
-static void golden_rows(void **state)
+static void golden_rows(void **)
 {
     static const struct {
         unsigned width;
@@ -22,7 +22,6 @@ static void golden_rows(void **state)
         {4, "0000000000000001 ffffffff 7fffffff", {1, {UINT32_MAX}, 0x7fffffff}, false},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         uint8_t in[IDX_ROW_BYTES_MAX], out[IDX_ROW_BYTES_MAX] = {0};
         struct idx_row row;
@@ -38,11 +37,10 @@ static void golden_rows(void **state)
 }
 
 /* A row of five-byte offsets is written and read whole on both sides of each border where a byte more is needed. */
-static void borders_of_the_offset(void **state)
+static void borders_of_the_offset(void **)
 {
     static const uint64_t borders[] = {1ull << 24, 1ull << 29, 1ull << 32, 1ull << 35, 1ull << 37, 1ull << 40};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(borders); i++) {
         for (int side = -1; side <= 1; side++) {
             uint64_t at = borders[i] + (uint64_t)(int64_t)(8 * side);
@@ -56,11 +54,10 @@ static void borders_of_the_offset(void **state)
     }
 }
 
-static void round_trip(void **state)
+static void round_trip(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 20000; i++) {
         unsigned width = 4 + (unsigned)(i & 1);
         struct idx_row in = {rnd(&seed), {rnd(&seed) >> (64 - 8 * width)}, (uint32_t)rnd(&seed)}, out;
@@ -113,12 +110,11 @@ static int by_key(const void *a, const void *b)
 }
 
 /* Whole indexes, key-sorted ones, torn ends, stale rows, records without a row: right or "cannot tell", never wrong. */
-static void guesses_are_never_wrong(void **state)
+static void guesses_are_never_wrong(void **)
 {
     uint64_t seed = test_seed();
     unsigned unknown[2] = {0, 0}, total[2] = {0, 0};
 
-    (void)state;
     for (int i = 0; i < 20000; i++) {
         uint8_t version = (uint8_t)(1 + rnd_below(&seed, 3));
         unsigned width = 4 + (unsigned)rnd_below(&seed, 2), guess;
@@ -151,12 +147,11 @@ static void guesses_are_never_wrong(void **state)
     assert_true(unknown[0] * 3 < total[0]);
 }
 
-static void nothing_to_go_by(void **state)
+static void nothing_to_go_by(void **)
 {
     uint8_t zeros[17 * 16] = {0};
     uint8_t tombstones[16 * 17];
 
-    (void)state;
     assert_int_equal(idx_guess_width(BYTES_NONE, 3, 8), 0);
     assert_int_equal(idx_guess_width(BYTES_NONE, 3, 1000000), 0);
     assert_int_equal(idx_guess_width(bytes_of(zeros, 5), 3, 1000), 0);
@@ -166,7 +161,7 @@ static void nothing_to_go_by(void **state)
     assert_int_equal(idx_guess_width(bytes_of(tombstones, sizeof tombstones), 3, 1000), 0);
 }
 
-static void golden_indexes(void **state)
+static void golden_indexes(void **)
 {
     static const struct {
         const char *idx, *dat;
@@ -178,7 +173,6 @@ static void golden_indexes(void **state)
         {"ttl-8y/7", "ttl-8y/7", 5},       {"flipped-byte/17", "flipped-byte/17", 5},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char path[200];
         struct bytes idx, dat;

@@ -5,7 +5,7 @@
 
 /* ---- golden ---- */
 
-static void golden_v3(void **state)
+static void golden_v3(void **)
 {
     uint8_t rec[128], tomb[NEEDLE_TOMBSTONE_MAX];
     size_t n = from_hex("bd7a017f 000000000000000d 00000027 0000000c 68656c6c6f20776f726c640a 0e 05 682e747874"
@@ -14,7 +14,6 @@ static void golden_v3(void **state)
     struct needle needle;
     struct bytes data;
 
-    (void)state;
     assert_int_equal(n, 0x50 - 0x08);
     assert_int_equal(needle_decode(NEEDLE_V3, bytes_of(rec, n), &needle, &data), 0);
     assert_int_equal(needle.cookie, 0xbd7a017f);
@@ -37,7 +36,7 @@ static void golden_v3(void **state)
     assert_memory_equal(rec, tomb, 32);
 }
 
-static void golden_v2(void **state)
+static void golden_v2(void **)
 {
     uint8_t rec[128], tomb[NEEDLE_TOMBSTONE_MAX];
     size_t n = from_hex("c5f61f6b 000000000000000b 0000003f"
@@ -47,7 +46,6 @@ static void golden_v2(void **state)
     struct needle needle;
     struct bytes data;
 
-    (void)state;
     assert_int_equal(n, 0x60 - 0x08);
     assert_int_equal(needle_record_bytes(NEEDLE_V2, 63), n);
     assert_int_equal(needle_decode(NEEDLE_V2, bytes_of(rec, n), &needle, &data), 0);
@@ -67,14 +65,13 @@ static void golden_v2(void **state)
     assert_memory_equal(rec, tomb, 24);
 }
 
-static void golden_benchmark_record(void **state)
+static void golden_benchmark_record(void **)
 {
     struct needle n = {.cookie = 1, .key = 1, .flags = 0x0e, .name = BYTES_LIT("."), .last_modified_s = 0x6b0daf35};
     char zeros[1080] = {0};
     uint8_t trail[NEEDLE_TRAILER_MAX], expected[32];
     size_t used;
 
-    (void)state;
     seal_needle(NEEDLE_V2, &n, bytes_of(zeros, sizeof zeros));
     assert_int_equal(n.body_bytes, 1093);
     assert_int_equal(n.checksum, 0xf0c86123);
@@ -83,7 +80,7 @@ static void golden_benchmark_record(void **state)
     assert_memory_equal(trail, expected, used);
 }
 
-static void record_sizes(void **state)
+static void record_sizes(void **)
 {
     static const struct {
         uint8_t version;
@@ -95,7 +92,6 @@ static void record_sizes(void **state)
         {2, NEEDLE_BODY_MAX, 0x80000018},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         assert_true(needle_record_bytes(rows[i].version, rows[i].body) == rows[i].record);
     assert_int_equal(needle_record_bytes_min(NEEDLE_V3), 32);
@@ -120,12 +116,11 @@ static void assert_same_needle(const struct needle *a, const struct needle *b)
     assert_true(a->ttl.count == b->ttl.count && a->ttl.unit == b->ttl.unit);
 }
 
-static void round_trip(void **state)
+static void round_trip(void **)
 {
     uint64_t seed = test_seed();
     uint8_t texts[NEEDLE_TRAILER_MAX];
 
-    (void)state;
     for (int i = 0; i < 3000; i++) {
         uint8_t version = (uint8_t)(1 + rnd_below(&seed, 3));
         struct needle in = random_needle(&seed, version, texts), out, split;
@@ -180,9 +175,8 @@ static uint8_t *full_record(uint8_t version, size_t *n)
     return rec;
 }
 
-static void every_cut(void **state)
+static void every_cut(void **)
 {
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         size_t whole;
         uint8_t *rec = full_record(version, &whole);
@@ -201,9 +195,8 @@ static void every_cut(void **state)
 }
 
 /* Whatever single byte is wrong: no crash, and what decodes and verifies has the right data. */
-static void every_flipped_byte(void **state)
+static void every_flipped_byte(void **)
 {
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         size_t whole;
         uint8_t *rec = full_record(version, &whole);
@@ -223,7 +216,7 @@ static void every_flipped_byte(void **state)
 }
 
 /* A body cut between two fields reads as far as it goes; cut inside a field it is corrupt. */
-static void bodies_that_end_early(void **state)
+static void bodies_that_end_early(void **)
 {
     static const size_t boundaries[] = {0, 1, 1 + 9, 1 + 9 + 11, 1 + 9 + 11 + 5, 1 + 9 + 11 + 5 + 2, 1 + 9 + 11 + 5 + 2 + 11};
     static const uint8_t flags_left[] = {0, 0, 0x02, 0x06, 0x0e, 0x1e, 0x3e};
@@ -231,7 +224,6 @@ static void bodies_that_end_early(void **state)
     uint8_t *rec = full_record(NEEDLE_V3, &whole);
     const size_t data_n = 42;
 
-    (void)state;
     for (size_t meta = 0; meta <= 39; meta++) {
         uint8_t *cut = must_alloc(whole);
         struct needle needle;
@@ -252,7 +244,7 @@ static void bodies_that_end_early(void **state)
     free(rec);
 }
 
-static void lengths_that_contradict(void **state)
+static void lengths_that_contradict(void **)
 {
     static const struct {
         uint32_t body, data;
@@ -269,7 +261,6 @@ static void lengths_that_contradict(void **state)
     uint8_t head[20] = {0};
     uint32_t data_bytes;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         be32_put(head + 12, rows[i].body);
         be32_put(head + 16, rows[i].data);
@@ -287,11 +278,10 @@ static void lengths_that_contradict(void **state)
     assert_int_equal(data_bytes, 0);
 }
 
-static void random_bytes(void **state)
+static void random_bytes(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 50000; i++) {
         size_t n = rnd_below(&seed, 200);
         uint8_t *p = must_alloc(n);
@@ -309,13 +299,12 @@ static void random_bytes(void **state)
     }
 }
 
-static void too_long_to_say(void **state)
+static void too_long_to_say(void **)
 {
     static char text[70000];
     struct needle n = {.data_bytes = 1, .flags = 0x22, .name = bytes_of(text, 255), .pairs = bytes_of(text, 65535)};
     uint32_t body = 77;
 
-    (void)state;
     assert_int_equal(needle_body_bytes(NEEDLE_V3, &n, &body), 0);
     assert_int_equal(body, 4 + 1 + 1 + 256 + 65537);
     n.name.n = 256;
@@ -335,7 +324,7 @@ static void too_long_to_say(void **state)
     assert_int_equal(needle_body_bytes(NEEDLE_V1, &n, &body), DFS_ETOOBIG);
 }
 
-static void names_cut_between_characters(void **state)
+static void names_cut_between_characters(void **)
 {
     char text[300];
     static const struct {
@@ -349,7 +338,6 @@ static void names_cut_between_characters(void **state)
         {"ab\xf0\x9f\x98\x80", 254},        {"\x80\x80\x80\x80\x80", 255},
     };
 
-    (void)state;
     memset(text, 'x', sizeof text);
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         size_t n = 252 + strlen(rows[i].tail);
@@ -369,7 +357,7 @@ static void names_cut_between_characters(void **state)
 
 /* ---- tombstones, fillers, expiry ---- */
 
-static void tombstone_or_empty_file(void **state)
+static void tombstone_or_empty_file(void **)
 {
     static const struct {
         uint32_t body, checksum, cookie;
@@ -390,7 +378,6 @@ static void tombstone_or_empty_file(void **state)
         {0, 0, NEEDLE_COOKIE_CATCH_UP, true, NEEDLE_COOKIE_CATCH_UP, false, true},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct needle n = {.body_bytes = rows[i].body, .checksum = rows[i].checksum, .cookie = rows[i].cookie};
         assert_int_equal(needle_looks_deleted(&n, rows[i].earlier, rows[i].known, rows[i].live_empty), rows[i].deleted);
@@ -398,11 +385,10 @@ static void tombstone_or_empty_file(void **state)
 }
 
 /* Our own empty files and tombstones are told apart without any context, in every version. */
-static void own_tombstones_are_unambiguous(void **state)
+static void own_tombstones_are_unambiguous(void **)
 {
     static const uint32_t checksums[] = {0, 1, 0xa282ead8, 0xffffffff, 0xf0ff7292};
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (size_t i = 0; i < ARRAY_LEN(checksums); i++) {
             uint8_t rec[NEEDLE_TOMBSTONE_MAX];
@@ -419,11 +405,10 @@ static void own_tombstones_are_unambiguous(void **state)
 }
 
 /* Nor are our empty files, whatever their cookie, and even when the id is an empty file already. */
-static void own_empty_files_are_unambiguous(void **state)
+static void own_empty_files_are_unambiguous(void **)
 {
     static const uint32_t cookies[] = {7, NEEDLE_COOKIE_BATCH_DELETE, NEEDLE_COOKIE_CATCH_UP};
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (size_t i = 0; i < ARRAY_LEN(cookies); i++) {
             struct needle n = {.cookie = cookies[i], .key = 9, .append_at_ns = NOW_NS}, got;
@@ -443,9 +428,8 @@ static void own_empty_files_are_unambiguous(void **state)
     }
 }
 
-static void fillers(void **state)
+static void fillers(void **)
 {
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         uint64_t min = needle_record_bytes_min(version);
         for (uint64_t gap = 0; gap < 2000; gap++) {
@@ -478,11 +462,10 @@ static void fillers(void **state)
 }
 
 /* A gap longer than any record is filled by several, none of which leaves a rest too short for the next. */
-static void huge_fillers(void **state)
+static void huge_fillers(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 3000; i++) {
         uint8_t version = (uint8_t)(1 + rnd_below(&seed, 3));
         uint64_t gap = 0x80000000ull + 8 * rnd_below(&seed, 64) + (i % 3) * 0x7ffffff8ull, left = gap;
@@ -496,12 +479,11 @@ static void huge_fillers(void **state)
     }
 }
 
-static void expiry(void **state)
+static void expiry(void **)
 {
     const uint64_t born_s = 1700000000;
     struct needle n = {.flags = NEEDLE_HAS_TTL | NEEDLE_HAS_LAST_MODIFIED, .ttl = {3, TTL_MINUTE}};
 
-    (void)state;
     n.append_at_ns = born_s * 1000000000 + 999999999;
     n.last_modified_s = born_s - 1000;
     assert_false(needle_expired(NEEDLE_V3, &n, born_s + 179));

@@ -68,12 +68,11 @@ static void step_at(const struct dat *d, size_t at, struct needle_scan_item *ite
 
 /* ---- steps ---- */
 
-static void runs_tile(void **state)
+static void runs_tile(void **)
 {
     uint64_t seed = test_seed();
     uint8_t texts[NEEDLE_TRAILER_MAX];
 
-    (void)state;
     for (int round = 0; round < 60; round++) {
         struct dat d;
         size_t at = 8;
@@ -105,11 +104,10 @@ static void runs_tile(void **state)
 }
 
 /* The window grows byte by byte: MORE until the record is whole, asking for what suffices. */
-static void short_windows(void **state)
+static void short_windows(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         struct dat d;
         size_t whole;
@@ -132,11 +130,10 @@ static void short_windows(void **state)
 }
 
 /* The file ends at every byte of its last record. */
-static void torn_tails(void **state)
+static void torn_tails(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         struct dat d;
         size_t from, whole;
@@ -164,11 +161,10 @@ static void torn_tails(void **state)
     }
 }
 
-static void zeros_are_no_records(void **state)
+static void zeros_are_no_records(void **)
 {
     char zeros[4096] = {0};
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (size_t n = 0; n <= 64; n++) {
             struct needle_scan_item item;
@@ -191,11 +187,10 @@ static void zeros_are_no_records(void **state)
     }
 }
 
-static void zero_bytes_counted(void **state)
+static void zero_bytes_counted(void **)
 {
     char p[2000] = {0};
 
-    (void)state;
     for (size_t n = 0; n < 1100; n += 7) {
         p[n] = 1;
         assert_int_equal(needle_scan_zero_bytes(bytes_of(p, sizeof p)), n / 8 * 8);
@@ -204,11 +199,10 @@ static void zero_bytes_counted(void **state)
     }
 }
 
-static void fillers_are_stepped_over(void **state)
+static void fillers_are_stepped_over(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (size_t gap = needle_record_bytes_min(version); gap < 400; gap += 8) {
             struct needle_filler f;
@@ -232,11 +226,10 @@ static void fillers_are_stepped_over(void **state)
     }
 }
 
-static void bad_bodies(void **state)
+static void bad_bodies(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         struct needle_scan_item item;
         struct dat d;
@@ -265,11 +258,10 @@ static void bad_bodies(void **state)
 }
 
 /* Every byte of a run of records is flipped in turn: whatever is called a record is one of ours or is a record without data. */
-static void every_flipped_byte(void **state)
+static void every_flipped_byte(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         struct dat d;
         dat_init(&d, version, 4096);
@@ -303,11 +295,10 @@ static void every_flipped_byte(void **state)
 /* ---- resync ---- */
 
 /* Garbage of any length in the middle: the next record is found. */
-static void resync_finds_the_next_record(void **state)
+static void resync_finds_the_next_record(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int round = 0; round < 300; round++) {
         struct dat d;
         size_t garbage = 8 * (1 + rnd_below(&seed, 200)), at, found, resume;
@@ -329,11 +320,10 @@ static void resync_finds_the_next_record(void **state)
 }
 
 /* Tombstones behind damage count when they lead to something that verifies, or to the end of the file. */
-static void resync_over_tombstones(void **state)
+static void resync_over_tombstones(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (int tombstones = 1; tombstones <= 18; tombstones++) {
             for (int ending = 0; ending < 3; ending++) { /* end of file, a record, garbage */
@@ -364,11 +354,10 @@ static void resync_over_tombstones(void **state)
 }
 
 /* The window slides over the file in pieces: what is found is the same as with all of it at once. */
-static void resync_in_windows(void **state)
+static void resync_in_windows(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int round = 0; round < 200; round++) {
         struct dat d;
         size_t garbage = 8 * (1 + rnd_below(&seed, 100)), pos = 8, length = 64, found, resume;
@@ -392,9 +381,8 @@ static void resync_in_windows(void **state)
 }
 
 /* A stretch of zeros of any length is jumped over, and what stands behind it is not, be it a filler of zeros. */
-static void resync_behind_zeros(void **state)
+static void resync_behind_zeros(void **)
 {
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         for (size_t zeros = 0; zeros < 1300; zeros += 8) {
             for (int kind = 0; kind < 3; kind++) {
@@ -421,14 +409,13 @@ static void resync_behind_zeros(void **state)
     }
 }
 
-static void torn_record_with_a_dat_inside(void **state)
+static void torn_record_with_a_dat_inside(void **)
 {
     uint64_t seed = test_seed();
     struct dat inner, d;
     struct needle n = {.key = 9, .cookie = 9, .append_at_ns = 9};
     struct needle_scan_item item;
 
-    (void)state;
     dat_init(&inner, NEEDLE_V3, 4096);
     dat_put_plain(&inner, 1, 50, &seed);
     dat_init(&d, NEEDLE_V3, 8192);
@@ -443,12 +430,11 @@ static void torn_record_with_a_dat_inside(void **state)
 }
 
 /* Each eighth byte is the header of a record that reaches far: few of them are checked, and the pass ends. */
-static void hostile_headers(void **state)
+static void hostile_headers(void **)
 {
     const size_t n = 4 << 20;
     uint8_t *p = must_alloc(n);
 
-    (void)state;
     for (uint8_t version = 1; version <= 3; version++) {
         struct needle_resync r;
         size_t found, resume;
@@ -470,11 +456,10 @@ static void hostile_headers(void **state)
     free(p);
 }
 
-static void budget_runs_out_and_stays_at_zero(void **state)
+static void budget_runs_out_and_stays_at_zero(void **)
 {
     struct needle_resync r;
 
-    (void)state;
     needle_resync_init(&r, 1000);
     assert_int_equal(r.crc_bytes_left, 8000 + (1 << 20));
     assert_true(needle_resync_affords(&r, r.crc_bytes_left / 2));
@@ -489,13 +474,12 @@ static void budget_runs_out_and_stays_at_zero(void **state)
 }
 
 /* A long genuine record is found however much of the budget shorter false ones have eaten before, within its bound. */
-static void honest_record_behind_false_ones(void **state)
+static void honest_record_behind_false_ones(void **)
 {
     uint64_t seed = test_seed();
     struct dat d;
     size_t found, resume;
 
-    (void)state;
     dat_init(&d, NEEDLE_V3, 4 << 20);
     for (int i = 0; i < 200; i++) {
         uint8_t *h = d.p + d.n;
@@ -512,11 +496,10 @@ static void honest_record_behind_false_ones(void **state)
     dat_release(&d);
 }
 
-static void random_windows(void **state)
+static void random_windows(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 30000; i++) {
         size_t n = rnd_below(&seed, 300);
         uint64_t file = 8 + n + (rnd_below(&seed, 2) == 0 ? 0 : rnd_below(&seed, 1000000));
@@ -539,7 +522,7 @@ static void random_windows(void **state)
 }
 
 /* The sector that began with the Size was not written: cookie and key, then zeros. */
-static void a_header_torn_behind_its_key_is_no_empty_file(void **state)
+static void a_header_torn_behind_its_key_is_no_empty_file(void **)
 {
     for (uint8_t version = 1; version <= 3; version++) {
         struct needle_scan_item item;
@@ -554,7 +537,6 @@ static void a_header_torn_behind_its_key_is_no_empty_file(void **state)
         assert_int_equal(item.kind, version == NEEDLE_V3 ? NEEDLE_SCAN_BAD_DATA : NEEDLE_SCAN_RECORD);
         dat_release(&d);
     }
-    (void)state;
 }
 
 int main(void)

@@ -3,7 +3,7 @@
 
 #include "needle/replica_placement.h"
 
-static void texts(void **state)
+static void texts(void **)
 {
     static const struct {
         const char *in, *out; /* out NULL: refused */
@@ -15,7 +15,6 @@ static void texts(void **state)
         {"0001", NULL, 0}, {"-01", NULL, 0},  {"0 1", NULL, 0},   {"a", NULL, 0},    {"1.0", NULL, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct replica_placement rp;
         char text[4];
@@ -29,9 +28,8 @@ static void texts(void **state)
     }
 }
 
-static void every_byte(void **state)
+static void every_byte(void **)
 {
-    (void)state;
     for (unsigned b = 0; b < 256; b++) {
         struct replica_placement rp, again;
         char text[4], expected[8];

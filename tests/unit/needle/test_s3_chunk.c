@@ -34,24 +34,22 @@ static struct needle chunk_of(size_t bytes, size_t step)
     return n;
 }
 
-static void the_text_is_fixed(void **state)
+static void the_text_is_fixed(void **)
 {
     static const char expected[] = "Seaweed-Dfs-Sums: C8Q7qtBywMSkA1KgIXBdh4FPBUM4vCBwqb3-BgWYT1\r\n";
     struct s3_block_sums s;
 
-    (void)state;
     memset(data, 0, 8 * BLOCK);
     assert_true(bytes_eq(header_of(&s, 8 * BLOCK, BLOCK), bytes_str(expected)));
 }
 
-static void each_sum_is_the_crc_up_to_the_end_of_its_block(void **state)
+static void each_sum_is_the_crc_up_to_the_end_of_its_block(void **)
 {
     static const size_t lengths[] = {S3_SUMMED_BYTES_MIN, 8 * BLOCK, 8 * BLOCK + 1, S3_SUMMED_BYTES_MAX};
     static const size_t steps[] = {1000, BLOCK, sizeof data};
     uint64_t seed = test_seed();
     uint32_t ends[S3_SUMS_MAX];
 
-    (void)state;
     rnd_fill(&seed, data, sizeof data);
     for (size_t i = 0; i < ARRAY_LEN(lengths) * ARRAY_LEN(steps); i++) {
         struct needle n = chunk_of(lengths[i / ARRAY_LEN(steps)], steps[i % ARRAY_LEN(steps)]);
@@ -65,24 +63,22 @@ static void each_sum_is_the_crc_up_to_the_end_of_its_block(void **state)
     }
 }
 
-static void other_lengths_get_no_header(void **state)
+static void other_lengths_get_no_header(void **)
 {
     static const size_t lengths[] = {0, S3_SUMMED_BYTES_MIN - 1, S3_SUMMED_BYTES_MAX + 1};
     struct s3_block_sums s;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(lengths); i++)
         assert_int_equal(header_of(&s, lengths[i], sizeof data).n, 0);
 }
 
-static void other_metadata_are_no_sums(void **state)
+static void other_metadata_are_no_sums(void **)
 {
     const size_t first_digit = strlen("{\"Dfs-Sums\":\"");
     const struct needle chunk = chunk_of(8 * BLOCK, BLOCK);
     struct needle n = chunk;
     uint32_t ends[S3_SUMS_MAX];
 
-    (void)state;
     n.pairs = BYTES_NONE; /* as from a stub */
     assert_true(s3_chunk_has_sums(NEEDLE_V3, &n));
     assert_false(s3_chunk_sums(NEEDLE_V3, &n, ends));

@@ -7,12 +7,11 @@
 
 static const struct erasure_code code = {4, 2};
 
-static void test_geometry(void **state)
+static void test_geometry(void **)
 {
     struct shard_geometry g;
     struct shard_extent x;
 
-    (void)state;
     assert_int_equal(shard_geometry_make(code, 0, 0, &g), 0);
     assert_int_equal(g.shard_bytes, BLOCK);
     assert_int_equal(shard_geometry_make(code, 4 * BLOCK - 56, 1, &g), 0);
@@ -50,13 +49,12 @@ static size_t make(struct shard_manifest *m, uint8_t *out)
     return shard_manifest_bytes(&m->geometry);
 }
 
-static void test_layout_and_round_trip(void **state)
+static void test_layout_and_round_trip(void **)
 {
     struct shard_manifest m, got;
     uint8_t b[512], expected[40];
     size_t n = make(&m, b);
 
-    (void)state;
     from_hex("6466737368617264 01 04 02 05 00000007 1122334455667788 0000000000050000 0000000000000009", expected, sizeof expected);
     assert_int_equal(n, 48 + 336);
     assert_memory_equal(b + 48, expected, sizeof expected);
@@ -74,13 +72,12 @@ static void test_layout_and_round_trip(void **state)
     shard_manifest_release(&m);
 }
 
-static void test_every_flipped_bit_and_truncation(void **state)
+static void test_every_flipped_bit_and_truncation(void **)
 {
     struct shard_manifest m, got;
     uint8_t b[512];
     size_t n = make(&m, b);
 
-    (void)state;
     for (size_t bit = 0; bit < 8 * n; bit++) {
         b[bit / 8] ^= (uint8_t)(1u << bit % 8);
         assert_int_equal(shard_manifest_decode(bytes_of(b, n), &got), DFS_ECORRUPT);
@@ -94,7 +91,7 @@ static void test_every_flipped_bit_and_truncation(void **state)
     shard_manifest_release(&m);
 }
 
-static void test_invalid_fields_with_a_correct_crc(void **state)
+static void test_invalid_fields_with_a_correct_crc(void **)
 {
     static const struct {
         unsigned at;
@@ -104,7 +101,6 @@ static void test_invalid_fields_with_a_correct_crc(void **state)
                 {24, 1, DFS_ECORRUPT},    {32, 1, DFS_ECORRUPT},   {40, '\n', DFS_ECORRUPT}, {79, '/', DFS_ECORRUPT},
                 {79, 0x1b, DFS_ECORRUPT}, {327, 'x', DFS_ECORRUPT}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct shard_manifest m, got;
         uint8_t b[512], *footer = b + make(&m, b) - SHARD_FOOTER_BYTES;
@@ -116,7 +112,7 @@ static void test_invalid_fields_with_a_correct_crc(void **state)
     }
 }
 
-static void test_names(void **state)
+static void test_names(void **)
 {
     static const char *const bad[] = {"",
                                       "4d2.03",
@@ -130,7 +126,6 @@ static void test_names(void **state)
     unsigned shard;
     uint64_t id;
 
-    (void)state;
     assert_string_equal(shard_name_format(1234, 3, name), "00000000000004d2.03");
     assert_int_equal(shard_name_parse(bytes_str(shard_name_format(UINT64_MAX, 23, name)), &id, &shard), 0);
     assert_true(id == UINT64_MAX && shard == 23);

@@ -19,11 +19,10 @@ static int build(uint64_t *seed, uint32_t body_bytes, size_t n, struct stub *out
     return stub_builder_end(&builder, 4096, out);
 }
 
-static void test_random_records_in_random_pieces(void **state)
+static void test_random_records_in_random_pieces(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     rnd_fill(&seed, data, sizeof data);
     for (int round = 0; round < 1000; round++) {
         struct needle n = random_needle(&seed, NEEDLE_V3, texts), got;
@@ -64,14 +63,13 @@ static size_t put_plain_record(struct needle *n)
     return put_record(NEEDLE_V3, n, bytes_of(data, 300), record);
 }
 
-static void test_corrupt_records(void **state)
+static void test_corrupt_records(void **)
 {
     uint64_t seed = test_seed();
     struct needle n;
     size_t bytes = put_plain_record(&n);
     struct stub s;
 
-    (void)state;
     assert_int_equal(build(&seed, n.body_bytes, bytes - 1, &s), DFS_ECORRUPT);
     assert_int_equal(build(&seed, n.body_bytes, bytes + 1, &s), DFS_ECORRUPT);
     assert_int_equal(build(&seed, n.body_bytes + 1, bytes, &s), DFS_ECORRUPT);
@@ -82,7 +80,7 @@ static void test_corrupt_records(void **state)
     }
 }
 
-static void test_layout_and_corrupt_stubs(void **state)
+static void test_layout_and_corrupt_stubs(void **)
 {
     uint8_t b[STUB_BYTES], expected[STUB_BYTES + 4];
     uint64_t seed = test_seed();
@@ -90,7 +88,6 @@ static void test_layout_and_corrupt_stubs(void **state)
     size_t bytes = put_plain_record(&n);
     struct stub s, got, bad[4];
 
-    (void)state;
     assert_int_equal(build(&seed, n.body_bytes, bytes, &s), 0);
     stub_encode(&s, SET_ID, b);
     from_hex("a1a2a3a4 0000000000000005 00000138 0000012c 00000000 0000000000000006 18 0708090a0b 0203 0000000000001000 00000000"

@@ -3,13 +3,12 @@
 
 #include "needle/superblock.h"
 
-static void known(void **state)
+static void known(void **)
 {
     static const uint8_t b[8] = {3, 0x0a, 5, 3, 0x01, 0x02, 0, 0};
     struct superblock sb;
     uint8_t out[8];
 
-    (void)state;
     assert_int_equal(superblock_decode(bytes_of(b, 8), &sb), 0);
     assert_int_equal(sb.version, NEEDLE_V3);
     assert_int_equal(sb.placement.other_racks, 1);
@@ -20,7 +19,7 @@ static void known(void **state)
     assert_memory_equal(b, out, 8);
 }
 
-static void extra_block(void **state)
+static void extra_block(void **)
 {
     static const struct {
         uint8_t version;
@@ -28,7 +27,6 @@ static void extra_block(void **state)
         uint64_t end;
     } rows[] = {{3, 0, 8}, {3, 1, 16}, {3, 8, 16}, {2, 9, 24}, {3, 65535, 65544}, {1, 65535, 8}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         uint8_t b[8] = {rows[i].version, 0, 0, 0, 0, 0, (uint8_t)(rows[i].extra >> 8), (uint8_t)rows[i].extra};
         struct superblock sb;
@@ -38,12 +36,11 @@ static void extra_block(void **state)
     }
 }
 
-static void refused(void **state)
+static void refused(void **)
 {
     uint8_t b[8] = {3};
     struct superblock sb = {.version = 77};
 
-    (void)state;
     for (size_t n = 0; n < 8; n++) {
         uint8_t *p = must_alloc(n);
         memcpy(p, b, n);
@@ -60,11 +57,10 @@ static void refused(void **state)
 }
 
 /* What decodes encodes to the same bytes, but for a ttl that is none and version 1's unused bytes. */
-static void round_trip(void **state)
+static void round_trip(void **)
 {
     uint64_t seed = test_seed();
 
-    (void)state;
     for (int i = 0; i < 20000; i++) {
         uint8_t b[8], out[8];
         struct superblock sb;
@@ -80,12 +76,11 @@ static void round_trip(void **state)
     }
 }
 
-static void coded(void **state)
+static void coded(void **)
 {
     struct superblock sb = {.version = NEEDLE_V3, .compact_revision = 2}, got;
     uint8_t b[SUPERBLOCK_CODED_BYTES], expected[SUPERBLOCK_CODED_BYTES];
 
-    (void)state;
     superblock_set_coded(&sb, 0x1122334455667788, 112);
     superblock_encode_coded(&sb, b);
     from_hex("83 00 0000 0002 0018 1122334455667788 0000000000000070 00000000", expected, sizeof expected);

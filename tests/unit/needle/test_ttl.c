@@ -6,7 +6,7 @@
 static const char letters[] = "?mhdwMy";
 static const uint32_t minutes_of[] = {0, 1, 60, 1440, 10080, 43200, 525600};
 
-static void known_texts(void **state)
+static void known_texts(void **)
 {
     static const struct {
         const char *in, *out;
@@ -17,7 +17,6 @@ static void known_texts(void **state)
         {"255y", "255y"}, {"254h", "254h"}, {"255m", "255m"}, {"05m", "5m"}, {"0", ""},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char text[TTL_TEXT_MAX];
         struct ttl ttl;
@@ -28,7 +27,7 @@ static void known_texts(void **state)
     }
 }
 
-static void refused_texts(void **state)
+static void refused_texts(void **)
 {
     static const char *const rows[] = {
         "0x", "0 ", "0m", "0y", "00d", "256y", "1439m", "256d", "257m", "30s", "m", "y", "3 m", " 3m", "3m ", "3mm", "-3m", "+3m", "3.5h",
@@ -36,7 +35,6 @@ static void refused_texts(void **state)
     };
     struct ttl ttl = {77, 1};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         if (ttl_parse(bytes_str(rows[i]), &ttl) != DFS_EINVAL)
             fail_msg("'%s' was taken for %u%c", rows[i], ttl.count, letters[ttl.unit]);
@@ -46,9 +44,8 @@ static void refused_texts(void **state)
 }
 
 /* Every count of every unit: the same minutes come back, what is shown parses to itself, and no larger unit fits. */
-static void every_count_and_unit(void **state)
+static void every_count_and_unit(void **)
 {
-    (void)state;
     for (unsigned unit = TTL_MINUTE; unit <= TTL_YEAR; unit++) {
         for (unsigned count = 1; count <= 255; count++) {
             char in[TTL_TEXT_MAX], out[TTL_TEXT_MAX], again[TTL_TEXT_MAX];
@@ -70,11 +67,10 @@ static void every_count_and_unit(void **state)
 }
 
 /* Minutes 1 to 800,000: exact, or refused, never something near it. */
-static void exact_or_refused(void **state)
+static void exact_or_refused(void **)
 {
     char text[24];
 
-    (void)state;
     for (uint32_t m = 1; m < 800000; m += m < 20000 ? 1 : 7) {
         struct ttl ttl;
         bool sayable = false;
@@ -87,9 +83,8 @@ static void exact_or_refused(void **state)
     }
 }
 
-static void bytes_and_numbers(void **state)
+static void bytes_and_numbers(void **)
 {
-    (void)state;
     for (unsigned v = 0; v < 65536; v++) {
         uint8_t b[2] = {(uint8_t)(v >> 8), (uint8_t)v}, back[2];
         struct ttl ttl = ttl_from_bytes(b), from_u32 = ttl_from_u32(v);

@@ -45,9 +45,8 @@ static inline void pair_too_late(void *arg)
     loop_stop(p->loop);
 }
 
-static inline void pair_wake(void *arg)
+static inline void pair_wake(void *)
 {
-    (void)arg;
 }
 
 /* Stops the loop from within; pair_run() goes on. */
@@ -93,15 +92,13 @@ static inline void pair_until(struct pair *p, const int *flag, int n)
     }
 }
 
-static inline void pair_on_up(void *arg, struct grpc_channel *ch)
+static inline void pair_on_up(void *arg, struct grpc_channel *)
 {
-    (void)ch;
     ((struct pair *)arg)->ups++;
 }
 
-static inline void pair_on_down(void *arg, struct grpc_channel *ch, int rc)
+static inline void pair_on_down(void *arg, struct grpc_channel *, int rc)
 {
-    (void)ch;
     struct pair *p = arg;
     p->downs++;
     p->down_rc = rc;

@@ -28,16 +28,14 @@ int getsockopt(int fd, int level, int name, void *value, socklen_t *len)
     return rc;
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *arg, struct http_call *, int rc, int)
 {
-    (void)call;
-    (void)status;
     *(int *)arg = rc;
     loop_stop(loop);
 }
 
 /* The server may have executed the request, and callers ask for a fresh connection so that this happens only once. */
-static void test_a_call_on_a_fresh_connection_is_not_repeated(void **state)
+static void test_a_call_on_a_fresh_connection_is_not_repeated(void **)
 {
     static const struct http_call_ops ops = {.on_done = on_done};
     static struct script_server server;
@@ -45,7 +43,6 @@ static void test_a_call_on_a_fresh_connection_is_not_repeated(void **state)
     struct http_client *client;
     int rc = 0;
 
-    (void)state;
     script_start(&server);
     assert_int_equal(loop_new("client", &loop), 0);
     http_client_options_init(&options);

@@ -7,9 +7,8 @@
 #include "needle/err.h"
 #include "net/addr.h"
 
-static void test_parse(void **state)
+static void test_parse(void **)
 {
-    (void)state;
     static const struct {
         const char *text, *host;
         unsigned port, grpc;
@@ -33,9 +32,8 @@ static void test_parse(void **state)
     }
 }
 
-static void test_parse_refuses(void **state)
+static void test_parse_refuses(void **)
 {
-    (void)state;
     static const char *const bad[] = {
         "", ":", "h", "h:", ":80", "h:0", "h:65536", "h:-1", "h:+1", "h:80x", "h:80.", "h:80.0", "h:80.65536", "h:80.1.2", "h:.80",
         "::1:80", "[::1]", "[::1]80", "[::1]:", "[x]:80", "[]:80", "[::1:80", "h h:80", "h/:80", "h:000080", "a%00:80", "http://h:80",
@@ -59,9 +57,8 @@ static void test_parse_refuses(void **state)
     assert_int_equal(addr_parse(bytes_of(text, ADDR_HOST_MAX + 4), &a), DFS_EINVAL);
 }
 
-static void test_format(void **state)
+static void test_format(void **)
 {
-    (void)state;
     struct addr a;
     char out[ADDR_TEXT_MAX];
     assert_int_equal(addr_parse(bytes_str("[::1]:8080"), &a), 0);
@@ -72,13 +69,12 @@ static void test_format(void **state)
     assert_string_equal(out, "h:1");
 }
 
-static void test_public(void **state)
+static void test_public(void **)
 {
     static const char *const good[] = {"h:1", "files.example", "[::1]:80", "http://h", "https://files.example/store", "HTTPS://h:1/a%20b",
                                        "/store"};
     static const char *const bad[] = {"", "http://", "/", "//h", "ftp://h@x", "h:1 x", "h\r\nX: y", "h\"", "<b>", "a?b", "a#b"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(good); i++)
         if (!addr_is_public(bytes_str(good[i])))
             fail_msg("'%s' was refused", good[i]);
@@ -91,9 +87,8 @@ static void test_public(void **state)
     assert_string_equal(addr_scheme("https://h/a"), "");
 }
 
-static void test_resolve(void **state)
+static void test_resolve(void **)
 {
-    (void)state;
     struct addr a;
     struct sockaddr_storage s;
     socklen_t len = 0;
@@ -114,9 +109,8 @@ static void test_resolve(void **state)
 }
 
 /* A name with several addresses: all of them, each once, and in their order. */
-static void test_many(void **state)
+static void test_many(void **)
 {
-    (void)state;
     struct addr a = {.host = "::1,127.0.0.1,10.0.0.7", .port = 80, .grpc_port = 90};
     struct addr_sockets to;
     char out[ADDR_TEXT_MAX];
@@ -153,9 +147,8 @@ static void test_many(void **state)
             assert_memory_not_equal(&to.v[i], &to.v[j], sizeof to.v[i]);
 }
 
-static void test_any(void **state)
+static void test_any(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         bool any;
@@ -174,9 +167,8 @@ static int collect(struct bytes entry, void *arg)
     return bytes_eq(entry, BYTES_LIT("stop")) ? DFS_ECANCELLED : 0;
 }
 
-static void test_list(void **state)
+static void test_list(void **)
 {
-    (void)state;
     char text[256] = "";
     assert_int_equal(addr_list_each(bytes_str(" a:1 ,, b:2\t, "), collect, text), 0);
     assert_string_equal(text, "<a:1><b:2>");

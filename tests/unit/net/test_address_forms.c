@@ -19,9 +19,8 @@ static void assert_completed(const char *list, const char *wanted)
     free(got);
 }
 
-static void test_each_form_is_completed(void **state)
+static void test_each_form_is_completed(void **)
 {
-    (void)state;
     assert_completed("n1", "n1:9333");
     assert_completed("10.0.0.1, [fd00::1]", "10.0.0.1:9333,[fd00::1]:9333");
     assert_completed("http://n1:9334/,HTTPS://n2,nbd://[::1]:1", "n1:9334,n2:9333,[::1]:1");
@@ -29,7 +28,7 @@ static void test_each_form_is_completed(void **state)
     assert_completed("::1,fd00::2,fd00::1:a,1:2:3:4:5:6:7:8", "[::1]:9333,[fd00::2]:9333,[fd00::1:a]:9333,[1:2:3:4:5:6:7:8]:9333");
 }
 
-static void test_each_form_is_split(void **state)
+static void test_each_form_is_split(void **)
 {
     static const struct {
         const char *text, *host;
@@ -40,7 +39,6 @@ static void test_each_form_is_split(void **state)
     char host[ADDR_HOST_MAX + 1];
     uint16_t port;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
         assert_true(address_split(bytes_str(forms[i].text), host, &port));
         assert_string_equal(host, forms[i].host);
@@ -50,13 +48,12 @@ static void test_each_form_is_split(void **state)
     assert_false(address_split(BYTES_LIT("10.0.0.1/24"), host, &port));
 }
 
-static void test_other_text_is_unchanged(void **state)
+static void test_other_text_is_unchanged(void **)
 {
     static const char *const lists[] = {
         "", "none", "n1:1 , n2:2", "9333", "-json", "n1:", "n1:0", "http://", "http://n1:1/path", "ftp://n1", "fd00::1:9333"};
     char overlong[2 * ADDR_TEXT_MAX] = "";
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(lists); i++)
         assert_completed(lists[i], lists[i]);
     for (size_t length = ADDR_HOST_MAX + 1; length < sizeof overlong; length++) {
@@ -65,11 +62,10 @@ static void test_other_text_is_unchanged(void **state)
     }
 }
 
-static void test_a_volume_server_is_named_as_the_masters_name_it(void **state)
+static void test_a_volume_server_is_named_as_the_masters_name_it(void **)
 {
     char name[ADDR_TEXT_MAX];
 
-    (void)state;
     assert_true(address_of_volume_server(BYTES_LIT("[fd00::1]"), name));
     assert_string_equal(name, "[fd00::1]:8080");
     assert_true(address_of_volume_server(BYTES_LIT("http://n1:1.2/"), name));
@@ -77,9 +73,8 @@ static void test_a_volume_server_is_named_as_the_masters_name_it(void **state)
     assert_false(address_of_volume_server(BYTES_LIT("8080"), name));
 }
 
-static void test_https_is_noticed(void **state)
+static void test_https_is_noticed(void **)
 {
-    (void)state;
     assert_true(address_list_has_https("n1, HTTPS://n2"));
     assert_false(address_list_has_https("https,https:1,http://n1"));
 }

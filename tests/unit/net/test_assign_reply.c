@@ -18,9 +18,8 @@ static int parse(const char *text)
     return rc;
 }
 
-static void test_plain(void **state)
+static void test_plain(void **)
 {
-    (void)state;
     assert_int_equal(parse("{\"fid\":\"5,011ab639e2\",\"url\":\"127.0.0.1:8080\",\"publicUrl\":\"a.b:80\",\"count\":7}"), 0);
     assert_string_equal(r.error, "");
     assert_int_equal(r.fid.volume_id, 5);
@@ -39,9 +38,8 @@ static void test_plain(void **state)
     assert_int_equal(r.count, 1);
 }
 
-static void test_any_json(void **state)
+static void test_any_json(void **)
 {
-    (void)state;
     assert_int_equal(parse("{\"fid\":\"5,011ab639e2\",\"url\":\"h:1\",\"replicas\":[{\"url\":\"h:2\"}],\"count\":2,\"auth\":null}"), 0);
     assert_string_equal(r.url, "h:1");
     assert_int_equal(r.count, 2);
@@ -50,9 +48,8 @@ static void test_any_json(void **state)
     assert_int_equal(r.count, 1);
 }
 
-static void test_refusals(void **state)
+static void test_refusals(void **)
 {
-    (void)state;
     assert_int_equal(parse("{\"error\":\"No free volumes left!\"}"), 0);
     assert_string_equal(r.error, "No free volumes left!");
     assert_int_equal(parse("{\"error\":\"no volumes for {\\\"node\\\":9}\"}"), 0);
@@ -64,9 +61,8 @@ static void test_refusals(void **state)
     assert_int_equal(strlen(r.error), ASSIGN_ERROR_MAX - 1);
 }
 
-static void test_junk(void **state)
+static void test_junk(void **)
 {
-    (void)state;
     static const char *const junk[] = {
         "", " ", "{", "}", "{}", "[]", "null", "{\"fid\"", "{\"fid\":", "{\"fid\":\"", "{\"fid\":\"5,011ab639e2\"}",
         "{\"fid\":\"zz\",\"url\":\"h:1\"}", "{\"url\":\"h:1\"}", "{\"fid\":\"5,011ab639e2\",\"url\":\"\"}",
@@ -84,9 +80,8 @@ static void test_junk(void **state)
 }
 
 /* Every answer cut or with a byte changed: an answer or a refusal, never a crash. */
-static void test_mutations(void **state)
+static void test_mutations(void **)
 {
-    (void)state;
     static const char good[] = "{\"fid\":\"5,011ab639e2\",\"url\":\"127.0.0.1:8080\",\"publicUrl\":\"a\\u0062:80\",\"count\":7}";
     uint64_t seed = 12345;
     char text[sizeof good];

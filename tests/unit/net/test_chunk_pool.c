@@ -17,24 +17,21 @@
 static struct chunk_pool *pool;
 static struct loop *loop;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     int rc = loop_new("test", &loop);
     return rc != 0 ? rc : chunk_pool_new(8 * CHUNK_BYTES, 2 * CHUNK_BYTES, &pool);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     chunk_pool_free(pool);
     loop_free(loop);
     return 0;
 }
 
-static void test_bound_and_reserve(void **state)
+static void test_bound_and_reserve(void **)
 {
-    (void)state;
     void *c[9];
     assert_int_equal(chunk_pool_bound_bytes(pool), 8 * CHUNK_BYTES);
     for (int i = 0; i < 6; i++) {
@@ -68,9 +65,8 @@ static void test_bound_and_reserve(void **state)
         chunk_put(pool, many[i]);
 }
 
-static void test_least_size(void **state)
+static void test_least_size(void **)
 {
-    (void)state;
     struct chunk_pool *small;
     void *c[8];
     assert_int_equal(chunk_pool_new(1, SIZE_MAX / 2, &small), 0);
@@ -109,9 +105,8 @@ static void wait_for(struct waiting *w, bool privileged, uint32_t want, uint32_t
     chunk_pool_wait(pool, &w->w);
 }
 
-static void test_waiting_in_turn(void **state)
+static void test_waiting_in_turn(void **)
 {
-    (void)state;
     void *c[6], *x;
     struct waiting a, b, p;
     calls = 0;
@@ -143,9 +138,8 @@ static void test_waiting_in_turn(void **state)
     chunk_put(pool, p.got[0]);
 }
 
-static void test_what_a_waiter_leaves_goes_to_the_next(void **state)
+static void test_what_a_waiter_leaves_goes_to_the_next(void **)
 {
-    (void)state;
     void *c[6];
     struct waiting a, b;
     calls = 0;
@@ -163,9 +157,8 @@ static void test_what_a_waiter_leaves_goes_to_the_next(void **state)
         chunk_put(pool, c[i]);
 }
 
-static void test_wanting_many(void **state)
+static void test_wanting_many(void **)
 {
-    (void)state;
     void *c[6], *x;
     struct waiting big, small, giant;
     calls = 0;
@@ -196,9 +189,8 @@ static void test_wanting_many(void **state)
     assert_int_equal(giant.rc, DFS_EAGAIN);
 }
 
-static void test_unwait(void **state)
+static void test_unwait(void **)
 {
-    (void)state;
     void *c[6];
     struct waiting a, b, d;
     calls = 0;
@@ -233,9 +225,8 @@ static bool resident(void *chunk)
     return vec[0] & 1;
 }
 
-static void test_unneeded_pages_go_back(void **state)
+static void test_unneeded_pages_go_back(void **)
 {
-    (void)state;
     uint64_t now = 1000;
     struct clock_ops fake = {.mono_ns = fake_mono, .arg = &now};
     void *c[6];
@@ -292,9 +283,8 @@ static void run_fight(struct loop_msg *msg)
     fight(CONTAINER_OF(msg, struct fighter, w.msg));
 }
 
-static void test_two_loops(void **state)
+static void test_two_loops(void **)
 {
-    (void)state;
     struct loop *other;
     struct fighter f[8];
     struct loop_msg start[8];

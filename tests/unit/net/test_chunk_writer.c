@@ -32,9 +32,8 @@ static size_t room_after(uint32_t count, size_t grown_bytes_max)
     return n;
 }
 
-static void chunks_double_up_to_their_limit(void **state)
+static void chunks_double_up_to_their_limit(void **)
 {
-    (void)state;
     assert_int_equal(room_after(CHUNK_WRITER_GROWTH - 1, 20), 3);
     assert_int_equal(room_after(CHUNK_WRITER_GROWTH, 20), 6);
     assert_int_equal(room_after(2 * CHUNK_WRITER_GROWTH, 20), 12);

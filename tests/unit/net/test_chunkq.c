@@ -13,15 +13,13 @@
 
 static struct chunk_pool *pool;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     return chunk_pool_new(8 * CHUNK_BYTES, 2 * CHUNK_BYTES, &pool);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     chunk_pool_free(pool); /* checks that nothing is out */
     return 0;
 }
@@ -63,9 +61,8 @@ static void append_all(struct body *b, const char *p, size_t n, size_t step)
     }
 }
 
-static void test_sizes_and_steps(void **state)
+static void test_sizes_and_steps(void **)
 {
-    (void)state;
     static const size_t sizes[] = {0, 1, 100, BODY_SMALL_MAX - 1, BODY_SMALL_MAX, BODY_SMALL_MAX + 1, CHUNK_BYTES - 1,
                                    CHUNK_BYTES, CHUNK_BYTES + 1, 2 * CHUNK_BYTES, 3 * CHUNK_BYTES + 12345};
     static const size_t steps[] = {97, 4096, BODY_SMALL_MAX, CHUNK_BYTES, 5 * CHUNK_BYTES};
@@ -88,9 +85,8 @@ static void test_sizes_and_steps(void **state)
 }
 
 /* Bytes that were put where body_room() said, some appended between them. */
-static void test_room(void **state)
+static void test_room(void **)
 {
-    (void)state;
     static const size_t fronts[] = {0, 1, 5000, BODY_SMALL_MAX, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 7};
     size_t n = 3 * CHUNK_BYTES + 12345;
     char *p = make(n);
@@ -135,9 +131,8 @@ static void test_room(void **state)
     free(p);
 }
 
-static void test_copy_out_and_truncate(void **state)
+static void test_copy_out_and_truncate(void **)
 {
-    (void)state;
     struct body b;
     size_t n = 2 * CHUNK_BYTES + 100;
     char *p = make(n), *out = malloc(n);
@@ -166,9 +161,8 @@ static void test_copy_out_and_truncate(void **state)
     free(p);
 }
 
-static void test_pool_runs_out_half_way(void **state)
+static void test_pool_runs_out_half_way(void **)
 {
-    (void)state;
     struct body a, b;
     size_t n = 7 * CHUNK_BYTES, taken;
     char *p = make(n);
@@ -188,9 +182,8 @@ static void test_pool_runs_out_half_way(void **state)
     free(p);
 }
 
-static void test_small_body_needs_no_chunk(void **state)
+static void test_small_body_needs_no_chunk(void **)
 {
-    (void)state;
     struct body big, b;
     char *p = make(8 * CHUNK_BYTES);
     size_t taken;

@@ -15,9 +15,8 @@
 
 static uint64_t now_s = 1700000000u;
 
-static uint64_t wall_ns(void *arg)
+static uint64_t wall_ns(void *)
 {
-    (void)arg;
     return now_s * 1000000000u;
 }
 
@@ -44,9 +43,8 @@ static void use_new_ca(void)
     cluster_ca_use(bytes_of(pem, cluster_ca_create(pem)));
 }
 
-static void test_renewal(void **state)
+static void test_renewal(void **)
 {
-    (void)state;
     use_new_ca();
     uint64_t serial = serial_number();
     now_s += 30 * DAY_S - 1;
@@ -59,11 +57,10 @@ static void test_renewal(void **state)
     assert_int_not_equal(serial_number(), serial);
 }
 
-static void test_further_address(void **state)
+static void test_further_address(void **)
 {
     static char bind[] = "192.0.2.1";
 
-    (void)state;
     cluster_ca_set_names("localhost", bind, "");
     use_new_ca();
     uint64_t serial = serial_number();
@@ -74,9 +71,8 @@ static void test_further_address(void **state)
     assert_int_not_equal(serial_number(), serial);
 }
 
-static void test_without_a_usable_ca(void **state)
+static void test_without_a_usable_ca(void **)
 {
-    (void)state;
     cluster_ca_use(BYTES_LIT("no PEM"));
     assert_null(cluster_ca_context(-1));
     cluster_ca_use(BYTES_LIT(""));

@@ -16,12 +16,11 @@ static bool allows(struct cluster_key *k, const char *value)
     return cluster_key_allows(k, &head);
 }
 
-static void test_keys(void **state)
+static void test_keys(void **)
 {
     struct http_head none = {.header_count = 0};
     struct cluster_key k;
     char a[3][CLUSTER_KEY_BYTES + 1], line[CLUSTER_KEY_LINE_MAX], wrong[CLUSTER_KEY_BYTES + 1];
-    (void)state;
     for (int i = 0; i < 3; i++) {
         cluster_key_generate(a[i]);
         assert_true(cluster_key_is_text(a[i]));

@@ -9,7 +9,7 @@
 #include "needle/check.h"
 #include "net/cluster/collection_role.h"
 
-static void only_a_well_formed_name_has_the_role_of_its_base(void **state)
+static void only_a_well_formed_name_has_the_role_of_its_base(void **)
 {
     const struct gateway_collections names = {"dfs-log", "dfs-data", "dfs-s3", "fs"};
     const struct {
@@ -26,7 +26,6 @@ static void only_a_well_formed_name_has_the_role_of_its_base(void **state)
         {"fsx", false, COLLECTION_USER},       {"", false, COLLECTION_USER},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         assert_int_equal(collection_is_derived(cases[i].name), cases[i].is_derived);
         assert_int_equal(collection_role_of(cases[i].name, names), cases[i].role);

@@ -15,11 +15,10 @@ static uint64_t settle(uint64_t *window, struct window_rule rule, uint64_t flush
     return *window / COST;
 }
 
-static void it_follows_the_disk(void **state)
+static void it_follows_the_disk(void **)
 {
     uint64_t window = usual.min;
 
-    (void)state;
     assert_int_equal(settle(&window, usual, 20, 0), 120);
     assert_int_equal(settle(&window, usual, 20, 4), 24);
     assert_in_range(settle(&window, usual, 20, 1), 59, 61);
@@ -27,9 +26,8 @@ static void it_follows_the_disk(void **state)
     assert_int_equal(settle(&window, (struct window_rule){usual.min, 40 * COST, usual.delay_ms}, 20, 0), 40);
 }
 
-static void it_grows_only_for_waiters(void **state)
+static void it_grows_only_for_waiters(void **)
 {
-    (void)state;
     assert_int_equal(window_adjusted(usual.min, usual, (struct window_sample){.cost = COST}), usual.min);
 }
 

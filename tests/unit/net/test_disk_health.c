@@ -56,9 +56,8 @@ static uint32_t time_to_recover(struct disk *d)
     return ms;
 }
 
-static void real_io_that_hangs_stalls_and_then_fails_while_probes_pass(void **state)
+static void real_io_that_hangs_stalls_and_then_fails_while_probes_pass(void **)
 {
-    (void)state;
     for (enum disk_io io = DISK_IO_WRITE; io < DISK_IO_KINDS; io++) {
         struct disk d = {0};
 
@@ -75,11 +74,10 @@ static void real_io_that_hangs_stalls_and_then_fails_while_probes_pass(void **st
     }
 }
 
-static void a_stall_ends_as_soon_as_the_call_returns(void **state)
+static void a_stall_ends_as_soon_as_the_call_returns(void **)
 {
     struct disk d = {.sample.probe = {.call = 7, .io = DISK_IO_READ}};
 
-    (void)state;
     assert_int_equal(run(&d, DISK_FAILED_MS, a_flush_completes), DISK_STALLED);
     assert_true(d.health.status.hangs);
     d.sample.probe.call++;
@@ -87,23 +85,21 @@ static void a_stall_ends_as_soon_as_the_call_returns(void **state)
     assert_false(d.health.status.hangs);
 }
 
-static void a_saturated_disk_is_healthy_until_one_call_is_overdue(void **state)
+static void a_saturated_disk_is_healthy_until_one_call_is_overdue(void **)
 {
     struct disk probe = {.sample.probe = {.call = 1, .io = DISK_IO_FLUSH}};
     struct disk real = {.sample = {.io[DISK_IO_FLUSH].begun = 1, .oldest = 3}};
 
-    (void)state;
     assert_int_equal(run(&probe, DISK_OVERDUE_MS, a_flush_completes), DISK_HEALTHY);
     assert_int_equal(run(&probe, DISK_TICK_MS, a_flush_completes), DISK_STALLED);
     assert_int_equal(run(&real, DISK_OVERDUE_MS, a_flush_completes), DISK_HEALTHY);
     assert_int_equal(run(&real, DISK_FAILED_MS, a_flush_completes), DISK_FAILED);
 }
 
-static void errors_count_only_in_a_row(void **state)
+static void errors_count_only_in_a_row(void **)
 {
     struct disk d = {.sample.io[DISK_IO_READ].errors = 1000};
 
-    (void)state;
     for (int i = 0; i < 5; i++) {
         assert_int_equal(run(&d, (DISK_PROBE_ERRORS_MAX - 1) * DISK_TICK_MS, probe_fails), DISK_HEALTHY);
         assert_int_equal(run(&d, DISK_TICK_MS, probe_passes), DISK_HEALTHY);
@@ -115,11 +111,10 @@ static void errors_count_only_in_a_row(void **state)
     assert_int_equal(d.health.status.error, EIO);
 }
 
-static void a_failed_disk_stays_so_until_it_passes_or_is_cleared(void **state)
+static void a_failed_disk_stays_so_until_it_passes_or_is_cleared(void **)
 {
     struct disk d = {0};
 
-    (void)state;
     assert_int_equal(run(&d, DISK_PROBE_ERRORS_MAX * DISK_TICK_MS, probe_fails), DISK_FAILED);
     assert_int_equal(run(&d, 10 * DISK_HOLD_DOWN_MAX_MS, NULL), DISK_FAILED);
     assert_int_equal(d.health.status.error, EROFS);
@@ -128,12 +123,11 @@ static void a_failed_disk_stays_so_until_it_passes_or_is_cleared(void **state)
     assert_int_equal(run(&d, DISK_TICK_MS, probe_fails), DISK_FAILED);
 }
 
-static void a_disk_that_flaps_is_held_down_for_longer(void **state)
+static void a_disk_that_flaps_is_held_down_for_longer(void **)
 {
     uint32_t expected_ms = DISK_HOLD_DOWN_MIN_MS;
     struct disk d = {0};
 
-    (void)state;
     for (int i = 0; i < 40; i++) {
         run(&d, DISK_PROBE_ERRORS_MAX * DISK_TICK_MS, probe_fails);
         assert_int_equal(time_to_recover(&d), expected_ms);
@@ -160,21 +154,19 @@ static enum disk_speed speed_under_load(uint32_t flushes_per_tick, uint32_t prob
     return history.speed;
 }
 
-static void a_saturated_disk_is_slow_only_if_the_probe_waits_too(void **state)
+static void a_saturated_disk_is_slow_only_if_the_probe_waits_too(void **)
 {
-    (void)state;
     assert_int_equal(speed_under_load(8, 1), DISK_FAST);
     assert_int_equal(speed_under_load(2, 1), DISK_BUSY);
     assert_int_equal(speed_under_load(2, 2), DISK_SLOW);
 }
 
-static void a_slow_disk_recovers_after_its_load(void **state)
+static void a_slow_disk_recovers_after_its_load(void **)
 {
     struct disk d = {0};
     struct disk_speed_history history = {0};
     enum disk_speed speeds[20000 / DISK_TICK_MS];
 
-    (void)state;
     for (uint32_t tick = 0; tick < 20000 / DISK_TICK_MS; tick++) {
         d.sample.probe.call = tick < 5000 / DISK_TICK_MS;
         disk_health_tick(&d.health, &d.sample);
@@ -201,9 +193,8 @@ static enum disk_speed speed_after_flushes(uint32_t slow)
     return history.speed;
 }
 
-static void flushes_shorter_than_a_tick_count_if_they_stay_slow(void **state)
+static void flushes_shorter_than_a_tick_count_if_they_stay_slow(void **)
 {
-    (void)state;
     assert_int_equal(speed_after_flushes(0b1), DISK_FAST);
     assert_int_equal(speed_after_flushes(0b101), DISK_BUSY);
     assert_int_equal(speed_after_flushes(0b1111111'0'1111111), DISK_BUSY);

@@ -9,12 +9,11 @@
 
 #include "net/cluster/earlier_collections.h"
 
-static void a_change_lists_each_other_collection_once(void **state)
+static void a_change_lists_each_other_collection_once(void **)
 {
     char list[JOURNAL_NAME_MAX] = "", name[JOURNAL_NAME_MAX];
     const char *cursor = list;
 
-    (void)state;
     earlier_collections_change(list, NULL, "dfs-data@a");
     assert_string_equal(list, "");
     earlier_collections_change(list, "dfs-data@a", "dfs-data@ab");
@@ -28,11 +27,10 @@ static void a_change_lists_each_other_collection_once(void **state)
     assert_false(earlier_collections_next(&cursor, "dfs-data-2", name));
 }
 
-static void the_oldest_entries_make_room(void **state)
+static void the_oldest_entries_make_room(void **)
 {
     char list[JOURNAL_NAME_MAX] = "", previous[JOURNAL_NAME_MAX], wanted[JOURNAL_NAME_MAX];
 
-    (void)state;
     for (int i = 0; i < 5; i++) {
         snprintf(previous, sizeof previous, "dfs-data@%060d", i);
         earlier_collections_change(list, previous, "");
@@ -41,13 +39,12 @@ static void the_oldest_entries_make_room(void **state)
     assert_string_equal(list, wanted);
 }
 
-static void the_present_collection_comes_before_the_earlier_ones(void **state)
+static void the_present_collection_comes_before_the_earlier_ones(void **)
 {
     const struct journal_register reg = {.collection = "dfs-data@a", .earlier_collections = "@ab@"};
     char seen[JOURNAL_NAME_MAX] = "";
     int length = 0;
 
-    (void)state;
     DISK_COLLECTIONS_EACH (c, &reg, "dfs-data")
         length += snprintf(seen + length, sizeof seen - (size_t)length, "(%s)", c.name);
     assert_string_equal(seen, "(dfs-data@a)(dfs-data@ab)()");

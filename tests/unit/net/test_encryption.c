@@ -24,9 +24,8 @@ static bool is_encrypted(const char *text)
     return encryption_applies(&a);
 }
 
-static void test_only_a_complete_list_removes_servers(void **state)
+static void test_only_a_complete_list_removes_servers(void **)
 {
-    (void)state;
     encryption_learn(BYTES_LIT("complete,a:8080,"));
     encryption_learn(BYTES_LIT("partial,b:8080,"));
     assert_false(is_encrypted("a:8080") || is_encrypted("b:8080"));
@@ -35,11 +34,10 @@ static void test_only_a_complete_list_removes_servers(void **state)
     assert_true(is_encrypted("a:8080") && is_encrypted("b:8080"));
 }
 
-static void test_a_gateways_volume_removes_its_server(void **state)
+static void test_a_gateways_volume_removes_its_server(void **)
 {
     struct addr joined = server("b:8080");
 
-    (void)state;
     encryption_learn(BYTES_LIT("complete,a:8080,b:8080,c:8080,"));
     encryption_learn(BYTES_LIT("partial,b:8080,"));
     assert_false(is_encrypted("b:8080"));

@@ -7,9 +7,8 @@
 
 static struct findings all;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     findings_clear(&all, NOW_S);
     return 0;
 }
@@ -42,9 +41,8 @@ static uint32_t count_events(void)
     return count;
 }
 
-static void a_chain_has_one_cause_which_leads_the_summary(void **state)
+static void a_chain_has_one_cause_which_leads_the_summary(void **)
 {
-    (void)state;
     add(problem(FINDING_DEGRADED, "", 0, 0));
     add(problem(FINDING_SERVER_DOWN, "a:1", FAULT_REPLICAS, FAULT_CLOCK));
     add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, 0));
@@ -53,9 +51,8 @@ static void a_chain_has_one_cause_which_leads_the_summary(void **state)
     assert_string_equal(all.summary, "other");
 }
 
-static void two_possible_causes_explain_nothing(void **state)
+static void two_possible_causes_explain_nothing(void **)
 {
-    (void)state;
     add(problem(FINDING_UNDER_REPLICATED, "", 0, 0));
     add(problem(FINDING_DISK_FAILED, "a:1", 0, 0));
     assert_int_equal(count_events(), 1);
@@ -63,12 +60,11 @@ static void two_possible_causes_explain_nothing(void **state)
     assert_int_equal(count_events(), 3);
 }
 
-static void what_is_older_graver_or_elsewhere_stands_alone(void **state)
+static void what_is_older_graver_or_elsewhere_stands_alone(void **)
 {
     struct finding older = problem(FINDING_DEGRADED, "", 0, 0), graver = older;
     struct finding master = problem(FINDING_MASTERS, "", 0, 0);
 
-    (void)state;
     older.since_s = 1;
     graver.severity = SEVERITY_UNREADABLE;
     finding_follows_host(&master, FAULT_DOWN, "b:2");
@@ -82,9 +78,8 @@ static void what_is_older_graver_or_elsewhere_stands_alone(void **state)
     assert_int_equal(count_events(), 4);
 }
 
-static void no_finding_is_hidden_by_a_cycle_or_a_missing_cause(void **state)
+static void no_finding_is_hidden_by_a_cycle_or_a_missing_cause(void **)
 {
-    (void)state;
     add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, FAULT_CLOCK));
     add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, FAULT_CLOCK));
     assert_int_equal(count_events(), 1);
@@ -101,12 +96,11 @@ static struct finding verdict_on(const char *server, enum finding_kind kind)
     return f;
 }
 
-static void a_verdict_comes_first_and_explains_old_complaints_about_its_node(void **state)
+static void a_verdict_comes_first_and_explains_old_complaints_about_its_node(void **)
 {
     struct finding complaint = problem(FINDING_UNREACHABLE, "b:1", 0, 0);
     struct finding old_stall = problem(FINDING_S3_WAITING, "", 0, 0);
 
-    (void)state;
     complaint.since_s = old_stall.since_s = 1;
     finding_follows_server(&complaint, 0, "a:1");
     add(complaint);
@@ -117,9 +111,8 @@ static void a_verdict_comes_first_and_explains_old_complaints_about_its_node(voi
     assert_false(findings_find(&all, FINDING_S3_WAITING, "")->is_consequence);
 }
 
-static void a_full_list_has_room_for_a_verdict(void **state)
+static void a_full_list_has_room_for_a_verdict(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < FINDINGS_MAX; i++)
         add(problem(FINDING_OTHER, "b:1", 0, 0));
     add(verdict_on("a:1", FINDING_OTHER));
@@ -127,12 +120,11 @@ static void a_full_list_has_room_for_a_verdict(void **state)
     assert_int_equal(all.faulty_nodes, 1);
 }
 
-static void a_verdict_keeps_its_age_when_its_kind_changes(void **state)
+static void a_verdict_keeps_its_age_when_its_kind_changes(void **)
 {
     static struct findings before;
     struct finding silent = verdict_on("a:1", FINDING_SERVER_DOWN);
 
-    (void)state;
     add(verdict_on("a:1", FINDING_OTHER));
     findings_copy(&before, &all);
     findings_clear(&all, NOW_S + 100);
@@ -142,9 +134,8 @@ static void a_verdict_keeps_its_age_when_its_kind_changes(void **state)
     assert_int_equal(all.list[0].since_s, NOW_S);
 }
 
-static void folded_causes_explain_what_they_share(void **state)
+static void folded_causes_explain_what_they_share(void **)
 {
-    (void)state;
     add(problem(FINDING_DISK_FULL, "a:1", 0, 0));
     add(problem(FINDING_DISK_FULL, "b:1", 0, 0));
     add(problem(FINDING_NO_WRITES, "", 0, 0));
@@ -155,9 +146,8 @@ static void folded_causes_explain_what_they_share(void **state)
     assert_false(all.list[0].is_consequence);
 }
 
-static void only_an_expired_certificate_explains_the_outage_of_its_host(void **state)
+static void only_an_expired_certificate_explains_the_outage_of_its_host(void **)
 {
-    (void)state;
     add(problem(FINDING_SERVER_DOWN, "a:1", 0, 0));
     add(problem(FINDING_SERVER_DOWN, "b:1", 0, 0));
     add(problem(FINDING_CERTIFICATE, "a:1", 0, 0));
@@ -177,9 +167,8 @@ static void add_failed_writes(const char *server, const char *replica)
     add(f);
 }
 
-static void an_expired_certificate_explains_the_failed_writes_to_its_host(void **state)
+static void an_expired_certificate_explains_the_failed_writes_to_its_host(void **)
 {
-    (void)state;
     add(problem(FINDING_CERTIFICATE, "b:2", FAULT_EXPIRED, 0));
     add(problem(FINDING_STALE, "b:1", 0, 0));
     add_failed_writes("a:1", "b:1");

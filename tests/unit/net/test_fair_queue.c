@@ -14,18 +14,16 @@ static struct fair_ticket tickets[TICKETS];
 static uint32_t used;
 static uint64_t now_ms;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS, false});
     used = 0;
     now_ms = 1000;
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < used; i++)
         fair_queue_remove(&queue, &tickets[i]);
     assert_int_equal(queue.flow_count, 0);
@@ -72,11 +70,10 @@ static uint64_t saturate(uint64_t latency_ms, uint64_t each_ms, uint32_t count)
     return service_ms;
 }
 
-static void test_shares_depend_on_neither_size_nor_number(void **state)
+static void test_shares_depend_on_neither_size_nor_number(void **)
 {
     uint64_t served[3] = {0};
 
-    (void)state;
     add(0, MIB, 256);
     add(1, MIB / 4, 2);
     add(2, 8 * MIB, 1);
@@ -90,9 +87,8 @@ static void test_shares_depend_on_neither_size_nor_number(void **state)
     assert_in_range(served[2], 992 * MIB, 1008 * MIB);
 }
 
-static void test_newcomer_is_next_but_has_saved_no_turns(void **state)
+static void test_newcomer_is_next_but_has_saved_no_turns(void **)
 {
-    (void)state;
     add(0, MIB, 100);
     for (int i = 0; i < 50; i++)
         serve_one();
@@ -101,36 +97,32 @@ static void test_newcomer_is_next_but_has_saved_no_turns(void **state)
     assert_int_equal(serve_one()->tenant, 0);
 }
 
-static void test_four_run_whatever_they_cost(void **state)
+static void test_four_run_whatever_they_cost(void **)
 {
-    (void)state;
     add(0, 1000 * MIB, 5);
     for (int i = 0; i < 4; i++)
         assert_non_null(fair_queue_next(&queue, now_ms));
     assert_null(fair_queue_next(&queue, now_ms));
 }
 
-static void test_window_follows_the_device(void **state)
+static void test_window_follows_the_device(void **)
 {
-    (void)state;
     add(0, MIB, 256);
     saturate(0, 0, 1000);
     assert_int_equal(queue.window, 128 * MIB);
     assert_in_range(saturate(0, 10, 60000), 40, 200); /* ten minutes, in which the delay must not creep up */
 }
 
-static void test_latency_is_not_taken_for_load(void **state)
+static void test_latency_is_not_taken_for_load(void **)
 {
-    (void)state;
     add(0, MIB, 256);
     saturate(0, 1, 100);
     saturate(300, 1, 5000);
     assert_int_equal(queue.window, 128 * MIB);
 }
 
-static void test_without_latency_all_time_is_load(void **state)
+static void test_without_latency_all_time_is_load(void **)
 {
-    (void)state;
     fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS, true});
     add(0, MIB, 256);
     for (int i = 0; i < 100; i++)
@@ -142,12 +134,11 @@ static void test_without_latency_all_time_is_load(void **state)
     assert_int_equal(queue.window, MIB);
 }
 
-static void test_newest_first_while_clients_give_up(void **state)
+static void test_newest_first_while_clients_give_up(void **)
 {
     struct fair_ticket *newest = add(0, MIB, 10);
     struct fair_ticket continued = {.cost = MIB, .is_continued = true};
 
-    (void)state;
     fair_queue_abandon(&queue, &tickets[0], now_ms);
     fair_queue_add(&queue, &continued);
     assert_ptr_equal(serve_one(), &continued);
@@ -156,20 +147,18 @@ static void test_newest_first_while_clients_give_up(void **state)
     assert_ptr_equal(serve_one(), &tickets[1]);
 }
 
-static void test_a_timeout_without_a_ticket_reorders_only_its_tenant(void **state)
+static void test_a_timeout_without_a_ticket_reorders_only_its_tenant(void **)
 {
     struct fair_ticket *newest = add(0, MIB, 10);
 
-    (void)state;
     fair_queue_note_timeout(&queue, FAIR_BUCKETS, now_ms);
     assert_ptr_equal(serve_one(), &tickets[0]);
     fair_queue_note_timeout(&queue, 0, now_ms);
     assert_ptr_equal(serve_one(), newest);
 }
 
-static void test_tenants_beyond_the_limit_share_their_turns(void **state)
+static void test_tenants_beyond_the_limit_share_their_turns(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < TICKETS; i++)
         add(i, MIB, 1);
     assert_int_equal(queue.waiting_tenants, FAIR_TENANTS_MAX + 1);
@@ -177,11 +166,10 @@ static void test_tenants_beyond_the_limit_share_their_turns(void **state)
         assert_int_equal(serve_one()->tenant, i);
 }
 
-static void test_names(void **state)
+static void test_names(void **)
 {
     char name[TENANT_NAME_MAX], overlong[2 * TENANT_NAME_MAX];
 
-    (void)state;
     assert_string_equal(tenant_name(TENANT_DISK, BYTES_LIT("a\r\n\xff"), name), "disk:a???");
     snprintf(overlong, sizeof overlong, "disk:%0200d", 0);
     assert_false(tenant_is_of_gateway(bytes_str(overlong)));
@@ -195,13 +183,12 @@ static void test_names(void **state)
     assert_false(tenant_is_of_gateway(BYTES_NONE));
 }
 
-static void test_busiest_names_stay_for_two_periods(void **state)
+static void test_busiest_names_stay_for_two_periods(void **)
 {
     struct tenant_row rows[TENANT_LOAD_ROWS_MAX];
     struct tenant_load *load;
     char name[TENANT_NAME_MAX];
 
-    (void)state;
     assert_int_equal(tenant_load_new(&load), 0);
     tenant_load_add(load, "disk:busy", &(struct tenant_counts){.reads = 5}, 0);
     for (int i = 0; i < 10000; i++) {

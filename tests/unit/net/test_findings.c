@@ -12,9 +12,8 @@ static void add(enum finding_kind kind, enum severity severity)
     findings_add(&all, &f);
 }
 
-static void the_gravest_is_never_left_out(void **state)
+static void the_gravest_is_never_left_out(void **)
 {
-    (void)state;
     findings_clear(&all, 1);
     for (unsigned i = 0; i < 100; i++)
         add(FINDING_SLOW, SEVERITY_AT_RISK);
@@ -27,9 +26,8 @@ static void the_gravest_is_never_left_out(void **state)
     assert_int_equal(all.of_kind[FINDING_SERVER_DOWN], 0);
 }
 
-static void many_of_one_kind_hide_no_other(void **state)
+static void many_of_one_kind_hide_no_other(void **)
 {
-    (void)state;
     findings_clear(&all, 1);
     add(FINDING_MASTERS, SEVERITY_AT_RISK);
     for (unsigned i = 0; i < 100; i++)
@@ -41,9 +39,8 @@ static void many_of_one_kind_hide_no_other(void **state)
     assert_int_equal(all.left_out, 102 - FINDINGS_MAX);
 }
 
-static void what_lasts_keeps_its_time(void **state)
+static void what_lasts_keeps_its_time(void **)
 {
-    (void)state;
     findings_init(&before, "a:1", 10);
     findings_clear(&all, 20);
     add(FINDING_UNKNOWN, SEVERITY_AT_RISK);
@@ -53,9 +50,8 @@ static void what_lasts_keeps_its_time(void **state)
     assert_int_equal(all.list[1].since_s, 10);
 }
 
-static void an_expiry_is_not_dated_from_its_warning(void **state)
+static void an_expiry_is_not_dated_from_its_warning(void **)
 {
-    (void)state;
     findings_clear(&before, 10);
     for (uint64_t now_s = 10; now_s <= 40; now_s += 10) {
         findings_clear(&all, now_s);
@@ -67,11 +63,10 @@ static void an_expiry_is_not_dated_from_its_warning(void **state)
     }
 }
 
-static void a_command_is_whole_and_ends_its_line(void **state)
+static void a_command_is_whole_and_ends_its_line(void **)
 {
     char text[FINDING_TEXT_MAX] = "";
 
-    (void)state;
     finding_say(text, "%s in 'a\033\n'.", phrase_files(1048210).text);
     finding_say(text, "Type: this");
     finding_say(text, "Type: %*s", (int)FINDING_TEXT_MAX - 20, "too long");
@@ -90,11 +85,10 @@ static const char *trimmed(const char *text, size_t cap)
     return out;
 }
 
-static void a_text_that_does_not_fit_ends_at_a_boundary(void **state)
+static void a_text_that_does_not_fit_ends_at_a_boundary(void **)
 {
     char text[FINDING_TEXT_MAX] = "";
 
-    (void)state;
     assert_string_equal(trimmed("It is full; add servers or disks.", 40), "It is full; add servers or disks.");
     assert_string_equal(trimmed("It is full; add servers or disks.", 28), "It is full [...]");
     assert_string_equal(trimmed("It is full. Add servers or disks.", 28), "It is full. [...]");

@@ -17,9 +17,8 @@ static void srv_open(struct grpc_call *call)
     pair_of(call)->opened++;
 }
 
-static void srv_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void srv_closed(struct grpc_call *call, enum grpc_status status, struct bytes)
 {
-    (void)text;
     struct pair *p = pair_of(call);
     p->closed++;
     p->closed_status = status;
@@ -122,9 +121,8 @@ static void chat_half_close(struct grpc_call *call)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void hang_message(struct grpc_call *call, struct bytes m)
+static void hang_message(struct grpc_call *call, struct bytes)
 {
-    (void)m;
     pair_of(call)->hanging = call;
     pair_of(call)->messages++;
 }
@@ -144,16 +142,13 @@ static void srv_cancel(struct grpc_call *call)
     assert_int_equal(grpc_call_send_raw(call, BYTES_LIT("x")), DFS_ECLOSED);
 }
 
-static void srv_cancel_message(struct grpc_call *call, struct bytes m)
+static void srv_cancel_message(struct grpc_call *call, struct bytes)
 {
-    (void)m;
     srv_cancel(call);
 }
 
-static void srv_ignore(struct grpc_call *call, struct bytes m)
+static void srv_ignore(struct grpc_call *, struct bytes)
 {
-    (void)call;
-    (void)m;
 }
 
 static void early_open(struct grpc_call *call)
@@ -199,16 +194,14 @@ static const struct grpc_method methods[] = {
 
 static struct pair P;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     pair_new(&P, methods, METHODS);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     pair_free(&P);
     return 0;
 }
@@ -221,9 +214,8 @@ static void send_and_close(struct grpc_call *call, const void *p, size_t n)
     grpc_call_half_close(call);
 }
 
-static void test_unary_raw(void **state)
+static void test_unary_raw(void **)
 {
-    (void)state;
     struct seen s;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Echo", 0);
     assert_string_equal(grpc_call_path(call), "/t.T/Echo");
@@ -239,9 +231,8 @@ static void test_unary_raw(void **state)
     assert_int_equal(P.opened, 1);
 }
 
-static void test_empty_message(void **state)
+static void test_empty_message(void **)
 {
-    (void)state;
     struct seen s;
     send_and_close(seen_start(&P, &s, "/t.T/Echo", 0), "", 0);
     pair_run(&P);
@@ -283,9 +274,8 @@ static int ask(struct answer *a, const char *path, uint64_t count)
     return grpc_unary(P.ch, path, &q.base, &master_pb__assign_response__descriptor, 5000, on_assigned, a);
 }
 
-static void test_unary(void **state)
+static void test_unary(void **)
 {
-    (void)state;
     struct answer a = {.want = 1};
     assert_int_equal(ask(&a, "/t.T/Assign", 7), 0);
     assert_int_equal(a.calls, 0);
@@ -297,9 +287,8 @@ static void test_unary(void **state)
 }
 
 /* A server that answers with no message, or with something else, is not believed. */
-static void test_unary_bad_answer(void **state)
+static void test_unary_bad_answer(void **)
 {
-    (void)state;
     struct answer a = {.want = 1};
     assert_int_equal(ask(&a, "/t.T/Early", 1), 0);
     pair_run(&P);
@@ -318,9 +307,8 @@ static void test_unary_bad_answer(void **state)
     assert_int_equal(a.status, GRPC_INTERNAL);
 }
 
-static void test_unary_many(void **state)
+static void test_unary_many(void **)
 {
-    (void)state;
     struct answer a = {.want = 1000};
     for (uint64_t i = 0; i < 1000; i++)
         assert_int_equal(ask(&a, "/t.T/Assign", i), 0);
@@ -331,9 +319,8 @@ static void test_unary_many(void **state)
 }
 
 /* A thousand that are open at the same time, on both sides. */
-static void test_concurrent_streams(void **state)
+static void test_concurrent_streams(void **)
 {
-    (void)state;
     enum { N = 1000 };
     struct seen *s = calloc(N, sizeof *s);
     for (int i = 0; i < N; i++) {
@@ -356,9 +343,8 @@ static void test_concurrent_streams(void **state)
     free(s);
 }
 
-static void test_more_than_the_limit_wait(void **state)
+static void test_more_than_the_limit_wait(void **)
 {
-    (void)state;
     enum { N = GRPC_STREAMS_MAX + 200 };
     struct answer a = {.want = N};
     struct seen *s = calloc(GRPC_STREAMS_MAX, sizeof *s);
@@ -379,9 +365,8 @@ static void test_more_than_the_limit_wait(void **state)
     free(s);
 }
 
-static void test_server_stream(void **state)
+static void test_server_stream(void **)
 {
-    (void)state;
     struct seen s;
     char ask_for[8];
     be32_put(ask_for, 64);
@@ -394,9 +379,8 @@ static void test_server_stream(void **state)
     assert_int_equal(s.last[0], 1);
 }
 
-static void test_client_stream(void **state)
+static void test_client_stream(void **)
 {
-    (void)state;
     struct seen s;
     char *piece = calloc(1, 100000);
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Collect", 0);
@@ -411,9 +395,8 @@ static void test_client_stream(void **state)
     free(piece);
 }
 
-static void test_bidi(void **state)
+static void test_bidi(void **)
 {
-    (void)state;
     struct seen s;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Chat", 0);
     for (int i = 1; i <= 20; i++) {
@@ -426,9 +409,8 @@ static void test_bidi(void **state)
     assert_int_equal(s.status, GRPC_OK);
 }
 
-static void test_big_message(void **state)
+static void test_big_message(void **)
 {
-    (void)state;
     struct seen s;
     char *big = malloc(BIG);
     for (size_t i = 0; i < BIG; i++)
@@ -443,9 +425,8 @@ static void test_big_message(void **state)
 
 /* ---- status ---- */
 
-static void test_status_message(void **state)
+static void test_status_message(void **)
 {
-    (void)state;
     static const char *const texts[] = {"plain", "50% of \xc3\xa4\n\ttabs", "%41", ""};
     for (size_t i = 0; i < 4; i++) {
         struct seen s;
@@ -458,9 +439,8 @@ static void test_status_message(void **state)
 }
 
 /* Cut at the bound, and not inside a character. */
-static void test_status_message_long(void **state)
+static void test_status_message_long(void **)
 {
-    (void)state;
     struct seen s;
     char *text = malloc(5000);
     for (int i = 0; i < 2500; i++)
@@ -475,9 +455,8 @@ static void test_status_message_long(void **state)
     free(text);
 }
 
-static void test_unknown_method(void **state)
+static void test_unknown_method(void **)
 {
-    (void)state;
     struct seen s;
     send_and_close(seen_start(&P, &s, "/t.T/Nothing", 0), "x", 1);
     pair_run(&P);
@@ -485,9 +464,8 @@ static void test_unknown_method(void **state)
     assert_string_equal(s.text, "unknown method /t.T/Nothing");
 }
 
-static void test_too_large(void **state)
+static void test_too_large(void **)
 {
-    (void)state;
     struct seen s;
     char text[101] = {0};
     send_and_close(seen_start(&P, &s, "/t.T/Small", 0), text, 100);
@@ -505,9 +483,8 @@ static void test_too_large(void **state)
     assert_int_equal(s.messages, 0);
 }
 
-static void test_no_message(void **state)
+static void test_no_message(void **)
 {
-    (void)state;
     struct seen s;
     grpc_call_half_close(seen_start(&P, &s, "/t.T/Echo", 0));
     pair_run(&P);
@@ -515,9 +492,8 @@ static void test_no_message(void **state)
 }
 
 /* The server answers while the client still sends. */
-static void test_early_answer(void **state)
+static void test_early_answer(void **)
 {
-    (void)state;
     struct seen s;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Early", 0);
     char *piece = calloc(1, 1000000);
@@ -533,9 +509,8 @@ static void test_early_answer(void **state)
     assert_int_equal(P.ups, 1);
 }
 
-static void test_start_refused(void **state)
+static void test_start_refused(void **)
 {
-    (void)state;
     struct seen s = {.pair = &P};
     char path[GRPC_PATH_MAX + 2];
     memset(path, 'a', sizeof path - 1);
@@ -546,9 +521,8 @@ static void test_start_refused(void **state)
 
 /* ---- deadlines ---- */
 
-static void test_deadline(void **state)
+static void test_deadline(void **)
 {
-    (void)state;
     struct seen s;
     assert_int_equal(grpc_call_send_raw(seen_start(&P, &s, "/t.T/Hang", 60), BYTES_LIT("x")), 0);
     pair_run(&P);
@@ -559,9 +533,8 @@ static void test_deadline(void **state)
 }
 
 /* Deadlines of many calls on one timer: each at its time, in any order; those answered before are left alone. */
-static void test_deadlines_many(void **state)
+static void test_deadlines_many(void **)
 {
-    (void)state;
     static const uint32_t ms[] = {150, 40, 90, 40, 60000};
     struct seen s[5];
     uint64_t begun = clock_mono_ms();
@@ -584,9 +557,8 @@ static void test_deadlines_many(void **state)
 
 /* ---- cancelling ---- */
 
-static void test_client_cancel(void **state)
+static void test_client_cancel(void **)
 {
-    (void)state;
     struct seen s;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Hang", 0);
     grpc_call_send_raw(call, BYTES_LIT("x"));
@@ -602,9 +574,8 @@ static void test_client_cancel(void **state)
     assert_null(P.hanging);
 }
 
-static void test_cancel_before_connect(void **state)
+static void test_cancel_before_connect(void **)
 {
-    (void)state;
     struct seen s;
     grpc_call_cancel(seen_start(&P, &s, "/t.T/Echo", 0));
     pair_run(&P);
@@ -614,9 +585,8 @@ static void test_cancel_before_connect(void **state)
     assert_int_equal(s.closed, 1);
 }
 
-static void test_server_cancel(void **state)
+static void test_server_cancel(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/t.T/CancelOpen", "/t.T/CancelMessage", "/t.T/CancelHalf"};
     for (int i = 0; i < 3; i++) {
         struct seen s;
@@ -683,9 +653,8 @@ static void run_deed(enum deed what, int where, struct seen *s)
     pair_run(&P);
 }
 
-static void test_cancel_in_message(void **state)
+static void test_cancel_in_message(void **)
 {
-    (void)state;
     struct seen s;
     run_deed(CANCEL, 1, &s);
     assert_int_equal(s.status, GRPC_CANCELLED);
@@ -693,18 +662,16 @@ static void test_cancel_in_message(void **state)
     assert_int_equal(s.closed, 1);
 }
 
-static void test_cancel_in_closed(void **state)
+static void test_cancel_in_closed(void **)
 {
-    (void)state;
     struct seen s;
     run_deed(CANCEL, 0, &s);
     assert_int_equal(s.status, GRPC_OK);
     assert_int_equal(s.closed, 1);
 }
 
-static void test_free_in_message(void **state)
+static void test_free_in_message(void **)
 {
-    (void)state;
     struct seen s, other;
     seen_start(&P, &other, "/t.T/Hang", 0);
     run_deed(FREE_CHANNEL, 1, &s);
@@ -716,9 +683,8 @@ static void test_free_in_message(void **state)
     pair_nap(&P, 20);
 }
 
-static void test_free_in_closed(void **state)
+static void test_free_in_closed(void **)
 {
-    (void)state;
     struct seen s;
     run_deed(FREE_CHANNEL, 0, &s);
     assert_int_equal(s.status, GRPC_OK);
@@ -726,9 +692,8 @@ static void test_free_in_closed(void **state)
     pair_nap(&P, 20);
 }
 
-static void test_start_in_closed(void **state)
+static void test_start_in_closed(void **)
 {
-    (void)state;
     struct seen s;
     run_deed(START_ANOTHER, 0, &s);
     assert_int_equal(another.status, GRPC_OK);
@@ -737,9 +702,8 @@ static void test_start_in_closed(void **state)
 
 /* ---- back-pressure ---- */
 
-static void test_slow_reader(void **state)
+static void test_slow_reader(void **)
 {
-    (void)state;
     struct seen s;
     char *piece = calloc(1, 1000000);
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Slow", 0);
@@ -781,9 +745,8 @@ static void pausing_message(struct grpc_call *call, struct bytes m)
 }
 
 /* The server is long done when the client reads on: messages first, then the end. */
-static void test_paused_client(void **state)
+static void test_paused_client(void **)
 {
-    (void)state;
     static const struct grpc_call_ops ops = {.on_message = pausing_message, .on_closed = seen_closed};
     struct seen s = {.pair = &P, .stop_when_closed = 1};
     assert_int_equal(grpc_call_start(P.ch, "/t.T/Chat", &ops, &s, 0, &s.call), 0);
@@ -804,9 +767,8 @@ static void test_paused_client(void **state)
     assert_int_equal(s.status, GRPC_OK);
 }
 
-static void test_send_buffer_full(void **state)
+static void test_send_buffer_full(void **)
 {
-    (void)state;
     struct seen s;
     char *piece = calloc(1, 8 * 1024 * 1024);
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Slow", 0);
@@ -821,9 +783,8 @@ static void test_send_buffer_full(void **state)
 }
 
 /* The limits that all calls of a server or channel share. */
-static void test_memory_of_all(void **state)
+static void test_memory_of_all(void **)
 {
-    (void)state;
     struct grpc_memory usual_max = grpc_memory_max;
     struct seen s[4];
     char *piece = calloc(1, 1000000);
@@ -883,9 +844,8 @@ static void test_memory_of_all(void **state)
 
 /* ---- connections ---- */
 
-static void test_nobody_there(void **state)
+static void test_nobody_there(void **)
 {
-    (void)state;
     grpc_server_free(P.server);
     P.server = NULL;
     struct seen s[3];
@@ -910,9 +870,8 @@ static void test_nobody_there(void **state)
 }
 
 /* A name with several addresses: the first that is listened at is used, after a refusal and after silence. */
-static void test_many_addresses(void **state)
+static void test_many_addresses(void **)
 {
-    (void)state;
     struct addr many = P.addr;
     struct seen s[2];
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(P.addr.grpc_port), .sin_addr.s_addr = htonl(0x7f000004)};
@@ -940,11 +899,9 @@ static void test_many_addresses(void **state)
 }
 
 static int storms;
-static void storm_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void storm_closed(struct grpc_call *call, enum grpc_status, struct bytes)
 {
     static const struct grpc_call_ops storm_ops = {.on_message = seen_message, .on_closed = storm_closed};
-    (void)status;
-    (void)text;
     struct seen *s = grpc_call_user(call);
     storms++;
     if (P.ch != NULL)
@@ -952,9 +909,8 @@ static void storm_closed(struct grpc_call *call, enum grpc_status status, struct
 }
 
 /* Trying again at once, for ever, is slowed down. */
-static void test_dial_storm(void **state)
+static void test_dial_storm(void **)
 {
-    (void)state;
     static const struct grpc_call_ops storm_ops = {.on_message = seen_message, .on_closed = storm_closed};
     grpc_server_free(P.server);
     P.server = NULL;
@@ -968,9 +924,8 @@ static void test_dial_storm(void **state)
     grpc_channel_free(ch);
 }
 
-static void test_server_gone_mid_call(void **state)
+static void test_server_gone_mid_call(void **)
 {
-    (void)state;
     struct seen s[2];
     for (int i = 0; i < 2; i++) {
         seen_start(&P, &s[i], "/t.T/Hang", 0);
@@ -989,9 +944,8 @@ static void test_server_gone_mid_call(void **state)
     }
 }
 
-static void test_client_gone_mid_call(void **state)
+static void test_client_gone_mid_call(void **)
 {
-    (void)state;
     struct seen s;
     grpc_call_send_raw(seen_start(&P, &s, "/t.T/Hang", 0), BYTES_LIT("x"));
     s.stop_when_closed = 0;
@@ -1006,9 +960,8 @@ static void test_client_gone_mid_call(void **state)
 }
 
 /* A draining server ends what it has begun; new calls go elsewhere, here to its successor on the same port. */
-static void test_drain(void **state)
+static void test_drain(void **)
 {
-    (void)state;
     struct seen s, t;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Chat", 0);
     s.stop_when_closed = 0;
@@ -1038,9 +991,8 @@ static void test_drain(void **state)
 }
 
 /* Idle connections are asked to leave; the client notices and dials when it needs to. */
-static void test_idle(void **state)
+static void test_idle(void **)
 {
-    (void)state;
     struct seen s;
     send_and_close(seen_start(&P, &s, "/t.T/Echo", 0), "x", 1);
     pair_run(&P);
@@ -1053,9 +1005,8 @@ static void test_idle(void **state)
 }
 
 /* A quiet stream is kept alive by PINGs: it outlasts many of their intervals. */
-static void test_keepalive(void **state)
+static void test_keepalive(void **)
 {
-    (void)state;
     struct seen s;
     struct grpc_call *call = seen_start(&P, &s, "/t.T/Chat", 0);
     grpc_call_send_raw(call, BYTES_LIT("x"));
@@ -1068,9 +1019,8 @@ static void test_keepalive(void **state)
 }
 
 /* A peer that is connected and says nothing is given up. */
-static void test_keepalive_dead_peer(void **state)
+static void test_keepalive_dead_peer(void **)
 {
-    (void)state;
     grpc_server_free(P.server);
     P.server = NULL;
     struct sockaddr_in in = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
@@ -1131,9 +1081,8 @@ static int teardown_times(void **state)
 
 /* ---- a server on a thread of its own ---- */
 
-static void test_two_threads(void **state)
+static void test_two_threads(void **)
 {
-    (void)state;
     struct loop *other;
     struct pair q = {.addr = {.host = "127.0.0.1", .port = 1}};
     struct grpc_channel *usual_ch = P.ch;

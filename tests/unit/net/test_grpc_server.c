@@ -16,17 +16,14 @@ static void echo_message(struct grpc_call *call, struct bytes m)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void hang_message(struct grpc_call *call, struct bytes m)
+static void hang_message(struct grpc_call *call, struct bytes)
 {
-    (void)m;
     P.messages++;
     P.hanging = call;
 }
 
-static void srv_closed(struct grpc_call *call, enum grpc_status status, struct bytes text)
+static void srv_closed(struct grpc_call *, enum grpc_status status, struct bytes)
 {
-    (void)call;
-    (void)text;
     P.closed++;
     P.closed_status = status;
 }
@@ -50,9 +47,8 @@ struct raw {
 
 static struct raw R;
 
-static void raw_readable(evutil_socket_t fd, short what, void *arg)
+static void raw_readable(evutil_socket_t fd, short, void *arg)
 {
-    (void)what;
     struct raw *r = arg;
     ssize_t n = recv(fd, r->in + r->in_n, sizeof r->in - r->in_n, MSG_DONTWAIT);
     if (n > 0) {
@@ -229,17 +225,15 @@ static void expect(struct back *b, uint32_t id)
     }
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     pair_new(&P, methods, 2);
     raw_open();
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     raw_close();
     pair_free(&P);
     return 0;
@@ -247,9 +241,8 @@ static int teardown(void **state)
 
 /* ---- not HTTP/2 ---- */
 
-static void test_http1(void **state)
+static void test_http1(void **)
 {
-    (void)state;
     static const char q[] = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
     put(q, sizeof q - 1);
     flush();
@@ -262,9 +255,8 @@ static void test_http1(void **state)
     assert_int_equal(grpc_server_connections(P.server), 0);
 }
 
-static void test_upgrade_refused(void **state)
+static void test_upgrade_refused(void **)
 {
-    (void)state;
     static const char q[] = "GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
                             "HTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n";
     put(q, sizeof q - 1);
@@ -273,9 +265,8 @@ static void test_upgrade_refused(void **state)
     assert_memory_equal(R.in, "HTTP/1.1 400", 12);
 }
 
-static void test_garbage(void **state)
+static void test_garbage(void **)
 {
-    (void)state;
     srand(7);
     for (int round = 0; round < 50; round++) {
         uint8_t junk[600];
@@ -295,9 +286,8 @@ static void test_garbage(void **state)
     assert_int_equal(grpc_server_connections(P.server), 1);
 }
 
-static void test_half_preface(void **state)
+static void test_half_preface(void **)
 {
-    (void)state;
     put(MAGIC, 10);
     flush();
     pair_until(&P, &R.eof, 1); /* the preface's time is up */
@@ -335,34 +325,29 @@ static void refused(const char *method, const char *path, const char *type, cons
     assert_int_equal(P.messages, 0);
 }
 
-static void test_get(void **state)
+static void test_get(void **)
 {
-    (void)state;
     refused("GET", "/t.T/Echo", "application/grpc", NULL, "405", "13");
 }
 
-static void test_content_type(void **state)
+static void test_content_type(void **)
 {
-    (void)state;
     refused("POST", "/t.T/Echo", "application/json", NULL, "415", "13");
 }
 
-static void test_bad_timeout(void **state)
+static void test_bad_timeout(void **)
 {
-    (void)state;
     refused("POST", "/t.T/Echo", "application/grpc", "soon", "400", "13");
 }
 
-static void test_unknown_path(void **state)
+static void test_unknown_path(void **)
 {
-    (void)state;
     refused("POST", "/t.T/Ech", "application/grpc+proto", NULL, "200", "12");
 }
 
 /* After an early answer the client is told to send no more. */
-static void test_reset_after_answer(void **state)
+static void test_reset_after_answer(void **)
 {
-    (void)state;
     struct back b, more;
     preface();
     call_to(1, "POST", "/nothing", "application/grpc", NULL);
@@ -378,9 +363,8 @@ static void test_reset_after_answer(void **state)
     assert_int_equal(b.reset_code, NGHTTP2_NO_ERROR);
 }
 
-static void test_good(void **state)
+static void test_good(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Echo", "application/grpc", "10S");
@@ -393,9 +377,8 @@ static void test_good(void **state)
     assert_int_equal(P.messages, 1);
 }
 
-static void test_byte_by_byte(void **state)
+static void test_byte_by_byte(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Echo", "application/grpc", NULL);
@@ -423,21 +406,18 @@ static void bad_message(uint8_t flag, const char *text, const char *grpc_status)
     assert_int_equal(P.messages, 0);
 }
 
-static void test_compressed(void **state)
+static void test_compressed(void **)
 {
-    (void)state;
     bad_message(1, "\x1f\x8b", "12");
 }
 
-static void test_reserved_flag(void **state)
+static void test_reserved_flag(void **)
 {
-    (void)state;
     bad_message(7, "x", "13");
 }
 
-static void test_huge_prefix(void **state)
+static void test_huge_prefix(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Echo", "application/grpc", NULL);
@@ -447,9 +427,8 @@ static void test_huge_prefix(void **state)
     assert_string_equal(b.grpc_status, "8");
 }
 
-static void test_cut_message(void **state)
+static void test_cut_message(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Echo", "application/grpc", NULL);
@@ -461,9 +440,8 @@ static void test_cut_message(void **state)
 }
 
 /* A client whose clock is slow is told by us. */
-static void test_deadline_told(void **state)
+static void test_deadline_told(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Hang", "application/grpc", "30m");
@@ -475,9 +453,8 @@ static void test_deadline_told(void **state)
     assert_int_equal(P.closed_status, GRPC_DEADLINE_EXCEEDED);
 }
 
-static void test_reset_is_cancel(void **state)
+static void test_reset_is_cancel(void **)
 {
-    (void)state;
     uint8_t code[4] = {0, 0, 0, NGHTTP2_CANCEL};
     preface();
     call_to(1, "POST", "/t.T/Hang", "application/grpc", NULL);
@@ -492,9 +469,8 @@ static void test_reset_is_cancel(void **state)
 
 /* ---- floods ---- */
 
-static void test_header_list_too_long(void **state)
+static void test_header_list_too_long(void **)
 {
-    (void)state;
     struct back b;
     uint8_t block[17000];
     size_t at = 0;
@@ -545,9 +521,8 @@ static void flood(uint8_t type, uint8_t flags, uint32_t id, const void *p, size_
     assert_int_equal(grpc_server_connections(P.server), 0);
 }
 
-static void test_ping_flood(void **state)
+static void test_ping_flood(void **)
 {
-    (void)state;
     struct back b;
     preface();
     flush();
@@ -555,9 +530,8 @@ static void test_ping_flood(void **state)
 }
 
 /* A week of keepalives on a quiet connection. */
-static void test_many_keepalives(void **state)
+static void test_many_keepalives(void **)
 {
-    (void)state;
     struct back b = {0};
     preface();
     call_to(1, "POST", "/t.T/Hang", "application/grpc", NULL);
@@ -576,18 +550,16 @@ static void test_many_keepalives(void **state)
     assert_int_equal(P.closed, 0);
 }
 
-static void test_settings_flood(void **state)
+static void test_settings_flood(void **)
 {
-    (void)state;
     struct back b;
     preface();
     flush();
     flood(NGHTTP2_SETTINGS, 0, 0, "", 0, &b);
 }
 
-static void test_empty_data_flood(void **state)
+static void test_empty_data_flood(void **)
 {
-    (void)state;
     struct back b;
     preface();
     call_to(1, "POST", "/t.T/Hang", "application/grpc", NULL);
@@ -599,9 +571,8 @@ static void test_empty_data_flood(void **state)
     assert_int_equal(P.closed_status, GRPC_CANCELLED);
 }
 
-static void test_rapid_reset(void **state)
+static void test_rapid_reset(void **)
 {
-    (void)state;
     struct back b = {0};
     uint8_t code[4] = {0, 0, 0, NGHTTP2_CANCEL};
     fcntl(R.fd, F_SETFL, O_NONBLOCK);
@@ -628,9 +599,8 @@ static void test_rapid_reset(void **state)
     assert_in_range(id / 2, 4096, 40000);
 }
 
-static void test_too_many_streams(void **state)
+static void test_too_many_streams(void **)
 {
-    (void)state;
     struct back b;
     preface();
     flush();

@@ -19,9 +19,8 @@ static size_t put(uint8_t *p, const char *text)
 }
 
 /* Whatever the pieces, the same messages come out. */
-static void test_reader_any_split(void **state)
+static void test_reader_any_split(void **)
 {
-    (void)state;
     static const char *const texts[] = {"", "a", "hello", "", "0123456789abcdef"};
     uint8_t wire[256];
     size_t n = 0;
@@ -47,9 +46,8 @@ static void test_reader_any_split(void **state)
     }
 }
 
-static void test_reader_partial(void **state)
+static void test_reader_partial(void **)
 {
-    (void)state;
     uint8_t wire[16];
     size_t n = put(wire, "abc");
     for (size_t cut = 0; cut < n; cut++) {
@@ -72,9 +70,8 @@ static int read_one(const uint8_t *p, size_t n, size_t max)
     return rc;
 }
 
-static void test_reader_bounds(void **state)
+static void test_reader_bounds(void **)
 {
-    (void)state;
     assert_int_equal(read_one((const uint8_t *)"\0\0\0\0\4abcd", 9, 4), 0);
     assert_int_equal(read_one((const uint8_t *)"\0\0\0\0\5", 5, 4), DFS_ETOOBIG);
     assert_int_equal(read_one((const uint8_t *)"\0\xff\xff\xff\xff", 5, 4), DFS_ETOOBIG);
@@ -83,9 +80,8 @@ static void test_reader_bounds(void **state)
 }
 
 /* A prefix that promises 4 GB costs nothing until bytes come. */
-static void test_reader_memory_follows_bytes(void **state)
+static void test_reader_memory_follows_bytes(void **)
 {
-    (void)state;
     struct grpc_reader r;
     struct bytes in = bytes_of("\0\xff\xff\xff\xff" "abc", 8), m;
     grpc_reader_init(&r, UINT32_MAX);
@@ -104,9 +100,8 @@ static void check_percent(const char *plain, size_t n, const char *encoded)
     assert_memory_equal(back, plain, n);
 }
 
-static void test_percent(void **state)
+static void test_percent(void **)
 {
-    (void)state;
     check_percent("", 0, "");
     check_percent("no space left", 13, "no space left");
     check_percent("50%", 3, "50%25");
@@ -123,9 +118,8 @@ static void test_percent(void **state)
     assert_int_equal(grpc_percent_decode(BYTES_LIT("%c3%A4"), out), 2);
 }
 
-static void test_timeout(void **state)
+static void test_timeout(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint64_t ms;
@@ -151,9 +145,8 @@ static void test_timeout(void **state)
     }
 }
 
-static void test_status(void **state)
+static void test_status(void **)
 {
-    (void)state;
     assert_int_equal(grpc_status_parse(BYTES_LIT("0")), GRPC_OK);
     assert_int_equal(grpc_status_parse(BYTES_LIT("16")), GRPC_UNAUTHENTICATED);
     assert_int_equal(grpc_status_parse(BYTES_LIT("17")), GRPC_UNKNOWN);
@@ -172,9 +165,8 @@ static void test_status(void **state)
         assert_int_equal(grpc_err_from_status((enum grpc_status)s) == 0, s == 0);
 }
 
-static void test_content_type(void **state)
+static void test_content_type(void **)
 {
-    (void)state;
     assert_true(grpc_is_content_type(BYTES_LIT("application/grpc")));
     assert_true(grpc_is_content_type(BYTES_LIT("application/grpc+proto")));
     assert_true(grpc_is_content_type(BYTES_LIT("application/grpc;x=y")));
@@ -185,9 +177,8 @@ static void test_content_type(void **state)
 
 /* ---- unpacking ---- */
 
-static void test_unpack(void **state)
+static void test_unpack(void **)
 {
-    (void)state;
     MasterPb__Heartbeat beat = MASTER_PB__HEARTBEAT__INIT;
     MasterPb__MaxVolumeCount count = MASTER_PB__MAX_VOLUME_COUNT__INIT, *counts[] = {&count};
     beat.ip = (char *)"10.0.0.1";
@@ -215,9 +206,8 @@ static void test_unpack(void **state)
 }
 
 /* The empty sub-message is the worst an honest peer can do: it must fit. */
-static void test_unpack_empty_submessages(void **state)
+static void test_unpack_empty_submessages(void **)
 {
-    (void)state;
     enum { N = 20000 };
     char *wire = malloc(2 * N);
     for (size_t i = 0; i < N; i++)

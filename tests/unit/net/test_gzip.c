@@ -43,9 +43,8 @@ static void round_trip(size_t n, int level)
     free(packed);
 }
 
-static void test_round_trip(void **state)
+static void test_round_trip(void **)
 {
-    (void)state;
     static const size_t sizes[] = {0, 1, 2, 100, 4095, 4096, 4097, 65536, 65537, 300000};
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++)
         for (int level = 1; level <= 9; level += 4)
@@ -64,9 +63,8 @@ static char *two_members(size_t padding, size_t *n)
     return p;
 }
 
-static void test_members(void **state)
+static void test_members(void **)
 {
-    (void)state;
     size_t n, got;
     char *out;
     for (size_t padding = 0; padding < 3; padding++) {
@@ -86,9 +84,8 @@ static void test_members(void **state)
     free(p);
 }
 
-static void test_corrupt(void **state)
+static void test_corrupt(void **)
 {
-    (void)state;
     size_t n, got;
     char *out;
     char *p = two_members(0, &n);
@@ -115,9 +112,8 @@ static void test_corrupt(void **state)
     assert_false(gzip_looks_like(BYTES_NONE));
 }
 
-static void test_bomb(void **state)
+static void test_bomb(void **)
 {
-    (void)state;
     size_t n = 64u << 20, packed_n, got;
     char *zeros = calloc(1, n), *packed = malloc(1u << 20), *out;
     assert_non_null(zeros);
@@ -129,9 +125,8 @@ static void test_bomb(void **state)
 }
 
 /* Any sizes of slices in and out give the same text. */
-static void test_slices(void **state)
+static void test_slices(void **)
 {
-    (void)state;
     size_t n = 5000, packed_n;
     char *in = text_of(n), packed[8192], out[6000];
     assert_int_equal(gzip_compress(bytes_of(in, n), 6, packed, sizeof packed, &packed_n), 0);

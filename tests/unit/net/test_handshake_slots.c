@@ -50,16 +50,14 @@ static bool sits(const struct client *c)
     return c->handshake_slot.state == HANDSHAKE_ACTIVE;
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     client_count = 0;
     return handshake_slots_start();
 }
 
-static int all_leave(void **state)
+static int all_leave(void **)
 {
-    (void)state;
     handshake_slots_stop();
     for (size_t i = 0; i < client_count; i++)
         if (!handshake_slot_cancel(&clients[i].handshake_slot))
@@ -67,9 +65,8 @@ static int all_leave(void **state)
     return 0;
 }
 
-static void test_a_client_over_its_limit_leaves_room(void **state)
+static void test_a_client_over_its_limit_leaves_room(void **)
 {
-    (void)state;
     struct client *last = come("192.0.2.1", HANDSHAKE_SLOTS_OVER_QUOTA);
     assert_false(handshake_slot_is_contended(&last->handshake_slot));
     struct client *beyond = come("::ffff:192.0.2.1", 1), *other = come("192.0.2.2", 1);
@@ -81,11 +78,10 @@ static void test_a_client_over_its_limit_leaves_room(void **state)
     assert_string_equal(other->thread, "tls-hello");
 }
 
-static void test_a_peer_keeps_its_priority(void **state)
+static void test_a_peer_keeps_its_priority(void **)
 {
     struct sockaddr_storage peer = {.ss_family = AF_INET};
 
-    (void)state;
     assert_int_equal(inet_pton(AF_INET, "198.51.100.1", &((struct sockaddr_in *)&peer)->sin_addr), 1);
     ip_quota_exempt(&peer);
     struct client *last = come("198.51.100.1", 2 * HANDSHAKE_QUOTA);
@@ -93,9 +89,8 @@ static void test_a_peer_keeps_its_priority(void **state)
     assert_string_equal(last->thread, "tls-hello");
 }
 
-static void test_who_is_next(void **state)
+static void test_who_is_next(void **)
 {
-    (void)state;
     come("2001:db8::1", HANDSHAKE_SLOTS_OVER_QUOTA);
     struct client *older = come("2001:db8::2", 1), *newer = come("2001:db8::3", 1), *gone = come("2001:db8::4", 1);
     struct client *of_few = come("2001:db8:1::1", HANDSHAKE_QUOTA + 1);
@@ -109,11 +104,10 @@ static void test_who_is_next(void **state)
     assert_false(handshake_slot_cancel(&newer->handshake_slot));
 }
 
-static void test_many_addresses_and_no_threads(void **state)
+static void test_many_addresses_and_no_threads(void **)
 {
     char address[32];
 
-    (void)state;
     handshake_slots_stop();
     for (unsigned i = 0; i <= HANDSHAKE_SLOTS; i++) {
         snprintf(address, sizeof address, "2001:db8:%x::", i);

@@ -22,17 +22,15 @@ static struct rig rig;
 static char *pattern;
 #define PATTERN_BYTES (3u << 20)
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig_start(&rig);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_stop(&rig);
     return 0;
 }
@@ -76,9 +74,8 @@ static void send_chunked(int fd, const char *path, size_t n, size_t chunk, bool 
 static const size_t sizes[] = {0, 1, 5, 1000, 16000, 16299, 16384, 16385, 20000, 294912, 294913, 600000, PATTERN_BYTES};
 #define SIZES (sizeof sizes / sizeof sizes[0])
 
-static void test_identity_sizes(void **state)
+static void test_identity_sizes(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/echo", "/pause", "/direct"};
     for (int k = 0; k < 3; k++) {
         int fd = rig_connect(&rig);
@@ -92,9 +89,8 @@ static void test_identity_sizes(void **state)
     }
 }
 
-static void test_chunked_sizes(void **state)
+static void test_chunked_sizes(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/echo", "/pause", "/resume-inside", "/direct"};
     static const size_t chunks[] = {1, 7, 4096, 65536, 1 << 20};
     for (int k = 0; k < 4; k++)
@@ -112,9 +108,8 @@ static void test_chunked_sizes(void **state)
         }
 }
 
-static void test_body_in_many_pieces(void **state)
+static void test_body_in_many_pieces(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     rig_send(fd, "PUT /echo" H "Content-Length: 3000\r\n\r\n");
     for (size_t i = 0; i < 3000; i += 100) {
@@ -125,9 +120,8 @@ static void test_body_in_many_pieces(void **state)
     rig_close(fd);
 }
 
-static void test_head_views_outlive_the_body(void **state)
+static void test_head_views_outlive_the_body(void **)
 {
-    (void)state;
     /* /pause looks at r->head.path in every call; the pieces it leaves are larger than the read buffer. */
     int fds[8];
     for (int i = 0; i < 8; i++) {
@@ -141,9 +135,8 @@ static void test_head_views_outlive_the_body(void **state)
 }
 
 /* A handler that takes nothing: the server stops reading, the client's sends do not go through, nothing piles up. */
-static void test_back_pressure_reaches_the_client(void **state)
+static void test_back_pressure_reaches_the_client(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     int small = 65536;
     setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &small, sizeof small);
@@ -164,9 +157,8 @@ static void test_back_pressure_reaches_the_client(void **state)
     rig_start(&rig);
 }
 
-static void test_expect_continue(void **state)
+static void test_expect_continue(void **)
 {
-    (void)state;
     struct rig_answer a;
     int fd = rig_connect(&rig);
     /* Asked for: 100, then the body, then the answer. */
@@ -200,9 +192,8 @@ static void test_expect_continue(void **state)
 }
 
 /* A small unwanted rest is skipped and the connection goes on. */
-static void test_small_rest_is_skipped(void **state)
+static void test_small_rest_is_skipped(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/early", "/mid", "/mid0"};
     for (int k = 0; k < 3; k++)
         for (int late = 0; late < 2; late++)
@@ -234,9 +225,8 @@ static void test_small_rest_is_skipped(void **state)
 }
 
 /* At the same time on two loops: under ThreadSanitizer they seemed to write to one place. */
-static void test_small_rests_on_two_loops(void **state)
+static void test_small_rests_on_two_loops(void **)
 {
-    (void)state;
     rig_stop(&rig);
     rig_init(&rig, 2);
     rig_start(&rig);
@@ -257,9 +247,8 @@ static void test_small_rests_on_two_loops(void **state)
 }
 
 /* A large one closes the connection, but in a way that a client who sends everything first still gets to read the answer. */
-static void test_large_rest_closes_readably(void **state)
+static void test_large_rest_closes_readably(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/early", "/mid"};
     for (int k = 0; k < 2; k++)
         for (int chunked = 0; chunked < 2; chunked++) {
@@ -286,9 +275,8 @@ static void test_large_rest_closes_readably(void **state)
 }
 
 /* A refused head too: three megabytes are on their way, and the 4xx is read after all of them are sent. */
-static void test_refusal_is_readable(void **state)
+static void test_refusal_is_readable(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET / HTTP/1.1\r\nno colon\r\n\r\n");
     for (int i = 0; i < 30; i++)
@@ -298,9 +286,8 @@ static void test_refusal_is_readable(void **state)
     rig_close(fd);
 }
 
-static void test_uploads_side_by_side(void **state)
+static void test_uploads_side_by_side(void **)
 {
-    (void)state;
     enum { N = 20 };
     int fds[N];
     for (int i = 0; i < N; i++) {
@@ -316,9 +303,8 @@ static void test_uploads_side_by_side(void **state)
     }
 }
 
-static void test_length_that_never_comes(void **state)
+static void test_length_that_never_comes(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     rig_send(fd, "PUT /count" H "Content-Length: 9000000000000000000\r\n\r\nabc");
     shutdown(fd, SHUT_WR);

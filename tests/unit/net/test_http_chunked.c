@@ -45,9 +45,8 @@ static int feed_in_steps(struct bytes in, size_t step)
     return rc;
 }
 
-static void test_good(void **state)
+static void test_good(void **)
 {
-    (void)state;
     static const struct {
         const char *in, *out, *rest;
     } t[] = {
@@ -73,9 +72,8 @@ static void test_good(void **state)
     }
 }
 
-static void test_bad(void **state)
+static void test_bad(void **)
 {
-    (void)state;
     static const struct bytes t[] = {
         BYTES_LIT("zz\r\nabc\r\n"),
         BYTES_LIT("\r\n"),
@@ -103,9 +101,8 @@ static void test_bad(void **state)
             assert_int_equal(feed_in_steps(t[i], step), DFS_EPROTO);
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
-    (void)state;
     char line[HTTP_CHUNK_LINE_MAX + 64], *p = stpcpy(line, "1;");
     memset(p, 'e', HTTP_CHUNK_LINE_MAX);
     strcpy(p + HTTP_CHUNK_LINE_MAX - 3, "\r\na\r\n0\r\n\r\n"); /* with its CR exactly the limit */
@@ -125,9 +122,8 @@ static void test_limits(void **state)
     assert_int_equal(feed_in_steps(bytes_of(line, sizeof line), 11), DFS_EPROTO);
 }
 
-static void test_large_chunk_is_one_run(void **state)
+static void test_large_chunk_is_one_run(void **)
 {
-    (void)state;
     struct http_chunked c;
     static char big[10000];
     struct bytes data;

@@ -168,9 +168,8 @@ static void new_client(uint32_t max_per_address, uint32_t max_waiting)
     assert_int_equal(http_client_new(&o, &client), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     script_start(&server);
     assert_int_equal(loop_new("client", &loop), 0);
     new_client(64, 65536);
@@ -180,9 +179,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_client_free(client);
     script_stop(&server);
     loop_free(loop);
@@ -190,9 +188,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_keep_alive(void **state)
+static void test_keep_alive(void **)
 {
-    (void)state;
     struct probe p;
     for (int i = 0; i < 5; i++) {
         get(&p, "/ok");
@@ -224,9 +221,8 @@ static void test_keep_alive(void **state)
     assert_int_equal(server.accepted, 2);
 }
 
-static void test_post(void **state)
+static void test_post(void **)
 {
-    (void)state;
     struct probe p;
     struct bytes pieces[] = {BYTES_LIT("one,"), BYTES_NONE, BYTES_LIT("two,"), BYTES_LIT("three,"), BYTES_LIT("four,"),
                              BYTES_LIT("five,"), BYTES_LIT("six")};
@@ -279,12 +275,11 @@ static int feed(void *arg, struct http_call *call, uint64_t off, struct bytes *o
     return 0;
 }
 
-static void test_fed_body(void **state)
+static void test_fed_body(void **)
 {
     struct bytes pieces[] = {BYTES_LIT("head-"), {NULL, FED_BYTES}, BYTES_LIT("-tail")};
     struct probe p = {0};
     struct http_call_request r = request(&p, HTTP_POST, "/echo");
-    (void)state;
     r.body = pieces;
     r.body_count = 3;
     r.more = feed;
@@ -301,9 +296,8 @@ static void test_fed_body(void **state)
     assert_true(fed >= 2 * FED_BYTES / 777);
 }
 
-static void test_large(void **state)
+static void test_large(void **)
 {
-    (void)state;
     struct probe p;
     size_t n = 3u << 20;
     char *big = malloc(n);
@@ -325,9 +319,8 @@ static void test_large(void **state)
     free(big);
 }
 
-static void test_forms(void **state)
+static void test_forms(void **)
 {
-    (void)state;
     struct probe p;
     get(&p, "/chunked");
     assert_int_equal(p.rc, 0);
@@ -362,9 +355,8 @@ static void test_forms(void **state)
     assert_int_equal(server.accepted, 3);
 }
 
-static void test_cut(void **state)
+static void test_cut(void **)
 {
-    (void)state;
     struct probe p;
     static const char *const paths[] = {"/cut/0", "/cut/1", "/cut/99", "/cutchunk", "/cuthead", "/cutold"};
     for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
@@ -380,9 +372,8 @@ static void test_cut(void **state)
     assert_int_equal(p.rc, 0);
 }
 
-static void test_protocol(void **state)
+static void test_protocol(void **)
 {
-    (void)state;
     struct probe p;
     static const char *const paths[] = {"/junk", "/bighead", "/badchunk", "/twolengths", "/interims"};
     for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
@@ -400,9 +391,8 @@ static void test_protocol(void **state)
     assert_int_equal(server.accepted, before + 1);
 }
 
-static void test_refused_requests(void **state)
+static void test_refused_requests(void **)
 {
-    (void)state;
     struct probe p = {0};
     struct http_call *call;
     static const char *const targets[] = {"", "x", "/a b", "/a\r\nX: y", "/a\x7f", "http://h/"};
@@ -430,9 +420,8 @@ static void test_refused_requests(void **state)
 }
 
 /* A kept connection that the server has closed: tried again where that is safe. */
-static void test_stale(void **state)
+static void test_stale(void **)
 {
-    (void)state;
     struct probe p;
     get(&p, "/once");
     assert_int_equal(p.rc, 0);
@@ -472,9 +461,8 @@ static void test_stale(void **state)
     assert_int_equal(server.requests, before + 1);
 }
 
-static void on_stop_timer(void *arg)
+static void on_stop_timer(void *)
 {
-    (void)arg;
     loop_stop(loop);
 }
 
@@ -492,9 +480,8 @@ static void wait_open(uint32_t n)
 }
 
 /* An idle connection that is closed by the server is given up while idle. */
-static void test_idle_close(void **state)
+static void test_idle_close(void **)
 {
-    (void)state;
     struct probe p;
     get(&p, "/once");
     wait_open(0);
@@ -507,9 +494,8 @@ static void test_idle_close(void **state)
     assert_int_equal(p.rc, 0);
 }
 
-static void test_idle_timeout(void **state)
+static void test_idle_timeout(void **)
 {
-    (void)state;
     struct probe p;
     struct http_client_options o;
     http_client_options_init(&o);
@@ -531,9 +517,8 @@ static bool stood_still(int *tries, int rc, int want)
 }
 
 /* Without a deadline: a peer that goes silent is given up, one that is merely slow or held back by us is not. */
-static void test_stall(void **state)
+static void test_stall(void **)
 {
-    (void)state;
     static struct probe p;
     struct http_client_options o;
     http_client_options_init(&o);
@@ -566,9 +551,8 @@ static void test_stall(void **state)
 }
 
 /* A response may take longer than the silence that its call allows. */
-static void test_silence(void **state)
+static void test_silence(void **)
 {
-    (void)state;
     static struct probe p;
     static const char *const paths[] = {"/drips/25", "/hang"};
     static const int rcs[] = {0, DFS_ETIMEOUT};
@@ -586,9 +570,8 @@ static void test_silence(void **state)
 }
 
 /* The second call gets the connection, and the host acknowledges its request.  That is no progress for the third. */
-static void test_line_at_a_silent_server(void **state)
+static void test_line_at_a_silent_server(void **)
 {
-    (void)state;
     static const uint32_t silences_ms[] = {300, 1000, 900};
     struct probe p[ARRAY_LEN(silences_ms)] = {0};
 
@@ -604,9 +587,8 @@ static void test_line_at_a_silent_server(void **state)
     assert_int_equal(p[2].heard_ms, 0);
 }
 
-static void test_tenants_take_turns_in_line(void **state)
+static void test_tenants_take_turns_in_line(void **)
 {
-    (void)state;
     struct probe busy[8] = {0}, light = {0};
     struct http_call_request r;
 
@@ -633,9 +615,8 @@ static void start_urgent(struct probe *p, const char *path)
     assert_int_equal(start_request(p, &r), 0);
 }
 
-static void test_urgent_calls_keep_a_connection(void **state)
+static void test_urgent_calls_keep_a_connection(void **)
 {
-    (void)state;
     http_client_free(client);
     new_client(1, 10);
     for (unsigned round = 0; round < 2; round++) {
@@ -668,9 +649,8 @@ static void set_read_key(const char *key)
 }
 
 /* A call can wait in line for longer than its token lasts. */
-static void test_token_after_the_line(void **state)
+static void test_token_after_the_line(void **)
 {
-    (void)state;
     struct probe ahead = {0};
     struct probe p = {0};
     char first_text[sizeof p.request_text];
@@ -690,9 +670,8 @@ static void test_token_after_the_line(void **state)
 }
 
 /* A deadline that is set, and taken back, while the call runs. */
-static void test_other_deadline(void **state)
+static void test_other_deadline(void **)
 {
-    (void)state;
     struct probe p = {0};
     struct http_call_request r = request(&p, HTTP_GET, "/hang");
     r.deadline_ms = 0;
@@ -710,9 +689,8 @@ static void test_other_deadline(void **state)
     assert_int_equal(p.total, 10);
 }
 
-static void test_small_reads(void **state)
+static void test_small_reads(void **)
 {
-    (void)state;
     struct probe p;
     struct http_client_options o;
     http_client_options_init(&o);
@@ -730,9 +708,8 @@ static void test_small_reads(void **state)
 }
 
 /* A body that could not be sent whole on a closed connection was not processed: it is sent again. */
-static void test_stale_unsent(void **state)
+static void test_stale_unsent(void **)
 {
-    (void)state;
     struct probe p;
     size_t n = 32u << 20;
     char *big = calloc(1, n);
@@ -750,9 +727,8 @@ static void test_stale_unsent(void **state)
     free(big);
 }
 
-static void test_early_answer(void **state)
+static void test_early_answer(void **)
 {
-    (void)state;
     struct probe p;
     size_t n = 8u << 20;
     char *big = calloc(1, n);
@@ -771,9 +747,8 @@ static void test_early_answer(void **state)
 }
 
 /* Only a reset makes the kernel drop what it has not delivered yet. */
-static void test_giving_up_resets(void **state)
+static void test_giving_up_resets(void **)
 {
-    (void)state;
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t at_bytes = sizeof at;
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0), fd = -1;
@@ -798,9 +773,8 @@ static void test_giving_up_resets(void **state)
     close(listener);
 }
 
-static void test_deadline(void **state)
+static void test_deadline(void **)
 {
-    (void)state;
     struct probe p = {0}, q = {0};
     struct http_call_request r = request(&p, HTTP_GET, "/hang");
     r.deadline_ms = 30;
@@ -823,9 +797,8 @@ static void test_deadline(void **state)
     assert_bytes(bytes_of(p.body, p.body_n), "slow");
 }
 
-static void test_connect(void **state)
+static void test_connect(void **)
 {
-    (void)state;
     struct probe p[40];
     struct addr nobody = {.host = "127.0.0.1", .port = 1};
     http_client_free(client);
@@ -872,9 +845,8 @@ static void test_connect(void **state)
 }
 
 /* A name with several addresses: the first that is listened at answers, whether the others refuse or say nothing. */
-static void test_many_addresses(void **state)
+static void test_many_addresses(void **)
 {
-    (void)state;
     struct addr many = addr;
     struct probe p[3];
     memset(p, 0, sizeof p);
@@ -923,9 +895,8 @@ static void test_many_addresses(void **state)
     close(deaf);
 }
 
-static void test_cancel(void **state)
+static void test_cancel(void **)
 {
-    (void)state;
     struct probe p = {0}, q = {0}, w = {0};
     p.cancel_in_head = true;
     start(&p, HTTP_GET, "/ok");
@@ -972,9 +943,8 @@ static void test_cancel(void **state)
     run();
 }
 
-static void test_body_refused(void **state)
+static void test_body_refused(void **)
 {
-    (void)state;
     struct probe p = {0};
     p.on_body_rc = DFS_ENOSPC;
     start(&p, HTTP_GET, "/size/1000000");
@@ -984,9 +954,8 @@ static void test_body_refused(void **state)
     assert_int_equal(p.bodies, 1);
 }
 
-static void test_pause(void **state)
+static void test_pause(void **)
 {
-    (void)state;
     static struct probe p;
     static const char *const paths[] = {"/size/3000000", "/chunked", "/ok", "/drip", "/old"};
     static const uint64_t sizes[] = {3000000, 16, 5, 5, 13};
@@ -1018,9 +987,8 @@ static void test_pause(void **state)
 }
 
 /* Thousands at once over a few connections, in order, bounded. */
-static void test_crowd(void **state)
+static void test_crowd(void **)
 {
-    (void)state;
     enum { CALLS = 5000 };
     struct probe *p = calloc(CALLS, sizeof *p);
     assert_non_null(p);
@@ -1045,9 +1013,8 @@ static void test_crowd(void **state)
 }
 
 /* Freed with calls everywhere: each is told once. */
-static void test_free_busy(void **state)
+static void test_free_busy(void **)
 {
-    (void)state;
     struct probe p[20];
     struct addr nobody = {.host = "127.0.0.1", .port = 1};
     memset(p, 0, sizeof p);
@@ -1072,9 +1039,8 @@ static void test_free_busy(void **state)
 }
 
 /* A patient call tells nothing of the answers that asked it to come again. */
-static void test_retry_after(void **state)
+static void test_retry_after(void **)
 {
-    (void)state;
     static const struct {
         const char *path;
         uint32_t deadline_ms, waits;
@@ -1140,11 +1106,10 @@ static int stall_handshakes(void)
     return listener;
 }
 
-static void test_retries_share_a_handshake(void **state)
+static void test_retries_share_a_handshake(void **)
 {
     int listener = stall_handshakes();
 
-    (void)state;
     for (int i = 0; i < 3; i++) {
         struct probe p = {0};
         struct http_call_request r = request(&p, HTTP_GET, "/ok");
@@ -1169,12 +1134,11 @@ static void grant_grace(uint64_t ms)
     client->last_peer->grace = (struct grace){.grace_ms = ms, .until_ms = UINT64_MAX};
 }
 
-static void test_slow_handshakes_take_turns(void **state)
+static void test_slow_handshakes_take_turns(void **)
 {
     int listener = stall_handshakes();
     struct probe p[6] = {0};
 
-    (void)state;
     start(&p[0], HTTP_GET, "/ok");
     grant_grace(CPU_SHORTAGE_GRACE_MS);
     for (size_t i = 1; i < 5; i++)
@@ -1220,11 +1184,10 @@ static void time_out(struct http_call_request r)
     assert_int_equal(p.heads, 0);
 }
 
-static void test_late_query_keeps_its_connection(void **state)
+static void test_late_query_keeps_its_connection(void **)
 {
     struct probe next;
 
-    (void)state;
     addr.role = ADDR_OF_MASTER;
     time_out(request(NULL, HTTP_GET, "/dir/lookup?held"));
     assert_int_equal(http_client_stats(client).open, 1);
@@ -1238,12 +1201,11 @@ static void test_late_query_keeps_its_connection(void **state)
     assert_int_equal(http_client_stats(client).open, 0);
 }
 
-static void test_late_writes_to_a_master_are_reset(void **state)
+static void test_late_writes_to_a_master_are_reset(void **)
 {
     struct http_call_request r = request(NULL, HTTP_POST, "/journal?held");
     struct bytes form = BYTES_LIT("op=announce&id=1");
 
-    (void)state;
     addr.role = ADDR_OF_MASTER;
     time_out(request(NULL, HTTP_GET, "/col/delete?held"));
     assert_int_equal(http_client_stats(client).open, 0);
@@ -1257,12 +1219,11 @@ static void test_late_writes_to_a_master_are_reset(void **state)
     assert_int_equal(http_client_stats(client).open, 1);
 }
 
-static void test_parked_call_lets_others_pass(void **state)
+static void test_parked_call_lets_others_pass(void **)
 {
     struct probe parked = {0}, other;
     struct http_call_request r = request(&parked, HTTP_GET, "/ok");
 
-    (void)state;
     get(&other, "/ok");
     grant_grace(CPU_SHORTAGE_GRACE_MS);
     client->last_peer->handshakes = CLIENT_HANDSHAKES_MAX;
@@ -1277,13 +1238,12 @@ static void test_parked_call_lets_others_pass(void **state)
 }
 
 /* A listener whose queue is full drops each SYN. */
-static void test_calls_to_a_silent_host_fail_together(void **state)
+static void test_calls_to_a_silent_host_fail_together(void **)
 {
     int listener = stall_handshakes(), filler = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(addr.port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     struct probe p[6] = {0};
 
-    (void)state;
     assert_int_equal(listen(listener, 0), 0);
     assert_int_equal(connect(filler, (struct sockaddr *)&a, sizeof a), 0);
     assert_int_equal(poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, PATIENCE_MS), 1);
@@ -1304,13 +1264,12 @@ static void test_calls_to_a_silent_host_fail_together(void **state)
 }
 
 /* This leaves the process with a key, so it runs last. */
-static void test_plain_response_announces_nothing(void **state)
+static void test_plain_response_announces_nothing(void **)
 {
     struct addr named = {.host = "a", .port = 8080, .role = ADDR_OF_VOLUME_SERVER};
     struct probe p = {0};
     struct http_call_request r = request(&p, HTTP_GET, "/announce");
 
-    (void)state;
     keyring_set_generated(true);
     assert_int_equal(keyring_set(&(struct keyring){.count = 1}), 0);
     addr.role = ADDR_OF_MASTER;
@@ -1322,11 +1281,10 @@ static void test_plain_response_announces_nothing(void **state)
     assert_false(encryption_applies(&named));
 }
 
-static void test_late_connections_are_limited(void **state)
+static void test_late_connections_are_limited(void **)
 {
     struct probe next;
 
-    (void)state;
     http_client_free(client);
     new_client(1, 10);
     for (unsigned i = 0; i < CLIENT_LATE_CONNS_MAX + 2; i++)
@@ -1336,12 +1294,11 @@ static void test_late_connections_are_limited(void **state)
     assert_int_equal(next.status, 200);
 }
 
-static void test_carrier_outlives_a_late_channel(void **state)
+static void test_carrier_outlives_a_late_channel(void **)
 {
     struct probe offer = {0};
     struct http_call_request r = request(&offer, HTTP_GET, "/mux");
 
-    (void)state;
     r.multiplex = true;
     run_request(&offer, &r);
     assert_non_null(client->last_peer->mux);

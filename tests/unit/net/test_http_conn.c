@@ -17,24 +17,21 @@
 
 static struct rig rig;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig_start(&rig);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_stop(&rig);
     return 0;
 }
 
-static void test_keep_alive(void **state)
+static void test_keep_alive(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     for (int i = 0; i < 20; i++) {
         rig_send(fd, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n");
@@ -64,9 +61,8 @@ static void check_connection(const char *request, bool stays, const char *versio
     rig_close(fd);
 }
 
-static void test_versions_and_connection(void **state)
+static void test_versions_and_connection(void **)
 {
-    (void)state;
     check_connection("GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", true, "HTTP/1.1", "");
     check_connection("GET /hello HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n", false, "HTTP/1.1", "close");
     check_connection("GET /hello HTTP/1.0\r\n\r\n", false, "HTTP/1.1", "close");
@@ -145,9 +141,8 @@ static void check_answers(int fd, const char *want)
         rig_expect_silence(fd, 5);
 }
 
-static void test_shapes(void **state)
+static void test_shapes(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof shapes / sizeof shapes[0]; i++) {
         int fd = rig_connect(&rig);
         rig_send_bytes(fd, shapes[i].in.p, shapes[i].in.n);
@@ -157,9 +152,8 @@ static void test_shapes(void **state)
 }
 
 /* Byte by byte the verdicts are the same (the client may find the door shut before it has sent everything). */
-static void test_dripped_shapes(void **state)
+static void test_dripped_shapes(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof shapes / sizeof shapes[0]; i++) {
         if (strcmp(shapes[i].want, "!") == 0)
             continue;
@@ -176,9 +170,8 @@ static void test_dripped_shapes(void **state)
 }
 
 /* The client ends its direction behind the request: what is whole is still answered, what is not is refused. */
-static void test_half_close(void **state)
+static void test_half_close(void **)
 {
-    (void)state;
     static const struct {
         const char *in, *want;
     } t[] = {
@@ -204,9 +197,8 @@ static void test_half_close(void **state)
     }
 }
 
-static void test_reset_in_body(void **state)
+static void test_reset_in_body(void **)
 {
-    (void)state;
     static const char *const in[] = {
         "PUT /echo" H "Content-Length: 100000\r\n\r\nxxxxxxxx",
         "PUT /echo" H "Transfer-Encoding: chunked\r\n\r\n64\r\nxxxxxxxx",
@@ -224,9 +216,8 @@ static void test_reset_in_body(void **state)
 }
 
 /* The client is gone while the work goes on elsewhere: the request lives until the last drop, its reply is swallowed. */
-static void test_client_dies_while_held(void **state)
+static void test_client_dies_while_held(void **)
 {
-    (void)state;
     for (int i = 0; i < 10; i++) {
         int fd = rig_connect(&rig);
         rig_send(fd, "GET /later?ms=20" H "\r\nGET /hello" H "\r\n");
@@ -237,9 +228,8 @@ static void test_client_dies_while_held(void **state)
     assert_int_equal(rig_count(&rig_ended), 10); /* the pipelined second one is not started for the dead */
 }
 
-static void test_reset_while_reply_is_stuck(void **state)
+static void test_reset_while_reply_is_stuck(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /big?n=20000000" H "\r\n");
     rig_wait_for(&rig_opened, 1);
@@ -250,9 +240,8 @@ static void test_reset_while_reply_is_stuck(void **state)
     assert_int_equal(rig_count(&rig_died), 1);
 }
 
-static void test_many_pipelined(void **state)
+static void test_many_pipelined(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     enum { MANY = 500 };
     for (int i = 0; i < MANY; i++)
@@ -264,9 +253,8 @@ static void test_many_pipelined(void **state)
 }
 
 /* One that pipelines without end does not keep another from being served. */
-static void test_pipeliner_and_neighbour(void **state)
+static void test_pipeliner_and_neighbour(void **)
 {
-    (void)state;
     int greedy = rig_connect(&rig), other = rig_connect(&rig);
     for (int i = 0; i < 2000; i++)
         rig_send(greedy, "GET /hello" H "\r\n");
@@ -278,9 +266,8 @@ static void test_pipeliner_and_neighbour(void **state)
     rig_close(greedy);
 }
 
-static void test_large_heads(void **state)
+static void test_large_heads(void **)
 {
-    (void)state;
     static const struct {
         size_t n;
         int status;
@@ -304,9 +291,8 @@ static void test_large_heads(void **state)
     }
 }
 
-static void test_many_headers(void **state)
+static void test_many_headers(void **)
 {
-    (void)state;
     static const int counts[] = {126, 127, 10000};
     for (int i = 0; i < 3; i++) {
         int fd = rig_connect(&rig);
@@ -322,9 +308,8 @@ static void test_many_headers(void **state)
 }
 
 /* Head views stay valid to the end, wherever the body's leftovers have to go. */
-static void test_large_head_and_paused_body(void **state)
+static void test_large_head_and_paused_body(void **)
 {
-    (void)state;
     for (size_t head_n = 100; head_n < 60000; head_n += 9000) {
         int fd = rig_connect(&rig);
         char *big = malloc(200000);
@@ -347,9 +332,8 @@ static void test_large_head_and_paused_body(void **state)
     }
 }
 
-static void test_peer_and_alloc(void **state)
+static void test_peer_and_alloc(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /peer" H "\r\nGET /alloc" H "\r\nGET /alloc" H "\r\n");
     rig_expect(fd, 200, "127.0.0.1");
@@ -361,9 +345,8 @@ static void test_peer_and_alloc(void **state)
     rig_close(fd);
 }
 
-static void test_stats(void **state)
+static void test_stats(void **)
 {
-    (void)state;
     struct http_server_stats s;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /hello" H "\r\nGET /forgotten" H "\r\nGET /headers" H "\r\nbad\r\n\r\n");

@@ -19,9 +19,8 @@ static struct http_head *head_of(const char *text)
 
 #define POST "POST /dir/assign?count=2&q=1 HTTP/1.1\r\nHost: h\r\n"
 
-static void test_urlencoded(void **state)
+static void test_urlencoded(void **)
 {
-    (void)state;
     struct http_params p;
     http_params_init(&p);
     head_of(POST "Content-Type: Application/x-www-form-urlencoded; charset=UTF-8\r\n");
@@ -37,9 +36,8 @@ static void test_urlencoded(void **state)
     http_params_release(&p);
 }
 
-static void test_multipart(void **state)
+static void test_multipart(void **)
 {
-    (void)state;
     struct http_params p;
     http_params_init(&p);
     head_of(POST "Content-Type: multipart/form-data; boundary=B\r\n");
@@ -63,17 +61,15 @@ static void test_multipart(void **state)
     http_params_release(&p);
 }
 
-static void test_no_form(void **state)
+static void test_no_form(void **)
 {
-    (void)state;
     assert_false(http_has_form(head_of("GET / HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\n")));
     assert_false(http_has_form(head_of("POST / HTTP/1.1\r\nHost: h\r\nContent-Type: text/plain\r\n")));
     assert_false(http_has_form(head_of("POST / HTTP/1.1\r\nHost: h\r\n")));
 }
 
-static void test_write_refusal(void **state)
+static void test_write_refusal(void **)
 {
-    (void)state;
     static const struct {
         const char *head;
         int status;

@@ -104,10 +104,9 @@ struct probe {
 
 static char *payload;
 
-static int client_body(void *arg, struct http_call *call, struct bytes in)
+static int client_body(void *arg, struct http_call *, struct bytes in)
 {
     struct probe *p = arg;
-    (void)call;
     char *got = realloc(p->got, p->got_n + in.n);
     assert_non_null(got);
     memcpy(got + p->got_n, in.p, in.n);
@@ -132,10 +131,9 @@ static bool probe_right(const struct probe *p)
     return p->status == 404 && got.n > 0;
 }
 
-static void client_done(void *arg, struct http_call *call, int rc, int status)
+static void client_done(void *arg, struct http_call *, int rc, int status)
 {
     struct probe *p = arg;
-    (void)call;
     p->rc = rc;
     p->status = status;
     if (!probe_right(p)) {
@@ -150,9 +148,8 @@ static void client_done(void *arg, struct http_call *call, int rc, int status)
 
 static const struct http_call_ops ops = {NULL, client_body, client_done};
 
-static void test_crowd(void **state)
+static void test_crowd(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/echo", "/count", "/echo", "/none", "/echo", "/close", "/echo", "/gone"};
     struct loop *server_loop;
     struct http_server_options so;

@@ -63,9 +63,8 @@ static void must_parse(const char *text)
         assert_memory_equal((b).p, (text), strlen(text));      \
     } while (0)
 
-static void test_simple_get(void **state)
+static void test_simple_get(void **)
 {
-    (void)state;
     must_parse("GET /3,01637037d6?a=b&c HTTP/1.1\r\nHost: h:1\r\nX-Empty:\r\nX-Blank: \t v w \t\r\n\r\nrest");
     assert_int_equal(head.method, HTTP_GET);
     assert_bytes(head.method_text, "GET");
@@ -83,9 +82,8 @@ static void test_simple_get(void **state)
     assert_int_equal(head.head_bytes, strlen("GET /3,01637037d6?a=b&c HTTP/1.1\r\nHost: h:1\r\nX-Empty:\r\nX-Blank: \t v w \t\r\n\r\n"));
 }
 
-static void test_methods(void **state)
+static void test_methods(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         enum http_method method;
@@ -101,9 +99,8 @@ static void test_methods(void **state)
     }
 }
 
-static void test_targets(void **state)
+static void test_targets(void **)
 {
-    (void)state;
     static const struct {
         const char *target, *path, *query;
     } t[] = {
@@ -131,9 +128,8 @@ static void test_targets(void **state)
     assert_bytes(head.path, "*");
 }
 
-static void test_connection(void **state)
+static void test_connection(void **)
 {
-    (void)state;
     static const struct {
         const char *lines;
         bool keep, echo;
@@ -157,9 +153,8 @@ static void test_connection(void **state)
     }
 }
 
-static void test_framing_and_expectations(void **state)
+static void test_framing_and_expectations(void **)
 {
-    (void)state;
     must_parse("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 9223372036854775807\r\nExpect: 100-Continue\r\n\r\n");
     assert_true(head.has_length && head.content_length == INT64_MAX && head.expect_continue && !head.expect_other);
     must_parse("PUT / HTTP/1.1\r\nHost: h\r\ntransfer-encoding: Chunked\r\n\r\n");
@@ -172,9 +167,8 @@ static void test_framing_and_expectations(void **state)
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_refusals(void **state)
+static void test_refusals(void **)
 {
-    (void)state;
     static const struct {
         struct bytes text;
         int status;
@@ -250,9 +244,8 @@ static void test_refusals(void **state)
     }
 }
 
-static void test_dripped_heads_are_taken(void **state)
+static void test_dripped_heads_are_taken(void **)
 {
-    (void)state;
     static const char *const t[] = {
         "GET / " H "\r\n",
         "\r\nGET / " H "\r\n",
@@ -285,9 +278,8 @@ static void check_repeat(int want, const char *front, const char *what, int time
     free(text);
 }
 
-static void test_limits(void **state)
+static void test_limits(void **)
 {
-    (void)state;
     check_repeat(0, "GET /", "a", HTTP_TARGET_MAX - 1, " " H "\r\n");
     check_repeat(414, "GET /", "a", HTTP_TARGET_MAX, " " H "\r\n");
     check_repeat(414, "GET /", "a", 100000, " " H "\r\n");
@@ -309,9 +301,8 @@ static int response(const char *text)
     return http_parse_response(bytes_str(text), &scanned, &head);
 }
 
-static void test_responses(void **state)
+static void test_responses(void **)
 {
-    (void)state;
     assert_int_equal(response("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"), 0);
     assert_int_equal(head.status, 200);
     assert_int_equal(head.content_length, 5);
@@ -335,9 +326,8 @@ static void test_responses(void **state)
         assert_int_equal(response(open[i]), DFS_ESHORT);
 }
 
-static void test_lists(void **state)
+static void test_lists(void **)
 {
-    (void)state;
     static const struct {
         const char *value, *token;
         bool has;
@@ -354,9 +344,8 @@ static void test_lists(void **state)
     assert_false(http_list_has(BYTES_NONE, "gzip"));
 }
 
-static void test_tokens_and_values(void **state)
+static void test_tokens_and_values(void **)
 {
-    (void)state;
     assert_true(http_is_token(BYTES_LIT("X-Abc_1.2")));
     assert_false(http_is_token(BYTES_LIT("")));
     assert_false(http_is_token(BYTES_LIT("a b")));

@@ -25,17 +25,15 @@ static struct rig rig;
 static char *pattern;
 #define PATTERN_BYTES (8u << 20)
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig_start(&rig);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_stop(&rig);
     return 0;
 }
@@ -51,9 +49,8 @@ static void expect_pattern(int fd, size_t n)
     rig_answer_free(&a);
 }
 
-static void test_head_of_a_reply(void **state)
+static void test_head_of_a_reply(void **)
 {
-    (void)state;
     struct rig_answer a;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /headers" H "\r\n");
@@ -74,9 +71,8 @@ static void test_head_of_a_reply(void **state)
     rig_close(fd);
 }
 
-static void test_many_reply_headers(void **state)
+static void test_many_reply_headers(void **)
 {
-    (void)state;
     struct rig_answer a;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /headers?n=100" H "\r\n");
@@ -109,9 +105,8 @@ static void check_empty(int fd, const char *method, int status, bool length_said
     rig_answer_free(&a);
 }
 
-static void test_replies_without_body(void **state)
+static void test_replies_without_body(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     check_empty(fd, "GET", 200, true);
     check_empty(fd, "GET", 204, false);
@@ -135,9 +130,8 @@ static void check_head(int fd, const char *path, const char *length)
     rig_expect(fd, 200, "hello"); /* not a byte of body in between */
 }
 
-static void test_head_requests(void **state)
+static void test_head_requests(void **)
 {
-    (void)state;
     int fd = rig_connect(&rig);
     check_head(fd, "/hello", "5");
     check_head(fd, "/big?n=100000", "100000");
@@ -148,9 +142,8 @@ static void test_head_requests(void **state)
     rig_close(fd);
 }
 
-static void test_error_text(void **state)
+static void test_error_text(void **)
 {
-    (void)state;
     struct rig_answer a;
     int fd = rig_connect(&rig);
     rig_send(fd, "GET /early" H "\r\n");
@@ -169,9 +162,8 @@ static void test_error_text(void **state)
     rig_close(fd);
 }
 
-static void test_sizes_from_memory(void **state)
+static void test_sizes_from_memory(void **)
 {
-    (void)state;
     static const size_t sizes[] = {0, 1, 1000, 65536, 300000, 5000000};
     int fd = rig_connect(&rig);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -183,9 +175,8 @@ static void test_sizes_from_memory(void **state)
 }
 
 /* All kinds of source: from memory and file, length told and not, pieces of many sizes, with waits of both kinds. */
-static void test_sources(void **state)
+static void test_sources(void **)
 {
-    (void)state;
     static const char *const lens[] = {"0", "1", "5000", "262144", "1500000"};
     static const char *const pieces[] = {"999", "65536", "9000000"};
     static const char *const waits[] = {"", "&again=1", "&again=2&slow=1", "&again=1&slow=1"};
@@ -205,9 +196,8 @@ static void test_sources(void **state)
     rig_close(fd);
 }
 
-static void test_old_clients_get_no_chunks(void **state)
+static void test_old_clients_get_no_chunks(void **)
 {
-    (void)state;
     for (int keep = 0; keep < 2; keep++) {
         struct rig_answer a;
         int fd = rig_connect(&rig);
@@ -232,9 +222,8 @@ static void test_old_clients_get_no_chunks(void **state)
 }
 
 /* A body that cannot be finished is never taken for a whole one. */
-static void test_source_fails_half_way(void **state)
+static void test_source_fails_half_way(void **)
 {
-    (void)state;
     static const char *const queries[] = {
         "len=3000000&piece=100000&fail=5", "len=3000000&piece=100000&fail=5&file=1",
         "len=3000000&piece=100000&fail=5&chunked=1",
@@ -265,9 +254,8 @@ static void test_source_fails_half_way(void **state)
     rig_close(fd);
 }
 
-static void test_source_fails_at_once(void **state)
+static void test_source_fails_at_once(void **)
 {
-    (void)state;
     static const char *const queries[] = {"len=3000&fail=1", "len=3000&fail=1&chunked=1", "len=3000&fail=2&again=1&slow=1"};
     int fd = rig_connect(&rig);
     for (int i = 0; i < 3; i++) {
@@ -280,9 +268,8 @@ static void test_source_fails_at_once(void **state)
 }
 
 /* A client that reads slowly through a small window gets all of it. */
-static void test_slow_reader(void **state)
+static void test_slow_reader(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/big?n=400000", "/source?len=400000&file=1", "/source?len=400000&chunked=1"};
     for (int i = 0; i < 3; i++) {
         int fd = rig_connect(&rig);
@@ -297,9 +284,8 @@ static void test_slow_reader(void **state)
 }
 
 /* A cork that was left on holds each answer's end for 200 ms; one quick answer shows that there is none. */
-static void test_the_end_of_a_file_is_not_held_back(void **state)
+static void test_the_end_of_a_file_is_not_held_back(void **)
 {
-    (void)state;
     for (int chunked = 0; chunked < 2; chunked++) {
         int fd = rig_connect(&rig);
         bool quick = false;
@@ -315,9 +301,8 @@ static void test_the_end_of_a_file_is_not_held_back(void **state)
 }
 
 /* What a full socket did not take of a file is asked for again, when its pages may be gone; that the file cannot be read is told. */
-static void test_files_are_given_back(void **state)
+static void test_files_are_given_back(void **)
 {
-    (void)state;
     static const char *const queries[] = {"piece=262144", "piece=8000000", "piece=8000000&chunked=1", "piece=100000&again=3&slow=1"};
     for (int i = 0; i < 4; i++) {
         uint64_t before = rig_count(&rig_given_back);
@@ -378,9 +363,8 @@ static void test_a_file_behind_unsent_headers_is_given_back(void **state)
     assert_int_equal(rig_count(&rig_given_back), before + 1);
 }
 
-static void test_reader_leaves(void **state)
+static void test_reader_leaves(void **)
 {
-    (void)state;
     static const char *const paths[] = {"/big?n=8000000", "/source?len=8000000&file=1", "/source?len=8000000&chunked=1",
                                         "/source?len=8000000&piece=100000&again=3&slow=5"};
     for (int i = 0; i < 4; i++) {
@@ -394,9 +378,8 @@ static void test_reader_leaves(void **state)
     assert_int_equal(rig_count(&rig_died), 4);
 }
 
-static void test_readers_side_by_side(void **state)
+static void test_readers_side_by_side(void **)
 {
-    (void)state;
     enum { N = 16 };
     int fds[N];
     for (int i = 0; i < N; i++) {
@@ -410,9 +393,8 @@ static void test_readers_side_by_side(void **state)
 }
 
 /* Everything that can be wrong has a status of its own, and a text. */
-static void test_status_table(void **state)
+static void test_status_table(void **)
 {
-    (void)state;
     static const struct {
         int rc, status;
     } t[] = {

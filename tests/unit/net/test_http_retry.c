@@ -18,9 +18,8 @@ static uint64_t asked(int status, const char *after)
     return http_retry_after_ms(&head);
 }
 
-static void test_retry_after(void **state)
+static void test_retry_after(void **)
 {
-    (void)state;
     char date[HTTP_DATE_BYTES + 1];
 
     assert_int_equal(asked(503, "15"), 15000);
@@ -39,9 +38,8 @@ static void test_retry_after(void **state)
     assert_int_equal(asked(503, date), 0);
 }
 
-static void test_elsewhere(void **state)
+static void test_elsewhere(void **)
 {
-    (void)state;
     static const struct {
         int status;
         const char *text;

@@ -23,9 +23,8 @@
 
 static struct rig rig;
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rig_stop(&rig);
     return 0;
 }
@@ -50,9 +49,8 @@ static void wait_for_connections(uint32_t n)
     assert_int_equal(http_server_connections(rig.server), n);
 }
 
-static void test_limit_of_connections(void **state)
+static void test_limit_of_connections(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.max_connections = 3;
     rig_start(&rig);
@@ -85,9 +83,8 @@ static void test_limit_of_connections(void **state)
         rig_close(fds[i]);
 }
 
-static void test_idle_timeout(void **state)
+static void test_idle_timeout(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.idle_timeout_ms = 3000; /* in which a request must have come */
     rig_start(&rig);
@@ -103,9 +100,8 @@ static void test_idle_timeout(void **state)
 }
 
 /* A head must be whole in its time, however busily it drips. */
-static void test_slow_head(void **state)
+static void test_slow_head(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.head_timeout_ms = 80;
     rig_start(&rig);
@@ -120,9 +116,8 @@ static void test_slow_head(void **state)
 }
 
 /* With a budget, each piece of a head waits for a turn once the connection has been denied.  The rig authorizes nothing. */
-static void test_slow_head_after_a_denial(void **state)
+static void test_slow_head_after_a_denial(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.head_timeout_ms = 300;
     rig.opts.unauthorized_bytes_max = UINT32_MAX;
@@ -139,9 +134,8 @@ static void test_slow_head_after_a_denial(void **state)
 static const struct http_handler *rig_handler;
 static uint64_t stalls, sent_during_stall, closed_before_promising;
 
-static enum head_rank rank_by_query(void *arg, struct bytes head)
+static enum head_rank rank_by_query(void *, struct bytes head)
 {
-    (void)arg;
     return memmem(head.p, head.n, "?promising", strlen("?promising")) != NULL ? HEAD_PROMISING : HEAD_UNKNOWN;
 }
 
@@ -157,9 +151,8 @@ static void stall_or_count(struct http_req *r)
 }
 
 /* It overtakes a head and the last byte of a body, which have arrived before it. */
-static void test_promising_request_goes_first(void **state)
+static void test_promising_request_goes_first(void **)
 {
-    (void)state;
     static struct http_handler handler;
     enum { HEAD, BODY, PROMISING, STALL, CLIENTS };
     int fds[CLIENTS];
@@ -191,9 +184,8 @@ static void test_promising_request_goes_first(void **state)
     assert_int_equal(rig_count(&closed_before_promising), CLIENTS + 1);
 }
 
-static void test_abandoned_request_stays_in_the_budget(void **state)
+static void test_abandoned_request_stays_in_the_budget(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.unauthorized_bytes_max = 1;
     rig_start(&rig);
@@ -215,9 +207,8 @@ static void test_abandoned_request_stays_in_the_budget(void **state)
 }
 
 /* Each head has that time for itself, also when its beginning always comes with the end of the one before. */
-static void test_heads_in_pieces(void **state)
+static void test_heads_in_pieces(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.head_timeout_ms = 3000;
     rig_start(&rig);
@@ -232,9 +223,8 @@ static void test_heads_in_pieces(void **state)
 }
 
 /* A body that makes progress is served, one that does not is not. */
-static void test_slow_body(void **state)
+static void test_slow_body(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.body_timeout_ms = 3000;
     rig_start(&rig);
@@ -255,9 +245,8 @@ static void test_slow_body(void **state)
 }
 
 /* A handler's own time is not the client's: nothing runs out while it works. */
-static void test_held_request_has_no_timeout(void **state)
+static void test_held_request_has_no_timeout(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.body_timeout_ms = rig.opts.idle_timeout_ms = rig.opts.head_timeout_ms = 3000;
     rig_start(&rig);
@@ -267,9 +256,8 @@ static void test_held_request_has_no_timeout(void **state)
     rig_close(fd);
 }
 
-static void test_reader_that_stops(void **state)
+static void test_reader_that_stops(void **)
 {
-    (void)state;
     rig_init(&rig, 1);
     rig.opts.body_timeout_ms = 100;
     rig_start(&rig);
@@ -282,9 +270,8 @@ static void test_reader_that_stops(void **state)
 }
 
 /* The same for an answer, of which the client takes too little for the socket to have room again within the timeout. */
-static void test_slow_reader(void **state)
+static void test_slow_reader(void **)
 {
-    (void)state;
     enum { BYTES = 8000000 };
     int few = 65536;
     char some[65536];
@@ -307,9 +294,8 @@ static void test_slow_reader(void **state)
 }
 
 /* Who is refused and neither reads nor goes is not waited for without end. */
-static void test_lingering_ends(void **state)
+static void test_lingering_ends(void **)
 {
-    (void)state;
     start(1);
     int fd = rig_connect(&rig), talker = rig_connect(&rig);
     rig_send(fd, "bad\r\n\r\n");
@@ -321,9 +307,8 @@ static void test_lingering_ends(void **state)
     rig_close(talker);
 }
 
-static void test_slowloris_beside_an_honest_client(void **state)
+static void test_slowloris_beside_an_honest_client(void **)
 {
-    (void)state;
     enum { N = 50 };
     start(1);
     int fds[N], fd = rig_connect(&rig);
@@ -341,15 +326,13 @@ static void test_slowloris_beside_an_honest_client(void **state)
 }
 
 static struct loop_msg drain_msg;
-static void run_drain(struct loop_msg *msg)
+static void run_drain(struct loop_msg *)
 {
-    (void)msg;
     http_server_drain(rig.server);
 }
 
-static void end_call(struct loop_call *call, void *arg)
+static void end_call(struct loop_call *call, void *)
 {
-    (void)arg;
     loop_call_end(call, 0);
 }
 
@@ -359,9 +342,8 @@ static void drain(void)
     loop_post(rig.loops[0], &drain_msg);
 }
 
-static void test_drain(void **state)
+static void test_drain(void **)
 {
-    (void)state;
     start(2);
     int idle[4], busy[4], half[2];
     struct rig_answer a;
@@ -412,9 +394,8 @@ static void test_drain(void **state)
 }
 
 /* A connection that sends as fast as the client reads never waits for it, and is not an idle one all the same. */
-static void test_drain_while_sending(void **state)
+static void test_drain_while_sending(void **)
 {
-    (void)state;
     struct rig_answer a;
     start(1);
     int fd = rig_connect(&rig);
@@ -429,9 +410,8 @@ static void test_drain_while_sending(void **state)
 }
 
 /* Freed in the middle of everything: nothing leaks, every on_close comes. */
-static void test_end_in_the_middle(void **state)
+static void test_end_in_the_middle(void **)
 {
-    (void)state;
     start(2);
     int fds[12];
     static const char *const requests[] = {
@@ -449,9 +429,8 @@ static void test_end_in_the_middle(void **state)
     start(1);
 }
 
-static void test_two_loops_share_evenly(void **state)
+static void test_two_loops_share_evenly(void **)
 {
-    (void)state;
     start(2);
     enum { N = 16 };
     int fds[N];
@@ -482,9 +461,8 @@ static size_t resident_bytes(void)
 }
 
 /* Thousands of idle keep-alive connections, each of which was served once, cost little. */
-static void test_idle_connections_are_cheap(void **state)
+static void test_idle_connections_are_cheap(void **)
 {
-    (void)state;
     struct rlimit lim;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &lim), 0);
     lim.rlim_cur = lim.rlim_max;
@@ -517,9 +495,8 @@ static void test_idle_connections_are_cheap(void **state)
     wait_for_connections(0);
 }
 
-static void test_address_in_use(void **state)
+static void test_address_in_use(void **)
 {
-    (void)state;
     start(1);
     struct http_server *second = (void *)&rig;
     struct http_server_options o = rig.opts;
@@ -540,9 +517,8 @@ static void keep_trailers(struct http_req *r)
         abort();
 }
 
-static int skip_body(struct http_req *r, struct bytes in, size_t *taken)
+static int skip_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)r;
     *taken = in.n;
     return 0;
 }
@@ -554,9 +530,8 @@ static void tell_path_and_trailer(struct http_req *r)
     http_reply_text(r, 200, "%.*s %.*s [%.*s]", BYTES_SHOWN(r->head.path, 99), BYTES_SHOWN(r->head.raw_path, 99), (int)shown.n, shown.p);
 }
 
-static void ignore_close(struct http_req *r)
+static void ignore_close(struct http_req *)
 {
-    (void)r;
 }
 
 static size_t format_xml(int status, struct bytes message, struct bytes request_id, char *out)
@@ -577,9 +552,8 @@ static void start_gateway(void)
 
 #define CHUNKED "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n"
 
-static void test_trailers_and_raw_path(void **state)
+static void test_trailers_and_raw_path(void **)
 {
-    (void)state;
     start_gateway();
     int fd = rig_connect(&rig);
     rig_send(fd, "PUT ///a//b?x" H CHUNKED "X-Summary: no\r\nx-sum\r\nX-S");
@@ -602,7 +576,7 @@ static void test_trailers_and_raw_path(void **state)
     }
 }
 
-static void test_error_format(void **state)
+static void test_error_format(void **)
 {
     static const struct {
         const char *request, *body;
@@ -611,7 +585,6 @@ static void test_error_format(void **state)
         {"PUT /a" H "Expect: more\r\n\r\n", "<e s='417' id='1'>only Expect: 100-continue is supported</e>"},
         {"GET /a HTTP/9.9\r\n\r\n", "<e s='505' id='1'>"},
     };
-    (void)state;
     start_gateway();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct rig_answer a;

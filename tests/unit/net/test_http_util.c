@@ -5,9 +5,8 @@
 #include "needle/err.h"
 #include "net/http/http_util.h"
 
-static void test_percent_decode(void **state)
+static void test_percent_decode(void **)
 {
-    (void)state;
     static const struct {
         const char *in, *out;
         bool plus;
@@ -42,9 +41,8 @@ static void test_percent_decode(void **state)
     assert_int_equal(http_percent_decode(bytes_of(raw, 3), false, out, &n), DFS_EINVAL);
 }
 
-static void test_params(void **state)
+static void test_params(void **)
 {
-    (void)state;
     struct http_params p;
     uint64_t v = 7;
     http_params_init(&p);
@@ -90,9 +88,8 @@ static void test_params(void **state)
     assert_int_equal(p.count, 0);
 }
 
-static void test_params_bounds(void **state)
+static void test_params_bounds(void **)
 {
-    (void)state;
     struct http_params p;
     char text[4 * HTTP_PARAMS_MAX + 8] = "";
     http_params_init(&p);
@@ -109,9 +106,8 @@ static void test_params_bounds(void **state)
     http_params_release(&p);
 }
 
-static void test_params_bool_u64(void **state)
+static void test_params_bool_u64(void **)
 {
-    (void)state;
     struct http_params p;
     uint64_t v = 0;
     http_params_init(&p);
@@ -136,9 +132,8 @@ static void test_params_bool_u64(void **state)
     http_params_release(&p);
 }
 
-static void test_date(void **state)
+static void test_date(void **)
 {
-    (void)state;
     static const struct {
         uint64_t s;
         const char *text;
@@ -169,9 +164,8 @@ static void test_date(void **state)
     }
 }
 
-static void test_date_forms(void **state)
+static void test_date_forms(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         int rc;
@@ -204,9 +198,8 @@ static void test_date_forms(void **state)
     }
 }
 
-static void test_mime_by_ext(void **state)
+static void test_mime_by_ext(void **)
 {
-    (void)state;
     assert_bytes(http_mime_by_ext(bytes_str(".jpg")), "image/jpeg");
     assert_bytes(http_mime_by_ext(bytes_str(".JPG")), "image/jpeg");
     assert_bytes(http_mime_by_ext(bytes_str(".m3u8")), "application/vnd.apple.mpegurl");
@@ -232,9 +225,8 @@ static void test_mime_by_ext(void **state)
     assert_null(http_mime_by_ext(bytes_str(".aaaaaaaaaaaaaaaaaaaaaaaaaaaaaa")).p);
 }
 
-static void test_names(void **state)
+static void test_names(void **)
 {
-    (void)state;
     assert_bytes(http_name_ext(bytes_str("a.tar.gz")), ".gz");
     assert_bytes(http_name_ext(bytes_str(".txt")), ".txt");
     assert_bytes(http_name_ext(bytes_str("a")), "");
@@ -279,9 +271,8 @@ static void range_is(const char *value, uint64_t length, enum http_range_verdict
     assert_string_equal(text, ranges);
 }
 
-static void test_range(void **state)
+static void test_range(void **)
 {
-    (void)state;
     range_is("bytes=0-4", 24, HTTP_RANGE_OK, "0+5");
     range_is("bytes=-5", 24, HTTP_RANGE_OK, "19+5");
     range_is("bytes=20-", 24, HTTP_RANGE_OK, "20+4");
@@ -321,9 +312,8 @@ static void test_range(void **state)
              HTTP_RANGE_NONE, "");
 }
 
-static void test_etag(void **state)
+static void test_etag(void **)
 {
-    (void)state;
     struct bytes e = BYTES_LIT("\"d3152e74\"");
     assert_true(http_etag_listed(bytes_str("\"d3152e74\""), e, true));
     assert_true(http_etag_listed(bytes_str("\"x\", \"d3152e74\""), e, true));
@@ -341,9 +331,8 @@ static void test_etag(void **state)
     assert_false(http_etag_listed(bytes_str("Mon, 30 Nov 2015 00:00:00 GMT"), e, true));
 }
 
-static void test_etag_crc(void **state)
+static void test_etag_crc(void **)
 {
-    (void)state;
     static const char *const others[] = {"", "\"\"", "\"d3152e7\"", "\"d3152e74-gzip\"", "\"d3152e7g\"", "W/\"d3152e74\"", "\"d3152e74"};
     uint32_t crc = 7;
     for (size_t i = 0; i < ARRAY_LEN(others); i++)
@@ -365,9 +354,8 @@ static void disposition_is(bool attachment, const char *name, const char *want)
     free(out);
 }
 
-static void test_disposition(void **state)
+static void test_disposition(void **)
 {
-    (void)state;
     disposition_is(false, "a.txt", "inline; filename=a.txt");
     disposition_is(true, "a.txt", "attachment; filename=a.txt");
     disposition_is(false, "my name.txt", "inline; filename=\"my name.txt\"");
@@ -404,9 +392,8 @@ static void name_of_is(const char *value, const char *want)
     free(out);
 }
 
-static void test_disposition_name(void **state)
+static void test_disposition_name(void **)
 {
-    (void)state;
     name_of_is("inline; filename=\"cd.txt\"", "cd.txt");
     name_of_is("form-data; name=\"f\"; filename=\"C:\\Users\\Public\\Tulips.jpg\"", "Tulips.jpg");
     name_of_is("form-data; name=\"f\"; filename=\"C:\\\\fakepath\\\\photo.png\"", "photo.png");
@@ -428,9 +415,8 @@ static void test_disposition_name(void **state)
     name_of_is("attachment; filename*=utf-8", NULL);
 }
 
-static void test_value_param(void **state)
+static void test_value_param(void **)
 {
-    (void)state;
     char out[128];
     size_t n = 0;
     assert_true(http_value_param(bytes_str("multipart/form-data; boundary=B"), "boundary", out, &n));
@@ -452,7 +438,7 @@ static void test_value_param(void **state)
     assert_int_equal(n, 0);
 }
 
-static void test_accept_gzip(void **state)
+static void test_accept_gzip(void **)
 {
     static const struct {
         const char *first, *second;
@@ -464,7 +450,6 @@ static void test_accept_gzip(void **state)
         {"*;q=0", NULL, false}, {"identity;q=0, *;q=0.1", NULL, true}, {"identity;q=0", NULL, false}, {"br", "gzip", true},
         {"gzip", "identity;q=0.5", true}, {"gzip;q=0.2", "identity", false}, {"gzi", "p", false},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(row); i++) {
         struct http_accept a;
         memset(&a, 0, sizeof a);

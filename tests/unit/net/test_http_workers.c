@@ -144,11 +144,10 @@ static void await_requests(int count)
     assert_int_equal(server.requests, count);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     struct http_client_options o;
 
-    (void)state;
     script_start(&server);
     addr = (struct addr){.host = "127.0.0.1", .port = server.port};
     assert_int_equal(loop_new("client", &loop), 0);
@@ -160,9 +159,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     http_workers_free(workers);
     http_client_free(client);
     loop_run_posted(loop);
@@ -172,11 +170,10 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_only_large_calls_and_several_loops(void **state)
+static void test_only_large_calls_and_several_loops(void **)
 {
     struct http_workers *none = workers;
 
-    (void)state;
     assert_true(http_client_offloads(client, HTTP_OFFLOAD_BYTES));
     assert_false(http_client_offloads(client, HTTP_OFFLOAD_BYTES - 1));
     assert_int_equal(http_workers_new("worker", 1, 4, &none), 0);
@@ -184,11 +181,10 @@ static void test_only_large_calls_and_several_loops(void **state)
     assert_false(http_client_offloads(client, BUFFER_BYTES));
 }
 
-static void test_a_worker_prepares_and_examines(void **state)
+static void test_a_worker_prepares_and_examines(void **)
 {
     struct probe p = finished((struct probe){.sent = malloc(BUFFER_BYTES)}, "/echo");
 
-    (void)state;
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.status, 201);
     assert_int_equal(p.examined_bytes, BUFFER_BYTES);
@@ -203,12 +199,11 @@ static void test_a_worker_prepares_and_examines(void **state)
     assert_int_equal(server.accepted, 1);
 }
 
-static void test_failures_are_not_examined(void **state)
+static void test_failures_are_not_examined(void **)
 {
     struct probe later = get("/later/9"), cut = get("/cut/10"), too_long = get("/size/1048577"), junk = get("/junk");
     struct probe unprepared = finished((struct probe){.prepare_rc = DFS_ENOMEM}, "/ok");
 
-    (void)state;
     assert_int_equal(later.status, 503);
     assert_string_equal(later.start, "busy");
     assert_int_equal(cut.rc, DFS_ECLOSED);
@@ -219,11 +214,10 @@ static void test_failures_are_not_examined(void **state)
     assert_true(later.examined_on == NULL && cut.examined_on == NULL && too_long.examined_on == NULL);
 }
 
-static void test_a_name_follows_its_address(void **state)
+static void test_a_name_follows_its_address(void **)
 {
     struct addr right = addr, wrong = {.host = "127.0.0.2", .port = server.port};
 
-    (void)state;
     addr = (struct addr){.host = "server.invalid", .port = server.port};
     assert_int_equal(http_client_set_address(client, &addr, &wrong), 0);
     assert_int_equal(get("/ok").rc, DFS_EUNAVAILABLE);
@@ -233,11 +227,10 @@ static void test_a_name_follows_its_address(void **state)
     assert_false(http_client_is_unreached(client, &addr));
 }
 
-static void test_waits_progress_and_silence(void **state)
+static void test_waits_progress_and_silence(void **)
 {
     struct probe p = get("/later/1");
 
-    (void)state;
     assert_int_equal(p.waits, 1);
     assert_string_equal(p.start, "hello");
     assert_true(get("/drips/20").spent_ms > 0);
@@ -250,21 +243,19 @@ static void test_waits_progress_and_silence(void **state)
     assert_int_equal(p.rc, DFS_ETIMEOUT);
 }
 
-static void test_cancel_in_callbacks(void **state)
+static void test_cancel_in_callbacks(void **)
 {
     struct probe in_head = finished((struct probe){.cancels_in_head = true}, "/ok");
     struct probe in_body = finished((struct probe){.cancels_in_body = true}, "/ok");
 
-    (void)state;
     assert_int_equal(in_head.rc, DFS_ECANCELLED);
     assert_int_equal(in_head.bodies, 0);
     assert_int_equal(in_body.rc, DFS_ECANCELLED);
 }
 
 /* The delays reach from before the worker's start to after its end. */
-static void test_cancel_at_any_time(void **state)
+static void test_cancel_at_any_time(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < 100; i++) {
         struct probe p = {.sent = i % 2 == 0 ? malloc(BUFFER_BYTES) : NULL};
 
@@ -280,11 +271,10 @@ static void test_cancel_at_any_time(void **state)
     assert_int_equal(get("/size/1048576").examined_bytes, BUFFER_BYTES);
 }
 
-static void test_calls_spread_and_end_with_either_side(void **state)
+static void test_calls_spread_and_end_with_either_side(void **)
 {
     struct probe p[WORKERS] = {0};
 
-    (void)state;
     for (uint32_t i = 0; i < WORKERS; i++)
         start(&p[i], "/hang");
     await_requests(WORKERS);

@@ -12,23 +12,20 @@ static uint64_t now_ms, leader_key;
 static uint32_t closed_volume, leader_volume, orders;
 static bool leader_admits_all;
 
-static bool is_writable(void *arg, uint32_t volume_id, uint32_t server)
+static bool is_writable(void *, uint32_t volume_id, uint32_t server)
 {
-    (void)arg;
     assert_int_equal(server, 3);
     return volume_id != closed_volume;
 }
 
 /* Odd volumes share a disk, and so do even ones. */
-static bool yields(void *arg, uint32_t volume_id, uint32_t older_volume_id, uint64_t file_bytes)
+static bool yields(void *, uint32_t volume_id, uint32_t older_volume_id, uint64_t file_bytes)
 {
-    (void)arg;
     return file_bytes == SMALL_BYTES && volume_id % 2 == older_volume_id % 2;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     now_ms = 1000;
     leader_key = leader_volume = 1;
     closed_volume = orders = 0;
@@ -36,9 +33,8 @@ static int setup(void **state)
     return rand_init() | id_blocks_new(&(struct id_blocks_options){LIFE_MS, 1, is_writable, yields, NULL}, &blocks);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     id_blocks_free(blocks);
     return 0;
 }
@@ -91,14 +87,13 @@ static struct id_order next_order(struct id_terms t)
     return order;
 }
 
-static void test_steady_load(void **state)
+static void test_steady_load(void **)
 {
     enum { REQUESTS = 20000 };
     static bool used[2 * REQUESTS];
     uint32_t taken = 0, same_cookies = 0;
     struct located_id id, last = {0};
 
-    (void)state;
     for (uint32_t i = 0; i < REQUESTS; i++) {
         now_ms += i % 10 == 0;
         if (!take(terms_of("a", "", 0), &id))
@@ -116,35 +111,32 @@ static void test_steady_load(void **state)
     assert_in_range(same_cookies, 0, 2);
 }
 
-static void test_occasional_requests_order_nothing(void **state)
+static void test_occasional_requests_order_nothing(void **)
 {
     struct located_id id;
 
-    (void)state;
     for (int i = 0; i < 100; i++, now_ms += LIFE_MS / 4)
         assert_false(take(terms_of("a", "", 0), &id));
     assert_int_equal(orders, 0);
 }
 
-static void test_life_counts_from_the_request(void **state)
+static void test_life_counts_from_the_request(void **)
 {
     struct id_terms t = terms_of("a", "", 0);
     struct id_order order = next_order(t), unanswered;
     struct located_id id;
 
-    (void)state;
     now_ms += LIFE_MS - 1;
     grant(&order);
     assert_true(id_blocks_take(blocks, &t, now_ms, &id, &unanswered));
     assert_false(id_blocks_take(blocks, &t, now_ms + 1, &id, &unanswered));
 }
 
-static void test_other_terms_have_other_blocks(void **state)
+static void test_other_terms_have_other_blocks(void **)
 {
     struct id_terms t;
     struct located_id id;
 
-    (void)state;
     warm_up(terms_of("a", "", 1000));
     assert_true(take(terms_of("a", "", 2000), &id));
     assert_false(take(terms_of("b", "", 1000), &id));
@@ -158,11 +150,10 @@ static void test_other_terms_have_other_blocks(void **state)
     assert_false(id_terms_init(&t, (struct bytes[ID_TERMS]){bytes_of(long_name, sizeof long_name - ID_TERMS + 1)}, 0));
 }
 
-static void test_clients_share_only_without_allowlist(void **state)
+static void test_clients_share_only_without_allowlist(void **)
 {
     struct located_id id;
 
-    (void)state;
     warm_up(terms_of("a", "10.0.0.1", 0));
     assert_false(take(terms_of("a", "10.0.0.2", 0), &id));
     leader_admits_all = true;
@@ -176,18 +167,16 @@ static void test_clients_share_only_without_allowlist(void **state)
     assert_false(take(terms_of("a", "10.0.0.2", 0), &id));
 }
 
-static bool is_any(void *arg, uint32_t volume_id, uint64_t next_key)
+static bool is_any(void *, uint32_t volume_id, uint64_t next_key)
 {
-    (void)arg;
     return volume_id != 0 && next_key != 0;
 }
 
-static void test_closed_and_discarded_blocks(void **state)
+static void test_closed_and_discarded_blocks(void **)
 {
     struct id_terms t = terms_of("a", "", 0);
     struct located_id id;
 
-    (void)state;
     warm_up(t);
     closed_volume = leader_volume++;
     assert_false(take(t, &id));
@@ -198,13 +187,12 @@ static void test_closed_and_discarded_blocks(void **state)
     assert_false(take(t, &id));
 }
 
-static void test_failure_pauses_orders(void **state)
+static void test_failure_pauses_orders(void **)
 {
     struct id_terms t = terms_of("a", "", 0);
     struct id_order order = next_order(t);
     struct located_id id;
 
-    (void)state;
     id_order_settle(blocks, &order, NULL, now_ms);
     for (int i = 0; i < 100; i++)
         assert_false(take(t, &id));
@@ -213,13 +201,12 @@ static void test_failure_pauses_orders(void **state)
 }
 
 /* The stock of an unsettled order is never replaced, however many others compete for the table. */
-static void test_full_table(void **state)
+static void test_full_table(void **)
 {
     struct id_order order = next_order(terms_of("a", "", 0));
     struct located_id id;
     char name[16];
 
-    (void)state;
     for (int i = 0; i < 4000; i++, now_ms += i % 1000 == 0 ? 2 * LIFE_MS : 0) {
         snprintf(name, sizeof name, "c%d", i);
         assert_false(take(terms_of(name, "", 0), &id));
@@ -250,9 +237,8 @@ static uint32_t changes_of_volume(uint64_t file_bytes, uint32_t step)
     return changes;
 }
 
-static void test_blocks_that_yield_are_used_in_order(void **state)
+static void test_blocks_that_yield_are_used_in_order(void **)
 {
-    (void)state;
     assert_in_range(changes_of_volume(SMALL_BYTES, 2), 2000 / ID_BLOCK_IDS_MAX, 20);
     assert_in_range(changes_of_volume(SMALL_BYTES, 1), 1000, 2000);
     assert_in_range(changes_of_volume(1 << 20, 2), 1900, 2000);

@@ -24,11 +24,10 @@ static int decode(const char *form)
     return rc;
 }
 
-static void a_request_keeps_its_text(void **state)
+static void a_request_keeps_its_text(void **)
 {
     struct text_buffer form = {0};
 
-    (void)state;
     assert_int_equal(decode(REQUEST), 0);
     assert_true(m.release && m.reg.id == 0xab && m.reg.lease_ms == UINT32_MAX && m.reg.root.volume_id == 3);
     m.reg.epoch = UINT64_MAX; /* is lowered to the maximum */
@@ -37,13 +36,12 @@ static void a_request_keeps_its_text(void **state)
     text_release(&form);
 }
 
-static void a_response_keeps_its_text(void **state)
+static void a_response_keeps_its_text(void **)
 {
     struct journal_message back = {0};
     struct bytes json;
     struct jsonw w;
 
-    (void)state;
     assert_int_equal(decode(REQUEST), 0);
     jsonw_init(&w, false);
     journal_response_encode(&m, &w);
@@ -58,13 +56,12 @@ static void a_response_keeps_its_text(void **state)
     jsonw_release(&w);
 }
 
-static void invalid_values_are_rejected(void **state)
+static void invalid_values_are_rejected(void **)
 {
     static const char *const forms[] = {
         "op=get&id=10000000000000000",     "op=get&leaseMs=4294967296", "op=get&name=%FF", "op=get&force=1", "op=get&root=3",
         "op=get&epoch=4611686018427387904"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(forms); i++)
         assert_int_equal(decode(forms[i]), DFS_EINVAL);
     assert_string_equal(m.error, "the parameter epoch has an invalid value");

@@ -38,9 +38,8 @@ static void document(struct jsonw *w)
     jsonw_object_end(w);
 }
 
-static void test_compact(void **state)
+static void test_compact(void **)
 {
-    (void)state;
     struct jsonw w;
     jsonw_init(&w, false);
     document(&w);
@@ -48,9 +47,8 @@ static void test_compact(void **state)
                 "\"Topology\":{\"Free\":-2,\"part\":0.25}}");
 }
 
-static void test_pretty(void **state)
+static void test_pretty(void **)
 {
-    (void)state;
     struct jsonw w;
     jsonw_init(&w, true);
     document(&w);
@@ -66,9 +64,8 @@ static void string_is(const char *in, size_t n, const char *want)
     done_is(&w, want);
 }
 
-static void test_strings(void **state)
+static void test_strings(void **)
 {
-    (void)state;
     static const struct {
         const char *in;
         size_t n;
@@ -93,9 +90,8 @@ static void test_strings(void **state)
         string_is(row[i].in, row[i].n, row[i].want);
 }
 
-static void test_values(void **state)
+static void test_values(void **)
 {
-    (void)state;
     struct jsonw w;
     jsonw_init(&w, false);
     jsonw_array(&w);
@@ -118,9 +114,8 @@ static void test_values(void **state)
     done_is(&w, "{\"error\":\"volume 7 \\\"x\\\"\",\"k\\u0000\":null}");
 }
 
-static void test_growth_and_reuse(void **state)
+static void test_growth_and_reuse(void **)
 {
-    (void)state;
     struct jsonw w;
     struct bytes out;
     jsonw_init(&w, false);
@@ -146,11 +141,10 @@ static void test_growth_and_reuse(void **state)
     free(big);
 }
 
-static void test_a_failure_to_print_is_remembered(void **state)
+static void test_a_failure_to_print_is_remembered(void **)
 {
     struct jsonw w;
 
-    (void)state;
     assert_false(json_print_has_failed());
     jsonw_init(&w, false);
     jsonw_null(&w);

@@ -27,9 +27,8 @@ static unsigned calls;
 static bool is_stored_file; /* the one that was opened last */
 static struct latency_probe probe;
 
-static uint64_t read_clock(void *arg)
+static uint64_t read_clock(void *)
 {
-    (void)arg;
     return now_ns;
 }
 
@@ -55,24 +54,20 @@ static ssize_t model_read(int fd, const struct iovec *iov, int count, off_t pos,
     return disk_system_ops()->preadv2(fd, iov, count, pos, flags);
 }
 
-static int model_flush(int fd)
+static int model_flush(int)
 {
-    (void)fd;
     now_ns += model.flush_ms * NS_PER_MS;
     return 0;
 }
 
-static int model_space(const char *path, struct statvfs *out)
+static int model_space(const char *, struct statvfs *out)
 {
-    (void)path;
     *out = (struct statvfs){.f_bsize = MIB, .f_frsize = MIB, .f_blocks = 100000, .f_bavail = model.is_full ? 100 : 50000};
     return 0;
 }
 
-static bool on_call(void *arg, enum disk_io io)
+static bool on_call(void *, enum disk_io)
 {
-    (void)arg;
-    (void)io;
     calls++;
     return calls != model.calls_max;
 }
@@ -124,15 +119,13 @@ static void an_empty_directory_shows_both_properties(void **state)
     assert_int_equal(disk_rmdir(*state), 0); /* nothing is left in it */
 }
 
-static void a_queue_is_not_taken_for_seeks(void **state)
+static void a_queue_is_not_taken_for_seeks(void **)
 {
-    (void)state;
     expect_results((struct model){.queue_ms = 20}, LATENCY_BUSY, LATENCY_FAST);
 }
 
-static void stored_data_shows_the_platters_behind_a_cache(void **state)
+static void stored_data_shows_the_platters_behind_a_cache(void **)
 {
-    (void)state;
     expect_results((struct model){.seek_ms = 8, .caches_new_blocks = true}, LATENCY_FAST, LATENCY_FAST);
     assert_int_equal(latency_probe_stored_reads(&probe), LATENCY_NONE);
     store_volume(0);
@@ -143,17 +136,15 @@ static void stored_data_shows_the_platters_behind_a_cache(void **state)
     assert_int_equal(latency_probe_stored_reads(&probe), LATENCY_FAST);
 }
 
-static void a_full_disk_gets_no_scratch_file(void **state)
+static void a_full_disk_gets_no_scratch_file(void **)
 {
-    (void)state;
     expect_results((struct model){.seek_ms = 8, .is_full = true}, LATENCY_NONE, LATENCY_FAST);
     store_volume(32 * MIB);
     assert_int_equal(latency_probe_stored_reads(&probe), LATENCY_SLOW);
 }
 
-static void an_error_or_a_stop_gives_no_result(void **state)
+static void an_error_or_a_stop_gives_no_result(void **)
 {
-    (void)state;
     expect_results((struct model){.fails_reads = true}, LATENCY_NONE, LATENCY_FAST);
     for (unsigned n = 1; n <= 64; n++) {
         model = (struct model){.calls_max = n};
@@ -163,7 +154,7 @@ static void an_error_or_a_stop_gives_no_result(void **state)
     }
 }
 
-static void a_verdict_changes_after_two_clear_results(void **state)
+static void a_verdict_changes_after_two_clear_results(void **)
 {
     static const struct {
         enum latency_result result;
@@ -176,20 +167,18 @@ static void a_verdict_changes_after_two_clear_results(void **state)
     };
     struct latency_verdict v = {0};
 
-    (void)state;
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         latency_verdict_add(&v, steps[i].result);
         assert_int_equal(v.latency, steps[i].verdict);
     }
 }
 
-static void a_settled_verdict_is_tested_less_often(void **state)
+static void a_settled_verdict_is_tested_less_often(void **)
 {
     static const uint32_t intervals[] = {1, 1, 1, 1, 1, 2, 4, 8, 8};
     struct latency_verdict fast = {0};
     struct latency_verdict slow = {0};
 
-    (void)state;
     for (size_t i = 0; i < sizeof intervals / sizeof *intervals; i++) {
         latency_verdict_add(&fast, LATENCY_FAST);
         latency_verdict_add(&fast, LATENCY_NONE);

@@ -55,9 +55,8 @@ static void start(void)
         assert_int_equal(loop_start(loops[i]), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dealt[0] = dealt[1] = wrong = accepted = 0;
     for (int i = 0; i < 2; i++)
         if (loop_new("listen", &loops[i]) != 0)
@@ -65,9 +64,8 @@ static int setup(void **state)
     return make("127.0.0.1", 0, &listener);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (int i = 0; i < 2; i++)
         loop_stop(loops[i]);
     for (int i = 0; i < 2; i++)
@@ -107,9 +105,8 @@ static int greeted(int fd)
     return recv(fd, &byte, 1, 0) == 1 ? 1 : 0;
 }
 
-static void test_deals_in_turn(void **state)
+static void test_deals_in_turn(void **)
 {
-    (void)state;
     start();
     for (int i = 0; i < 40; i++) {
         int fd = dial(listener_port(listener));
@@ -122,9 +119,8 @@ static void test_deals_in_turn(void **state)
 
 static uint32_t pretended[2];
 
-static uint32_t pretended_load(void *arg, uint32_t loop)
+static uint32_t pretended_load(void *, uint32_t loop)
 {
-    (void)arg;
     return pretended[loop];
 }
 
@@ -148,57 +144,49 @@ static void deal_ten(uint32_t first, uint32_t second, uint32_t gather_local, uin
         got[i] = __atomic_load_n(&dealt[i], __ATOMIC_RELAXED);
 }
 
-static void test_deals_to_the_least_loaded(void **state)
+static void test_deals_to_the_least_loaded(void **)
 {
     uint32_t got[2];
-    (void)state;
     deal_ten(20, 40, 0, got);
     assert_int_equal(got[0], 10);
 }
 
-static void test_deals_to_the_least_loaded_other(void **state)
+static void test_deals_to_the_least_loaded_other(void **)
 {
     uint32_t got[2];
-    (void)state;
     deal_ten(40, 20, 0, got);
     assert_int_equal(got[1], 10);
 }
 
-static void test_gathers_local_clients(void **state)
+static void test_gathers_local_clients(void **)
 {
     uint32_t got[2];
-    (void)state;
     deal_ten(40, 20, 60, got);
     assert_int_equal(got[0], 10);
 }
 
-static void test_gathers_only_so_many(void **state)
+static void test_gathers_only_so_many(void **)
 {
     uint32_t got[2];
-    (void)state;
     deal_ten(60, 40, 60, got);
     assert_int_equal(got[1], 10);
 }
 
-static void send_algorithm(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void send_algorithm(void *, struct loop *, int fd, const struct sockaddr_storage *)
 {
     char name[SOCK_ALGORITHM_MAX];
-    (void)arg;
-    (void)loop;
-    (void)peer;
     if (sock_congestion_control(fd, name) == 0)
         (void)send(fd, name, sizeof name, MSG_NOSIGNAL);
     close(fd);
 }
 
 /* A connection to 127.0.0.2 comes from 127.0.0.1, so its client counts as another machine. */
-static void test_only_local_clients_lose_bbr(void **state)
+static void test_only_local_clients_lose_bbr(void **)
 {
     static const char *const hosts[] = {"127.0.0.1", "127.0.0.2"};
     struct listener_options o = {.accept_loop = loops[0], .loops = loops, .loop_count = 1, .on_accept = send_algorithm,
                                  .unpaced_local = true};
     struct listener *ports[2];
-    (void)state;
     for (int i = 0; i < 2; i++) {
         o.host = hosts[i];
         assert_int_equal(listener_new(&o, &ports[i]), 0);
@@ -218,9 +206,8 @@ static void test_only_local_clients_lose_bbr(void **state)
     listener_free(ports[1]);
 }
 
-static void test_a_burst_before_the_loop_runs(void **state)
+static void test_a_burst_before_the_loop_runs(void **)
 {
-    (void)state;
     int fds[200];
     for (int i = 0; i < 200; i++)
         assert_true((fds[i] = dial(listener_port(listener))) != -1);
@@ -231,9 +218,8 @@ static void test_a_burst_before_the_loop_runs(void **state)
     }
 }
 
-static void test_addresses(void **state)
+static void test_addresses(void **)
 {
-    (void)state;
     struct listener *other;
     static const char *const hosts[] = {"", "0.0.0.0", NULL, "localhost"};
     for (int i = 0; i < 4; i++) {
@@ -248,16 +234,14 @@ static void test_addresses(void **state)
 }
 
 static struct loop_msg stop_msg;
-static void run_stop(struct loop_msg *msg)
+static void run_stop(struct loop_msg *)
 {
-    (void)msg;
     listener_stop(listener);
     listener_stop(listener);
 }
 
-static void test_stop(void **state)
+static void test_stop(void **)
 {
-    (void)state;
     uint16_t port = listener_port(listener);
     start();
     int fd = dial(port);
@@ -273,9 +257,8 @@ static void test_stop(void **state)
 }
 
 /* Sockets on their way to another loop when the listener goes are still delivered. */
-static void test_freed_while_sockets_are_on_their_way(void **state)
+static void test_freed_while_sockets_are_on_their_way(void **)
 {
-    (void)state;
     int fds[10];
     assert_int_equal(loop_start(loops[0]), 0); /* the other one does not run: its sockets wait in the mailbox */
     for (int i = 0; i < 10; i++)
@@ -296,9 +279,8 @@ static void test_freed_while_sockets_are_on_their_way(void **state)
 }
 
 /* With no descriptor left the client is told by a close, and service returns. */
-static void test_out_of_descriptors(void **state)
+static void test_out_of_descriptors(void **)
 {
-    (void)state;
     struct rlimit before, now;
     int waiting[30], fill[2000], n = 0;
     getrlimit(RLIMIT_NOFILE, &before);

@@ -17,25 +17,18 @@ static struct object_client client;
 static char local_url[32];
 static bool disk_is_busy;
 
-static const char *url_for(struct local_store *s, uint32_t volume_id)
+static const char *url_for(struct local_store *, uint32_t)
 {
-    (void)s;
-    (void)volume_id;
     return local_url;
 }
 
-static bool is_busy_for(struct local_store *s, const struct fid *fid, uint64_t offset)
+static bool is_busy_for(struct local_store *, const struct fid *, uint64_t)
 {
-    (void)s;
-    (void)fid;
-    (void)offset;
     return disk_is_busy;
 }
 
-static void on_done(struct object_op *op, int rc)
+static void on_done(struct object_op *, int)
 {
-    (void)op;
-    (void)rc;
     loop_stop(client.loop);
 }
 
@@ -48,7 +41,7 @@ static int read_blob(void)
     return op.rc;
 }
 
-static void a_busy_local_replica_is_tried_second(void **state)
+static void a_busy_local_replica_is_tried_second(void **)
 {
     static const struct canned_response responses[] = {
         {200, "", TWO_REPLICAS},
@@ -59,7 +52,6 @@ static void a_busy_local_replica_is_tried_second(void **state)
     static struct local_store store = {.url_for = url_for, .is_busy_for = is_busy_for};
     char error[OBJECT_ERROR_MAX];
 
-    (void)state;
     canned_start(&server, responses, ARRAY_LEN(responses));
     snprintf(local_url, sizeof local_url, "127.0.0.1:%u", server.port);
     local_store_set(&store);

@@ -44,21 +44,19 @@ static bool repeat(struct loss_score *s, enum trial_result result, uint32_t coun
     return goes_on;
 }
 
-static void light_loss_gets_no_verdict_in_a_day(void **state)
+static void light_loss_gets_no_verdict_in_a_day(void **)
 {
     const uint32_t day = 86400000 / LOSS_PROBE_STEP_MS;
     struct loss_score s = {0};
 
-    (void)state;
     assert_int_equal(trials_until(&s, true, 5, day), day);
 }
 
-static void heavy_loss_gets_a_verdict_that_lasts_as_long(void **state)
+static void heavy_loss_gets_a_verdict_that_lasts_as_long(void **)
 {
     const uint32_t rounds = 200, minute = 60000 / LOSS_PROBE_STEP_MS;
     uint32_t trials = 0;
 
-    (void)state;
     for (uint32_t i = 0; i < rounds; i++) {
         struct loss_score s = {0};
 
@@ -69,40 +67,36 @@ static void heavy_loss_gets_a_verdict_that_lasts_as_long(void **state)
     assert_in_range(trials / rounds, 1, 4000 / LOSS_PROBE_STEP_MS);
 }
 
-static void a_sound_link_ends_the_test_at_once(void **state)
+static void a_sound_link_ends_the_test_at_once(void **)
 {
     struct loss_score s = {0};
 
-    (void)state;
     assert_false(repeat(&s, TRIAL_PASSED, 5));
 }
 
-static void one_interruption_is_no_loss_however_long(void **state)
+static void one_interruption_is_no_loss_however_long(void **)
 {
     struct loss_score s = {0};
     uint32_t count = 0;
 
-    (void)state;
     for (; count < 100 && loss_score_add(&s, TRIAL_LOST); count++)
         assert_false(s.is_lossy);
     assert_in_range(count, 10, 99);
 }
 
-static void a_link_that_is_down_every_other_second_is_lossy(void **state)
+static void a_link_that_is_down_every_other_second_is_lossy(void **)
 {
     struct loss_score s = {0};
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         assert_true(repeat(&s, TRIAL_LOST, 10) && repeat(&s, TRIAL_PASSED, 10));
     assert_true(s.is_lossy);
 }
 
-static void a_long_queue_is_no_loss(void **state)
+static void a_long_queue_is_no_loss(void **)
 {
     struct loss_score s = {0};
 
-    (void)state;
     for (int i = 0; i < 100; i++) {
         (void)repeat(&s, TRIAL_LOST, 10);
         assert_false(s.is_lossy);
@@ -110,11 +104,10 @@ static void a_long_queue_is_no_loss(void **state)
     }
 }
 
-static void lost_connection_requests_alone_are_no_verdict(void **state)
+static void lost_connection_requests_alone_are_no_verdict(void **)
 {
     struct loss_probe p = {.is_running = true, .score.is_lossy = true};
 
-    (void)state;
     loss_probe_note_call(&p, 1000);
     loss_probe_note_call(&p, 1);
     assert_false(loss_probe_has_verdict(&p));
@@ -126,11 +119,10 @@ static void lost_connection_requests_alone_are_no_verdict(void **state)
     assert_false(p.is_running || loss_probe_has_verdict(&p));
 }
 
-static void calls_on_a_long_link_are_not_slow(void **state)
+static void calls_on_a_long_link_are_not_slow(void **)
 {
     struct loss_probe p = {.is_running = true, .score.is_lossy = true, .trip_ms = 200};
 
-    (void)state;
     for (int i = 0; i < 10; i++)
         loss_probe_note_call(&p, 250);
     assert_false(loss_probe_has_verdict(&p));

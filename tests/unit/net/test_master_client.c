@@ -53,15 +53,13 @@ static void over(int rc)
         loop_stop(loop);
 }
 
-static void on_assigned(struct master_assign *a, int rc)
+static void on_assigned(struct master_assign *, int rc)
 {
-    (void)a;
     over(rc);
 }
 
-static void on_looked_up(struct master_lookup *l, int rc)
+static void on_looked_up(struct master_lookup *, int rc)
 {
-    (void)l;
     over(rc);
 }
 
@@ -88,9 +86,8 @@ static const char *master_text(uint16_t first, uint16_t second)
     return text;
 }
 
-static void test_assign(void **state)
+static void test_assign(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m, (struct canned_response[]){{200, "", GOOD}}, 1);
     client_start(master_text(m.port, 0), false);
@@ -103,9 +100,8 @@ static void test_assign(void **state)
     client_end();
 }
 
-static void test_public_url(void **state)
+static void test_public_url(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m, (struct canned_response[]){{200, "", GOOD}}, 1);
     client_start(master_text(m.port, 0), true);
@@ -115,9 +111,8 @@ static void test_public_url(void **state)
     client_end();
 }
 
-static void test_waits_for_growth(void **state)
+static void test_waits_for_growth(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m,
                  (struct canned_response[]){{503, "Retry-After: 1\r\n", "{\"error\":\"volume growth in progress\"}"},
@@ -132,9 +127,8 @@ static void test_waits_for_growth(void **state)
 }
 
 /* Not asked again before it wants to be, and not waited for beyond the caller's patience. */
-static void test_waits_no_longer_than_its_time(void **state)
+static void test_waits_no_longer_than_its_time(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m, (struct canned_response[]){{503, "Retry-After: 3600\r\n", "{\"error\":\"in an hour\"}"}}, 1);
     client_start(master_text(m.port, 0), false);
@@ -147,9 +141,8 @@ static void test_waits_no_longer_than_its_time(void **state)
 
 #define REJECTION {401, "", "{\"error\":\"wrong key\"}"}
 
-static void test_a_master_that_rejects_the_key_is_left(void **state)
+static void test_a_master_that_rejects_the_key_is_left(void **)
 {
-    (void)state;
     struct canned_server wrong, right;
     canned_start(&wrong, (struct canned_response[]){REJECTION, REJECTION}, 2);
     canned_start(&right, (struct canned_response[]){{503, "", "{\"error\":\"no leader\"}"}, {200, "", GOOD}, {200, "", GOOD}}, 3);
@@ -162,9 +155,8 @@ static void test_a_master_that_rejects_the_key_is_left(void **state)
     client_end();
 }
 
-static void test_a_key_that_no_master_accepts_fails_at_once(void **state)
+static void test_a_key_that_no_master_accepts_fails_at_once(void **)
 {
-    (void)state;
     struct canned_server first, second;
     canned_start(&first, (struct canned_response[]){REJECTION, REJECTION, REJECTION}, 3);
     canned_start(&second, (struct canned_response[]){REJECTION}, 1);
@@ -182,9 +174,8 @@ static void test_a_key_that_no_master_accepts_fails_at_once(void **state)
     canned_stop(&second);
 }
 
-static void test_next_master(void **state)
+static void test_next_master(void **)
 {
-    (void)state;
     struct canned_server m;
     uint16_t dead = dead_port();
     canned_start(&m, (struct canned_response[]){{200, "", GOOD}, {200, "", GOOD}}, 2);
@@ -197,18 +188,16 @@ static void test_next_master(void **state)
     client_end();
 }
 
-static void test_no_master(void **state)
+static void test_no_master(void **)
 {
-    (void)state;
     client_start(master_text(dead_port(), dead_port()), false);
     assert_int_equal(ask_assign(), DFS_EUNAVAILABLE);
     assert_non_null(strstr(assign.reply.error, "no response from a master"));
     client_end();
 }
 
-static void test_refusal(void **state)
+static void test_refusal(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m,
                  (struct canned_response[]){{406, "", "{\"error\":\"No free volumes left!\"}"},
@@ -229,9 +218,8 @@ static void test_refusal(void **state)
     client_end();
 }
 
-static void test_answer_without_end(void **state)
+static void test_answer_without_end(void **)
 {
-    (void)state;
     static char body[MASTER_ANSWER_MAX + 2];
     struct canned_server m;
     memset(body, ' ', sizeof body - 1);
@@ -242,9 +230,8 @@ static void test_answer_without_end(void **state)
     client_end();
 }
 
-static void test_lookup(void **state)
+static void test_lookup(void **)
 {
-    (void)state;
     struct canned_server m;
     struct master_lookup l[3];
     const struct addr *places[MASTER_PLACES_MAX];
@@ -273,9 +260,8 @@ static void test_lookup(void **state)
     client_end();
 }
 
-static void test_polling_ignores_retry_after(void **state)
+static void test_polling_ignores_retry_after(void **)
 {
-    (void)state;
     struct canned_server m;
     canned_start(&m, (struct canned_response[]){{503, "Retry-After: 3600\r\n", "{\"error\":\"starting\"}"}, {200, "", GOOD}}, 2);
     client_start(master_text(m.port, 0), false);
@@ -290,9 +276,8 @@ static void stop_loop(void *arg)
     loop_stop(arg);
 }
 
-static void test_probe_ends_silence(void **state)
+static void test_probe_ends_silence(void **)
 {
-    (void)state;
     struct canned_server m;
     struct addr healthy, dead;
     struct loop_timer timer;
@@ -324,9 +309,8 @@ static const struct addr *first_choice(void)
     return places[1];
 }
 
-static void test_a_lone_reader_takes_replicas_in_turns(void **state)
+static void test_a_lone_reader_takes_replicas_in_turns(void **)
 {
-    (void)state;
     struct canned_server m;
     struct loop_timer timer;
     struct master_lookup l = {.volume_id = 7, .done = on_looked_up};
@@ -354,9 +338,8 @@ static void test_a_lone_reader_takes_replicas_in_turns(void **state)
     client_end();
 }
 
-static void test_failed_writes_are_avoided(void **state)
+static void test_failed_writes_are_avoided(void **)
 {
-    (void)state;
     struct addr one, other;
     client_start("127.0.0.1:80", false);
     assert_int_equal(addr_parse(BYTES_LIT("127.0.0.1:8081"), &one), 0);
@@ -382,9 +365,8 @@ static void test_failed_writes_are_avoided(void **state)
     client_end();
 }
 
-static void test_bad_masters(void **state)
+static void test_bad_masters(void **)
 {
-    (void)state;
     static const char *const bad[] = {"", ",", "host", "h:99999", "127.0.0.1:80,x:0"};
     client_start("127.0.0.1:80", false);
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {

@@ -23,9 +23,8 @@ static const char *list(void)
     return master_map_list(&map, buffer);
 }
 
-static void a_new_member_is_used_once_it_has_responded(void **state)
+static void a_new_member_is_used_once_it_has_responded(void **)
 {
-    (void)state;
     master_map_init(&map, "a:1, b:1");
     SET_MEMBERS("a:1.10001", "b:1.10001", "c:1.10001", "d:1.7");
     assert_string_equal(list(), "a:1, b:1");
@@ -41,11 +40,10 @@ static void a_new_member_is_used_once_it_has_responded(void **state)
     assert_null(strstr(list(), "c:1"));
 }
 
-static void an_alias_stands_for_its_master(void **state)
+static void an_alias_stands_for_its_master(void **)
 {
     struct text_buffer file = {0};
 
-    (void)state;
     master_map_init(&map, "nat:1,nat:2");
     SET_MEMBERS("a:1", "b:1");
     master_map_note(&map, "nat:1", "a:1");
@@ -58,20 +56,18 @@ static void an_alias_stands_for_its_master(void **state)
     assert_string_equal(list(), "nat:2");
 }
 
-static void names_that_are_no_addresses_are_ignored(void **state)
+static void names_that_are_no_addresses_are_ignored(void **)
 {
-    (void)state;
     master_map_init(&map, "a:1");
     SET_MEMBERS("", "b", "b:1,c:1", "b:1\nroute x:1", "a:1", "a:1");
     assert_int_equal(map.member_count, 1);
     assert_int_equal(map.route_count, 1);
 }
 
-static void the_file_is_for_one_list_and_one_cluster(void **state)
+static void the_file_is_for_one_list_and_one_cluster(void **)
 {
     struct text_buffer file = {0};
 
-    (void)state;
     master_map_init(&map, "a:1,b:1");
     SET_MEMBERS("b:1", "c:1");
     master_map_note(&map, "c:1", "c:1");

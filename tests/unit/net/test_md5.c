@@ -17,9 +17,8 @@ static void hex_of(struct bytes in, size_t piece, char out[33])
         snprintf(out + 2 * i, 3, "%02x", d[i]);
 }
 
-static void test_vectors(void **state)
+static void test_vectors(void **)
 {
-    (void)state;
     static const struct {
         const char *in, *hex;
     } row[] = {
@@ -40,9 +39,8 @@ static void test_vectors(void **state)
 }
 
 /* Every length around the padding, in two ways of cutting. */
-static void test_lengths(void **state)
+static void test_lengths(void **)
 {
-    (void)state;
     static char in[1000];
     char a[33], b[33];
     for (size_t i = 0; i < sizeof in; i++)
@@ -56,9 +54,8 @@ static void test_lengths(void **state)
     assert_string_equal(a, "bf38fd44dfb382df1a50ee14ad83c46c");
 }
 
-static void test_base64(void **state)
+static void test_base64(void **)
 {
-    (void)state;
     struct md5 m;
     uint8_t d[MD5_BYTES], e[MD5_BYTES];
     const char *text = "LVHwiJPUF0yXKOynkhSR0A==";

@@ -9,9 +9,8 @@
 #include "net/metrics.h"
 #include "net/text/number_text.h"
 
-static void test_counter(void **state)
+static void test_counter(void **)
 {
-    (void)state;
     static struct metric_counter c;
     assert_int_equal(metric_value(&c), 0);
     metric_add(&c, 5);
@@ -22,9 +21,8 @@ static void test_counter(void **state)
 static struct metric_counter shared;
 static struct metric_histogram shared_times;
 
-static void *count_up(void *arg)
+static void *count_up(void *)
 {
-    (void)arg;
     for (int i = 0; i < 10000; i++) {
         metric_add(&shared, 1);
         metric_observe_ns(&shared_times, 1000);
@@ -33,9 +31,8 @@ static void *count_up(void *arg)
 }
 
 /* More threads than cells: nothing is lost. */
-static void test_threads(void **state)
+static void test_threads(void **)
 {
-    (void)state;
     pthread_t t[METRICS_CELLS + 4];
     for (size_t i = 0; i < ARRAY_LEN(t); i++)
         assert_int_equal(pthread_create(&t[i], NULL, count_up, NULL), 0);
@@ -46,9 +43,8 @@ static void test_threads(void **state)
     assert_int_equal(metric_observed_ns(&shared_times), UINT64_C(10000000) * ARRAY_LEN(t));
 }
 
-static void test_histogram(void **state)
+static void test_histogram(void **)
 {
-    (void)state;
     static struct metric_histogram h;
     assert_int_equal(metric_quantile_ns(&h, 0.5), 0);
     metric_observe_ns(&h, 0);
@@ -69,9 +65,8 @@ static void test_histogram(void **state)
     assert_int_equal(metric_observed_ns(&h), UINT64_C(1677721600001) + 600002);
 }
 
-static void test_render(void **state)
+static void test_render(void **)
 {
-    (void)state;
     static struct metric_counter sizes[3];
     static struct metric_histogram h, plain;
     struct text_buffer t = {0};
@@ -109,9 +104,8 @@ static void test_render(void **state)
     text_release(&t);
 }
 
-static void test_text_bounds(void **state)
+static void test_text_bounds(void **)
 {
-    (void)state;
     struct text_buffer t = {0};
     char *big = malloc(1000001);
     assert_non_null(big);
@@ -131,9 +125,8 @@ static void test_text_bounds(void **state)
     free(big);
 }
 
-static void test_numbers(void **state)
+static void test_numbers(void **)
 {
-    (void)state;
     static const struct {
         double v;
         const char *text;

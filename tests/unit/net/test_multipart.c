@@ -138,9 +138,8 @@ static struct sink *one(const char *body, int want)
     return &s;
 }
 
-static void test_plain(void **state)
+static void test_plain(void **)
 {
-    (void)state;
     struct sink *s = one("--B\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\nContent-Type: text/plain\r\n"
                          "Content-MD5: abc==\r\n\r\nhello world\r\n--B--\r\n", 0);
     assert_bytes(bytes_of(s->data, s->n), "hello world");
@@ -153,9 +152,8 @@ static void test_plain(void **state)
     assert_string_equal(s->encoding, "");
 }
 
-static void test_forms(void **state)
+static void test_forms(void **)
 {
-    (void)state;
     static const struct {
         const char *body, *data, *filename;
     } row[] = {
@@ -203,13 +201,12 @@ static void test_forms(void **state)
 }
 
 /* It would be lost. */
-static void test_second_file(void **state)
+static void test_second_file(void **)
 {
     static const char body[] = "--B\r\nContent-Disposition: form-data; filename=a\r\n\r\none\r\n--B\r\n\r\nfield\r\n--B\r\n"
                                "Content-Disposition: form-data; filename=b\r\n\r\ntwo\r\n--B--";
     struct multipart *m;
     size_t used, at = 0;
-    (void)state;
     for (size_t piece = 1; piece <= sizeof body; piece += 7) {
         struct sink s = {0};
         int rc = 0;
@@ -223,9 +220,8 @@ static void test_second_file(void **state)
     }
 }
 
-static void test_part_headers(void **state)
+static void test_part_headers(void **)
 {
-    (void)state;
     struct sink *s = one("--B\r\nContent-Encoding: GZIP\r\nSeaweed-Color:red \r\nContent-Type:\r\n\r\nx\r\n--B--", 0);
     assert_string_equal(s->encoding, "GZIP");
     assert_int_equal(s->headers, 3);
@@ -235,9 +231,8 @@ static void test_part_headers(void **state)
     assert_string_equal(s->type, "image/jpeg");
 }
 
-static void test_broken(void **state)
+static void test_broken(void **)
 {
-    (void)state;
     static const char *const bad[] = {
         "",
         "x",
@@ -262,9 +257,8 @@ static void test_broken(void **state)
     assert_int_equal(run("B", bytes_of(nul, sizeof nul - 1), 7, 0, &s), DFS_EPROTO);
 }
 
-static void test_boundary(void **state)
+static void test_boundary(void **)
 {
-    (void)state;
     static struct sink s;
     char b[MULTIPART_BOUNDARY_MAX + 2], body[1024];
     memset(b, 'b', sizeof b);
@@ -281,9 +275,8 @@ static void test_boundary(void **state)
     assert_int_equal(run("a\r\nb", BYTES_LIT("x"), 9, 0, &s), DFS_EINVAL);
 }
 
-static void test_bounds(void **state)
+static void test_bounds(void **)
 {
-    (void)state;
     static struct sink s;
     static char body[4 * MULTIPART_PART_HEAD_MAX];
     size_t n = (size_t)sprintf(body, "--B\r\nX-Long: ");
@@ -313,9 +306,8 @@ static void test_bounds(void **state)
     assert_int_equal(run("B", bytes_of(body, n), 1000, 0, &s), DFS_EPROTO);
 }
 
-static void test_refused_part(void **state)
+static void test_refused_part(void **)
 {
-    (void)state;
     static struct sink s;
     memset(&s, 0, sizeof s);
     s.refuse = DFS_ETOOBIG;
@@ -330,9 +322,8 @@ static uint32_t next(uint32_t *seed)
 }
 
 /* Random data out of the delimiter's own bytes, in random pieces with random pauses: always what was put in. */
-static void test_random(void **state)
+static void test_random(void **)
 {
-    (void)state;
     static struct sink s;
     static char body[4096];
     uint32_t seed = 12345;
@@ -358,9 +349,8 @@ static void test_random(void **state)
     }
 }
 
-static void test_quoted_printable(void **state)
+static void test_quoted_printable(void **)
 {
-    (void)state;
     static const struct {
         const char *in, *out;
     } t[] = {

@@ -40,14 +40,12 @@ static ssize_t limited_recv(int fd, void *p, size_t n, int flags)
 
 static const struct sock_ops ops = {.recv = limited_recv, .send = counted_send, .close = close};
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
     static char buf[MUX_MESSAGE_MAX];
     struct owner *o = arg;
     ssize_t n = sock_recv(&o->sock, buf, o->appetite);
 
-    (void)fd;
-    (void)what;
     if (n > 0 && o->received + (size_t)n < sizeof o->text)
         memcpy(o->text + o->received, buf, (size_t)n);
     if (n > 0) {
@@ -66,9 +64,8 @@ static void attach(struct mux_channel *channel, struct owner *o)
     assert_true(sock_wait_recv(&o->sock, true));
 }
 
-static bool on_accept(void *arg, const struct sock *carrier, struct mux_channel *channel)
+static bool on_accept(void *, const struct sock *carrier, struct mux_channel *channel)
 {
-    (void)arg;
     assert_int_equal(carrier->fd, server_fd);
     if (!declines)
         attach(channel, &servers[++accepted]);
@@ -94,11 +91,10 @@ static void open_channels(uint32_t count)
     run();
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     int fds[2];
 
-    (void)state;
     for (uint32_t i = 0; i < MUX_CHANNELS_MAX; i++)
         clients[i] = servers[i] = (struct owner){.sock.fd = -1, .appetite = MUX_MESSAGE_MAX};
     accepted = sends = 0;
@@ -115,9 +111,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < MUX_CHANNELS_MAX; i++) {
         sock_close(&clients[i].sock, false);
         sock_close(&servers[i].sock, false);
@@ -128,11 +123,10 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_one_send_carries_a_step(void **state)
+static void test_one_send_carries_a_step(void **)
 {
     char text[16];
 
-    (void)state;
     open_channels(MUX_CHANNELS_MAX);
     assert_null(mux_open(mux));
     sends = 0;
@@ -152,9 +146,8 @@ static void test_one_send_carries_a_step(void **state)
     }
 }
 
-static void test_frames_and_reads_in_single_bytes(void **state)
+static void test_frames_and_reads_in_single_bytes(void **)
 {
-    (void)state;
     receive_bytes = 1;
     open_channels(2);
     say(&clients[0], "first");
@@ -171,11 +164,10 @@ static void test_frames_and_reads_in_single_bytes(void **state)
     assert_true(clients[1].ended && clients[1].error == 0 && !clients[0].ended);
 }
 
-static void test_an_owner_that_does_not_read_affects_no_other(void **state)
+static void test_an_owner_that_does_not_read_affects_no_other(void **)
 {
     static const char full[MUX_REQUEST_MAX + 1];
 
-    (void)state;
     open_channels(2);
     sock_wait_recv(&servers[0].sock, false);
     assert_int_equal(sock_send(&clients[0].sock, full, sizeof full), -1);
@@ -191,11 +183,10 @@ static void test_an_owner_that_does_not_read_affects_no_other(void **state)
     assert_string_equal(servers[1].text, "ab");
 }
 
-static void test_only_a_request_may_be_large_and_only_if_the_server_says_so(void **state)
+static void test_only_a_request_may_be_large_and_only_if_the_server_says_so(void **)
 {
     static const char large[MUX_REQUEST_MAX + 1];
 
-    (void)state;
     open_channels(1);
     sock_wait_recv(&servers[0].sock, false);
     mux_set_request_limit(mux, 0);
@@ -209,9 +200,8 @@ static void test_only_a_request_may_be_large_and_only_if_the_server_says_so(void
     assert_int_equal(strtoul(MUX_REQUEST_MAX_TEXT, NULL, 10), MUX_REQUEST_MAX);
 }
 
-static void test_reset_of_a_delivered_request_keeps_the_connection(void **state)
+static void test_reset_of_a_delivered_request_keeps_the_connection(void **)
 {
-    (void)state;
     open_channels(2);
     sock_wait_recv(&servers[1].sock, false);
     say(&clients[1], "abandoned");
@@ -228,9 +218,8 @@ static void test_reset_of_a_delivered_request_keeps_the_connection(void **state)
     assert_true(clients[2].received == 0 && !clients[2].ended);
 }
 
-static void test_reset_of_an_undelivered_request_resets_the_connection(void **state)
+static void test_reset_of_an_undelivered_request_resets_the_connection(void **)
 {
-    (void)state;
     open_channels(2);
     say(&clients[1], "abandoned");
     sock_close(&clients[1].sock, true);
@@ -240,9 +229,8 @@ static void test_reset_of_an_undelivered_request_resets_the_connection(void **st
     assert_int_equal(servers[1].received, 0);
 }
 
-static void test_declined_channel(void **state)
+static void test_declined_channel(void **)
 {
-    (void)state;
     declines = true;
     attach(mux_open(mux), &clients[1]);
     say(&clients[1], "unread");
@@ -253,9 +241,8 @@ static void test_declined_channel(void **state)
     assert_string_equal(servers[0].text, "read");
 }
 
-static void test_last_channel_sends_its_bytes_and_closes(void **state)
+static void test_last_channel_sends_its_bytes_and_closes(void **)
 {
-    (void)state;
     say(&servers[0], "bye");
     sock_close(&servers[0].sock, false);
     attach(mux_open(mux), &clients[1]); /* its send fails before the response has been read */
@@ -264,12 +251,11 @@ static void test_last_channel_sends_its_bytes_and_closes(void **state)
     assert_true(clients[0].ended && clients[1].ended);
 }
 
-static void test_unsent_bytes_are_bounded(void **state)
+static void test_unsent_bytes_are_bounded(void **)
 {
     static const char full[MUX_MESSAGE_MAX];
     int taken = 0;
 
-    (void)state;
     while (taken < 10 && sock_send(&servers[0].sock, full, sizeof full) > 0)
         taken++;
     assert_int_equal(taken, 2);
@@ -286,9 +272,8 @@ static bool has_keepalives(void)
     return on != 0;
 }
 
-static void test_keepalives_last_while_any_channel_wants_them(void **state)
+static void test_keepalives_last_while_any_channel_wants_them(void **)
 {
-    (void)state;
     open_channels(2);
     mux_set_probing(&clients[0].sock, true);
     mux_set_probing(&clients[1].sock, true);

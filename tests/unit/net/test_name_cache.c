@@ -17,11 +17,10 @@ static atomic_int failure;
 static _Atomic uint64_t hangs_until_ms;
 static atomic_uint queries;
 
-int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **out)
+int getaddrinfo(const char *, const char *service, const struct addrinfo *hints, struct addrinfo **out)
 {
     int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
 
-    (void)name;
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
     queries++;
     while (clock_mono_ms() < hangs_until_ms)
@@ -51,9 +50,8 @@ static void await_result(const char *name, const char *wanted)
     assert_string_equal(look_up(addr_look_up_briefly, name), wanted);
 }
 
-static void an_address_lasts_until_the_name_server_contradicts_it(void **state)
+static void an_address_lasts_until_the_name_server_contradicts_it(void **)
 {
-    (void)state;
     response = "192.0.2.1";
     assert_string_equal(look_up(addr_look_up, "moving"), "192.0.2.1");
     response = "192.0.2.2";
@@ -71,11 +69,10 @@ static void an_address_lasts_until_the_name_server_contradicts_it(void **state)
     await_result("moving", dfs_err_text(DFS_ENOTFOUND));
 }
 
-static void known_names_wait_once_for_a_hanging_name_server(void **state)
+static void known_names_wait_once_for_a_hanging_name_server(void **)
 {
     char names[NAMES][16];
 
-    (void)state;
     response = "192.0.2.3";
     for (uint32_t i = 0; i < NAMES; i++) {
         snprintf(names[i], sizeof names[i], "node%u", i);

@@ -108,9 +108,8 @@ static int run_read(uint64_t offset, uint64_t length)
 
 /* ---- writes ---- */
 
-static void test_write(void **state)
+static void test_write(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {201, "", "{}"});
     assert_int_equal(run_write(), 0);
     assert_int_equal(op.fid.volume_id, 5);
@@ -121,10 +120,9 @@ static void test_write(void **state)
 }
 
 /* Full, read-only, or gone with the request: another volume takes it. */
-static void test_write_goes_elsewhere(void **state)
+static void test_write_goes_elsewhere(void **)
 {
     static const struct canned_response rejections[] = {{507, "", "full"}, {500, "", "read only"}, {429, "", ""}, {0, "", ""}};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rejections); i++) {
         START(1, 5000, {200, "", ID("5")}, rejections[i], {200, "", ID("6")}, {201, "", "{}"});
         assert_int_equal(run_write(), 0);
@@ -133,9 +131,8 @@ static void test_write_goes_elsewhere(void **state)
     }
 }
 
-static void test_write_comes_again_when_told(void **state)
+static void test_write_comes_again_when_told(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {503, "Retry-After: 1\r\n", "later"}, {200, "", ID("6")}, {201, "", "{}"});
     uint64_t begun = clock_mono_ns();
     assert_int_equal(run_write(), 0);
@@ -148,10 +145,9 @@ static void test_write_comes_again_when_told(void **state)
     END(ASSIGN, PUT("5"));
 }
 
-static void test_write_ends(void **state)
+static void test_write_ends(void **)
 {
     char want[128];
-    (void)state;
     START(2, 5000, {200, "", ID("5")}, {500, "", "a"}, {200, "", ID("6")}, {500, "", "b"}, {200, "", ID("7")}, {500, "", "c\n"});
     assert_int_equal(run_write(), DFS_EPROTO);
     snprintf(want, sizeof want, "cannot write 7,011ab639e2 at 127.0.0.1:%u: 500 c", server.port);
@@ -159,10 +155,9 @@ static void test_write_ends(void **state)
     END(ASSIGN, PUT("5"), ASSIGN, PUT("6"), ASSIGN, PUT("7"));
 }
 
-static void test_write_that_is_wrong_is_final(void **state)
+static void test_write_that_is_wrong_is_final(void **)
 {
     static const struct canned_response rejections[] = {{400, "", "no"}, {401, "", ""}, {500, "", "Content-MD5 did not match md5"}};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rejections); i++) {
         START(3, 5000, {200, "", ID("5")}, rejections[i]);
         assert_int_equal(run_write(), DFS_EPROTO);
@@ -171,9 +166,8 @@ static void test_write_that_is_wrong_is_final(void **state)
     }
 }
 
-static void test_assign_rejected(void **state)
+static void test_assign_rejected(void **)
 {
-    (void)state;
     START(1, 5000, {406, "", "{\"error\":\"no room\"}"}, {200, "", ID("5")}, {201, "", "{}"});
     assert_int_equal(run_write(), 0);
     END(ASSIGN, ASSIGN, PUT("5"));
@@ -195,15 +189,13 @@ static int fill_with_id(struct object_op *o)
     return 0;
 }
 
-static int fill_fails(struct object_op *o)
+static int fill_fails(struct object_op *)
 {
-    (void)o;
     return DFS_ENOMEM;
 }
 
-static void test_content_by_id(void **state)
+static void test_content_by_id(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {500, "", ""}, {200, "", ID("6")}, {201, "", "{}"}, {200, "", ID("7")});
     assert_int_equal(run((struct object_request){.kind = OBJECT_WRITE, .fill = fill_with_id}), 0);
     assert_int_equal(run((struct object_request){.kind = OBJECT_WRITE, .fill = fill_fails}), DFS_ENOMEM);
@@ -214,9 +206,8 @@ static void test_content_by_id(void **state)
 }
 
 /* An id that is there already is used first, and only once. */
-static void test_spare_id(void **state)
+static void test_spare_id(void **)
 {
-    (void)state;
     START(1, 5000, {500, "", ""}, {200, "", ID("6")}, {201, "", "{}"});
     struct addr addr = {0};
     snprintf(addr.host, sizeof addr.host, "127.0.0.1");
@@ -225,10 +216,9 @@ static void test_spare_id(void **state)
     END("PUT /5,011ab639e2 HTTP/1.1", "GET /dir/assign? HTTP/1.1", "PUT /6,011ab639e2 HTTP/1.1");
 }
 
-static void test_query_too_long(void **state)
+static void test_query_too_long(void **)
 {
     static char query[OBJECT_QUERY_MAX + 1];
-    (void)state;
     memset(query, 'x', sizeof query);
     start(NULL, 0, 1, 5000);
     op.req = (struct object_request){.kind = OBJECT_WRITE, .query = bytes_of(query, sizeof query), .done = on_done};
@@ -239,9 +229,8 @@ static void test_query_too_long(void **state)
 
 /* ---- reads ---- */
 
-static void test_read(void **state)
+static void test_read(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ONE_PLACE}, {200, CRC_OF_HELLO, "hello"}, {206, "Content-Range: bytes 1-3/5\r\n", "ell"});
     assert_int_equal(run_read(0, 0), 0);
     assert_string_equal(got, "hello");
@@ -253,7 +242,7 @@ static void test_read(void **state)
 }
 
 /* Whatever is wrong with the first place, the second one is asked, and what the first one sent is void. */
-static void test_read_goes_elsewhere(void **state)
+static void test_read_goes_elsewhere(void **)
 {
     static const struct canned_response wrong[] = {
         {0, "", ""},                                        /* gone */
@@ -264,7 +253,6 @@ static void test_read_goes_elsewhere(void **state)
         {404, "", ""},
         {302, "Location: /there\r\n", ""},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         START(1, 5000, {200, "", TWO_PLACES}, wrong[i], {200, CRC_OF_HELLO, "hello"});
         assert_int_equal(run_read(0, 0), 0);
@@ -276,7 +264,7 @@ static void test_read_goes_elsewhere(void **state)
     }
 }
 
-static void test_range_that_was_not_asked_for(void **state)
+static void test_range_that_was_not_asked_for(void **)
 {
     static const struct canned_response wrong[] = {
         {200, "", "hello"},
@@ -286,7 +274,6 @@ static void test_range_that_was_not_asked_for(void **state)
         {206, "Content-Range: bytes 1-3/5\r\n", "el"},
         {206, "Content-Range: bytes 1-3/5\r\n", "ello"},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         START(0, 5000, {200, "", ONE_PLACE}, wrong[i]);
         assert_int_not_equal(run_read(1, 3), 0);
@@ -296,9 +283,8 @@ static void test_range_that_was_not_asked_for(void **state)
 }
 
 /* No checksum and no length: nobody could tell that it is all. */
-static void test_read_wrong_everywhere(void **state)
+static void test_read_wrong_everywhere(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ONE_PLACE}, {200, OTHER_CRC, "hello"}, {200, OTHER_CRC, "hello"});
     assert_int_equal(run_read(0, 0), DFS_ECORRUPT);
     assert_non_null(strstr(op.error, "the received bytes have CRC 9a71bb4c, its ETag is \"9a71bb4d\""));
@@ -306,9 +292,8 @@ static void test_read_wrong_everywhere(void **state)
 }
 
 /* Only when every place says so is there no such object. */
-static void test_not_found(void **state)
+static void test_not_found(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, {404, "", ""}, {404, "", ""});
     assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
     assert_int_equal(op.status, 404);
@@ -319,9 +304,8 @@ static void test_not_found(void **state)
 }
 
 /* A volume that nobody has just now may come back, and its objects are not gone. */
-static void test_volume_comes_back(void **state)
+static void test_volume_comes_back(void **)
 {
-    (void)state;
     START(0, 5000, {404, "", "{\"error\":\"not found\"}"});
     assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), DFS_ENOVOLUME);
     END(LOOKUP);
@@ -331,17 +315,15 @@ static void test_volume_comes_back(void **state)
 }
 
 /* Two rounds of two servers that never respond: four times the time of a request, and the end. */
-static void test_time_is_bounded(void **state)
+static void test_time_is_bounded(void **)
 {
-    (void)state;
     START(1, 150, {200, "", TWO_PLACES}, {-1, "", ""}, {-1, "", ""}, {-1, "", ""}, {-1, "", ""});
     assert_int_equal(run_read(0, 0), DFS_ETIMEOUT);
     END(LOOKUP, GET, GET, GET, GET);
 }
 
-static void test_take_says_no(void **state)
+static void test_take_says_no(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, {200, "", "hello"});
     take_says = DFS_ENOSPC;
     assert_int_equal(run_read(0, 0), DFS_ENOSPC);
@@ -350,9 +332,8 @@ static void test_take_says_no(void **state)
 
 /* ---- without retries ---- */
 
-static void test_single_tries(void **state)
+static void test_single_tries(void **)
 {
-    (void)state;
     START(0, 5000, {200, "", TWO_PLACES}, {500, "", "x"}, {503, "Retry-After: 1\r\n", ""}, {200, "", "hello"}, {200, "", ID("5")},
           {507, "", "full"}, {200, "", ID("5")}, {0, "", ""});
     assert_int_equal(run_read(0, 0), DFS_EPROTO);
@@ -366,9 +347,8 @@ static void test_single_tries(void **state)
 
 /* ---- several masters ---- */
 
-static void test_outage_is_waited_out(void **state)
+static void test_outage_is_waited_out(void **)
 {
-    (void)state;
     has_group = true;
     START(0, 900000, {200, "", ID("5")}, {0, "", ""}, {406, "", "{\"error\":\"one server\"}"}, {200, "", ID("6")},
           {500, "", "replica"}, {200, "", ID("7")}, {201, "", "{}"});
@@ -385,9 +365,8 @@ static void test_outage_is_waited_out(void **state)
 }
 
 /* A measurement must not hide a replica that lacks the object, nor wait again and again for a server that stays away. */
-static void test_what_is_no_outage(void **state)
+static void test_what_is_no_outage(void **)
 {
-    (void)state;
     has_group = true;
     START(0, 900000, {200, "", TWO_PLACES}, {404, "", ""}, {200, "", ID("5")}, {500, "", "replica"});
     assert_int_equal(run_read(0, 0), DFS_ENOTFOUND);
@@ -402,9 +381,8 @@ static void test_what_is_no_outage(void **state)
 #define STALE "X-Dfs-Stale: 1\r\n"
 #define GET_STALE "GET /5,011ab639e2?allowStale=true HTTP/1.1"
 
-static void test_stale(void **state)
+static void test_stale(void **)
 {
-    (void)state;
     START(0, 5000, {200, "", TWO_PLACES}, {200, STALE, "older"}, {200, "", "hello"}, {200, STALE, "older"}, {200, STALE, "older"},
           {200, STALE, "older"}, {200, STALE, "older"}, {200, STALE, "older"});
     assert_int_equal(run_read(0, 0), 0);
@@ -424,9 +402,8 @@ static void test_stale(void **state)
 #define NO_NEEDLE {404, "X-Dfs-Reason: needle\r\n", ""}
 
 /* Only a replica that has the volume can say that the object is gone, whichever responds first. */
-static void test_missing_volume_is_no_missing_object(void **state)
+static void test_missing_volume_is_no_missing_object(void **)
 {
-    (void)state;
     START(0, 5000, {200, "", ONE_PLACE}, NO_VOLUME);
     assert_int_equal(run_read(0, 0), DFS_ENOVOLUME);
     END(LOOKUP, GET);
@@ -442,11 +419,10 @@ static void test_missing_volume_is_no_missing_object(void **state)
     END(LOOKUP, DELETE, DELETE);
 }
 
-static void test_lost_objects_and_silent_servers(void **state)
+static void test_lost_objects_and_silent_servers(void **)
 {
     const struct object_request read = {.kind = OBJECT_READ, .fid = fid, .trusts_absence = true};
     const struct addr *places[MASTER_PLACES_MAX];
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, {500, "X-Dfs-Reason: corrupt\r\n", ""}, NO_NEEDLE);
     assert_true(run(read) != 0 && op.is_gone);
     END(LOOKUP, GET, GET);
@@ -459,11 +435,10 @@ static void test_lost_objects_and_silent_servers(void **state)
 }
 
 /* The server that the caller names is only the first to be tried. */
-static void test_hint_is_no_replica_list(void **state)
+static void test_hint_is_no_replica_list(void **)
 {
     struct addr hint = {.host = "127.0.0.1"};
     const struct object_request read = {.kind = OBJECT_READ, .fid = fid, .addr = &hint, .allow_stale = true, .take = take};
-    (void)state;
     START(1, 5000, {200, STALE, "older"}, {200, "", ONE_PLACE}, {200, "", "hello"}, {404, "", ""}, {200, "", "again"});
     hint.port = server.port;
     assert_int_equal(run(read), 0);
@@ -475,9 +450,8 @@ static void test_hint_is_no_replica_list(void **state)
 
 /* ---- HEAD, and a given id ---- */
 
-static void test_head(void **state)
+static void test_head(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, {200, STALE, ""}, {200, CRC_OF_HELLO "Content-Length: 5\r\n", ""}, {404, "", ""},
           {404, "", ""});
     assert_int_equal(run((struct object_request){.kind = OBJECT_HEAD, .fid = fid}), 0);
@@ -489,11 +463,10 @@ static void test_head(void **state)
 }
 
 /* Nothing makes it send a second request: not retries, a second replica, several masters, or Retry-After. */
-static void test_write_once(void **state)
+static void test_write_once(void **)
 {
     static const struct canned_response failures[] = {{0, "", ""}, {500, "", ""}, {503, "Retry-After: 1\r\n", ""}};
     struct bytes body = BYTES_LIT("hello");
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(failures); i++) {
         has_group = true;
         START(3, 5000, {200, "", i == 2 ? ONE_PLACE : TWO_PLACES}, failures[i]);
@@ -505,9 +478,8 @@ static void test_write_once(void **state)
 }
 
 /* The HTTP client would repeat it if a kept connection closed before the response. */
-static void test_once_without_body(void **state)
+static void test_once_without_body(void **)
 {
-    (void)state;
     START(3, 5000, {200, "", ONE_PLACE}, {202, CANNED_KEEP_ALIVE, ""}, {0, "", ""});
     assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid}), 0);
     assert_int_equal(run((struct object_request){.kind = OBJECT_DELETE, .fid = fid, .once = true}), DFS_ECLOSED);
@@ -522,12 +494,11 @@ static void test_once_without_body(void **state)
 #define PUT_ID(id) "PUT /" id "1ab639e2 HTTP/1.1"
 
 /* The pool takes no more ids than were asked for, and drops those of a volume that rejects a write. */
-static void test_id_pool(void **state)
+static void test_id_pool(void **)
 {
     struct id_pool pool;
     uint32_t cookies[5];
     char spares[2][64];
-    (void)state;
     START(0, 5000, {200, "", IDS("5", "1000")}, {201, "", ""}, {201, "", ""}, {201, "", ""}, {200, "", IDS("6", "3")}, {507, "", ""},
           {200, "", IDS("7", "1")}, {201, "", ""}, {200, "", IDS("8", "1")}, {201, "", ""});
     client.reassigns = true;
@@ -544,12 +515,11 @@ static void test_id_pool(void **state)
         ANY_ASSIGN, PUT_ID("8,01"));
 }
 
-static void test_spare_ids_expire(void **state)
+static void test_spare_ids_expire(void **)
 {
     const struct addr *addr;
     struct id_pool pool;
     struct fid id;
-    (void)state;
     assert_int_equal(id_pool_init(&pool, 2, 9), 0);
     id_pool_add_spares(&pool, &fid, 9, NULL, 1000);
     id_pool_add_spares(&pool, &fid, 2, NULL, 2000);
@@ -558,16 +528,14 @@ static void test_spare_ids_expire(void **state)
     id_pool_release(&pool);
 }
 
-static bool stop_at_once(struct object_op *o, bool for_outage)
+static bool stop_at_once(struct object_op *, bool for_outage)
 {
-    (void)o;
     return !for_outage;
 }
 
 /* There is one second id, and its pause of ten minutes can be cut short. */
-static void test_reassign(void **state)
+static void test_reassign(void **)
 {
-    (void)state;
     START(0, 900000, {200, "", ID("5")}, {503, "Retry-After: 600\r\n", ""}, {200, "", ID("6")}, {507, "", ""});
     client.reassigns = true;
     assert_int_equal(run((struct object_request){.kind = OBJECT_WRITE, .stop_waiting = stop_at_once}), DFS_EPROTO);
@@ -581,17 +549,15 @@ static struct loop_timer later;
 static uint64_t produced;
 static int produce_fails_with;
 
-static void on_more_input(void *arg)
+static void on_more_input(void *)
 {
-    (void)arg;
     produced += 2;
     object_resume(&op);
 }
 
 /* Has two more bytes each time it is resumed, and offers more than the piece has. */
-static int produce(struct object_op *o, uint64_t at, struct bytes *out)
+static int produce(struct object_op *, uint64_t at, struct bytes *out)
 {
-    (void)o;
     if (at > 0 && produce_fails_with != 0)
         return produce_fails_with;
     if (at < produced) {
@@ -612,9 +578,8 @@ static int run_streamed(int fails_with)
     return run((struct object_request){.kind = OBJECT_WRITE, .body = body, .body_count = 3, .produce = produce});
 }
 
-static void test_streamed_write(void **state)
+static void test_streamed_write(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {507, "", ""}, {200, "", ID("6")}, {201, "", ""}, {200, "", ID("7")}, {201, "", ""});
     assert_int_equal(run_streamed(0), 0);
     assert_int_equal(run_streamed(DFS_EIO), DFS_EIO);
@@ -640,9 +605,8 @@ static int run_resumed(enum object_resume resume)
         .kind = OBJECT_READ, .fid = fid, .resume = resume, .take = resume == OBJECT_RESUME_ONLY ? take_forward : take});
 }
 
-static void test_read_resumes(void **state)
+static void test_read_resumes(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, BROKEN, {503, "", ""}, {206, CRC_OF_HELLO REST, "llo"});
     assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), 0);
     assert_string_equal(got, "hello");
@@ -654,7 +618,7 @@ static void test_read_resumes(void **state)
     END(LOOKUP, GET, GET);
 }
 
-static void test_resume_never_splices(void **state)
+static void test_resume_never_splices(void **)
 {
     static const struct canned_response others[] = {
         {206, OTHER_CRC REST, "LLO"},
@@ -665,7 +629,6 @@ static void test_resume_never_splices(void **state)
         {206, CRC_OF_HELLO "Content-Range: bytes 2-4/99999999999999999999999\r\n", "LLO"},
         {416, "", ""},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(others); i++) {
         START(1, 5000, {200, "", ONE_PLACE}, BROKEN, others[i]);
         assert_int_equal(run_resumed(OBJECT_RESUME_ONLY), i < 3 ? DFS_ECHANGED : DFS_EPROTO);
@@ -688,10 +651,9 @@ static void test_resume_never_splices(void **state)
     END(LOOKUP, GET);
 }
 
-static void test_read_from_offset(void **state)
+static void test_read_from_offset(void **)
 {
     struct object_request rest = {.kind = OBJECT_READ, .fid = fid, .offset = 2, .etag = BYTES_LIT("\"9a71bb4c\""), .take = take};
-    (void)state;
     START(0, 5000, {200, "", ONE_PLACE}, {206, OTHER_CRC REST, "LLO"}, {206, CRC_OF_HELLO REST, "llo"});
     assert_int_equal(run(rest), DFS_ECHANGED);
     assert_string_equal(got, "");
@@ -701,9 +663,8 @@ static void test_read_from_offset(void **state)
     END(LOOKUP, GET, GET);
 }
 
-static void on_pause_over(void *arg)
+static void on_pause_over(void *)
 {
-    (void)arg;
     object_resume(&op);
 }
 
@@ -715,9 +676,8 @@ static int take_slowly(struct object_op *o, uint64_t at, struct bytes in)
     return DFS_EAGAIN;
 }
 
-static void test_pause_is_no_timeout(void **state)
+static void test_pause_is_no_timeout(void **)
 {
-    (void)state;
     START(0, 500, {200, "", ONE_PLACE}, {200, "", "hello"});
     assert_int_equal(run((struct object_request){.kind = OBJECT_READ, .fid = fid, .take = take_slowly}), 0);
     END(LOOKUP, GET);
@@ -740,9 +700,8 @@ static void on_victim_done(struct object_op *o, int rc)
     loop_stop(loop);
 }
 
-static void on_look(void *arg)
+static void on_look(void *)
 {
-    (void)arg;
     if (!is_time_to_cancel()) {
         loop_timer_set(&later, 1);
         return;
@@ -751,9 +710,8 @@ static void on_look(void *arg)
     assert_null(victim);
 }
 
-static void stop_loop(void *arg)
+static void stop_loop(void *)
 {
-    (void)arg;
     loop_stop(loop);
 }
 
@@ -797,33 +755,26 @@ static bool is_paused(void)
     return victim->is_paused;
 }
 
-static int cancel_in_head(struct object_op *o, const struct http_head *head)
+static int cancel_in_head(struct object_op *o, const struct http_head *)
 {
-    (void)head;
     object_cancel(o);
     return 0;
 }
 
-static int cancel_in_take(struct object_op *o, uint64_t at, struct bytes in)
+static int cancel_in_take(struct object_op *o, uint64_t, struct bytes)
 {
-    (void)at;
-    (void)in;
     object_cancel(o);
     return DFS_EAGAIN;
 }
 
-static int take_and_pause(struct object_op *o, uint64_t at, struct bytes in)
+static int take_and_pause(struct object_op *, uint64_t, struct bytes)
 {
-    (void)o;
-    (void)at;
-    (void)in;
     return DFS_EAGAIN;
 }
 
-static void test_cancel_write(void **state)
+static void test_cancel_write(void **)
 {
     const struct object_request write = {.kind = OBJECT_WRITE};
-    (void)state;
     START(3, 5000, {-1, "", ""});
     run_and_cancel(write, server_has_last_request);
     END(ANY_ASSIGN);
@@ -838,9 +789,8 @@ static void test_cancel_write(void **state)
     END(ANY_ASSIGN, PUT_ID("5,01"));
 }
 
-static void test_cancel_read(void **state)
+static void test_cancel_read(void **)
 {
-    (void)state;
     START(3, 5000, {-1, "", ""});
     run_and_cancel((struct object_request){.kind = OBJECT_READ}, server_has_last_request);
     END(LOOKUP);
@@ -852,18 +802,15 @@ static void test_cancel_read(void **state)
     END(LOOKUP, GET, GET, GET, GET);
 }
 
-static void cancel_victim(struct master_lookup *l, int rc)
+static void cancel_victim(struct master_lookup *, int)
 {
-    (void)l;
-    (void)rc;
     object_cancel(victim);
 }
 
 /* Two wait for one lookup, and the first one that is called cancels the other. */
-static void test_cancel_in_shared_lookup(void **state)
+static void test_cancel_in_shared_lookup(void **)
 {
     struct master_lookup other = {.volume_id = 5, .done = cancel_victim};
-    (void)state;
     START(3, 5000, {200, "", ONE_PLACE});
     victim = calloc(1, sizeof *victim);
     victim->req = (struct object_request){.kind = OBJECT_READ, .fid = fid, .done = on_victim_done};
@@ -892,21 +839,18 @@ static int locate_later(struct object_op *o)
     return DFS_EAGAIN;
 }
 
-static int locate_never(struct object_op *o)
+static int locate_never(struct object_op *)
 {
-    (void)o;
     return DFS_EAGAIN;
 }
 
-static int has_volume_at_second_check(struct object_op *o)
+static int has_volume_at_second_check(struct object_op *)
 {
-    (void)o;
     return volume_checks++ == 0 ? DFS_ENOVOLUME : 0;
 }
 
-static void test_locate(void **state)
+static void test_locate(void **)
 {
-    (void)state;
     START(5, 5000, {500, "", ""}, {404, "X-Dfs-Reason: volume\r\n", ""}, {404, "", ""}, {404, "", ""});
     master_client_free(client.masters);
     client.masters = NULL;
@@ -930,16 +874,14 @@ static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot
     return index != 1;
 }
 
-static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *o)
+static bool on_deleted(struct delete_batch *, uint32_t index, const struct object_op *o)
 {
-    (void)b;
     results[index] = o->rc != 0 ? o->rc : o->status;
     return o->rc != DFS_EPROTO;
 }
 
-static void on_batch_done(struct delete_batch *b, int rc)
+static void on_batch_done(struct delete_batch *, int rc)
 {
-    (void)b;
     end_rc = rc;
     done_count++;
     if (rc == 0)
@@ -954,10 +896,9 @@ static void start_batch(struct delete_batch *b, uint32_t window)
     assert_int_equal(delete_batch_start(&client, b), DFS_EAGAIN);
 }
 
-static void test_delete_batch(void **state)
+static void test_delete_batch(void **)
 {
     struct delete_batch b;
-    (void)state;
     START(0, 5000, {200, "", ONE_PLACE}, {202, "", ""}, {202, "", ""}, {202, "", ""}, {404, "", ""}, {401, "", ""});
     start_batch(&b, 2);
     delete_batch_cancel(&b);
@@ -993,9 +934,8 @@ static void feed(struct chunk_writer *w)
         chunk_writer_finish(w);
 }
 
-static void on_chunks_written(struct chunk_writer *w, int rc)
+static void on_chunks_written(struct chunk_writer *, int rc)
 {
-    (void)w;
     end_rc = rc;
     done_count++;
     loop_stop(loop);
@@ -1013,10 +953,9 @@ static void write_chunks(struct chunk_writer *w, const char *text, uint32_t wind
     assert_int_equal(done_count, 1);
 }
 
-static void test_chunk_writer(void **state)
+static void test_chunk_writer(void **)
 {
     struct chunk_writer w;
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {201, "", ""}, {200, "", ID("6")}, {0, "", ""}, {200, "", ID("7")}, {201, "", ""});
     write_chunks(&w, "hello", 1, feed);
     assert_true(end_rc == 0 && w.list.count == 2 && w.list.size == 5);
@@ -1032,10 +971,9 @@ static void test_chunk_writer(void **state)
 
 /* The list names every chunk that may exist.  A failure waits for the other write in flight, so that the caller's delete cannot
  * overtake it. */
-static void test_chunk_writer_ends_early(void **state)
+static void test_chunk_writer_ends_early(void **)
 {
     struct chunk_writer w;
-    (void)state;
     START(1, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {400, "", "no"}, {507, "", ""}, {200, "", ID("6")}, {201, "", ""});
     write_chunks(&w, "hello, world", 2, feed);
     assert_int_equal(end_rc, DFS_EPROTO);
@@ -1073,9 +1011,8 @@ static int read_chunks(uint64_t offset, uint64_t length)
 
 #define GET_RAW "GET /5,011ab639e2?cm=false HTTP/1.1"
 
-static void test_chunk_reader(void **state)
+static void test_chunk_reader(void **)
 {
-    (void)state;
     START(1, 5000, {200, "", TWO_PLACES}, {206, REST, "llo"}, BROKEN, {206, CRC_OF_HELLO REST, "llo"}, {200, "", "longer"},
           {200, "", "hello"}, {206, "Content-Range: bytes 0-0/5\r\n", "h"}, {200, OTHER_CRC, "hello"});
     assert_int_equal(read_chunks(2, 8), 0);
@@ -1113,10 +1050,9 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 
 #define ID_AT(host) "{\"fid\":\"5,011ab639e2\",\"url\":\"" host ":@\",\"count\":1}"
 
-static void test_names(void **state)
+static void test_names(void **)
 {
     const struct object_request write = {.kind = OBJECT_WRITE};
-    (void)state;
     START(0, 5000, {200, "", ID_AT("localhost")}, {200, "", ID("5")}, {201, "", ""}, {200, "", ID_AT("localhost")}, {201, "", ""},
           {200, "", ID_AT("gone.invalid")}, {200, "", "{\"locations\":[{\"url\":\"gone.invalid:@\"},{\"url\":\"localhost:@\"}]}"},
           {202, "", ""});

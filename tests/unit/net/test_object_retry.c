@@ -81,9 +81,8 @@ static int run(struct object_request req)
     return op.rc;
 }
 
-static int take(struct object_op *op, uint64_t at, struct bytes in)
+static int take(struct object_op *, uint64_t at, struct bytes in)
 {
-    (void)op;
     assert_true(at == strlen(got) && at + in.n < sizeof got);
     memcpy(got + at, in.p, in.n);
     return 0;
@@ -97,9 +96,8 @@ static int run_persistent(struct object_retry retry)
         (struct object_request){.kind = OBJECT_READ, .fid = fid, .resume = OBJECT_RESUME_ONLY, .retry = retry, .take = take});
 }
 
-static void test_policy_waits_out_failures(void **state)
+static void test_policy_waits_out_failures(void **)
 {
-    (void)state;
     START({401, "", ""}, BUSY, BROKEN, {206, CRC_OF_HELLO REST, "llo"});
     assert_int_equal(run_persistent((struct object_retry){0}), 0);
     assert_string_equal(got, "hello");
@@ -110,9 +108,8 @@ static void test_policy_waits_out_failures(void **state)
     end();
 }
 
-static void test_policy_has_definite_outcomes(void **state)
+static void test_policy_has_definite_outcomes(void **)
 {
-    (void)state;
     START(NO_NEEDLE, NO_NEEDLE);
     assert_int_equal(run_persistent((struct object_retry){0}), DFS_ENOTFOUND);
     end();
@@ -134,26 +131,23 @@ static void test_policy_has_definite_outcomes(void **state)
     end();
 }
 
-static void test_patience_ends_a_read(void **state)
+static void test_patience_ends_a_read(void **)
 {
-    (void)state;
     START({-1, "", ""});
     assert_int_equal(run_persistent((struct object_retry){.patience_ms = 500}), DFS_EUNAVAILABLE);
     close_client();
     canned_abandon(&server);
 }
 
-static int accept_five_bytes(struct object_op *o, const struct http_head *head)
+static int accept_five_bytes(struct object_op *o, const struct http_head *)
 {
-    (void)head;
     return o->size_bytes == 5 ? 0 : DFS_ECORRUPT;
 }
 
-static void test_a_wrong_copy_does_not_speak_for_a_failed_replica(void **state)
+static void test_a_wrong_copy_does_not_speak_for_a_failed_replica(void **)
 {
     const struct object_request read = {
         .kind = OBJECT_READ, .fid = fid, .head = accept_five_bytes, .retry = {.is_persistent = true, .bytes = 1u << 30}};
-    (void)state;
     START(BUSY, {200, "", "he"}, BUSY, {200, "", "he"}, {200, "", "hello"});
     assert_int_equal(run(read), 0);
     end();
@@ -168,10 +162,9 @@ static int fail_second_request(struct object_op *o)
     return ++*(int *)o->req.arg == 2 ? DFS_EBUSY : 0;
 }
 
-static void test_a_replica_that_was_not_asked_may_have_a_copy(void **state)
+static void test_a_replica_that_was_not_asked_may_have_a_copy(void **)
 {
     const struct canned_response first[] = {NO_NEEDLE, DAMAGED};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(first); i++) {
         int requests = 0;
         const struct object_request read = {.kind = OBJECT_READ,

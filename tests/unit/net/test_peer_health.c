@@ -9,9 +9,8 @@
 static struct peer_health health;
 static struct addr server;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     health = (struct peer_health){0};
     return addr_parse(BYTES_LIT("127.0.0.1:8080"), &server);
 }
@@ -25,11 +24,10 @@ static uint64_t fail_for(uint64_t key, struct backoff pause, uint64_t now_ms, ui
     return now_ms + expected_ms;
 }
 
-static void test_relapses_lengthen_the_pause_up_to_its_limit(void **state)
+static void test_relapses_lengthen_the_pause_up_to_its_limit(void **)
 {
     uint64_t key = peer_key_of_server(&server), now_ms = 1000;
 
-    (void)state;
     fail_for(key, GROWING, now_ms, 20000);
     now_ms = fail_for(key, GROWING, now_ms + 1, 20000); /* requests that fail together are no relapse */
     now_ms = fail_for(key, GROWING, now_ms, 40000);
@@ -40,11 +38,10 @@ static void test_relapses_lengthen_the_pause_up_to_its_limit(void **state)
         now_ms = fail_for(peer_key_of_volume(7), FIXED, now_ms, 5000);
 }
 
-static void test_a_success_ends_the_pause_and_the_history(void **state)
+static void test_a_success_ends_the_pause_and_the_history(void **)
 {
     uint64_t key = peer_key_of_server(&server), now_ms = fail_for(key, GROWING, 1000, 20000);
 
-    (void)state;
     assert_true(peer_health_has_failed(&health, key) && peer_health_is_distrusted(&health, &server, now_ms));
     fail_for(key, GROWING, now_ms, 40000);
     assert_true(peer_health_has_silent(&health, now_ms + 39999));
@@ -54,11 +51,10 @@ static void test_a_success_ends_the_pause_and_the_history(void **state)
     fail_for(key, GROWING, now_ms, 20000);
 }
 
-static void test_volumes_and_shards_leave_a_server_its_row(void **state)
+static void test_volumes_and_shards_leave_a_server_its_row(void **)
 {
     uint64_t now_ms = fail_for(peer_key_of_server(&server), GROWING, 1000, 20000);
 
-    (void)state;
     for (uint32_t i = 1; i < 10 * PEER_HEALTH_ROWS; i++) {
         fail_for(peer_key_of_volume(i), FIXED, now_ms + i, 5000);
         fail_for(peer_key_of_shard(i, i % 14), FIXED, now_ms + i, 5000);
@@ -68,11 +64,10 @@ static void test_volumes_and_shards_leave_a_server_its_row(void **state)
 }
 
 /* A silent holder has one shard of each of many sets. */
-static void test_hundreds_of_shards_are_remembered(void **state)
+static void test_hundreds_of_shards_are_remembered(void **)
 {
     uint32_t remembered = 0;
 
-    (void)state;
     for (uint32_t set = 1; set <= 700; set++)
         fail_for(peer_key_of_shard(set, set % 14), FIXED, 1000, 5000);
     for (uint32_t set = 1; set <= 700; set++) {

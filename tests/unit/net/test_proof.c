@@ -19,9 +19,8 @@ static struct proof_destination named;
 static const struct addr receiver = {.host = "10.0.0.1,::1", .name = "node1"};
 static const struct proof_request request = {BYTES_LIT("PUT"), BYTES_LIT("/a"), BYTES_LIT("b"), 3};
 
-static uint64_t wall_ns(void *arg)
+static uint64_t wall_ns(void *)
 {
-    (void)arg;
     return now_s * 1000000000u;
 }
 
@@ -48,11 +47,10 @@ static enum proof_verdict check(const char *method, const char *path, const char
     return proof_check(bytes_str(proof), &q, &named);
 }
 
-static void test_shared_key(void **state)
+static void test_shared_key(void **)
 {
     static const char *const rings[] = {"a", "ba", "b", "cb", "dc"};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rings); i++)
         for (size_t j = 0; j < ARRAY_LEN(rings); j++) {
             make(rings[i]);
@@ -61,9 +59,8 @@ static void test_shared_key(void **state)
         }
 }
 
-static void test_other_request(void **state)
+static void test_other_request(void **)
 {
-    (void)state;
     make("a");
     assert_int_equal(check("DELETE", "/a", "b"), PROOF_WRONG);
     assert_int_equal(check("PUT", "/c", "b"), PROOF_WRONG);
@@ -74,9 +71,8 @@ static void test_other_request(void **state)
     assert_int_equal(proof_check(bytes_str(proof), &longer, &named), PROOF_WRONG);
 }
 
-static void test_changed_or_truncated(void **state)
+static void test_changed_or_truncated(void **)
 {
-    (void)state;
     for (size_t i = 0; i < make("a"); i++) {
         proof[i] = proof[i] == '0' ? '1' : '0';
         assert_int_equal(check("PUT", "/a", "b"), PROOF_WRONG);
@@ -85,9 +81,8 @@ static void test_changed_or_truncated(void **state)
     }
 }
 
-static void test_age(void **state)
+static void test_age(void **)
 {
-    (void)state;
     make("a");
     for (now_s = START_S - PROOF_GOOD_S; now_s <= START_S + PROOF_GOOD_S; now_s++)
         assert_int_equal(check("PUT", "/a", "b"), PROOF_GOOD);
@@ -96,12 +91,11 @@ static void test_age(void **state)
     assert_int_equal(check("PUT", "/a", "b"), PROOF_STALE);
 }
 
-static void test_destination_and_body(void **state)
+static void test_destination_and_body(void **)
 {
     struct bytes body = BYTES_LIT("a=1");
     struct addr longest = {0};
 
-    (void)state;
     make("a");
     assert_int_equal(check("PUT", "/a", "b"), PROOF_GOOD);
     assert_true(named.port == 8080 && bytes_eq(named.hosts, BYTES_LIT("node1,10.0.0.1,::1")));
@@ -116,12 +110,11 @@ static void test_destination_and_body(void **state)
     assert_false(proof_fits_body(bytes_str(proof), BYTES_NONE));
 }
 
-static void test_node_ids(void **state)
+static void test_node_ids(void **)
 {
     static const struct addr balancer = {.host = "10.0.0.9"};
     char id[16];
 
-    (void)state;
     hold("a");
     assert_false(proof_learn_node(&balancer, 1, BYTES_NONE));
     assert_false(proof_learn_node(&balancer, 1, BYTES_LIT("1,#2")));

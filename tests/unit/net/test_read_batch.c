@@ -31,11 +31,10 @@ static int take(struct object_op *op, uint64_t at, struct bytes in)
     return 0;
 }
 
-static void on_done(struct object_op *op, int rc)
+static void on_done(struct object_op *, int rc)
 {
     struct object_op *other = victim;
 
-    (void)op;
     assert_true(rc == 0 || rc == DFS_ECANCELLED);
     victim = NULL;
     if (other != NULL)
@@ -93,23 +92,21 @@ static void finish(const char *expected, const char *last_request)
     assert_string_equal(canned_asked(&server, server.count - 1), last_request);
 }
 
-static void each_read_gets_its_part(void **state)
+static void each_read_gets_its_part(void **)
 {
-    (void)state;
     START({200, "X-Dfs-Served: 7\r\n", "abcdef"});
     read_batch_send(&batch);
     finish("abcdef", LIST);
 }
 
-static void a_declined_range_is_read_singly(void **state)
+static void a_declined_range_is_read_singly(void **)
 {
-    (void)state;
     START({200, "X-Dfs-Served: 5\r\n", "ab00ef"}, middle);
     read_batch_send(&batch);
     finish("abCDef", SINGLE);
 }
 
-static void a_wrong_response_serves_nothing(void **state)
+static void a_wrong_response_serves_nothing(void **)
 {
     const struct canned_response wrong[] = {{200, "", "xxxxxx"},
                                             {200, "X-Dfs-Served: 7\r\n", "xxxxxxx"},
@@ -118,7 +115,6 @@ static void a_wrong_response_serves_nothing(void **state)
                                             {200, "X-Dfs-Served: 7\r\nContent-Length: 6\r\n", "xxx"},
                                             {204, "", ""}};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
         START(wrong[i], middle);
         read_batch_send(&batch);
@@ -128,9 +124,8 @@ static void a_wrong_response_serves_nothing(void **state)
     }
 }
 
-static void a_read_may_be_cancelled_at_any_time(void **state)
+static void a_read_may_be_cancelled_at_any_time(void **)
 {
-    (void)state;
     START(middle);
     object_cancel(&reads[0]);
     object_cancel(&reads[2]);

@@ -23,20 +23,15 @@ struct world {
     bool is_reached;
 };
 
-static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
+static void on_accept(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *)
 {
-    (void)peer;
     ((struct world *)arg)->is_reached = true;
     sock_drop(fd);
     loop_stop(loop);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void on_done(void *, struct http_call *, int, int)
 {
-    (void)arg;
-    (void)call;
-    (void)rc;
-    (void)status;
 }
 
 static void call_again(void *arg)
@@ -52,7 +47,7 @@ static void call_again(void *arg)
     loop_timer_set(&w->timer, CALL_EVERY_MS);
 }
 
-static void a_server_is_found_at_its_new_address(void **state)
+static void a_server_is_found_at_its_new_address(void **)
 {
     struct world w = {0};
     struct http_client_options http;
@@ -60,7 +55,6 @@ static void a_server_is_found_at_its_new_address(void **state)
     char text[ADDR_TEXT_MAX];
     struct addr old;
 
-    (void)state;
     assert_int_equal(loop_new("test", &w.loop), 0);
     const struct listener_options listen = {
         .accept_loop = w.loop, .loops = &w.loop, .loop_count = 1, .host = "127.0.0.1", .on_accept = on_accept, .arg = &w,

@@ -24,15 +24,13 @@ static uint32_t time_to_stop_ms(struct roll_member *m, bool is_this_thread)
     return passed_ms <= 2 * ROLL_CALL_BUSY_MS ? passed_ms : 0;
 }
 
-static bool always(struct roll_member *m)
+static bool always(struct roll_member *)
 {
-    (void)m;
     return true;
 }
 
-static void test_each_excuse_has_its_limit(void **state)
+static void test_each_excuse_has_its_limit(void **)
 {
-    (void)state;
     assert_int_equal(time_to_stop_ms(&(struct roll_member){.name = "asleep"}, false), ROLL_CALL_STOPPED_MS);
     assert_int_equal(time_to_stop_ms(&(struct roll_member){.name = "running"}, true), ROLL_CALL_BUSY_MS);
     assert_int_equal(time_to_stop_ms(&(struct roll_member){.name = "low", .has_low_priority = true}, false), ROLL_CALL_BUSY_MS);
@@ -47,11 +45,10 @@ static bool stops_soon(void)
     return false;
 }
 
-static void test_announced_blocking_is_excused(void **state)
+static void test_announced_blocking_is_excused(void **)
 {
     struct roll_member m = {.name = "main"};
 
-    (void)state;
     roll_call_join(&m, true);
     m.has_cpu_clock = false; /* as if it slept */
     roll_member_call(&m);
@@ -62,11 +59,10 @@ static void test_announced_blocking_is_excused(void **state)
     roll_call_leave(&m);
 }
 
-static void test_a_member_that_always_has_work_advances(void **state)
+static void test_a_member_that_always_has_work_advances(void **)
 {
     struct roll_member m = {.name = "writer"};
 
-    (void)state;
     roll_call_join(&m, false);
     for (uint32_t passed_ms = 0; passed_ms < 2 * ROLL_CALL_BUSY_MS; passed_ms += TICK_MS) {
         roll_member_respond(&m);

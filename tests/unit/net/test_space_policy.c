@@ -26,9 +26,8 @@ static struct space_state with_room(double share)
     return (struct space_state){.room_bytes = (uint64_t)(share * (double)CAPACITY), .capacity_bytes = CAPACITY};
 }
 
-static void the_trash_shrinks_with_the_room(void **state)
+static void the_trash_shrinks_with_the_room(void **)
 {
-    (void)state;
     assert_int_equal(space_retention_ms(with_room(0.11), HOUR_MS, WEEK_MS), WEEK_MS);
     assert_in_range(space_retention_ms(with_room(0.075), HOUR_MS, WEEK_MS), 12 * HOUR_MS, 14 * HOUR_MS);
     assert_int_equal(space_retention_ms(with_room(0.04), HOUR_MS, WEEK_MS), HOUR_MS);
@@ -41,12 +40,11 @@ static uint64_t trash_kept_ms(double room_share, const struct pin_terms *pins)
     return space_retention_ms(trash_room_state(with_room(room_share), pins, 0), HOUR_MS, WEEK_MS);
 }
 
-static void a_trash_yields_only_to_a_repair_that_it_can_help(void **state)
+static void a_trash_yields_only_to_a_repair_that_it_can_help(void **)
 {
     struct space_state space = with_room(0.1);
     const struct pin_terms none = {0};
 
-    (void)state;
     space.awaited_bytes = CAPACITY / 5;
     assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 10), HOUR_MS, WEEK_MS), HOUR_MS);
     assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 40), HOUR_MS, WEEK_MS), WEEK_MS);
@@ -59,9 +57,8 @@ static void a_trash_yields_only_to_a_repair_that_it_can_help(void **state)
 static struct pin_budget budget;
 static struct space_sample sample;
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     pin_budget_release(&budget);
     sample = (struct space_sample){0};
     return 0;
@@ -95,9 +92,8 @@ static uint64_t spared_at(double room_share)
     return space_cleaning_terms(sample.space, &budget.terms, CAPACITY / 2).spared_through;
 }
 
-static void a_large_store_keeps_its_trash_while_the_room_lasts(void **state)
+static void a_large_store_keeps_its_trash_while_the_room_lasts(void **)
 {
-    (void)state;
     assert_int_equal(trash_kept_ms(0.02, &budget.terms), WEEK_MS);
     assert_int_equal(trash_kept_ms(0.004, &budget.terms), HOUR_MS);
     report(0.05);
@@ -108,9 +104,8 @@ static void a_large_store_keeps_its_trash_while_the_room_lasts(void **state)
     assert_int_equal(trash_kept_ms(0.02, &budget.terms), HOUR_MS);
 }
 
-static void a_pin_that_stays_gets_only_a_part_of_the_room(void **state)
+static void a_pin_that_stays_gets_only_a_part_of_the_room(void **)
 {
-    (void)state;
     report(0.2);
     set_pins(0, 5, 5);
     assert_int_equal(spared_at(0.11), 0);
@@ -123,9 +118,8 @@ static void a_pin_that_stays_gets_only_a_part_of_the_room(void **state)
     assert_int_equal(spared_at(0.2), 5);
 }
 
-static void the_cleaner_gets_half_of_the_room_once_a_pin_has_gone(void **state)
+static void the_cleaner_gets_half_of_the_room_once_a_pin_has_gone(void **)
 {
-    (void)state;
     report(0.2);
     set_pins(0, 1, 0);
     set_pins(0, 5, 6);
@@ -135,11 +129,10 @@ static void the_cleaner_gets_half_of_the_room_once_a_pin_has_gone(void **state)
     assert_int_equal(spared_at(0.09), 6);
 }
 
-static void a_backup_does_not_show_that_snapshots_go(void **state)
+static void a_backup_does_not_show_that_snapshots_go(void **)
 {
     struct budget_pin *backup = calloc(1, sizeof *backup);
 
-    (void)state;
     assert_non_null(backup);
     backup->checkpoint = 2;
     report(0.2);
@@ -149,9 +142,8 @@ static void a_backup_does_not_show_that_snapshots_go(void **state)
     assert_int_equal(spared_at(0.11), 5);
 }
 
-static void the_clients_get_their_share_of_what_they_can_write(void **state)
+static void the_clients_get_their_share_of_what_they_can_write(void **)
 {
-    (void)state;
     sample.unusable_bytes = CAPACITY / 10;
     report(0.2);
     set_pins(0, 5, 5);
@@ -159,20 +151,18 @@ static void the_clients_get_their_share_of_what_they_can_write(void **state)
     assert_int_equal(spared_at(0.14), 5);
 }
 
-static void no_copy_takes_the_last_megabytes(void **state)
+static void no_copy_takes_the_last_megabytes(void **)
 {
     double mib = (double)(1u << 20) / (double)CAPACITY;
 
-    (void)state;
     report(5 * mib);
     set_pins(0, 5, 5);
     assert_int_equal(spared_at(5 * mib), 0);
     assert_int_equal(spared_at(3 * mib), 5);
 }
 
-static void a_rotation_that_frees_nothing_permits_no_further_copies(void **state)
+static void a_rotation_that_frees_nothing_permits_no_further_copies(void **)
 {
-    (void)state;
     report(0.2);
     set_pins(0, 1, 12);
     report(0.09);
@@ -182,9 +172,8 @@ static void a_rotation_that_frees_nothing_permits_no_further_copies(void **state
     }
 }
 
-static void a_new_holder_counts_what_the_pins_keep_as_spent(void **state)
+static void a_new_holder_counts_what_the_pins_keep_as_spent(void **)
 {
-    (void)state;
     sample.pinned_bytes = CAPACITY / 8;
     report(0.1);
     set_pins(0, 5, 5);
@@ -192,9 +181,8 @@ static void a_new_holder_counts_what_the_pins_keep_as_spent(void **state)
     assert_int_equal(spared_at(0.12), 0);
 }
 
-static void cleaners_share_the_room_until_the_report_has_their_copies(void **state)
+static void cleaners_share_the_room_until_the_report_has_their_copies(void **)
 {
-    (void)state;
     report(0.2);
     set_pins(0, 5, 5);
     pin_budget_spend(&budget, CAPACITY / 50, CAPACITY / 5);
@@ -204,9 +192,8 @@ static void cleaners_share_the_room_until_the_report_has_their_copies(void **sta
     assert_int_equal(spared_at(0.17), 0);
 }
 
-static void the_reserve_is_lent_once_and_only_for_pins_that_rotate(void **state)
+static void the_reserve_is_lent_once_and_only_for_pins_that_rotate(void **)
 {
-    (void)state;
     sample.lendable_bytes = CAPACITY / 200;
     report(0);
     set_pins(1, 5, 6);
@@ -331,9 +318,8 @@ static double greedy_bound(double fill)
     return 1 / (1 - v);
 }
 
-static void cleaning_costs_at_most_half_more_than_the_greedy_bound(void **state)
+static void cleaning_costs_at_most_half_more_than_the_greedy_bound(void **)
 {
-    (void)state;
     for (int percent = 50; percent <= 90; percent += 10) {
         double fill = percent / 100.0;
         double cost = amplification((struct load){.fill = fill, .daily_share = 0.1});
@@ -343,14 +329,13 @@ static void cleaning_costs_at_most_half_more_than_the_greedy_bound(void **state)
     }
 }
 
-static void nightly_pins_never_fill_the_store(void **state)
+static void nightly_pins_never_fill_the_store(void **)
 {
     static const struct load loads[] = {
         {0.75, 0.02, 1, false},  {0.7, 0.04, 1, false}, {0.55, 0.1, 1, false}, {0.5, 0.02, 7, false},
         {0.5, 0.005, 24, false}, {0.7, 0.03, 1, true},  {0.8, 0.01, 1, true},  {0.6, 0.01, 7, true},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof loads / sizeof *loads; i++) {
         double cost = amplification(loads[i]);
 

@@ -68,10 +68,9 @@ static void fill_with_last(struct submit_servers *servers)
         servers->entries[i] = (struct submit_server){op.addr, UINT64_MAX};
 }
 
-static void test_submit(void **state)
+static void test_submit(void **)
 {
     struct submit_servers servers = {0};
-    (void)state;
     START(0, {200, "", ID("5")}, {201, "", ""}, {200, "", ID("5")}, {201, OFFER, ""}, {201, "X-Dfs-Fid: 9,02aabbccdd\r\n", ""},
           {201, "", ""});
     assert_int_equal(run_submit(&servers), 0);
@@ -85,10 +84,9 @@ static void test_submit(void **state)
 }
 
 /* A rejection costs no retry.  A lost response costs one, as it does after an assign. */
-static void test_submit_falls_back(void **state)
+static void test_submit_falls_back(void **)
 {
     static const struct canned_response failures[] = {{307, "", ""}, {400, "", ""}, {401, "", ""}, {503, "", ""}, {0, "", ""}};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(failures); i++) {
         struct submit_servers servers = {0};
         START(failures[i].status == 0, {200, "", ID("5")}, {201, OFFER, ""}, failures[i], {200, "", ID("6")}, {201, "", ""});
@@ -102,12 +100,11 @@ static void test_submit_falls_back(void **state)
 }
 
 /* Writes spread as the assigns do, and servers that no assign names any more drop out. */
-static void test_submit_servers(void **state)
+static void test_submit_servers(void **)
 {
     static struct addr addrs[3];
     struct submit_servers servers = {0};
     uint32_t writes[3] = {0}, assigns = 0;
-    (void)state;
     for (int i = 0; i < 3000; i++) {
         const struct addr *addr = submit_servers_next(&servers, 1000 + (uint64_t)i);
         if (addr == NULL)
@@ -121,14 +118,13 @@ static void test_submit_servers(void **state)
 }
 
 /* Only a rejection that every server would repeat keeps the client from the other servers. */
-static void test_submit_pauses(void **state)
+static void test_submit_pauses(void **)
 {
     static const struct {
         int status;
         bool pauses;
     } cases[] = {{0, false}, {307, false}, {401, true}, {403, true}, {404, true}, {406, false}, {501, true}, {503, false}};
     static struct addr rejecting, other;
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct submit_servers servers = {0};
         for (uint32_t k = 0; k < SUBMIT_SERVERS; k++)

@@ -26,13 +26,12 @@ static enum jwt_verdict verdict_of(struct bytes token, uint64_t now_s)
     return jwt_verify(&key, 1, token, now_s, &claims);
 }
 
-static void the_mac_is_that_of_libsodium(void **state)
+static void the_mac_is_that_of_libsodium(void **)
 {
     uint8_t bytes[300], ours[HMAC_BYTES], theirs[HMAC_BYTES], seed[randombytes_SEEDBYTES] = {0};
     crypto_auth_hmacsha256_state keyed;
     struct hmac_key key;
 
-    (void)state;
     assert_int_not_equal(sodium_init(), -1);
     for (size_t n = 0; n < sizeof bytes; n++) {
         seed[n % sizeof seed]++;
@@ -46,14 +45,13 @@ static void the_mac_is_that_of_libsodium(void **state)
     }
 }
 
-static void signs_as_others_do(void **state)
+static void signs_as_others_do(void **)
 {
     struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, UINT64_MAX,
                                  UINT64_MAX, true, true, true};
     char token[JWT_TEXT_MAX];
     struct hmac_key key;
 
-    (void)state;
     hmac_key_init(&key, BYTES_LIT(SECRET));
     jwt_sign(&key, &(struct jwt_claims){.fid = "3,01637037d6", .expires_s = EXPIRES_S}, token);
     assert_string_equal(token, KNOWN);
@@ -62,11 +60,10 @@ static void signs_as_others_do(void **state)
     assert_int_equal(verdict_of(bytes_of(token, jwt_sign(&key, &longest, token)), EXPIRES_S), JWT_GOOD);
 }
 
-static void no_byte_may_change_or_be_missing(void **state)
+static void no_byte_may_change_or_be_missing(void **)
 {
     char token[] = KNOWN;
 
-    (void)state;
     for (size_t i = 0; i < sizeof token - 1; i++) {
         char right = token[i];
 
@@ -79,15 +76,14 @@ static void no_byte_may_change_or_be_missing(void **state)
     }
 }
 
-static int set_one_key_for_both(void **state)
+static int set_one_key_for_both(void **)
 {
     struct token_settings both = {.key.text = SECRET, .other_key.text = ""};
 
-    (void)state;
     return tokens_configure(&(struct security_options){.write = both, .read = both});
 }
 
-static void is_bound_to_its_files(void **state)
+static void is_bound_to_its_files(void **)
 {
     static const struct {
         const char *file;
@@ -103,7 +99,6 @@ static void is_bound_to_its_files(void **state)
     };
     char token[JWT_TEXT_MAX];
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         token_issue(&(struct token_grant){.use = TOKEN_WRITE, .file = BYTES_LIT("3,05637037d6"), .count = cases[i].count}, token);
         if (token_check(TOKEN_WRITE, bytes_str(token), bytes_str(cases[i].file), NULL) !=
@@ -113,12 +108,11 @@ static void is_bound_to_its_files(void **state)
     assert_int_equal(token_issue(&(struct token_grant){.file = BYTES_LIT("3,05637037d6\",\"exp\":\"")}, token), 0);
 }
 
-static void a_token_for_reads_never_writes(void **state)
+static void a_token_for_reads_never_writes(void **)
 {
     struct token_grant grant = {.use = TOKEN_READ, .file = BYTES_LIT("3,05637037d6")};
     char token[JWT_TEXT_MAX];
 
-    (void)state;
     token_issue(&grant, token);
     assert_int_equal(token_check(TOKEN_READ, bytes_str(token), grant.file, NULL), JWT_GOOD);
     assert_int_equal(token_check(TOKEN_WRITE, bytes_str(token), grant.file, NULL), JWT_READ_ONLY);

@@ -11,12 +11,11 @@
 
 #define INTERVAL_MS 840000u
 
-static void a_pause_doubles_up_to_a_day(void **state)
+static void a_pause_doubles_up_to_a_day(void **)
 {
     struct vacuum_backoff *b = NULL;
     uint64_t now_ms = 5, pause_ms = INTERVAL_MS;
 
-    (void)state;
     assert_false(vacuum_backoff_waits(b, now_ms));
     for (int i = 0; i < 100; i++) {
         pause_ms = 2 * pause_ms < VACUUM_BACKOFF_MAX_MS ? 2 * pause_ms : VACUUM_BACKOFF_MAX_MS;
@@ -31,11 +30,10 @@ static void a_pause_doubles_up_to_a_day(void **state)
     assert_true(vacuum_backoff_clear(&b));
 }
 
-static void intervals_of_any_length_have_a_pause(void **state)
+static void intervals_of_any_length_have_a_pause(void **)
 {
     static const uint64_t intervals_ms[] = {0, 1, 1000, VACUUM_BACKOFF_MAX_MS / 2, VACUUM_BACKOFF_MAX_MS, UINT64_MAX};
 
-    (void)state;
     for (size_t i = 0; i < sizeof intervals_ms / sizeof intervals_ms[0]; i++) {
         struct vacuum_backoff row = {.failures = i % 2 == 0 ? 0 : UINT32_MAX}, *b = &row;
 
@@ -45,12 +43,11 @@ static void intervals_of_any_length_have_a_pause(void **state)
     }
 }
 
-static void another_reason_is_news_and_so_is_the_end(void **state)
+static void another_reason_is_news_and_so_is_the_end(void **)
 {
     struct vacuum_backoff *b = NULL;
     char longer[2 * VACUUM_WHY_BYTES];
 
-    (void)state;
     memset(longer, 'x', sizeof longer);
     longer[sizeof longer - 1] = '\0';
     assert_false(vacuum_backoff_clear(&b));

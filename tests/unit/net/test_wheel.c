@@ -9,9 +9,8 @@ static uint64_t now_ms = 1000000;
 static struct wheel wheel;
 static struct loop *loop;
 
-static uint64_t fake_mono_ns(void *arg)
+static uint64_t fake_mono_ns(void *)
 {
-    (void)arg;
     return now_ms * 1000000;
 }
 
@@ -49,9 +48,8 @@ static void on_fire(struct wheel_node *node)
         wheel_set(&wheel, node, 10);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     clock_set_ops(&ops);
     assert_int_equal(loop_new("wheel", &loop), 0);
     wheel_init(&wheel, loop);
@@ -59,18 +57,16 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     wheel_release(&wheel);
     loop_free(loop);
     clock_set_ops(NULL);
     return 0;
 }
 
-static void test_order(void **state)
+static void test_order(void **)
 {
-    (void)state;
     static struct item it[2000];
     uint32_t x = 99;
     for (size_t i = 0; i < ARRAY_LEN(it); i++) {
@@ -90,9 +86,8 @@ static void test_order(void **state)
 }
 
 /* A loop that was held up for long fires everything at once, and goes on. */
-static void test_late(void **state)
+static void test_late(void **)
 {
-    (void)state;
     static struct item it[100];
     for (size_t i = 0; i < ARRAY_LEN(it); i++) {
         it[i] = (struct item){.node.fn = on_fire};
@@ -107,9 +102,8 @@ static void test_late(void **state)
     assert_int_equal(fired, ARRAY_LEN(it) + 1);
 }
 
-static void test_inside(void **state)
+static void test_inside(void **)
 {
-    (void)state;
     static struct item a = {.node.fn = on_fire, .again = 3}, b = {.node.fn = on_fire}, c = {.node.fn = on_fire};
     a.victim = &b; /* in the same slot, behind it */
     wheel_set(&wheel, &a.node, 1);

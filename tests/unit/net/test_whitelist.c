@@ -17,9 +17,8 @@ static bool allows(const struct whitelist *w, const char *ip)
     return whitelist_allows(w, (struct sockaddr *)&v6);
 }
 
-static void test_match(void **state)
+static void test_match(void **)
 {
-    (void)state;
     struct whitelist w;
     whitelist_init(&w);
     assert_true(allows(&w, "8.8.8.8"));
@@ -51,9 +50,8 @@ static void test_match(void **state)
     whitelist_release(&w);
 }
 
-static void test_refuses(void **state)
+static void test_refuses(void **)
 {
-    (void)state;
     static const char *const bad[] = {"localhost", "1.2.3", "1.2.3.4/33", "1.2.3.4/", "1.2.3.4/-1", "::1/129", "1.2.3.4/8/8", "/8",
                                       "*", "1.2.3.4:80", "[::1]", "1.2.3.4/0008"};
     struct whitelist w;

@@ -62,12 +62,11 @@ static int open_message(const struct text_buffer *message, const uint8_t *key, c
     return rc;
 }
 
-static void a_message_opens_in_pieces_of_any_size(void **state)
+static void a_message_opens_in_pieces_of_any_size(void **)
 {
     struct peer_header header;
     struct text_buffer message = seal(&header, NULL);
 
-    (void)state;
     assert_null(memmem(message.data, message.len, "request", 7));
     for (size_t piece = 1; piece <= message.len; piece++) {
         struct peer_reader r = {.pool = &pool, .secret = secret};
@@ -122,24 +121,21 @@ static size_t receive_payload(const struct peer_header *request, bool uses_room)
     return copied_bytes;
 }
 
-static void a_large_message_is_allocated_in_proportion_to_what_has_arrived(void **state)
+static void a_large_message_is_allocated_in_proportion_to_what_has_arrived(void **)
 {
-    (void)state;
     (void)receive_payload(NULL, false);
 }
 
-static void a_large_message_is_received_in_place(void **state)
+static void a_large_message_is_received_in_place(void **)
 {
-    (void)state;
     assert_int_equal(receive_payload(NULL, true), PIECE_BYTES);
     assert_int_equal(receive_payload(&(struct peer_header){0}, true), PIECE_BYTES);
 }
 
-static void lent_entries_keep_their_order(void **state)
+static void lent_entries_keep_their_order(void **)
 {
     static const size_t lengths[] = {5, 70001, 30000, 9};
 
-    (void)state;
     for (int uses_aes = 0; uses_aes <= 1; uses_aes++) {
         struct peer_reader r = {.pool = &pool, .secret = secret};
         struct peer_entry got[PEER_ENTRIES_MAX];
@@ -159,11 +155,10 @@ static void lent_entries_keep_their_order(void **state)
     }
 }
 
-static void the_offer_and_the_choice_of_aes_are_authenticated(void **state)
+static void the_offer_and_the_choice_of_aes_are_authenticated(void **)
 {
     struct peer_header request = {0};
 
-    (void)state;
     for (int is_set = 0; is_set <= 1; is_set++) {
         struct peer_header header = {.uses_aes = is_set, .offers_aes = is_set};
         struct text_buffer message = seal_payload(PIECE_BYTES, header, &request);
@@ -180,12 +175,11 @@ static void the_offer_and_the_choice_of_aes_are_authenticated(void **state)
     }
 }
 
-static void buffers_are_kept_but_their_sizes_do_not_add_up(void **state)
+static void buffers_are_kept_but_their_sizes_do_not_add_up(void **)
 {
     struct buffer_pool own = {.spare_limit_bytes = PEER_SPARE_BYTES};
     struct peer_buffer *buffers[8];
 
-    (void)state;
     for (uint32_t bytes = 100000; bytes < sizeof payload; bytes += 100000) {
         uint64_t needed_bytes = ARRAY_LEN(buffers) * buffer_capacity(bytes);
 
@@ -198,13 +192,12 @@ static void buffers_are_kept_but_their_sizes_do_not_add_up(void **state)
     buffer_pool_release(&own);
 }
 
-static void every_change_is_rejected(void **state)
+static void every_change_is_rejected(void **)
 {
     struct peer_header header;
     struct text_buffer message = seal(&header, NULL);
     size_t bytes = message.len;
 
-    (void)state;
     assert_int_equal(open_message(&message, other_secret, NULL), DFS_EDENIED);
     for (size_t bit = 0; bit < 8 * bytes; bit++) {
         message.data[bit / 8] ^= (char)(1 << bit % 8);
@@ -219,12 +212,11 @@ static void every_change_is_rejected(void **state)
     text_release(&message);
 }
 
-static void a_response_opens_only_for_its_request(void **state)
+static void a_response_opens_only_for_its_request(void **)
 {
     struct peer_header first, second, header;
     struct text_buffer request = seal(&first, NULL), other_request = seal(&second, NULL), response = seal(&header, &first);
 
-    (void)state;
     assert_int_equal(open_message(&response, secret, &first), 0);
     assert_int_equal(open_message(&response, secret, &second), DFS_EDENIED);
     assert_int_equal(open_message(&response, secret, NULL), DFS_EDENIED);
@@ -234,27 +226,25 @@ static void a_response_opens_only_for_its_request(void **state)
     text_release(&response);
 }
 
-static void a_forged_header_allocates_nothing(void **state)
+static void a_forged_header_allocates_nothing(void **)
 {
     struct peer_header header;
     struct text_buffer message = seal(&header, NULL);
     struct peer_reader r = {.pool = &pool, .secret = other_secret};
 
-    (void)state;
     assert_int_equal(peer_reader_feed(&r, bytes_of(message.data, message.len)), DFS_EDENIED);
     assert_null(r.body);
     text_release(&message);
 }
 
 /* Earlier releases use libsodium for every length. */
-static void the_cipher_is_that_of_libsodium(void **state)
+static void the_cipher_is_that_of_libsodium(void **)
 {
     enum { LONGEST = 100001, TAG_BYTES = crypto_aead_xchacha20poly1305_ietf_ABYTES };
     static const size_t lengths[] = {0, 1, 16383, 16384, 16385, LONGEST};
     static uint8_t plain[LONGEST], ours[LONGEST + TAG_BYTES], theirs[LONGEST + TAG_BYTES];
     struct peer_cipher c = {.secret = secret, .associated = "header", .associated_bytes = 6};
 
-    (void)state;
     rand_bytes(plain, sizeof plain);
     rand_bytes(c.nonce, sizeof c.nonce);
     struct peer_cipher other = c;
@@ -278,13 +268,12 @@ static void the_cipher_is_that_of_libsodium(void **state)
 }
 
 /* The tag was computed with Python's BLAKE2b and libsodium's AES-GCM. */
-static void aes_has_the_documented_key(void **state)
+static void aes_has_the_documented_key(void **)
 {
     enum { BYTES = 16384 };
     static uint8_t text[BYTES + PEER_TAG_BYTES];
     struct peer_cipher c = {.secret = secret, .associated = "header", .associated_bytes = 6, .uses_aes = true};
 
-    (void)state;
     for (size_t i = 0; i < sizeof c.nonce; i++)
         c.nonce[i] = (uint8_t)i;
     assert_int_equal(peer_cipher_seal(&c, &(struct bytes){(char *)text, BYTES}, 1, text), 0);

@@ -8,11 +8,10 @@ static bool admit(struct replay_filter *f, uint64_t window, uint64_t id)
     return replay_filter_admit(f, window, bytes_of(&id, sizeof id));
 }
 
-static void a_replay_is_rejected_at_any_age(void **state)
+static void a_replay_is_rejected_at_any_age(void **)
 {
     struct replay_filter f;
 
-    (void)state;
     replay_filter_init(&f);
     uint64_t first = f.window;
     assert_false(admit(&f, REPLAY_WINDOW_UNKNOWN, 0));

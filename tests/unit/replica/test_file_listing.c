@@ -13,9 +13,8 @@ static uint64_t last_ns;
 static uint64_t seen[KEYS + 1];
 static size_t seen_count;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("file-listing");
     c = (struct rrig){.version = NEEDLE_V3, .guard.generation = 5};
     rrig_open(&c, dir, NEEDLE_MAP_MEMORY);
@@ -24,9 +23,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     engine_close(&c.e);
     tmpdir_free(dir);
     return 0;
@@ -43,9 +41,8 @@ static void put(uint64_t key)
     write_next((struct rrig_version){key, .live = true, .bytes = 10});
 }
 
-static void note(void *arg, const struct needle *n, uint64_t written_ns)
+static void note(void *, const struct needle *n, uint64_t)
 {
-    (void)arg, (void)written_ns;
     assert_true(seen_count < ARRAY_LEN(seen));
     seen[seen_count++] = n->key;
 }
@@ -65,11 +62,10 @@ static void expect(struct file_listing l, const uint64_t *keys, size_t count)
     assert_memory_equal(seen, keys, count * sizeof *keys);
 }
 
-static void each_file_is_visited_once_whatever_happens_between_steps(void **state)
+static void each_file_is_visited_once_whatever_happens_between_steps(void **)
 {
     struct file_listing l = listing_from(0);
 
-    (void)state;
     for (uint64_t i = 0; i < 2 * KEYS; i++)
         put(1 + i * 37 % KEYS);
     for (uint64_t step = 1; !l.is_complete; step++) {
@@ -90,9 +86,8 @@ static void each_file_is_visited_once_whatever_happens_between_steps(void **stat
         assert_int_equal(seen[i], i + 1);
 }
 
-static void deleted_and_expired_files_are_left_out(void **state)
+static void deleted_and_expired_files_are_left_out(void **)
 {
-    (void)state;
     put(UINT64_MAX);
     for (uint64_t key = 1; key <= 20; key++) {
         put(key);
@@ -111,11 +106,10 @@ static void note_and_vacuum(void *arg, const struct needle *n, uint64_t written_
     assert_int_equal(rrig_vacuum(&c), 0);
 }
 
-static void a_vacuum_commits_during_a_step(void **state)
+static void a_vacuum_commits_during_a_step(void **)
 {
     struct file_listing l = listing_from(0);
 
-    (void)state;
     put(1);
     put(1);
     put(2);
@@ -124,11 +118,10 @@ static void a_vacuum_commits_during_a_step(void **state)
     file_listing_release(&l);
 }
 
-static void times_select_by_the_last_write(void **state)
+static void times_select_by_the_last_write(void **)
 {
     struct file_listing l = listing_from(0);
 
-    (void)state;
     put(1);
     put(2);
     put(3);

@@ -11,18 +11,16 @@
 static struct rrig c;
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("store-copy");
     c = (struct rrig){.version = NEEDLE_V3, .guard.generation = 5};
     rrig_open(&c, dir, NEEDLE_MAP_MEMORY);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     engine_close(&c.e);
     tmpdir_free(dir);
     return 0;
@@ -71,12 +69,11 @@ static bool sum_differs(void)
     return differed;
 }
 
-static void old_generations_and_closed_times_are_rejected(void **state)
+static void old_generations_and_closed_times_are_rejected(void **)
 {
     struct replica_version v = rrig_record(&c, tombstone(1, 9));
     uint64_t opening = rrig_facts(&c).opening;
 
-    (void)state;
     unmount();
     mount();
     assert_int_not_equal(rrig_facts(&c).opening, opening);
@@ -99,7 +96,7 @@ static int undo(uint64_t key, bool of_delete)
     return rrig_write(&c, file(key, 9, 10), &(struct needle_write){.generation = 5, .undo = {{T(2), T(4)}, 2, of_delete, T(1)}});
 }
 
-static void a_rollback_looks_through_the_rounds_of_its_write(void **state)
+static void a_rollback_looks_through_the_rounds_of_its_write(void **)
 {
     const struct rrig_version writes[] = {
         file(1, 1, 10), file(1, 2, 20),  file(1, 4, 20),
@@ -109,7 +106,6 @@ static void a_rollback_looks_through_the_rounds_of_its_write(void **state)
         file(5, 1, 10), tombstone(5, 3), tombstone(5, 4),
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(writes); i++)
         assert_int_not_equal(write_it(writes[i]), DFS_ESTALE);
     assert_int_equal(undo(1, false), 0);
@@ -121,11 +117,10 @@ static void a_rollback_looks_through_the_rounds_of_its_write(void **state)
     assert_true(rrig_serves(&c, file(1, 9, 10)) && rrig_serves(&c, file(2, 9, 10)));
 }
 
-static void a_seal_or_a_mark_does_not_stop_a_backfill(void **state)
+static void a_seal_or_a_mark_does_not_stop_a_backfill(void **)
 {
     const struct rrig_version two[] = {file(1, 2, 5), file(1, 1, 3 << 20)};
 
-    (void)state;
     store_set_size_limit(c.e.store, 1 << 20);
     assert_int_equal(rrig_merge(&c, 0, two, 2), 0);
     assert_true(rrig_serves(&c, two[1]));
@@ -148,11 +143,10 @@ static void merge_many(uint32_t count, bool live)
     free(list);
 }
 
-static void tombstones_that_memory_has_dropped_still_count(void **state)
+static void tombstones_that_memory_has_dropped_still_count(void **)
 {
     struct volume *v = store_get(c.e.store, VOLUME);
 
-    (void)state;
     merge_many(DIGEST_RECENT_MAX + 10, false);
     assert_true(v->digest_state->recent.count < DIGEST_RECENT_MAX && sizeof *v->digest_state <= 8192);
     volume_unref(v);
@@ -173,9 +167,8 @@ static uint64_t rows_after(uint64_t second)
     return rows;
 }
 
-static void what_an_offline_replica_has_missed_stays(void **state)
+static void what_an_offline_replica_has_missed_stays(void **)
 {
-    (void)state;
     merge_many(1000, false);
     agree(1000);
     rrig_guard(&c, (struct replica_guard){6, .awaits = true});
@@ -193,11 +186,10 @@ static void what_an_offline_replica_has_missed_stays(void **state)
     assert_int_equal(rows_after(0), 0);
 }
 
-static void vacuum_yields_to_backfills_readers_and_a_new_set(void **state)
+static void vacuum_yields_to_backfills_readers_and_a_new_set(void **)
 {
     struct replica_view view;
 
-    (void)state;
     assert_int_equal(merge(tombstone(1, 1)), 0);
     rrig_guard(&c, (struct replica_guard){6, .backfilling = true});
     assert_int_equal(rrig_vacuum(&c), DFS_EBUSY);
@@ -214,13 +206,12 @@ static void vacuum_yields_to_backfills_readers_and_a_new_set(void **state)
     assert_int_equal(rrig_tombstone(&c, 1, 0), T(1));
 }
 
-static void an_intact_record_replaces_a_damaged_one_and_never_the_reverse(void **state)
+static void an_intact_record_replaces_a_damaged_one_and_never_the_reverse(void **)
 {
     static const uint64_t places[] = {8, 16, 50, 121, 125}; /* key, length of the data, data, checksum, time */
     struct replica_version bad = rrig_record(&c, file(1, 1, 100));
     const struct merge_terms terms = {.generation = 5};
 
-    (void)state;
     ((char *)bad.record.p)[50] ^= 1;
     assert_int_equal(store_replica_merge(c.e.store, VOLUME, &terms, &bad, 1), 0);
     assert_int_equal(bad.rc, DFS_ECORRUPT);
@@ -239,11 +230,10 @@ static void an_intact_record_replaces_a_damaged_one_and_never_the_reverse(void *
     free((void *)bad.record.p);
 }
 
-static void a_time_that_cannot_be_neither_wins_nor_sets_the_clock(void **state)
+static void a_time_that_cannot_be_neither_wins_nor_sets_the_clock(void **)
 {
     const uint64_t far_s = 4000000000;
 
-    (void)state;
     assert_int_equal(write_it(file(1, 1, 5)), 0);
     assert_int_equal(merge(file(1, far_s, 6)), DFS_EEXIST);
     assert_int_equal(merge(tombstone(1, far_s)), DFS_EEXIST);
@@ -254,9 +244,8 @@ static void a_time_that_cannot_be_neither_wins_nor_sets_the_clock(void **state)
     assert_int_equal(write_it(tombstone(2, 2)), 0);
 }
 
-static void a_digest_state_does_not_outlive_its_files(void **state)
+static void a_digest_state_does_not_outlive_its_files(void **)
 {
-    (void)state;
     for (uint64_t i = 0; i < 5; i++) {
         assert_int_equal(write_it(file(1, 10 * i + 1, 100)), 0);
         assert_int_equal(write_it(file(2, 10 * i + 2, 0)), 0);
@@ -296,12 +285,11 @@ static int write_meanwhile(void *arg, uint64_t bytes)
     return 0;
 }
 
-static void a_sum_is_right_while_writes_go_on(void **state)
+static void a_sum_is_right_while_writes_go_on(void **)
 {
     uint64_t calls = 0;
     bool differed;
 
-    (void)state;
     merge_many(3000, true);
     unmount();
     vrig_truncate(dir, "3.ckp", 64);

@@ -29,19 +29,16 @@ static uint64_t now_ms;
 
 /* ---- what the catalog calls ---- */
 
-int partition_start(struct partitions *p, struct partition_call *call)
+int partition_start(struct partitions *, struct partition_call *call)
 {
-    (void)p;
     assert_null(in_flight);
     in_flight = call;
     return 0;
 }
 
 /* Only a bucket that serves files needs further partitions. */
-int partitions_new(const struct partitions_options *o, struct partitions **out)
+int partitions_new(const struct partitions_options *, struct partitions **)
 {
-    (void)o;
-    (void)out;
     return DFS_ENOMEM;
 }
 
@@ -51,9 +48,8 @@ void partition_cancel(struct partition_call *call)
         in_flight = NULL;
 }
 
-struct partitions_view partitions_view(const struct partitions *p)
+struct partitions_view partitions_view(const struct partitions *)
 {
-    (void)p;
     return (struct partitions_view){.gateways = 1};
 }
 
@@ -68,14 +64,12 @@ void s3_add_cleanup(struct s3_request *r, struct s3_cleanup *c)
     r->cleanups = c;
 }
 
-void s3_enter(struct s3_request *r)
+void s3_enter(struct s3_request *)
 {
-    (void)r;
 }
 
-void s3_leave(struct s3_request *r)
+void s3_leave(struct s3_request *)
 {
-    (void)r;
 }
 
 bool s3_has_ended(const struct s3_request *r)
@@ -89,9 +83,8 @@ bool s3_fail(struct s3_request *r, enum s3_error error)
     return false;
 }
 
-static uint64_t read_clock(void *arg)
+static uint64_t read_clock(void *)
 {
-    (void)arg;
     return now_ms * NS_PER_MS;
 }
 
@@ -163,14 +156,12 @@ static void respond(S3__Call__OpCase op, uint64_t number)
     arena_release(&a);
 }
 
-static void do_nothing(struct s3_request *r)
+static void do_nothing(struct s3_request *)
 {
-    (void)r;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     now_ms = 1000000;
     client_count = 0;
     assert_int_equal(loop_new("test", &gateway.loop), 0);
@@ -179,9 +170,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (size_t i = 0; i < client_count; i++)
         end_request(&clients[i]);
     s3_catalog_free(gateway.catalog);
@@ -192,9 +182,8 @@ static int tear_down(void **state)
 
 /* ---- cases ---- */
 
-static void a_value_ages_from_the_sending_of_its_call(void **state)
+static void a_value_ages_from_the_sending_of_its_call(void **)
 {
-    (void)state;
     struct client *first = find_key();
     now_ms += S3_CATALOG_TTL_MS - 1;
     struct client *in_time = find_key();
@@ -208,9 +197,8 @@ static void a_value_ages_from_the_sending_of_its_call(void **state)
     assert_int_equal(first->request.signer->number, 1);
 }
 
-static void a_busy_key_is_refreshed_ahead(void **state)
+static void a_busy_key_is_refreshed_ahead(void **)
 {
-    (void)state;
     find_key();
     respond(S3__CALL__OP_GET_KEY, 1);
     assert_int_equal(find_key()->seen, 1);
@@ -222,9 +210,8 @@ static void a_busy_key_is_refreshed_ahead(void **state)
     assert_int_equal(find_key()->seen, 2);
 }
 
-static void absence_counts_only_for_earlier_requests(void **state)
+static void absence_counts_only_for_earlier_requests(void **)
 {
-    (void)state;
     struct client *first = find_key(), *second = find_key();
 
     respond(S3__CALL__OP_GET_KEY, MISSING);
@@ -233,9 +220,8 @@ static void absence_counts_only_for_earlier_requests(void **state)
     assert_int_equal(second->seen, 1);
 }
 
-static void a_change_outdates_the_call_in_flight(void **state)
+static void a_change_outdates_the_call_in_flight(void **)
 {
-    (void)state;
     struct client *before = find_bucket();
 
     respond(S3__CALL__OP_GET_ENTRY, 1);
@@ -249,9 +235,8 @@ static void a_change_outdates_the_call_in_flight(void **state)
     assert_int_equal(after->seen, MISSING);
 }
 
-static void a_refresh_finds_the_successor_of_a_bucket(void **state)
+static void a_refresh_finds_the_successor_of_a_bucket(void **)
 {
-    (void)state;
     find_bucket();
     respond(S3__CALL__OP_GET_ENTRY, 1);
     respond(S3__CALL__OP_GET_BUCKET, 1);
@@ -265,9 +250,8 @@ static void a_refresh_finds_the_successor_of_a_bucket(void **state)
     assert_int_equal(c->seen, 2);
 }
 
-static void an_outage_is_no_absence(void **state)
+static void an_outage_is_no_absence(void **)
 {
-    (void)state;
     struct client *gone = find_bucket(), *waiting = find_bucket();
     struct partition_call *call = in_flight;
 
@@ -278,9 +262,8 @@ static void an_outage_is_no_absence(void **state)
     assert_int_equal(gone->request.error, S3_OK);
 }
 
-static void a_call_ends_with_its_last_request(void **state)
+static void a_call_ends_with_its_last_request(void **)
 {
-    (void)state;
     struct client *first = find_bucket(), *last = find_bucket();
 
     end_request(first);

@@ -9,15 +9,14 @@
 
 static char noise[20000];
 
-static int fill_noise(void **state)
+static int fill_noise(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof noise; i++)
         noise[i] = (char)rand_mix64(i);
     return 0;
 }
 
-static void test_known_values(void **state)
+static void test_known_values(void **)
 {
     static const char *const of_digits[][2] = {
         {"crc32", "y/Q5Jg=="},
@@ -31,7 +30,6 @@ static void test_known_values(void **state)
         {"xxhash3", "ctyxi2ehff8="},
         {"xxhash128", "MxGUd+3l3NXpcWQnaB1YYA=="},
     };
-    (void)state;
     assert_int_equal(ARRAY_LEN(of_digits), CHECKSUM_KINDS - 1);
     for (size_t i = 0; i < ARRAY_LEN(of_digits); i++) {
         uint8_t value[CHECKSUM_BYTES_MAX], parsed[CHECKSUM_BYTES_MAX];
@@ -50,14 +48,13 @@ static void test_known_values(void **state)
     }
 }
 
-static void test_malformed_text(void **state)
+static void test_malformed_text(void **)
 {
     static const char *const texts[] = {"", "bad", "y/Q5Jg", "y/Q5Jg== ", "y/Q5", "rosUhgp5mIg=", "y/Q5Jg==-", "y/Q5Jg==-0",
                                         "y/Q5Jg==-10001", "y/Q5Jg==-1-1", "-1"};
     uint8_t value[CHECKSUM_BYTES_MAX];
     uint32_t parts;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         assert_int_equal(checksum_parse(S3__CHECKSUM_KIND__CRC32, bytes_str(texts[i]), value, &parts), DFS_EINVAL);
     assert_int_equal(checksum_parse(S3__CHECKSUM_KIND__CRC32, BYTES_LIT("y/Q5Jg==-2"), value, NULL), DFS_EINVAL);
@@ -66,11 +63,10 @@ static void test_malformed_text(void **state)
     assert_int_equal(checksum_of((S3__ChecksumKind)CHECKSUM_KINDS, BYTES_NONE, value), DFS_EINVAL);
 }
 
-static void test_pieces_and_combination(void **state)
+static void test_pieces_and_combination(void **)
 {
     static const size_t cuts[] = {0, 1, 127, 128, 4097, sizeof noise};
 
-    (void)state;
     for (S3__ChecksumKind kind = 1; kind < CHECKSUM_KINDS; kind++) {
         for (size_t i = 0; i < ARRAY_LEN(cuts); i++) {
             struct bytes front = bytes_of(noise, cuts[i]), back = bytes_of(noise + cuts[i], sizeof noise - cuts[i]);
@@ -93,11 +89,10 @@ static void test_pieces_and_combination(void **state)
     }
 }
 
-static void test_crc64_agrees_with_its_tables(void **state)
+static void test_crc64_agrees_with_its_tables(void **)
 {
     static const char zeros[4096];
 
-    (void)state;
     assert_int_equal(crc64_nvme(0, bytes_of(zeros, sizeof zeros)), UINT64_C(0x6482d367eb22b64e)); /* from the NVMe specification */
     for (size_t n = 0; n < 700; n++) {
         struct bytes in = bytes_of(noise + n % 17, n);
@@ -107,11 +102,10 @@ static void test_crc64_agrees_with_its_tables(void **state)
 }
 
 /* Each stream has its own content, and its own position inside a block. */
-static void test_md5_lanes(void **state)
+static void test_md5_lanes(void **)
 {
     static const size_t lengths[] = {0, 63, 127, 128, 129, 192, 5000};
 
-    (void)state;
     for (uint32_t count = 1; count <= MD5_LANES; count++) {
         struct md5 together[MD5_LANES], alone[MD5_LANES], *states[MD5_LANES];
         const char *in[MD5_LANES];

@@ -16,9 +16,8 @@
 static struct s3_body_key key;
 static char plain[3 * FRAME_BYTES], chunk[3 * FRAME_STORED_BYTES];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof key.bytes; i++)
         key.bytes[i] = (uint8_t)i;
     for (size_t i = 0; i < sizeof plain; i++)
@@ -39,21 +38,19 @@ static void assert_hex(const uint8_t *got, size_t n, const char *want)
     assert_string_equal(sodium_bin2hex(text, sizeof text, got, n), want);
 }
 
-static void test_the_stored_form_of_a_chunk(void **state)
+static void test_the_stored_form_of_a_chunk(void **)
 {
     uint8_t hash[crypto_hash_sha256_BYTES];
 
-    (void)state;
     encrypt_plain(FRAME_BYTES + 100);
     crypto_hash_sha256(hash, (const uint8_t *)chunk, cipher_stored_bytes(FRAME_BYTES + 100));
     assert_hex(hash, sizeof hash, "6ac12ade7d63e3c33e91dd00bf699a63963e1a96da1131a691adc58d01d5e6f0");
 }
 
-static void test_frames_decrypt_one_by_one(void **state)
+static void test_frames_decrypt_one_by_one(void **)
 {
     static const uint32_t sizes[] = {1, FRAME_BYTES - 1, FRAME_BYTES, FRAME_BYTES + 1, 3 * FRAME_BYTES};
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         uint32_t at = 0;
 
@@ -69,7 +66,7 @@ static void test_frames_decrypt_one_by_one(void **state)
     }
 }
 
-static void test_a_frame_is_bound_to_its_place(void **state)
+static void test_a_frame_is_bound_to_its_place(void **)
 {
     const uint32_t size = 2 * FRAME_BYTES;
     const struct { uint64_t nonce; uint32_t size, index, flipped; } cases[] = {
@@ -79,7 +76,6 @@ static void test_a_frame_is_bound_to_its_place(void **state)
         {NONCE, size, 0, 17},
         {NONCE, size, 0, FRAME_STORED_BYTES - 1},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         encrypt_plain(size);
         chunk[cases[i].flipped] ^= 1; /* in the first cases, a byte of the next frame */
@@ -87,14 +83,13 @@ static void test_a_frame_is_bound_to_its_place(void **state)
     }
 }
 
-static void test_wrapped_keys(void **state)
+static void test_wrapped_keys(void **)
 {
     static const char stored[] = "090909090909090909090909090909092deca7f615449186e5dc05fb14ab4848"
                                  "e15fc13626e20c6f4ddb2595b0ae1502790466b3acc64f53939e8cd2ef388274";
     uint8_t wrapping[CIPHER_KEY_BYTES], wrapped[WRAPPED_KEY_BYTES], again[WRAPPED_KEY_BYTES];
     struct s3_body_key got = {0};
 
-    (void)state;
     memset(wrapping, 7, sizeof wrapping);
     assert_int_equal(sodium_hex2bin(wrapped, sizeof wrapped, stored, sizeof stored - 1, NULL, NULL, NULL), 0);
     assert_int_equal(cipher_unwrap_key(wrapping, bytes_of(wrapped, sizeof wrapped), &got), 0);
@@ -124,12 +119,11 @@ static int read_key_file(struct master_keys *keys, const char *text)
     return rc;
 }
 
-static void test_the_key_file(void **state)
+static void test_the_key_file(void **)
 {
     static const char *const wrong[] = {"", "# nothing\n", "0707\n", SEVENS "07\n", SEVENS "\nx" EIGHTS, SEVENS " # new\n"};
     struct master_keys keys = {0};
 
-    (void)state;
     assert_int_equal(read_key_file(&keys, "# the new key\r\n" EIGHTS "\r\n\n " SEVENS), 0);
     assert_int_equal(keys.count, 2);
     assert_hex(keys.keys[0].bytes, CIPHER_KEY_BYTES, EIGHTS);

@@ -10,9 +10,8 @@
 #include "needle/err.h"
 #include "net/health/placement_error.h"
 
-static void a_timeout_names_its_cause(void **state)
+static void a_timeout_names_its_cause(void **)
 {
-    (void)state;
     assert_int_equal(s3_error_of_cause(DFS_ETIMEOUT, "1 " PLACEMENT_ERROR_SPACE), S3_INSUFFICIENT_STORAGE);
     assert_int_equal(s3_error_of_cause(DFS_ETIMEOUT, "1 " PLACEMENT_ERROR_SLOTS), S3_NO_FREE_SLOTS);
     assert_int_equal(s3_error_of_cause(DFS_ETIMEOUT, PLACEMENT_ERROR_SERVERS), S3_TOO_FEW_SERVERS);

@@ -10,38 +10,28 @@
 static char data[DATA_BYTES];
 static struct local_needle needle = {.data_bytes = DATA_BYTES};
 
-static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t offset, uint32_t bytes,
-                                        bool is_partial)
+static struct local_needle *open_needle(struct local_store *, const struct fid *, uint32_t, uint32_t, bool)
 {
-    (void)s;
-    (void)fid;
-    (void)offset;
-    (void)bytes;
-    (void)is_partial;
     return &needle;
 }
 
-static int read_piece(struct local_needle *n, struct local_piece *p)
+static int read_piece(struct local_needle *, struct local_piece *p)
 {
-    (void)n;
     p->data = bytes_of(data + p->offset, min_u64(p->wanted_bytes, PIECE_BYTES));
     p->crc = crc32c(0, data, p->offset + p->data.n);
     return 0;
 }
 
-static void close_needle(struct local_needle *n, uint32_t sent_bytes)
+static void close_needle(struct local_needle *, uint32_t)
 {
-    (void)n;
-    (void)sent_bytes;
 }
 
-static void the_crc_is_that_of_what_was_sent(void **state)
+static void the_crc_is_that_of_what_was_sent(void **)
 {
     struct local_store store = {.open = open_needle, .read = read_piece, .close = close_needle};
     struct bytes piece;
     struct local_get l;
 
-    (void)state;
     memset(data, 'x', sizeof data);
     local_store_set(&store);
     for (uint32_t pieces = 0; pieces <= 2; pieces++) {

@@ -72,7 +72,7 @@ static enum policy_effect effect_from(const char *text, const char *ip, struct p
 #define DENIES(text, ...) assert_int_equal(EFFECT(text, __VA_ARGS__), POLICY_DENY)
 #define IS_SILENT(text, ...) assert_int_equal(EFFECT(text, __VA_ARGS__), POLICY_SILENT)
 
-static void what_cannot_be_enforced_is_rejected(void **state)
+static void what_cannot_be_enforced_is_rejected(void **)
 {
     static const char *const texts[] = {
         "", "{", "[]", "{}", "{'Statement': []}", "{'Statement': [1]}",
@@ -104,7 +104,6 @@ static void what_cannot_be_enforced_is_rejected(void **state)
         DENYING("'Principal': '*', 'Action': '*', 'NotResource': 'arn:aws:s3:::other/*'"),
     };
     static char padded[POLICY_TEXT_MAX + 2];
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         if (parse(texts[i], NULL) != DFS_EINVAL)
             fail_msg("accepted: %s", texts[i]);
@@ -114,10 +113,9 @@ static void what_cannot_be_enforced_is_rejected(void **state)
     }
 }
 
-static void the_action_of_every_operation_can_be_named(void **state)
+static void the_action_of_every_operation_can_be_named(void **)
 {
     char text[256];
-    (void)state;
     for (size_t i = 0; i < s3_operation_count; i++) {
         if (s3_operations[i].method == HTTP_OPTIONS)
             continue;
@@ -131,10 +129,9 @@ static void the_action_of_every_operation_can_be_named(void **state)
     DENIES(DOING("'*'"), .action = "s3:Unknown");
 }
 
-static void the_table_decides_what_is_valid(void **state)
+static void the_table_decides_what_is_valid(void **)
 {
     char text[512];
-    (void)state;
     for (const struct action *a = s3_actions; a < s3_actions + s3_action_count; a++) {
         bool is_bucket_list = a == action_named("s3:ListAllMyBuckets");
         assert_true(a == s3_actions || strcasecmp(a[-1].name, a->name) < 0);
@@ -154,7 +151,7 @@ static void the_table_decides_what_is_valid(void **state)
     }
 }
 
-static void a_stored_policy_holds_as_far_as_it_applies(void **state)
+static void a_stored_policy_holds_as_far_as_it_applies(void **)
 {
 #define UNLESS_PRIVATE IF("'StringNotLike': {'s3:prefix': 'private/*'}")
 #define BOTH "['s3:GetObject', 's3:ListBucket']"
@@ -163,7 +160,6 @@ static void a_stored_policy_holds_as_far_as_it_applies(void **state)
         POLICY(STATEMENT("Deny", "'*'", BOTH, OBJECTS, "")),            POLICY(STATEMENT("Allow", "'*'", "'s3:*'", OBJECTS, UNLESS_PRIVATE)),
         POLICY(STATEMENT("Deny", "'*'", "'s3:L*Bucket*'", OBJECTS, "")), POLICY(STATEMENT("Allow", "'*'", "'s3:Get*'", "'*'", UNLESS_PRIVATE)),
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         assert_int_equal(parse(texts[i], NULL), DFS_EINVAL);
     struct policy *p = NULL;
@@ -178,7 +174,7 @@ static void a_stored_policy_holds_as_far_as_it_applies(void **state)
     IS_SILENT(texts[5], .key = "private/a");
 }
 
-static void what_does_not_do_what_it_says_is_a_warning(void **state)
+static void what_does_not_do_what_it_says_is_a_warning(void **)
 {
 #define IF_KEPT IF("'StringEquals': {'s3:ExistingObjectTag/keep': 'yes'}")
 #define HARMLESS STATEMENT("Allow", "'*'", "'s3:GetObject'", BUCKET, "")
@@ -197,7 +193,6 @@ static void what_does_not_do_what_it_says_is_a_warning(void **state)
         {POLICY(STATEMENT("Deny", "'*'", "'s3:*'", "'*'", IF("'Bool': {'aws:SecureTransport': false}"))), NULL},
         {DOING("'s3:ListAllMyBuckets'"), NULL},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct policy *p = NULL;
         assert_int_equal(parse(cases[i].text, &p), 0);
@@ -210,12 +205,11 @@ static void what_does_not_do_what_it_says_is_a_warning(void **state)
     DENIES(POLICY(STATEMENT("Deny", "'*'", "['s3:ListAllMyBuckets', 's3:GetObject']", "'*'", "")), .key = "a");
 }
 
-static void negated_elements(void **state)
+static void negated_elements(void **)
 {
     const char *actions = DENYING("'Principal': '*', 'NotAction': ['s3:Get*', 's3:ListBucket'], 'Resource': '*'");
     const char *resources = DENYING("'Principal': '*', 'Action': '*', 'NotResource': 'arn:aws:s3:::photos/public/*'");
     const char *principals = DENYING("'NotPrincipal': {'AWS': 'ann'}, 'Action': '*', 'Resource': '*'");
-    (void)state;
     IS_SILENT(actions, .action = "s3:GetObjectTagging");
     DENIES(actions, .action = "s3:PutObject");
     IS_SILENT(resources, .key = "public/a");
@@ -226,10 +220,9 @@ static void negated_elements(void **state)
     DENIES(principals, .principal = NULL);
 }
 
-static void variables(void **state)
+static void variables(void **)
 {
     const char *home = ON("photos/${aws:username}/*");
-    (void)state;
     ALLOWS(home, .principal = "ann", .key = "ann/a");
     IS_SILENT(home, .principal = "ann", .key = "anna/a");
     IS_SILENT(home, .principal = NULL, .key = "/a");
@@ -242,9 +235,8 @@ static void variables(void **state)
     ALLOWS(WHEN("'StringNotEquals': {'s3:prefix': '${aws:username}'}"), .principal = NULL, LIST(""));
 }
 
-static void principals_and_actions(void **state)
+static void principals_and_actions(void **)
 {
-    (void)state;
     ALLOWS(FOR("'*'"), .principal = NULL);
     ALLOWS(FOR("{'AWS': ['*']}"), .principal = "ann");
     ALLOWS(FOR("{'AWS': ['bob', 'ann']}"), .principal = "ann");
@@ -259,10 +251,9 @@ static void principals_and_actions(void **state)
     IS_SILENT(DOING("'s3:GetObject'"), .action = "s3:GetObjectVersion");
 }
 
-static void resources(void **state)
+static void resources(void **)
 {
     char key[1025] = "";
-    (void)state;
     ALLOWS(ON("photos"), .key = "");
     IS_SILENT(ON("photos"), .key = "a");
     IS_SILENT(ON("photos/*"), .key = "");
@@ -285,11 +276,10 @@ static void spell(char *out, const char *alphabet, unsigned number)
     *out = '\0';
 }
 
-static void short_patterns_match_like_those_of_the_shell(void **state)
+static void short_patterns_match_like_those_of_the_shell(void **)
 {
     char pattern[8], prefix[8], text[256];
     struct policy_request q = {.action = "s3:ListBucket", .bucket = "photos", .key = ""};
-    (void)state;
     for (unsigned i = 0; i < 1365; i++) {
         struct policy *p = NULL;
         spell(pattern, "ab*?", i);
@@ -305,10 +295,9 @@ static void short_patterns_match_like_those_of_the_shell(void **state)
     }
 }
 
-static void the_cost_of_patterns_is_limited(void **state)
+static void the_cost_of_patterns_is_limited(void **)
 {
     static char text[POLICY_TEXT_MAX], list[POLICY_TEXT_MAX - 256];
-    (void)state;
     for (int extra = 0; extra <= 1; extra++) {
         snprintf(text, sizeof text, WHEN("'StringLike': {'s3:prefix': ['?*%254s?*%999s*?', '*?%*s*']}"), "", "", 254 + extra, "");
         assert_int_equal(parse(text, NULL), extra == 0 ? 0 : DFS_EINVAL);
@@ -325,12 +314,11 @@ static void the_cost_of_patterns_is_limited(void **state)
     }
 }
 
-static void minio_has_spellings_and_actions_of_its_own(void **state)
+static void minio_has_spellings_and_actions_of_its_own(void **)
 {
 #define OF_MINIO "['s3:ListenBucketNotification', 's3:ListenNotification', 's3:ForceDeleteBucket', 's3:ListBucket']"
     const char *text = "{'ID': 'x', 'Statement': [" STATEMENT("Allow", "{'AWS': ['*']}", OF_MINIO, BUCKET, ", 'Sid': ''") "]}";
     struct policy *p = NULL;
-    (void)state;
     assert_int_equal(parse(text, &p), 0);
     assert_null(policy_warning(p));
     policy_free(p);
@@ -340,12 +328,11 @@ static void minio_has_spellings_and_actions_of_its_own(void **state)
     assert_int_equal(parse("{'Statement': [" STATEMENT("Deny", "'*'", "'s3:DeleteBucketC*'", BUCKET, "") "]}", &p), DFS_EINVAL);
 }
 
-static void conditions(void **state)
+static void conditions(void **)
 {
     const char *networks = WHEN("'IpAddress': {'aws:sourceip': ['10.1.0.0/16', 'fd00::/8']}, "
                                 "'NotIpAddress': {'aws:SourceIp': '10.1.0.7'}");
     const struct policy_request any = {0};
-    (void)state;
     ALLOWS(WHEN("'StringLike': {'s3:prefix': ['', 'home/*']}"), LIST("home/ann"));
     ALLOWS(WHEN("'StringEquals': {'s3:prefix': ['', 'home/*']}"), LIST(""));
     IS_SILENT(WHEN("'StringEquals': {'s3:prefix': ['', 'home/*']}"), LIST("home/ann"));
@@ -360,7 +347,7 @@ static void conditions(void **state)
     assert_int_equal(effect_from(networks, "10.1.0.7", any), POLICY_SILENT);
 }
 
-static void an_address_is_only_in_networks_of_its_version(void **state)
+static void an_address_is_only_in_networks_of_its_version(void **)
 {
     static const struct {
         const char *network, *address;
@@ -371,7 +358,6 @@ static void an_address_is_only_in_networks_of_its_version(void **state)
         {"::ffff:10.0.0.0/104", "10.1.2.3", true}, {"2001:DB8::/33", "2001:db8:8000::", false}, {"2001:DB8::/33", "2001:db8:7fff::", true},
     };
     char text[256];
-    (void)state;
     for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
         snprintf(text, sizeof text, WHEN("'%sIpAddress': {'aws:SourceIp': '%s'}"), i % 2 != 0 ? "Not" : "", cases[i / 2].network);
         if ((effect_from(text, cases[i / 2].address, (struct policy_request){0}) == POLICY_ALLOW) != (cases[i / 2].is_inside != i % 2))
@@ -379,7 +365,7 @@ static void an_address_is_only_in_networks_of_its_version(void **state)
     }
 }
 
-static void operators(void **state)
+static void operators(void **)
 {
     /* Whether the condition holds if the key is absent, and if it has each of the values. */
     static const struct {
@@ -400,7 +386,6 @@ static void operators(void **state)
         {"'StringEquals': {'s3:x-amz-acl': 'a'}", CONDITION_ACL, {"a", "b", ""}, "nnnn"}, /* it does not apply to GetObject */
     };
     char text[256];
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         snprintf(text, sizeof text, WHEN("%s"), cases[i].condition);
         for (size_t k = 0; k <= ARRAY_LEN(cases[i].values); k++) {
@@ -412,12 +397,11 @@ static void operators(void **state)
     }
 }
 
-static void tags(void **state)
+static void tags(void **)
 {
     const char *existing = WHEN("'StringEquals': {'s3:ExistingObjectTag/a': '1'}");
     const char *all = WHEN("'ForAllValues:StringEquals': {'s3:RequestObjectTagKeys': ['a', 'b']}");
     const char *any = WHEN("'ForAnyValue:StringEquals': {'s3:RequestObjectTagKeys': 'b'}");
-    (void)state;
     ALLOWS(existing, .existing_tags = TAGS(TAG("b", "2"), TAG("A", "1")));
     IS_SILENT(existing, .existing_tags = TAGS(TAG("a", "2"), TAG("b", "1")), .request_tags = TAGS(TAG("a", "1")));
     ALLOWS(WHEN("'Null': {'s3:ExistingObjectTag/a': false}"), .existing_tags = TAGS(TAG("a", "")));
@@ -428,11 +412,10 @@ static void tags(void **state)
     ALLOWS(any, .action = "s3:PutObject", .request_tags = TAGS(TAG("a", ""), TAG("b", "")));
 }
 
-static void another_spelling_of_a_tag_gains_nothing(void **state)
+static void another_spelling_of_a_tag_gains_nothing(void **)
 {
 #define TAGGED(effect, operator) POLICY(STATEMENT(effect, "'*'", "'*'", "'*'", IF("'" operator "': {'s3:RequestObjectTag/Class': 'a'}")))
     S3__Pair *pairs[] = {TAG("Class", "b"), TAG("class", "a"), TAG("Class", "b")};
-    (void)state;
     for (size_t first = 0; first <= 1; first++) {
         struct policy_tags both = {pairs + first, 2};
         DENIES(TAGGED("Deny", "StringEquals"), .action = "s3:PutObject", .request_tags = both);
@@ -446,10 +429,9 @@ static void another_spelling_of_a_tag_gains_nothing(void **state)
     DENIES(TAGGED("Deny", "StringNotEquals"), .action = "s3:PutObject");
 }
 
-static void what_is_not_known_yet_favours_the_sender(void **state)
+static void what_is_not_known_yet_favours_the_sender(void **)
 {
     const char *unless_tagged = POLICY(STATEMENT("Deny", "'*'", "'*'", "'*'", IF("'Null': {'s3:ExistingObjectTag/a': true}")));
-    (void)state;
     ALLOWS(WHEN("'StringEquals': {'s3:ExistingObjectTag/a': '1'}"), .unknown_keys = KEY(EXISTING_TAG));
     IS_SILENT(WHEN("'StringEquals': {'s3:ExistingObjectTag/a': '1', 'aws:Referer': 'x'}"), .unknown_keys = KEY(EXISTING_TAG));
     IS_SILENT(unless_tagged, .unknown_keys = KEY(EXISTING_TAG));
@@ -469,7 +451,7 @@ static void what_is_not_known_yet_favours_the_sender(void **state)
     IS_SILENT(DENYING("'Principal': '*', 'Action': '*', 'NotResource': " HOME), .principal = "ann", .key = any_object);
 }
 
-static void which_policies_are_public(void **state)
+static void which_policies_are_public(void **)
 {
     static const struct {
         const char *text;
@@ -489,7 +471,6 @@ static void which_policies_are_public(void **state)
         {WHEN("'StringLike': {'aws:username': 'a*'}"), true},
         {WHEN("'StringEquals': {'aws:userid': 'anonymous'}"), true},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct policy *p = NULL;
         assert_int_equal(parse(cases[i].text, &p), 0);
@@ -499,11 +480,10 @@ static void which_policies_are_public(void **state)
     }
 }
 
-static void a_denial_wins_in_any_order(void **state)
+static void a_denial_wins_in_any_order(void **)
 {
 #define ALLOW STATEMENT("Allow", "'*'", "'*'", "'*'", "")
 #define DENY STATEMENT("Deny", "'*'", "'*'", "'arn:aws:s3:::photos/secret'", "")
-    (void)state;
     assert_int_equal(EFFECT(POLICY(ALLOW "," DENY), .key = "secret"), POLICY_DENY);
     assert_int_equal(EFFECT(POLICY(DENY "," ALLOW), .key = "secret"), POLICY_DENY);
     ALLOWS(POLICY(DENY "," ALLOW), .key = "other");

@@ -118,19 +118,17 @@ static enum s3_error verify(const char *example, const char *from, const char *t
     return error;
 }
 
-static void the_published_examples_are_valid(void **state)
+static void the_published_examples_are_valid(void **)
 {
     const char *examples[] = {get_range, put_object, get_lifecycle, list_objects, v4_link, put_chunks, put_chunks_and_trailer};
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(examples); i++)
         assert_int_equal(verify(examples[i], "", "", EXAMPLE_S), S3_OK);
     assert_int_equal(verify(v2_link, "", "", 1175139619), S3_OK);
     assert_int_equal(verify(v2_header, "", "", V2_DATE_S), S3_OK);
 }
 
-static void times_are_checked_to_the_second(void **state)
+static void times_are_checked_to_the_second(void **)
 {
-    (void)state;
     assert_int_equal(verify(get_range, "", "", EXAMPLE_S + 900), S3_OK);
     assert_int_equal(verify(get_range, "", "", EXAMPLE_S - 900), S3_OK);
     assert_int_equal(verify(get_range, "", "", EXAMPLE_S + 901), S3_REQUEST_TIME_TOO_SKEWED);
@@ -144,7 +142,7 @@ static void times_are_checked_to_the_second(void **state)
     assert_int_equal(verify(v2_header, "", "", V2_DATE_S - 901), S3_REQUEST_TIME_TOO_SKEWED);
 }
 
-static void changed_requests(void **state)
+static void changed_requests(void **)
 {
     static const struct {
         const char *example, *from, *to;
@@ -208,7 +206,6 @@ static void changed_requests(void **state)
         {v2_header, V2_DATE, "", S3_ACCESS_DENIED},
         {v2_header, "EXAMPLE:", "EXAMPLE", S3_INVALID_ARGUMENT},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         uint64_t now_s = cases[i].example == v2_link || cases[i].example == v2_header ? V2_DATE_S : EXAMPLE_S;
         enum s3_error got = verify(cases[i].example, cases[i].from, cases[i].to, now_s);
@@ -217,9 +214,8 @@ static void changed_requests(void **state)
     }
 }
 
-static void the_canonical_form_is_encoded_sorted_and_trimmed(void **state)
+static void the_canonical_form_is_encoded_sorted_and_trimmed(void **)
 {
-    (void)state;
     verify(get_range, "/test.txt", "/a+b%20%c3%a4~?a-b=%2f&a=x+y&B&%5B=1", EXAMPLE_S);
     assert_non_null(strstr(signed_text, "GET\n/a%2Bb%20%C3%A4~\n%5B=1&B=&a=x%20y&a-b=%2F\n"));
     verify(get_range, "Range: bytes=0-9", "Range: a \t b\r\nUser-Agent: x\r\nrange:\r\nRANGE: c", EXAMPLE_S);
@@ -229,12 +225,11 @@ static void the_canonical_form_is_encoded_sorted_and_trimmed(void **state)
                                      "/johnsmith/photos/puppy.jpg?partNumber=1&response-expires=a&b&uploadId=u");
 }
 
-static void only_real_times_are_parsed(void **state)
+static void only_real_times_are_parsed(void **)
 {
     const char *wrong[] = {"20230229T000000Z", "20241301T000000Z", "20240101T240000Z", "19691231T235959Z", "20240101T000000", ""};
     char text[SIGV4_TIME_BYTES + 1];
     uint64_t s;
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
         assert_int_equal(sigv4_time_parse(bytes_str(wrong[i]), &s), DFS_EINVAL);
     assert_int_equal(sigv4_time_parse(BYTES_LIT("20240229T235958Z"), &s), 0);
@@ -297,9 +292,8 @@ static enum s3_error decode_example(bool has_trailer, const char *from, const ch
     return error;
 }
 
-static void signed_chunks_and_trailers(void **state)
+static void signed_chunks_and_trailers(void **)
 {
-    (void)state;
     assert_int_equal(decode_example(false, "", ""), S3_OK);
     assert_int_equal(decode_example(true, "", ""), S3_OK);
     assert_int_equal(decode_example(true, "==\r\n", "==\n\r\n"), S3_OK); /* as minio-go ends the line */
@@ -314,7 +308,7 @@ static void signed_chunks_and_trailers(void **state)
                                     ""), S3_SIGNATURE_DOES_NOT_MATCH);
 }
 
-static void unsigned_chunks(void **state)
+static void unsigned_chunks(void **)
 {
     static const struct {
         const char *from, *to;
@@ -334,7 +328,6 @@ static void unsigned_chunks(void **state)
         {"Sum: 1", "Sum: 1\r\nSum: 2", S3_MALFORMED_TRAILER},
         {"Sum: 1", "Other: 1", S3_MALFORMED_TRAILER},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct aws_chunked c = {.has_trailers = true, .trailer_names = BYTES_LIT("sum")};
         enum s3_error got = decode(&c, "A\r\naaaaaaaaaa\r\n2\r\naa\r\n0\r\nSum: 1\r\n\r\n", cases[i].from, cases[i].to, 12);
@@ -344,9 +337,8 @@ static void unsigned_chunks(void **state)
     }
 }
 
-static void a_head_is_ranked_by_its_key(void **state)
+static void a_head_is_ranked_by_its_key(void **)
 {
-    (void)state;
     const struct bytes id = BYTES_LIT("AKIAIOSFODNN7EXAMPLE");
     const S3__AccessKey with_right = {.n_permits = 1}, without = S3__ACCESS_KEY__INIT, *const changes[] = {&without, NULL};
     const char *const heads[] = {get_range, "GET /k?X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524",
@@ -369,9 +361,8 @@ static void a_head_is_ranked_by_its_key(void **state)
     s3_auth_free(a);
 }
 
-static void a_service_account_never_evicts_its_parents_policy(void **state)
+static void a_service_account_never_evicts_its_parents_policy(void **)
 {
-    (void)state;
     S3__AccessKey parent = S3__ACCESS_KEY__INIT, account = S3__ACCESS_KEY__INIT;
     struct s3_auth *a;
 
@@ -388,9 +379,8 @@ static void a_service_account_never_evicts_its_parents_policy(void **state)
     s3_auth_free(a);
 }
 
-static void long_names_are_compared_in_every_byte(void **state)
+static void long_names_are_compared_in_every_byte(void **)
 {
-    (void)state;
     const struct bytes lower = BYTES_LIT("x-amz-meta-@[`{abcdefghijklmnopqrstuvwxyz");
     char upper[] = "X-AMZ-META-@[`{ABCDEFGHIJKLMNOPQRSTUVWXYZ";
     for (size_t i = 0; i < lower.n; i++) {

@@ -12,9 +12,8 @@
 
 static uint64_t bucket;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     bucket = rig_new_bucket("first", false);
     return 0;
@@ -122,9 +121,8 @@ static S3__Result *restore_entry(S3__BucketEntry *entry)
     return RIG_CALL(0, RESTORE_ENTRY, deleted);
 }
 
-static void a_reused_name_inherits_no_rights(void **state)
+static void a_reused_name_inherits_no_rights(void **)
 {
-    (void)state;
     assert_ok(put_key("alice", "A1", false));
     const S3__BucketEntry *entry = rig_add_entry("photos", "A1")->entries[0];
     assert_error(put_key("alice", "A2", false), S3_ENTITY_ALREADY_EXISTS);
@@ -146,12 +144,11 @@ static void a_reused_name_inherits_no_rights(void **state)
     assert_error(rig_add_entry("other", "R"), S3_ACCESS_DENIED);
 }
 
-static void one_key_may_own_every_bucket(void **state)
+static void one_key_may_own_every_bucket(void **)
 {
     S3__ListBuckets page = S3__LIST_BUCKETS__INIT;
     char name[16];
 
-    (void)state;
     assert_ok(put_key("alice", "A", false));
     for (uint32_t i = 1; i < S3_BUCKETS_MAX; i++) {
         snprintf(name, sizeof name, "b%05u", i);
@@ -177,11 +174,10 @@ static void one_key_may_own_every_bucket(void **state)
     assert_int_equal(rig_count(ROW_PERMIT), 0);
 }
 
-static void every_key_may_have_a_right_to_one_bucket(void **state)
+static void every_key_may_have_a_right_to_one_bucket(void **)
 {
     char name[16];
 
-    (void)state;
     for (uint32_t i = 0; i < S3_KEYS_MAX; i++) {
         snprintf(name, sizeof name, "k%05u", i);
         assert_ok(put_key(name, name, false));
@@ -200,11 +196,10 @@ static void every_key_may_have_a_right_to_one_bucket(void **state)
     assert_ok(put_key("one-more", "X", false));
 }
 
-static void a_late_step_revives_no_bucket(void **state)
+static void a_late_step_revives_no_bucket(void **)
 {
     S3__BucketEntry *created = rig_add_entry("created", "")->entries[0], *pending = rig_add_entry("pending", "")->entries[0];
 
-    (void)state;
     assert_ok(rig_create_bucket(created, true));
     assert_true(rig_create_bucket(created, false)->bucket->lock_enabled);
     assert_ok(delete_bucket(created->id));
@@ -223,11 +218,10 @@ static void a_late_step_revives_no_bucket(void **state)
     assert_error(rig_create_bucket(created, false), S3_NO_SUCH_BUCKET);
 }
 
-static void an_undo_restores_settings_and_rights(void **state)
+static void an_undo_restores_settings_and_rights(void **)
 {
     S3__BucketEntry *old = RIG_CALL(0, GET_ENTRY, name_of("first"))->entries[0];
 
-    (void)state;
     assert_ok(put_key("stays", "S", false));
     assert_ok(put_key("goes", "G", false));
     assert_ok(permit("stays", bucket, S3__RIGHT__WRITE));
@@ -255,12 +249,11 @@ static void an_undo_restores_settings_and_rights(void **state)
     assert_error(rig_create_bucket(restored, false), S3_NO_SUCH_BUCKET);
 }
 
-static void a_deleted_bucket_leaves_no_chunks(void **state)
+static void a_deleted_bucket_leaves_no_chunks(void **)
 {
     uint64_t upload = rig_create_upload(bucket, "open", NULL)->object->body;
     uint64_t body = RIG_CALL(bucket, PUT_OBJECT, rig_put_message("k", rig_part(0, 3, 10)))->object->body;
 
-    (void)state;
     assert_ok(rig_put_part(bucket, "open", upload, rig_part(1, 2, 10)));
     assert_ok(rig_delete(bucket, "k", NULL, false));
     assert_ok(delete_bucket(bucket));
@@ -272,13 +265,12 @@ static void a_deleted_bucket_leaves_no_chunks(void **state)
 
 /* ---- objects ---- */
 
-static void a_closed_grant_commits_nothing(void **state)
+static void a_closed_grant_commits_nothing(void **)
 {
     S3__PutObject *first = rig_put_message("k", rig_part(0, 1, 10)), *late = rig_put_message("k", rig_part(0, 1, 20));
     Grants__UpdateGrants *update = rig_message(&grants__update_grants__descriptor);
     Grants__ReturnedGrant *returned = rig_message(&grants__returned_grant__descriptor);
 
-    (void)state;
     assert_ok(RIG_CALL(bucket, PUT_OBJECT, first));
     assert_error(RIG_CALL(bucket, PUT_OBJECT, first), S3_INVALID_ARGUMENT);
     returned->id = rig.grant;
@@ -289,11 +281,10 @@ static void a_closed_grant_commits_nothing(void **state)
     assert_int_equal(rig_get(bucket, "k", NULL)->object->size, 10);
 }
 
-static void a_copy_needs_a_living_source(void **state)
+static void a_copy_needs_a_living_source(void **)
 {
     S3__PutObject *copy = rig_put_message("copy", NULL);
 
-    (void)state;
     assert_ok(put("source"));
     copy->source = rig_get(bucket, "source", NULL)->object;
     copy->source_key = (char *)"source";
@@ -310,11 +301,10 @@ static void a_copy_needs_a_living_source(void **state)
     assert_error(RIG_CALL(bucket, PUT_OBJECT, copy), S3_SERVICE_UNAVAILABLE);
 }
 
-static void a_conditional_delete_removes_only_what_it_names(void **state)
+static void a_conditional_delete_removes_only_what_it_names(void **)
 {
     S3__DeleteObjects *batch = RIG_NEW(delete_objects);
 
-    (void)state;
     assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
     assert_ok(put("k"));
     batch->deletions = rig_alloc(4, sizeof *batch->deletions);
@@ -347,12 +337,11 @@ static S3__Result *retain(S3__LockMode mode, uint64_t days, bool bypasses_govern
     return RIG_CALL(bucket, SET_OBJECT, set);
 }
 
-static void a_retention_is_only_extended(void **state)
+static void a_retention_is_only_extended(void **)
 {
     S3__Bucket *lock = RIG_NEW(bucket);
     S3__PutObject *held = rig_put_message("held", rig_part(0, 0, 0));
 
-    (void)state;
     held->object->legal_hold = true;
     assert_error(RIG_CALL(bucket, PUT_OBJECT, held), S3_INVALID_REQUEST);
     lock->lock_mode = S3__LOCK_MODE__GOVERNANCE;
@@ -379,23 +368,21 @@ static void a_retention_is_only_extended(void **state)
     assert_ok(rig_delete(bucket, "k", id, false));
 }
 
-static int restore_newest_trash(struct s3_txn *t, void *arg)
+static int restore_newest_trash(struct s3_txn *t, void *)
 {
     struct row_key k;
     struct row_fields f;
     int rc = row_parse(memory_map.rows[memory_map_find(row_begin(&k, ROW_TRASH))]->key, &f);
 
-    (void)arg;
     if (rc == 0)
         rc = s3_txn_enter(t, bucket);
     return rc == 0 ? version_restore(t, f.key, f.stamp) : rc;
 }
 
-static void an_undo_replaces_no_locked_version(void **state)
+static void an_undo_replaces_no_locked_version(void **)
 {
     uint64_t first = put("k")->object->body;
 
-    (void)state;
     assert_ok(put("k"));
     assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
     assert_ok(rig_set_bucket(bucket, S3__SETTING__LOCK, RIG_NEW(bucket)));
@@ -406,12 +393,11 @@ static void an_undo_replaces_no_locked_version(void **state)
     assert_int_equal(rig_get(bucket, "k", NULL)->object->body, first);
 }
 
-static void an_undo_restores_no_delete_marker(void **state)
+static void an_undo_restores_no_delete_marker(void **)
 {
     S3__Undo *undo = RIG_NEW(undo);
     struct row_key k;
 
-    (void)state;
     assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
     uint64_t marker = rig_delete(bucket, "k", NULL, false)->object->version;
     assert_ok(put("k"));
@@ -426,11 +412,10 @@ static void an_undo_restores_no_delete_marker(void **state)
     assert_ok(rig_get(bucket, "k", NULL));
 }
 
-static void a_full_store_still_deletes(void **state)
+static void a_full_store_still_deletes(void **)
 {
     S3__Upload *upload = RIG_NEW(upload);
 
-    (void)state;
     upload->key = (char *)"open";
     upload->id = rig_create_upload(bucket, "open", NULL)->object->body;
     assert_ok(put("k"));
@@ -446,13 +431,12 @@ static void a_full_store_still_deletes(void **state)
     assert_ok(delete_bucket(bucket));
 }
 
-static void a_batch_delete_stops_where_the_transaction_is_full(void **state)
+static void a_batch_delete_stops_where_the_transaction_is_full(void **)
 {
     S3__DeleteObjects *batch = RIG_NEW(delete_objects);
     S3__Pair *header = RIG_NEW(pair);
     uint32_t calls = 0;
 
-    (void)state;
     header->value = filled('v', 2000);
     batch->deletions = rig_alloc(S3_PAGE_MAX, sizeof *batch->deletions);
     while (batch->n_deletions < S3_PAGE_MAX) {
@@ -485,9 +469,8 @@ static void a_batch_delete_stops_where_the_transaction_is_full(void **state)
 
 /* ---- lists ---- */
 
-static void a_list_reads_one_row_for_each_entry(void **state)
+static void a_list_reads_one_row_for_each_entry(void **)
 {
-    (void)state;
     assert_ok(rig_set_versioning(bucket, S3__VERSIONING__ENABLED));
     for (uint32_t i = 0; i < 300; i++) {
         const char *key = arena_printf(&rig.arena, "%u/%u", i % 3, i);
@@ -504,11 +487,10 @@ static void a_list_reads_one_row_for_each_entry(void **state)
 }
 
 /* This is how clients empty a bucket: the version that a page has ended with is gone when they ask for the next. */
-static void a_list_survives_the_deletion_of_its_marker(void **state)
+static void a_list_survives_the_deletion_of_its_marker(void **)
 {
     const S3__Item *last = NULL;
 
-    (void)state;
     for (uint32_t i = 0; i < 8; i++) {
         assert_ok(rig_set_versioning(bucket, i % 4 == 2 ? S3__VERSIONING__SUSPENDED : S3__VERSIONING__ENABLED));
         if (i == 1)
@@ -539,13 +521,12 @@ static S3__CompleteUpload *completion(uint64_t upload, S3__Part **parts, size_t 
     return c;
 }
 
-static void an_upload_may_have_the_most_parts_and_chunks(void **state)
+static void an_upload_may_have_the_most_parts_and_chunks(void **)
 {
     uint64_t upload = rig_create_upload(bucket, "k", NULL)->object->body, size = 0;
     S3__Part **parts = rig_alloc(S3_PARTS_MAX, sizeof *parts);
     S3__GetObject *get = RIG_NEW(get_object);
 
-    (void)state;
     assert_error(rig_put_part(bucket, "k", upload, rig_part(1, S3_PART_CHUNKS_MAX + 1, 1)), S3_INVALID_ARGUMENT);
     assert_error(rig_put_part(bucket, "k", upload, rig_part(1, 1281, S3_CHUNK_BYTES)), S3_ENTITY_TOO_LARGE);
     assert_error(rig_put_part(bucket, "k", upload, rig_part(S3_PARTS_MAX + 1, 1, 1)), S3_INVALID_ARGUMENT);
@@ -626,11 +607,10 @@ static void complete_with_checksum(S3__ChecksumKind kind, bool composite, struct
     assert_error(RIG_CALL(bucket, COMPLETE_UPLOAD, c), S3_NO_SUCH_UPLOAD);
 }
 
-static void checksums_are_composed_or_combined(void **state)
+static void checksums_are_composed_or_combined(void **)
 {
     struct bytes content = bytes_of(filled('x', S3_PART_MIN + 77), S3_PART_MIN + 77);
 
-    (void)state;
     complete_with_checksum(S3__CHECKSUM_KIND__SHA256, true, content);
     complete_with_checksum(S3__CHECKSUM_KIND__CRC32, true, content);
     complete_with_checksum(S3__CHECKSUM_KIND__CRC32C, false, content);
@@ -657,12 +637,11 @@ static bool row_has(enum row_type type, struct bytes part)
     return rig_count(type) != 0 && memmem(value.p, value.n, part.p, part.n) != NULL;
 }
 
-static void a_change_can_expect_tags(void **state)
+static void a_change_can_expect_tags(void **)
 {
     S3__SetObject *set = RIG_NEW(set_object);
     S3__Pair *tag = RIG_NEW(pair), *other = RIG_NEW(pair);
 
-    (void)state;
     assert_ok(put("k"));
     tag->name = other->name = tag->value = (char *)"a";
     set->key = (char *)"k";
@@ -679,13 +658,12 @@ static void a_change_can_expect_tags(void **state)
     assert_ok(RIG_CALL(bucket, SET_OBJECT, set));
 }
 
-static void unknown_fields_survive(void **state)
+static void unknown_fields_survive(void **)
 {
     struct bytes field = BYTES_LIT("\xfa\x07\x05later"); /* number 127 */
     S3__SetObject *tags = RIG_NEW(set_object);
     struct row_key k;
 
-    (void)state;
     assert_ok(put("k"));
     append_to_row(row_of_key(&k, ROW_OBJECT, bucket, BYTES_LIT("k")), field);
     append_to_row(row_of_number(&k, ROW_BUCKET, bucket), field);
@@ -723,13 +701,12 @@ static void a_damaged_row_is_not_a_missing_one(void **state)
     assert_int_equal(rig_send(rig_encode(bucket, S3__CALL__OP_GET_BUCKET, RIG_NEW(empty)), &result), DFS_ECORRUPT);
 }
 
-static void malformed_calls_are_rejected(void **state)
+static void malformed_calls_are_rejected(void **)
 {
     S3__PutObject *call = rig_put_message("k", rig_part(0, 1, 10));
     S3__Pair *header = RIG_NEW(pair);
     S3__Result *result = RIG_NEW(result);
 
-    (void)state;
     assert_int_equal(rig_send(BYTES_LIT("\xff"), &result), DFS_EPROTO);
     /* CreateUpload in bucket 1, whose object has a field with the number 0 */
     assert_int_equal(rig_send(BYTES_LIT("\x08\x01\xea\x01\x08\x0a\x01k\x12\x03\x80\x00\x01"), &result), 0);
@@ -767,11 +744,10 @@ static S3__Result *name_collection(const char *class_name, const char *collectio
     return rig_set_bucket(bucket, S3__SETTING__COLLECTIONS, values);
 }
 
-static void a_bucket_remembers_the_collections_that_it_has_left(void **state)
+static void a_bucket_remembers_the_collections_that_it_has_left(void **)
 {
     char name[16];
 
-    (void)state;
     assert_error(name_collection("GLACIER", "s3@a"), S3_INVALID_ARGUMENT);
     assert_int_equal(name_collection(S3_ANY_CLASS, "s3@a")->bucket->n_other_collections, 0); /* it is empty */
     assert_ok(put("k"));

@@ -528,12 +528,11 @@ static void run_seed(uint64_t seed)
     rig_stop();
 }
 
-static void random_calls_agree_with_the_model(void **state)
+static void random_calls_agree_with_the_model(void **)
 {
     const char *chosen = getenv("SEED");
     uint64_t first = chosen != NULL ? strtoull(chosen, NULL, 10) : 1;
 
-    (void)state;
     for (uint64_t seed = first; seed < first + (chosen != NULL ? 1 : SEEDS); seed++) {
         print_message("seed %" PRIu64 "\n", seed);
         run_seed(seed);

@@ -14,17 +14,15 @@
 
 static uint64_t bucket;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_start();
     bucket = rig_new_bucket("bucket", false);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_stop();
     return 0;
 }
@@ -117,11 +115,10 @@ static unsigned run_pass(int (*job)(struct s3_txn *t, struct sweep_step *step), 
 
 /* ---- grants ---- */
 
-static void a_silent_grant_retires_its_unused_ids(void **state)
+static void a_silent_grant_retires_its_unused_ids(void **)
 {
     Grants__UpdateGrants *update = rig_message(&grants__update_grants__descriptor);
 
-    (void)state;
     put("used", 1);
     S3__Part *late = rig_part(0, 1, 1);
     put("used too", 1);
@@ -145,13 +142,12 @@ static void a_silent_grant_retires_its_unused_ids(void **state)
     assert_int_equal(RIG_CALL(0, UPDATE_GRANTS, update)->n_closed_grants, 1);
 }
 
-static void a_returned_grant_retires_only_what_was_tried(void **state)
+static void a_returned_grant_retires_only_what_was_tried(void **)
 {
     Grants__UpdateGrants *update = rig_message(&grants__update_grants__descriptor);
     Grants__ReturnedGrant *returned = rig_message(&grants__returned_grant__descriptor);
     S3__Part *twice = rig_part(0, 1, 1), *outside = rig_part(0, 1, 1);
 
-    (void)state;
     assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("a", twice))->error, S3_OK);
     assert_int_equal(RIG_CALL(bucket, PUT_OBJECT, rig_put_message("b", twice))->error, S3_INVALID_ARGUMENT);
     outside->chunks[0]->key = GRANT_IDS_MAX;
@@ -168,9 +164,8 @@ static void a_returned_grant_retires_only_what_was_tried(void **state)
 
 /* ---- the garbage queue ---- */
 
-static void trash_stays_for_its_time(void **state)
+static void trash_stays_for_its_time(void **)
 {
-    (void)state;
     put("a", 1);
     delete_key("a");
     rig.now_ms += RIG_DAY_MS - 1;
@@ -193,9 +188,8 @@ static void trash_stays_for_its_time(void **state)
     assert_int_equal(rig_count(ROW_USAGE) + rig_count(ROW_GARBAGE), 0);
 }
 
-static void a_full_store_gives_up_its_oldest_trash_gradually(void **state)
+static void a_full_store_gives_up_its_oldest_trash_gradually(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 4; i++) {
         RIG_CALL(bucket, PUT_OBJECT, rig_put_message(numbered_key(i), rig_part(0, 128, S3_CHUNK_BYTES)));
         delete_key(numbered_key(i));
@@ -212,9 +206,8 @@ static void a_full_store_gives_up_its_oldest_trash_gradually(void **state)
     rig_audit(true);
 }
 
-static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
+static void deletions_do_not_fill_the_reserve_of_a_full_store(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 4; i++)
         RIG_CALL(bucket, PUT_OBJECT, rig_put_message(numbered_key(i), rig_part(0, 1, i == 2 ? S3_CHUNK_BYTES : 1000)));
     memory_map.is_full = true;
@@ -236,9 +229,8 @@ static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
     rig_audit(true);
 }
 
-static void a_body_goes_with_its_last_reference(void **state)
+static void a_body_goes_with_its_last_reference(void **)
 {
-    (void)state;
     RIG_CALL(bucket, PUT_OBJECT, rig_put_message("a", rig_part(0, 3, 10)));
     copy("b", "a");
     delete_key("a");
@@ -252,9 +244,8 @@ static void a_body_goes_with_its_last_reference(void **state)
     assert_int_equal(rig_count(ROW_PART) + rig_count(ROW_PART_LIST) + rig_count(ROW_REFERENCES), 0);
 }
 
-static void a_deleted_bucket_loses_its_uploads_in_several_steps(void **state)
+static void a_deleted_bucket_loses_its_uploads_in_several_steps(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < 5; i++) {
         uint64_t upload = rig_create_upload(bucket, numbered_key(i), NULL)->object->body;
 
@@ -273,10 +264,8 @@ static void a_deleted_bucket_loses_its_uploads_in_several_steps(void **state)
 
 static unsigned pass_steps;
 
-static int do_nothing(struct s3_txn *t, struct sweep_step *step)
+static int do_nothing(struct s3_txn *, struct sweep_step *)
 {
-    (void)t;
-    (void)step;
     return 0;
 }
 
@@ -319,11 +308,10 @@ static void end_sweep(void)
     loop_free(rig.gateway.loop);
 }
 
-static void corrupt_entries_do_not_block_the_queue(void **state)
+static void corrupt_entries_do_not_block_the_queue(void **)
 {
     struct row_key k;
 
-    (void)state;
     for (unsigned i = 0; i < 3; i++, rig.now_ms += 2) {
         put(numbered_key(i), 1);
         delete_key(numbered_key(i));
@@ -336,9 +324,8 @@ static void corrupt_entries_do_not_block_the_queue(void **state)
     end_sweep();
 }
 
-static void a_reader_keeps_its_body_until_it_falls_silent(void **state)
+static void a_reader_keeps_its_body_until_it_falls_silent(void **)
 {
-    (void)state;
     RIG_CALL(bucket, PUT_OBJECT, rig_put_message("read", rig_part(0, 3, 10)));
     uint64_t body = rig_get(bucket, "read", NULL)->object->body;
     put("other", 1);
@@ -354,11 +341,10 @@ static void a_reader_keeps_its_body_until_it_falls_silent(void **state)
     end_sweep();
 }
 
-static void readers_expire_and_never_drop_out(void **state)
+static void readers_expire_and_never_drop_out(void **)
 {
     struct readers r = {0};
 
-    (void)state;
     assert_false(readers_have(&r, 1, 1));
     for (uint64_t now = 1; now <= 10000; now++) {
         readers_add(&r, now, now, now + 100);
@@ -399,14 +385,13 @@ static void expire_after_days(unsigned days)
     rig_audit(true);
 }
 
-static void the_earliest_matching_rule_wins(void **state)
+static void the_earliest_matching_rule_wins(void **)
 {
     S3__LifecycleRule *rules[] = {new_rule("a"), new_rule("ab"), new_rule(""), new_rule("")};
     S3__Bucket *settings = RIG_NEW(bucket);
     S3__Object *object = RIG_NEW(object);
     S3__Pair *tag = RIG_NEW(pair);
 
-    (void)state;
     settings->lifecycle = rules;
     settings->n_lifecycle = 4;
     for (uint32_t i = 0; i < 4; i++)
@@ -430,12 +415,11 @@ static void the_earliest_matching_rule_wins(void **state)
     assert_ptr_equal(s3_object_expiry(settings, "abc", object).rule, rules[2]);
 }
 
-static void a_pass_expires_objects_and_uploads_once_a_day(void **state)
+static void a_pass_expires_objects_and_uploads_once_a_day(void **)
 {
     S3__LifecycleRule *rule = new_rule("dir/");
     struct job_run interrupted = {.job = expiry_step, .before = {.day_s = S3_DAY_S, .limit = 4}};
 
-    (void)state;
     expire_after_days(0);
     assert_int_equal(rig_count(ROW_LIFECYCLE), 0);
     for (unsigned i = 0; i < 10; i++)
@@ -476,12 +460,11 @@ static unsigned count_writing_steps(unsigned *steps)
     return writing;
 }
 
-static void a_pass_stores_its_position_once_a_second(void **state)
+static void a_pass_stores_its_position_once_a_second(void **)
 {
     S3__LifecycleRule *rule = new_rule("");
     unsigned steps = 10;
 
-    (void)state;
     for (unsigned i = 0; i < 195; i++)
         put(numbered_key(i), 1);
     rule->expiry_days = 9;
@@ -506,12 +489,11 @@ static void set_legal_hold(const char *key, uint64_t version)
     assert_int_equal(RIG_CALL(bucket, SET_OBJECT, set)->error, S3_OK);
 }
 
-static void old_versions_and_lone_markers_expire_unless_locked(void **state)
+static void old_versions_and_lone_markers_expire_unless_locked(void **)
 {
     S3__LifecycleRule *rule = new_rule("");
     uint64_t versions[12];
 
-    (void)state;
     bucket = rig_new_bucket("locked", true);
     for (uint32_t i = 0; i < 12; i++)
         versions[i] = put("many", i + 1)->version;
@@ -538,12 +520,11 @@ static void old_versions_and_lone_markers_expire_unless_locked(void **state)
     assert_int_equal(size_of("many") + size_of("late") + size_of("deleted"), 12 + 2);
 }
 
-static void a_corrupt_object_does_not_block_the_pass(void **state)
+static void a_corrupt_object_does_not_block_the_pass(void **)
 {
     S3__LifecycleRule *rule = new_rule("");
     struct row_key k;
 
-    (void)state;
     rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
     for (unsigned i = 0; i < 4; i++)
         put(numbered_key(i / 2), 1);
@@ -610,9 +591,8 @@ static uint64_t next_second(void)
     return rig.now_ms / 1000;
 }
 
-static void undo_restores_the_state_of_a_time(void **state)
+static void undo_restores_the_state_of_a_time(void **)
 {
-    (void)state;
     put("gone before", 1);
     delete_key("gone before");
     put("hot", 1);
@@ -646,11 +626,10 @@ static void undo_restores_the_state_of_a_time(void **state)
 
 #define OLD_KEYS 3000u
 
-static void undo_does_not_visit_older_trash(void **state)
+static void undo_does_not_visit_older_trash(void **)
 {
     uint64_t other = rig_new_bucket("other", false);
 
-    (void)state;
     for (unsigned i = 0; i < OLD_KEYS; i++) {
         put(numbered_key(i), 1);
         put(numbered_key(i), 2);
@@ -700,11 +679,10 @@ static uint64_t delete_behind_old_trash(void)
     return rig.now_ms / 1000;
 }
 
-static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **state)
+static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **)
 {
     S3__Undo *message = RIG_NEW(undo);
 
-    (void)state;
     message->key = (char *)"dir/";
     message->is_prefix = true;
     message->since_s = delete_behind_old_trash() - 60;
@@ -716,12 +694,11 @@ static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **state)
     assert_int_equal(size_of("dir/last"), 2);
 }
 
-static void a_corrupt_entry_of_the_queue_does_not_stop_an_undo(void **state)
+static void a_corrupt_entry_of_the_queue_does_not_stop_an_undo(void **)
 {
     S3__Undo *message = RIG_NEW(undo);
     struct row_key k;
 
-    (void)state;
     message->key = (char *)"dir/";
     message->is_prefix = true;
     message->since_s = delete_behind_old_trash();
@@ -737,9 +714,8 @@ static void a_corrupt_entry_of_the_queue_does_not_stop_an_undo(void **state)
     assert_int_equal(size_of("dir/last"), 2);
 }
 
-static void undo_without_a_time_reverts_the_last_change(void **state)
+static void undo_without_a_time_reverts_the_last_change(void **)
 {
-    (void)state;
     for (uint32_t versioning = S3__VERSIONING__OFF; versioning <= S3__VERSIONING__SUSPENDED; versioning++) {
         const char *key = numbered_key(versioning);
 
@@ -757,9 +733,8 @@ static void undo_without_a_time_reverts_the_last_change(void **state)
     }
 }
 
-static void undo_in_a_versioned_bucket_loses_no_version(void **state)
+static void undo_in_a_versioned_bucket_loses_no_version(void **)
 {
-    (void)state;
     rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
     uint64_t removed = put("removed", 1)->version;
     put("hidden", 2);
@@ -779,12 +754,11 @@ static void undo_in_a_versioned_bucket_loses_no_version(void **state)
     assert_int_equal(undo("", mistake_s, false).done, 0);
 }
 
-static void undo_respects_the_quota(void **state)
+static void undo_respects_the_quota(void **)
 {
     S3__Bucket *values = RIG_NEW(bucket);
     uint64_t since_s = next_second();
 
-    (void)state;
     put("a", 60);
     put("b", 60);
     delete_key("a");
@@ -796,11 +770,10 @@ static void undo_respects_the_quota(void **state)
     assert_int_equal(size_of("a") + size_of("b"), 90);
 }
 
-static void purge_removes_trash_unless_it_is_locked(void **state)
+static void purge_removes_trash_unless_it_is_locked(void **)
 {
     S3__PutObject *retained = rig_put_message("retained", rig_part(0, 1, 1));
 
-    (void)state;
     bucket = rig_new_bucket("locked", true);
     retained->object->lock_mode = S3__LOCK_MODE__GOVERNANCE;
     retained->object->retain_until_ms = rig.now_ms + HOUR_MS;
@@ -858,12 +831,11 @@ static uint32_t repair_body(const struct audit_body *body)
     return RIG_CALL(bucket, REPAIR, repair)->error;
 }
 
-static void the_audit_finds_planted_faults_and_repair_corrects_them(void **state)
+static void the_audit_finds_planted_faults_and_repair_corrects_them(void **)
 {
     S3__Repair *repair = RIG_NEW(repair);
     struct row_key k;
 
-    (void)state;
     put("shared", 1);
     copy("copy", "shared");
     delete_key("copy");
@@ -921,11 +893,10 @@ static S3__BucketEntry *relist(const S3__BucketEntry *own)
     return repair->listed;
 }
 
-static void an_unlisted_bucket_is_listed_again_once(void **state)
+static void an_unlisted_bucket_is_listed_again_once(void **)
 {
     S3__Bucket *values = RIG_NEW(bucket);
 
-    (void)state;
     values->public_get = true;
     S3__BucketEntry *own = rig_set_bucket(bucket, S3__SETTING__PUBLIC, values)->bucket->entry;
     assert_int_equal(RIG_CALL(0, REMOVE_ENTRY, own)->error, S3_OK);
@@ -942,12 +913,11 @@ static void an_unlisted_bucket_is_listed_again_once(void **state)
     assert_false(RIG_CALL(bucket, GET_BUCKET, RIG_NEW(empty))->bucket->public_get);
 }
 
-static void a_repair_gives_a_creator_only_the_right_that_it_had(void **state)
+static void a_repair_gives_a_creator_only_the_right_that_it_had(void **)
 {
     S3__PutKey *put = RIG_NEW(put_key);
     S3__AddEntry *add = RIG_NEW(add_entry);
 
-    (void)state;
     put->key = RIG_NEW(access_key);
     put->key->name = put->key->id = put->key->secret = add->key_id = (char *)"maker";
     put->key->may_create = true;

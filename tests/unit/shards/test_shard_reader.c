@@ -53,9 +53,8 @@ static int next_of_cut_body(struct http_source *s, struct http_piece *out)
     return out->mem.n > 0 ? 0 : DFS_ECORRUPT;
 }
 
-static void free_cut_body(struct http_source *s)
+static void free_cut_body(struct http_source *)
 {
-    (void)s;
 }
 
 static void send_half(struct http_req *r, struct bytes range)
@@ -102,25 +101,22 @@ static void on_request(struct http_req *r)
     }
 }
 
-static int on_body(struct http_req *r, struct bytes in, size_t *taken)
+static int on_body(struct http_req *, struct bytes in, size_t *taken)
 {
-    (void)r;
     *taken = in.n;
     return 0;
 }
 
-static void ignore(struct http_req *r)
+static void ignore(struct http_req *)
 {
-    (void)r;
 }
 
 /* Each test has its own server, because a request that a test has cancelled may still arrive during the next one. */
-static int setup(void **state)
+static int setup(void **)
 {
     static const struct http_handler handler = {on_request, on_body, ignore, ignore};
     struct http_server_options o;
 
-    (void)state;
     cluster_key_init(&key);
     assert_int_equal(loop_new("holders", &loop), 0);
     http_server_options_init(&o);
@@ -134,9 +130,8 @@ static int setup(void **state)
     return loop_start(loop);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     loop_stop(loop);
     loop_join(loop);
     while (held_count > 0) {
@@ -242,9 +237,8 @@ static int read_range(struct shard_range range, unsigned flags)
 
 /* ---- tests ---- */
 
-static void intact_shards_are_asked_once(void **state)
+static void intact_shards_are_asked_once(void **)
 {
-    (void)state;
     encode(4, 2);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     assert_int_equal(read_range((struct shard_range){SHARD_CONTENT, SHARD_BYTES + 7, 100}, 0), 0);
@@ -257,7 +251,7 @@ static void intact_shards_are_asked_once(void **state)
     close_reader();
 }
 
-static void ranges_outside_the_shards_are_corrupt(void **state)
+static void ranges_outside_the_shards_are_corrupt(void **)
 {
     static const struct shard_range ranges[] = {
         {SHARD_CONTENT, 2 * SHARD_BYTES, 1},
@@ -268,7 +262,6 @@ static void ranges_outside_the_shards_are_corrupt(void **state)
         {3, 0, 1},
     };
 
-    (void)state;
     encode(2, 1);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     for (size_t i = 0; i < ARRAY_LEN(ranges); i++)
@@ -277,11 +270,10 @@ static void ranges_outside_the_shards_are_corrupt(void **state)
 }
 
 /* The layout keeps its id, so the reader also meets shards that it avoids because they failed in an earlier round. */
-static void every_combination_of_faults_has_its_result(void **state)
+static void every_combination_of_faults_has_its_result(void **)
 {
     static const enum behavior choices[] = {SERVES, ABSENT, CORRUPT};
 
-    (void)state;
     encode(3, 2);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     for (unsigned combination = 0; combination < 3 * 3 * 3 * 3 * 3; combination++) {
@@ -299,11 +291,10 @@ static void every_combination_of_faults_has_its_result(void **state)
     close_reader();
 }
 
-static void a_rebuild_does_not_wait_for_a_second_lost_shard(void **state)
+static void a_rebuild_does_not_wait_for_a_second_lost_shard(void **)
 {
     const struct shard_range range = {0, 0, 100};
 
-    (void)state;
     encode(4, 2);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     layout.holders[0] = layout.holders[1] = NULL;
@@ -315,9 +306,8 @@ static void a_rebuild_does_not_wait_for_a_second_lost_shard(void **state)
     close_reader();
 }
 
-static void bad_responses_are_not_used(void **state)
+static void bad_responses_are_not_used(void **)
 {
-    (void)state;
     encode(10, 4);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     behaviors[0] = SHORT;
@@ -335,12 +325,11 @@ static void bad_responses_are_not_used(void **state)
     close_reader();
 }
 
-static void silent_holders_are_not_waited_for(void **state)
+static void silent_holders_are_not_waited_for(void **)
 {
     struct tested_read reads[READS_MAX];
     uint64_t hedged = metric_value(&stats.hedged);
 
-    (void)state;
     encode(4, 2);
     open_reader(SOON_MS, NEVER_MS, 1); /* so one reconstruction runs at a time */
     behaviors[0] = behaviors[2] = SILENT;
@@ -355,9 +344,8 @@ static void silent_holders_are_not_waited_for(void **state)
     close_reader();
 }
 
-static void a_silent_shard_is_asked_last(void **state)
+static void a_silent_shard_is_asked_last(void **)
 {
-    (void)state;
     encode(2, 1);
     open_reader(SOON_MS, NEVER_MS, UINT32_MAX);
     behaviors[0] = SILENT;
@@ -375,11 +363,10 @@ static void a_silent_shard_is_asked_last(void **state)
     close_reader();
 }
 
-static void too_many_silent_holders_fail_a_read(void **state)
+static void too_many_silent_holders_fail_a_read(void **)
 {
     struct tested_read reads[READS_MAX];
 
-    (void)state;
     encode(2, 1);
     open_reader(SOON_MS, 2 * SOON_MS, 1);
     behaviors[0] = behaviors[2] = SILENT;
@@ -390,11 +377,10 @@ static void too_many_silent_holders_fail_a_read(void **state)
     close_reader();
 }
 
-static void a_stop_ends_reads(void **state)
+static void a_stop_ends_reads(void **)
 {
     struct tested_read t;
 
-    (void)state;
     encode(2, 1);
     open_reader(NEVER_MS, NEVER_MS, UINT32_MAX);
     start(&t, (struct shard_range){0, 0, 100}, SHARD_RECONSTRUCTED);
@@ -404,13 +390,12 @@ static void a_stop_ends_reads(void **state)
     close_reader();
 }
 
-static int is_unwanted(void *arg)
+static int is_unwanted(void *)
 {
-    (void)arg;
     return DFS_ECANCELLED;
 }
 
-static void a_batch_can_be_cancelled(void **state)
+static void a_batch_can_be_cancelled(void **)
 {
     uint8_t byte;
     struct shard_call calls[] = {
@@ -421,7 +406,6 @@ static void a_batch_can_be_cancelled(void **state)
     struct shard_client *client;
     struct shard_batch *batch;
 
-    (void)state;
     encode(2, 1);
     behaviors[0] = SILENT;
     layout.holders[1] = NULL;
@@ -433,14 +417,13 @@ static void a_batch_can_be_cancelled(void **state)
     shard_client_free(client);
 }
 
-static void the_blocking_client_reads_and_stops(void **state)
+static void the_blocking_client_reads_and_stops(void **)
 {
     static uint8_t buf[4 * SHARD_BYTES];
     struct shard_call call = {.kind = SHARD_CALL_READ, .bytes = 1, .buf = buf, .flags = SHARD_STORED};
     struct shard_client *client;
     struct shard_batch *batch;
 
-    (void)state;
     encode(4, 2);
     behaviors[3] = ABSENT;
     assert_int_equal(shard_client_new(&key, &stats, &client), 0);

@@ -28,9 +28,8 @@ static int open_in(const char *name)
     return fd;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("fault");
     fault_install(NULL);
     fd_a = open_in("a.dat");
@@ -38,9 +37,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     disk_close(&fd_a);
     disk_close(&fd_b);
     fault_remove();
@@ -58,9 +56,8 @@ static const char *syncs(int fd, int n)
     return text;
 }
 
-static void rules_say_which_calls(void **state)
+static void rules_say_which_calls(void **)
 {
-    (void)state;
     int id = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .first = 3, .err = EIO});
     assert_string_equal(syncs(fd_a, 6), "..x...");
     assert_int_equal(fault_hits(id), 1);
@@ -79,9 +76,8 @@ static void rules_say_which_calls(void **state)
     assert_int_equal(disk_sync(fd_a), 0); /* another kind */
 }
 
-static void rules_may_name_files(void **state)
+static void rules_may_name_files(void **)
 {
-    (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .path_has = ".idx", .first = 2, .every = 1, .err = EIO});
     assert_string_equal(syncs(fd_a, 3), "...");
     assert_string_equal(syncs(fd_b, 3), ".xx");
@@ -95,9 +91,8 @@ static void rules_may_name_files(void **state)
     free(c);
 }
 
-static void writes_and_reads_tear(void **state)
+static void writes_and_reads_tear(void **)
 {
-    (void)state;
     char buf[16];
     struct iovec iov[] = {{(char[]){'a', 'b', 'c'}, 3}, {(char[]){'d', 'e', 'f'}, 3}};
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .tear = true, .tear_bytes = 4, .err = EIO});
@@ -119,9 +114,8 @@ static void *sync_thread(void *arg)
     return disk_datasync(*(int *)arg) == 0 ? arg : NULL;
 }
 
-static void calls_can_be_held(void **state)
+static void calls_can_be_held(void **)
 {
-    (void)state;
     pthread_t thread[2];
     void *result;
     int id = fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .every = 1, .delay_ms = FAULT_UNTIL_RELEASED});

@@ -108,9 +108,8 @@ static bool after_exists(const struct after *a, const char *name)
     return there;
 }
 
-static void synced_data_stays(void **state)
+static void synced_data_stays(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -131,9 +130,8 @@ static void synced_data_stays(void **state)
 }
 
 /* Each thing that may become of un-synced appended data does become of it for some seed, and nothing else. */
-static void unsynced_append_is_kept_dropped_or_torn(void **state)
+static void unsynced_append_is_kept_dropped_or_torn(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -170,9 +168,8 @@ static void unsynced_append_is_kept_dropped_or_torn(void **state)
     world_close(&w);
 }
 
-static void unsynced_overwrite_shows_old_or_new_by_sectors(void **state)
+static void unsynced_overwrite_shows_old_or_new_by_sectors(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -213,9 +210,8 @@ static void unsynced_overwrite_shows_old_or_new_by_sectors(void **state)
     world_close(&w);
 }
 
-static void drop_all_and_keep_all_are_exact(void **state)
+static void drop_all_and_keep_all_are_exact(void **)
 {
-    (void)state;
     struct world w;
     char buf[16384];
     world_open(&w);
@@ -248,9 +244,8 @@ static void drop_all_and_keep_all_are_exact(void **state)
 }
 
 /* What comes after a truncation, and beyond its end, is never there without it. */
-static void truncation_comes_before_what_follows(void **state)
+static void truncation_comes_before_what_follows(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -276,9 +271,8 @@ static void truncation_comes_before_what_follows(void **state)
     world_close(&w);
 }
 
-static void names_need_the_folder_synced(void **state)
+static void names_need_the_folder_synced(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -342,9 +336,8 @@ static void replaced_by_rename(struct world *w, bool sync_file, bool sync_folder
     world_close(w);
 }
 
-static void rename_is_atomic(void **state)
+static void rename_is_atomic(void **)
 {
-    (void)state;
     struct world w;
     int old, new, bad;
     replaced_by_rename(&w, true, true, &old, &new, &bad);
@@ -356,9 +349,8 @@ static void rename_is_atomic(void **state)
     assert_true(bad > 0);
 }
 
-static void removed_file_may_come_back_whole(void **state)
+static void removed_file_may_come_back_whole(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = make_file(&w, "a", 0);
@@ -393,9 +385,8 @@ static void removed_file_may_come_back_whole(void **state)
     world_close(&w);
 }
 
-static void folders_and_moves_between_them(void **state)
+static void folders_and_moves_between_them(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     char *sub = in_root(&w, "sub"), *inner = in_root(&w, "sub/inner"), *moved = in_root(&w, "moved");
@@ -439,9 +430,8 @@ static void folders_and_moves_between_them(void **state)
     world_close(&w);
 }
 
-static void unnamed_files_are_gone(void **state)
+static void unnamed_files_are_gone(void **)
 {
-    (void)state;
     struct world w;
     world_open(&w);
     int fd = -1;
@@ -460,9 +450,8 @@ static void unnamed_files_are_gone(void **state)
     world_close(&w);
 }
 
-static void everything_fails_after_the_crash(void **state)
+static void everything_fails_after_the_crash(void **)
 {
-    (void)state;
     struct world w;
     char buf[8];
     struct stat st;
@@ -496,9 +485,8 @@ static void everything_fails_after_the_crash(void **state)
 }
 
 /* The power goes at each call in turn of a small careful program; what it acknowledged is there. */
-static void power_cut_at_each_call(void **state)
+static void power_cut_at_each_call(void **)
 {
-    (void)state;
     for (uint64_t n = 1;; n++) {
         struct world w;
         world_open(&w);
@@ -562,9 +550,8 @@ static int lost_with_lies(unsigned lies)
     return lost;
 }
 
-static void lies_lose_data(void **state)
+static void lies_lose_data(void **)
 {
-    (void)state;
     assert_int_equal(lost_with_lies(0), 0);
     assert_true(lost_with_lies(SIMDISK_LIE_FDATASYNC) > 0);
     assert_true(lost_with_lies(SIMDISK_LIE_FOLDER_FSYNC) > 0);
@@ -573,9 +560,8 @@ static void lies_lose_data(void **state)
 
 /* After a failed sync a second one succeeds and proves nothing: what was written before the failure is gone, what came after
  * it is there. */
-static void failed_sync_loses_for_good(void **state)
+static void failed_sync_loses_for_good(void **)
 {
-    (void)state;
     struct world w;
     char buf[64];
     world_open(&w);
@@ -600,9 +586,8 @@ static void failed_sync_loses_for_good(void **state)
     world_close(&w);
 }
 
-static void same_seed_same_state(void **state)
+static void same_seed_same_state(void **)
 {
-    (void)state;
     char first[20000], second[20000];
     for (int run = 0; run < 2; run++) {
         struct world w;
@@ -622,9 +607,8 @@ static void same_seed_same_state(void **state)
 }
 
 /* A crashed folder is a disk again, with what is there durable. */
-static void life_goes_on_after_a_crash(void **state)
+static void life_goes_on_after_a_crash(void **)
 {
-    (void)state;
     struct world w;
     char buf[64];
     world_open(&w);

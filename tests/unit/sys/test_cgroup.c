@@ -24,11 +24,10 @@ static void set_file(const char *root, const char *name, const char *text)
     free(path);
 }
 
-static void version_2_takes_the_lowest_limit_of_all_ancestors(void **state)
+static void version_2_takes_the_lowest_limit_of_all_ancestors(void **)
 {
     char *root = tmpdir_new("cgroup");
 
-    (void)state;
     assert_int_equal(cgroup_cpu_quota(root), UINT32_MAX);
     set_file(root, "proc/self/cgroup", "0::/pod/container\n");
     set_file(root, "sys/fs/cgroup/pod/container/cpu.max", "max 100000\n");
@@ -50,11 +49,10 @@ static void version_2_takes_the_lowest_limit_of_all_ancestors(void **state)
     tmpdir_free(root);
 }
 
-static void version_1_is_found_beside_other_controllers(void **state)
+static void version_1_is_found_beside_other_controllers(void **)
 {
     char *root = tmpdir_new("cgroup");
 
-    (void)state;
     set_file(root, "proc/self/cgroup", "damaged\n5:cpuset:/other\n4:cpuacct,cpu:/docker/a:b\n3:memory:/docker/a:b\n0::/\n");
     set_file(root, "sys/fs/cgroup/cpu/other/cpu.cfs_quota_us", "100000\n");
     set_file(root, "sys/fs/cgroup/cpu/other/cpu.cfs_period_us", "100000\n");

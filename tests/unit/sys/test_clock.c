@@ -23,9 +23,8 @@ static void fake_sleep(void *arg, uint64_t ms)
     *(uint64_t *)arg += ms;
 }
 
-static void test_real_clock(void **state)
+static void test_real_clock(void **)
 {
-    (void)state;
     uint64_t a = clock_mono_ns(), b = clock_mono_ns();
     assert_true(b >= a);
     assert_true(clock_wall_s() > 1600000000u);
@@ -34,9 +33,8 @@ static void test_real_clock(void **state)
     assert_true(clock_mono_ms() >= before + 2);
 }
 
-static void test_replaced_clock(void **state)
+static void test_replaced_clock(void **)
 {
-    (void)state;
     uint64_t now = 1234;
     struct clock_ops fake = {fake_wall, fake_mono, fake_sleep, &now};
     clock_set_ops(&fake);
@@ -50,9 +48,8 @@ static void test_replaced_clock(void **state)
     assert_true(clock_wall_s() > 1600000000u);
 }
 
-static void test_partly_replaced_clock(void **state)
+static void test_partly_replaced_clock(void **)
 {
-    (void)state;
     uint64_t now = 1;
     struct clock_ops fake = {.mono_ns = fake_mono, .arg = &now};
     clock_set_ops(&fake);

@@ -21,17 +21,15 @@
 
 static char *dir;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("disk");
     fault_install(NULL);
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fault_remove();
     tmpdir_free(dir);
     return 0;
@@ -46,9 +44,8 @@ static int open_in(const char *name, int flags)
     return fd;
 }
 
-static void open_says_what_is_wrong_and_leaves_fd(void **state)
+static void open_says_what_is_wrong_and_leaves_fd(void **)
 {
-    (void)state;
     char *path = tmpdir_path(dir, "a");
     int fd = 1234;
     assert_int_equal(disk_open(path, O_RDONLY, &fd), DFS_ENOTFOUND);
@@ -73,9 +70,8 @@ static void open_says_what_is_wrong_and_leaves_fd(void **state)
 }
 
 /* Reading changes no access time, but for files whose owner is another: these are opened all the same. */
-static void reading_leaves_the_access_time(void **state)
+static void reading_leaves_the_access_time(void **)
 {
-    (void)state;
     const struct timespec old[2] = {{.tv_sec = 1000}, {.tv_sec = 2000}};
     struct stat st;
     char byte;
@@ -93,9 +89,8 @@ static void reading_leaves_the_access_time(void **state)
     disk_close(&fd);
 }
 
-static void reads_and_writes_are_finished(void **state)
+static void reads_and_writes_are_finished(void **)
 {
-    (void)state;
     char out[10000], in[10000];
     for (size_t i = 0; i < sizeof out; i++)
         out[i] = (char)(i * 7 + i / 256);
@@ -144,9 +139,8 @@ static void reads_and_writes_are_finished(void **state)
     disk_close(&fd);
 }
 
-static void any_number_of_pieces_is_written(void **state)
+static void any_number_of_pieces_is_written(void **)
 {
-    (void)state;
     enum { PIECES = 3 * IOV_MAX + 7 };
     struct iovec *iov = calloc(PIECES, sizeof *iov);
     char *out = malloc(PIECES * 3), *in = malloc(PIECES * 3);
@@ -164,9 +158,8 @@ static void any_number_of_pieces_is_written(void **state)
     free(in);
 }
 
-static void cached_reads_never_wait(void **state)
+static void cached_reads_never_wait(void **)
 {
-    (void)state;
     static char buf[64 * 1024];
     struct disk_residency *r = NULL;
     int fd = open_in("a", O_RDWR | O_CREAT);
@@ -223,9 +216,8 @@ static void cached_reads_never_wait(void **state)
 #endif
 
 /* Across the places where one mapping ends and the next one begins. */
-static void residency_of_far_places(void **state)
+static void residency_of_far_places(void **)
 {
-    (void)state;
     static const uint64_t borders[] = {(uint64_t)1 << 32, (uint64_t)1 << 33, (uint64_t)1 << 35, (uint64_t)1 << 42};
     struct disk_residency *r = NULL;
     char buf[16384];
@@ -256,7 +248,7 @@ static uint64_t address_space(void)
 }
 
 /* Thousands of large volumes: each is told right, and together they leave room for all else. */
-static void residency_of_many_large_files(void **state)
+static void residency_of_many_large_files(void **)
 {
     enum { FILES = 2000 };
     const uint64_t G = (uint64_t)1 << 30, at = 17 * G;
@@ -266,7 +258,6 @@ static void residency_of_many_large_files(void **state)
     void *room = NULL;
     int fd = -1;
 
-    (void)state;
     (void)room;
     assert_int_equal(disk_open(path, O_RDWR | O_CREAT, &fd), 0);
     assert_int_equal(disk_truncate(fd, 30 * G), 0);
@@ -291,9 +282,8 @@ static void residency_of_many_large_files(void **state)
     free(path);
 }
 
-static void flushes_fail_once_and_are_not_repeated(void **state)
+static void flushes_fail_once_and_are_not_repeated(void **)
 {
-    (void)state;
     int fd = open_in("a", O_RDWR | O_CREAT);
     assert_int_equal(disk_write(fd, "hello", 5, 0), 0);
     static const int errors[] = {EIO, ENOSPC, EINTR};
@@ -320,9 +310,8 @@ static void flushes_fail_once_and_are_not_repeated(void **state)
     disk_close(&fd);
 }
 
-static void preallocation_keeps_the_size(void **state)
+static void preallocation_keeps_the_size(void **)
 {
-    (void)state;
     uint64_t size = 1;
     struct stat st;
     int fd = open_in("a", O_RDWR | O_CREAT);
@@ -349,9 +338,8 @@ static void preallocation_keeps_the_size(void **state)
     assert_int_equal(disk_space("/nowhere/at/all", &space), DFS_ENOTFOUND);
 }
 
-static void a_brief_stat_agrees_with_the_full_one(void **state)
+static void a_brief_stat_agrees_with_the_full_one(void **)
 {
-    (void)state;
     char *path = tmpdir_path(dir, "brief");
     int fd = open_in("brief", O_RDWR | O_CREAT);
     struct stat full, brief[2];
@@ -368,9 +356,8 @@ static void a_brief_stat_agrees_with_the_full_one(void **state)
     free(path);
 }
 
-static void names(void **state)
+static void names(void **)
 {
-    (void)state;
     char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b"), *sub = tmpdir_path(dir, "sub");
     struct stat st = {.st_size = 77};
     assert_int_equal(disk_stat(a, &st), DFS_ENOTFOUND);
@@ -407,9 +394,8 @@ static int collect(const char *name, void *arg)
     return strcmp(name, "stop") == 0 ? 9 : 0;
 }
 
-static void listing_is_complete_and_sorted(void **state)
+static void listing_is_complete_and_sorted(void **)
 {
-    (void)state;
     char text[400] = "";
     assert_int_equal(disk_list(dir, collect, text), 0);
     assert_string_equal(text, "");
@@ -425,9 +411,8 @@ static void listing_is_complete_and_sorted(void **state)
     assert_int_equal(disk_list("/nowhere", collect, text), DFS_ENOTFOUND);
 }
 
-static void one_holds_the_lock(void **state)
+static void one_holds_the_lock(void **)
 {
-    (void)state;
     char *path = tmpdir_path(dir, "lock");
     int first = -1, second = -1;
     assert_int_equal(disk_lock(path, &first), 0);
@@ -441,9 +426,8 @@ static void one_holds_the_lock(void **state)
     free(path);
 }
 
-static void small_files_are_read_whole(void **state)
+static void small_files_are_read_whole(void **)
 {
-    (void)state;
     char *path = tmpdir_path(dir, "a"), *buf = NULL;
     size_t n = 0;
     assert_int_equal(disk_read_file(path, 100, &buf, &n), DFS_ENOTFOUND);
@@ -466,9 +450,8 @@ static void small_files_are_read_whole(void **state)
 }
 
 /* Each call of a replacement fails in turn: the file is the old or the new one, an error was told, nothing is left over. */
-static void replacing_survives_any_failing_call(void **state)
+static void replacing_survives_any_failing_call(void **)
 {
-    (void)state;
     char *path = tmpdir_path(dir, "state"), *tmp = tmpdir_path(dir, "state.tmp");
     unsigned failures = 0;
     for (uint64_t n = 1;; n++) {

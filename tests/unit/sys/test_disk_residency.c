@@ -21,9 +21,8 @@ size_t memory_page_bytes(void)
     return page_bytes;
 }
 
-static void *map(int fd, off_t pos, size_t bytes)
+static void *map(int, off_t pos, size_t bytes)
 {
-    (void)fd;
     assert_int_equal((size_t)pos % page_bytes, 0);
     void *p = mmap(NULL, bytes, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (pos == 0)
@@ -43,11 +42,10 @@ static int in_core(void *addr, size_t bytes, unsigned char *vec)
     return 0;
 }
 
-static void any_page_size(void **state)
+static void any_page_size(void **)
 {
     struct disk_ops ops = *disk_system_ops();
 
-    (void)state;
     ops.map = map;
     ops.mincore = in_core;
     disk_set_ops(&ops);

@@ -78,16 +78,14 @@ static void start(struct job *j, void (*run)(struct fiber *f))
     assert_int_equal(fiber_start(loop, &j->fiber), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     running = 0;
     return loop_new("test", &loop);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     loop_free(loop);
     return 0;
 }
@@ -116,21 +114,19 @@ static void assert_procedure(const struct job *j)
     assert_true(j->has_returned);
 }
 
-static void test_a_command_runs_the_loop(void **state)
+static void test_a_command_runs_the_loop(void **)
 {
     struct job j = {0};
 
-    (void)state;
     procedure(&j.fiber);
     assert_procedure(&j);
 }
 
 /* The second round gets the addresses of the first one's stacks. */
-static void test_fibers_run_side_by_side(void **state)
+static void test_fibers_run_side_by_side(void **)
 {
     static struct job jobs[FIBERS];
 
-    (void)state;
     for (unsigned round = 1; round <= 2; round++) {
         for (unsigned i = 0; i < FIBERS; i++) {
             jobs[i].results[0] = (int)i;
@@ -170,11 +166,10 @@ static void assert_cancelled(const struct job *j)
     assert_false(fiber_is_running(&j->fiber));
 }
 
-static void test_a_fiber_that_has_not_begun_never_runs(void **state)
+static void test_a_fiber_that_has_not_begun_never_runs(void **)
 {
     struct job j = {0};
 
-    (void)state;
     start(&j, wait_long);
     fiber_cancel(&j.fiber);
     fiber_cancel(&j.fiber);
@@ -194,11 +189,10 @@ static void cancel_victim(struct fiber *f)
     j->has_returned = fiber_current() == f && await_sleep(loop, 1) == 0;
 }
 
-static void test_one_fiber_cancels_another(void **state)
+static void test_one_fiber_cancels_another(void **)
 {
     struct job victim = {0}, j = {.victim = &victim};
 
-    (void)state;
     start(&victim, wait_long);
     start(&j, cancel_victim);
     loop_run(loop);
@@ -222,11 +216,10 @@ static void stop_and_wait_long(struct fiber *f)
 }
 
 /* As in a daemon.  The thread of a loop blocks all signals, and a fiber always has the mask of the thread that runs it. */
-static void test_the_main_thread_starts_and_cancels(void **state)
+static void test_the_main_thread_starts_and_cancels(void **)
 {
     struct job masks = {0}, j = {.victim = &masks};
 
-    (void)state;
     start(&j, stop_and_wait_long);
     assert_int_equal(loop_start(loop), 0);
     loop_join(loop);
@@ -239,22 +232,20 @@ static void test_the_main_thread_starts_and_cancels(void **state)
 
 /* ---- the guard ---- */
 
-static void write_below_the_stack(struct fiber *f)
+static void write_below_the_stack(struct fiber *)
 {
     volatile char *below = (char *)__builtin_frame_address(0) - FIBER_STACK_BYTES;
 
-    (void)f;
     *below = 1;
 }
 
 /* Without the guard, the write would reach the stack of the other fiber. */
-static void test_an_overflow_faults(void **state)
+static void test_an_overflow_faults(void **)
 {
     struct job j = {0}, neighbor = {0};
     int status;
     pid_t child = fork();
 
-    (void)state;
     if (child == 0) {
         sigset_t segv;
 

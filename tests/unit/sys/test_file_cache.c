@@ -24,9 +24,8 @@ static char *dir, *paths[FILES];
 static int fds[FILES];
 
 /* Each file has its index as its first byte.  Only the last two are open. */
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("file_cache");
     fault_install(NULL);
     file_cache_set_capacity(CAPACITY);
@@ -39,9 +38,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (int i = 0; i < FILES; i++) {
         disk_close(&fds[i]);
         free(paths[i]);
@@ -66,11 +64,10 @@ static void read_all(void)
         assert_int_equal(first_byte(i), i);
 }
 
-static void only_calls_that_need_the_file_open_it(void **state)
+static void only_calls_that_need_the_file_open_it(void **)
 {
     uint64_t bytes = 0;
 
-    (void)state;
     assert_int_equal(disk_read_cached(fds[0], &bytes, 1, 0), DFS_EAGAIN);
     assert_int_equal(disk_size(fds[0], &bytes), 0);
     assert_int_equal(bytes, 1);
@@ -84,9 +81,8 @@ static void only_calls_that_need_the_file_open_it(void **state)
     assert_int_equal(fault_count(FAULT_FDATASYNC), FILES);
 }
 
-static void the_owner_learns_of_a_failed_flush(void **state)
+static void the_owner_learns_of_a_failed_flush(void **)
 {
-    (void)state;
     read_all();
     assert_int_equal(disk_write(fds[0], "x", 1, 1), 0);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .err = EIO});
@@ -96,9 +92,8 @@ static void the_owner_learns_of_a_failed_flush(void **state)
     assert_int_equal(disk_datasync(fds[0]), DFS_EIO);
 }
 
-static void files_outlive_the_names_that_this_process_changes(void **state)
+static void files_outlive_the_names_that_this_process_changes(void **)
 {
-    (void)state;
     assert_int_equal(disk_rename(paths[0], paths[1]), 0);
     assert_int_equal(disk_unlink(paths[2]), 0);
     read_all();
@@ -109,9 +104,8 @@ static void files_outlive_the_names_that_this_process_changes(void **state)
     assert_false(file_cache_keeps_too_many());
 }
 
-static void another_file_of_the_same_name_is_not_used(void **state)
+static void another_file_of_the_same_name_is_not_used(void **)
 {
-    (void)state;
     assert_int_equal(rename(paths[0], paths[1]), 0);
     assert_int_equal(first_byte(0), DFS_EBUSY);
     assert_int_equal(disk_write(fds[1], "x", 1, 0), DFS_EBUSY);
@@ -121,11 +115,10 @@ static void another_file_of_the_same_name_is_not_used(void **state)
 }
 
 /* ext4 and XFS usually give the new file the inode number of the old one. */
-static void a_file_that_was_created_again_is_not_used(void **state)
+static void a_file_that_was_created_again_is_not_used(void **)
 {
     int fd = -1;
 
-    (void)state;
     assert_int_equal(remove(paths[0]), 0);
     assert_int_equal(disk_open(paths[0], O_RDWR | O_CREAT | O_EXCL, &fd), 0);
     bool has_generations = ioctl(fd, FS_IOC_GETVERSION, &(long){0}) == 0;
@@ -137,9 +130,8 @@ static void a_file_that_was_created_again_is_not_used(void **state)
     assert_int_equal(disk_size(fds[0], &(uint64_t){0}), DFS_EBUSY);
 }
 
-static void a_file_that_became_read_only_is_read(void **state)
+static void a_file_that_became_read_only_is_read(void **)
 {
-    (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .every = 2, .err = EROFS});
     assert_int_equal(first_byte(0), 0);
     assert_int_equal(disk_write(fds[0], "x", 1, 1), DFS_EREADONLY);
@@ -147,9 +139,8 @@ static void a_file_that_became_read_only_is_read(void **state)
     assert_int_equal(disk_write(fds[0], "x", 1, 1), 0);
 }
 
-static void a_lack_of_descriptors_closes_more_files(void **state)
+static void a_lack_of_descriptors_closes_more_files(void **)
 {
-    (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .err = EMFILE});
     assert_int_equal(first_byte(0), 0);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_OPEN), .every = 1, .err = EMFILE});
@@ -172,12 +163,11 @@ static void *use_files(void *arg)
     return NULL;
 }
 
-static void threads_share_fewer_descriptors_than_they_are(void **state)
+static void threads_share_fewer_descriptors_than_they_are(void **)
 {
     pthread_t threads[THREADS];
     int numbers[THREADS];
 
-    (void)state;
     for (int i = 0; i < THREADS; i++) {
         numbers[i] = i;
         assert_int_equal(pthread_create(&threads[i], NULL, use_files, &numbers[i]), 0);

@@ -68,12 +68,11 @@ static void end_abandoned_call(struct disk *d)
     assert_int_equal(d->calls, 1);
 }
 
-static void an_abandoned_call_blocks_only_its_subject(void **state)
+static void an_abandoned_call_blocks_only_its_subject(void **)
 {
     static struct disk d;
     struct guarded_call call = call_on(&d, "a", 1);
 
-    (void)state;
     disk_init(&d);
     assert_false(guarded_call_run(&call));
     assert_false(runs_at_once("a"));
@@ -89,12 +88,11 @@ static bool gives_up_at_third_timeout(void *arg)
     return ++d->timeouts == 3;
 }
 
-static void the_caller_decides_when_to_give_up(void **state)
+static void the_caller_decides_when_to_give_up(void **)
 {
     static struct disk d;
     struct guarded_call call = call_on(&d, NULL, 1);
 
-    (void)state;
     disk_init(&d);
     call.gives_up = gives_up_at_third_timeout;
     assert_false(guarded_call_run(&call));
@@ -112,12 +110,11 @@ static bool releases_at_third_timeout(void *arg)
     return false;
 }
 
-static void a_slow_call_keeps_its_argument(void **state)
+static void a_slow_call_keeps_its_argument(void **)
 {
     struct disk d;
     struct guarded_call call = call_on(&d, NULL, 1);
 
-    (void)state;
     disk_init(&d);
     call.gives_up = releases_at_third_timeout;
     assert_true(guarded_call_run(&call));

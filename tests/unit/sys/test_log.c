@@ -27,9 +27,8 @@ static size_t read_file(const char *name, char *out, size_t cap)
     return n;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     if (mkdtemp(dir) == NULL)
         return -1;
     snprintf(path, sizeof path, "%s/log", dir);
@@ -37,17 +36,15 @@ static int setup(void **state)
     return log_open(path);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     unlink(path);
     unlink(moved);
     return rmdir(dir);
 }
 
-static void test_line(void **state)
+static void test_line(void **)
 {
-    (void)state;
     char text[8192];
     log_printf(LOG_WARNING, "some/where/file.c", 42, "cannot open '%s'", "x");
     read_file(path, text, sizeof text);
@@ -59,9 +56,8 @@ static void test_line(void **state)
     assert_string_equal(rest, "file.c:42 cannot open 'x'");
 }
 
-static void test_threshold_and_levels(void **state)
+static void test_threshold_and_levels(void **)
 {
-    (void)state;
     char text[8192];
     assert_int_equal(truncate(path, 0), 0);
     log_debug("not shown");
@@ -76,9 +72,8 @@ static void test_threshold_and_levels(void **state)
     assert_non_null(strstr(text, "\nE"));
 }
 
-static void test_quoted_bytes_cannot_make_lines(void **state)
+static void test_quoted_bytes_cannot_make_lines(void **)
 {
-    (void)state;
     char text[8192];
     assert_int_equal(truncate(path, 0), 0);
     log_info("got '%s'", "a\nE0101 forged\r\x1b[2J\x7f\tend");
@@ -88,9 +83,8 @@ static void test_quoted_bytes_cannot_make_lines(void **state)
     assert_non_null(strstr(text, "got 'a?E0101 forged??[2J?\tend'"));
 }
 
-static void test_long_line_is_cut(void **state)
+static void test_long_line_is_cut(void **)
 {
-    (void)state;
     static char big[20000], text[16384];
     memset(big, 'b', sizeof big - 1);
     assert_int_equal(truncate(path, 0), 0);
@@ -102,9 +96,8 @@ static void test_long_line_is_cut(void **state)
     assert_non_null(strstr(text, "next\n"));
 }
 
-static void test_reopen(void **state)
+static void test_reopen(void **)
 {
-    (void)state;
     char text[8192];
     assert_int_equal(rename(path, moved), 0);
     log_info("into the old");
@@ -126,9 +119,8 @@ static uint64_t fake_mono(void *arg)
     return *(uint64_t *)arg * 1000000u;
 }
 
-static void test_gate(void **state)
+static void test_gate(void **)
 {
-    (void)state;
     uint64_t now_ms = 5, swallowed = 99;
     struct clock_ops fake = {.mono_ns = fake_mono, .arg = &now_ms};
     struct log_gate gate = {0};

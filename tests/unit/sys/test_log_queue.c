@@ -75,11 +75,10 @@ static void expect(uint64_t want_written, uint64_t want_dropped, uint64_t want_r
     assert_int_equal(got[3], 0);
 }
 
-static void a_log_that_hangs_stops_no_caller(void **state)
+static void a_log_that_hangs_stops_no_caller(void **)
 {
     unsigned number = 0;
 
-    (void)state;
     assert_false(put(number));
     assert_int_equal(log_queue_start((struct log_queue_ops){write_line, report_dropped, reopen}), 0);
     set_hangs(true);

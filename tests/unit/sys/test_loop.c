@@ -47,9 +47,8 @@ static void *send_numbers(void *arg)
     return NULL;
 }
 
-static void test_posts_of_threads_keep_their_order(void **state)
+static void test_posts_of_threads_keep_their_order(void **)
 {
-    (void)state;
     pthread_t t[SENDERS];
     assert_int_equal(loop_new("test", &loop), 0);
     for (int i = 0; i < SENDERS; i++) {
@@ -72,15 +71,13 @@ static void run_self(struct loop_msg *msg)
     self_posts++;
     loop_post(loop, msg);
 }
-static void on_timer_stop(void *arg)
+static void on_timer_stop(void *)
 {
-    (void)arg;
     loop_stop(loop);
 }
 
-static void test_self_posts_do_not_starve_timers(void **state)
+static void test_self_posts_do_not_starve_timers(void **)
 {
-    (void)state;
     struct loop_timer t;
     assert_int_equal(loop_new("test", &loop), 0);
     loop_timer_init(&t, loop, on_timer_stop, NULL);
@@ -101,9 +98,8 @@ static void on_fire(void *arg)
         loop_stop(loop);
 }
 
-static void test_timers(void **state)
+static void test_timers(void **)
 {
-    (void)state;
     struct loop_timer a, b, c, never = {0};
     assert_int_equal(loop_new("test", &loop), 0);
     loop_timer_init(&a, loop, on_fire, (void *)1);
@@ -142,9 +138,8 @@ static void on_hook(void *arg)
     else
         loop_post(loop, &quiet_msg);
 }
-static void run_quiet(struct loop_msg *msg)
+static void run_quiet(struct loop_msg *)
 {
-    (void)msg;
     in_callback = true;
     uint64_t a = loop_now_ms(loop), b = loop_now_ms(loop);
     assert_int_equal(a, b);
@@ -152,9 +147,8 @@ static void run_quiet(struct loop_msg *msg)
     in_callback = false;
 }
 
-static void test_hooks_run_between_callbacks(void **state)
+static void test_hooks_run_between_callbacks(void **)
 {
-    (void)state;
     assert_int_equal(loop_new("test", &loop), 0);
     assert_int_equal(loop_on_step(loop, on_hook, &hook_calls), 0);
     quiet_msg.run = run_quiet;
@@ -169,9 +163,8 @@ static void test_hooks_run_between_callbacks(void **state)
 
 static int ran;
 static bool signals_blocked, own_faults_open;
-static void run_count(struct loop_msg *msg)
+static void run_count(struct loop_msg *)
 {
-    (void)msg;
     sigset_t now;
     pthread_sigmask(SIG_SETMASK, NULL, &now);
     signals_blocked = sigismember(&now, SIGTERM) && sigismember(&now, SIGUSR1);
@@ -179,9 +172,8 @@ static void run_count(struct loop_msg *msg)
     ran++;
 }
 
-static void test_own_thread_and_stop(void **state)
+static void test_own_thread_and_stop(void **)
 {
-    (void)state;
     struct loop_msg m[3] = {{.run = run_count}, {.run = run_count}, {.run = run_count}};
     assert_int_equal(loop_new("test", &loop), 0);
     loop_set_index(loop, 4);
@@ -202,9 +194,8 @@ static void test_own_thread_and_stop(void **state)
     loop_free(loop);
 }
 
-static void test_scratch(void **state)
+static void test_scratch(void **)
 {
-    (void)state;
     assert_int_equal(loop_new("test", &loop), 0);
     char *p = loop_scratch(loop);
     assert_int_equal((uintptr_t)p % 4096, 0);
@@ -217,24 +208,21 @@ static void test_scratch(void **state)
 static struct loop_timer expedited;
 static int expedited_runs;
 
-static void expedite(struct loop_msg *msg)
+static void expedite(struct loop_msg *)
 {
-    (void)msg;
     loop_timer_set(&expedited, 0);
     loop_timer_expedite(&expedited);
 }
 
-static void on_expedited(void *arg)
+static void on_expedited(void *)
 {
-    (void)arg;
     expedited_runs++;
     if (expedited_runs < 10)
         expedite(NULL);
 }
 
-static void test_an_expedited_timer_runs_once_in_the_same_step(void **state)
+static void test_an_expedited_timer_runs_once_in_the_same_step(void **)
 {
-    (void)state;
     struct loop_msg msg = {.run = expedite};
     assert_int_equal(loop_new("test", &loop), 0);
     loop_timer_init(&expedited, loop, on_expedited, NULL);

@@ -10,9 +10,8 @@
 #include "net/sys/rand.h"
 #include "net/cluster/uuid.h"
 
-static void test_every_size_is_filled(void **state)
+static void test_every_size_is_filled(void **)
 {
-    (void)state;
     static const size_t sizes[] = {1, 4, 7, 8, 63, 255, 256, 257, 512, 513, 5000};
     for (size_t s = 0; s < sizeof sizes / sizeof sizes[0]; s++) {
         /* Each byte must become non-zero in one of 200 tries: the odds against are 256^-200. */
@@ -29,9 +28,8 @@ static void test_every_size_is_filled(void **state)
     }
 }
 
-static void test_no_repeats(void **state)
+static void test_no_repeats(void **)
 {
-    (void)state;
     uint64_t got[300];
     for (int i = 0; i < 300; i++) {
         got[i] = rand_u64();
@@ -40,9 +38,8 @@ static void test_no_repeats(void **state)
     }
 }
 
-static void test_below(void **state)
+static void test_below(void **)
 {
-    (void)state;
     uint32_t counts[7] = {0};
     for (int i = 0; i < 7000; i++) {
         uint32_t v = rand_below(7);
@@ -56,12 +53,11 @@ static void test_below(void **state)
         assert_true(rand_below(0x80000001u) <= 0x80000000u);
 }
 
-static void test_uuids(void **state)
+static void test_uuids(void **)
 {
     static const char *const others[] = {"", "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c9", "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c900",
                                          "0b6c1d8e-5f0a-4c39-9d27-3e1f6a7b8c9\"", "0b6c1d8e/5f0a-4c39-9d27-3e1f6a7b8c90"};
     char a[UUID_BYTES + 1], b[UUID_BYTES + 1];
-    (void)state;
     uuid_new(a);
     uuid_new(b);
     assert_string_not_equal(a, b);
@@ -71,9 +67,8 @@ static void test_uuids(void **state)
         assert_false(uuid_is_text(bytes_str(others[i])));
 }
 
-static void test_seed_repeats(void **state)
+static void test_seed_repeats(void **)
 {
-    (void)state;
     unsigned char a[100], b[100];
     rand_seed_for_tests(42);
     rand_bytes(a, sizeof a);

@@ -19,18 +19,14 @@ static struct sockaddr_storage at;
 static struct sock dialed, accepted;
 static int listening, recv_calls, send_calls;
 
-static void on_recv(evutil_socket_t fd, short what, void *arg)
+static void on_recv(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     assert_ptr_equal(arg, loop);
     recv_calls++;
 }
 
-static void on_send(evutil_socket_t fd, short what, void *arg)
+static void on_send(evutil_socket_t, short, void *arg)
 {
-    (void)fd;
-    (void)what;
     assert_ptr_equal(arg, loop);
     send_calls++;
 }
@@ -46,11 +42,10 @@ static int dial(void)
     return sock_connect((struct sockaddr *)&at, sizeof(struct sockaddr_in));
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     struct sockaddr_storage peer, own;
-    (void)state;
     recv_calls = send_calls = 0;
     assert_int_equal(loop_new("sock", &loop), 0);
     listening = sock_listen((struct sockaddr *)&any, sizeof any, 8);
@@ -64,9 +59,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     sock_set_ops(NULL);
     sock_close(&dialed, false);
     sock_close(&accepted, false);
@@ -76,12 +70,11 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_bytes(void **state)
+static void test_bytes(void **)
 {
     char got[16];
     char text[] = "two pieces";
     struct iovec iov[] = {{text, 4}, {text + 4, 6}};
-    (void)state;
     assert_int_equal(sock_recv(&accepted, got, sizeof got), -1);
     assert_int_equal(errno, EAGAIN);
     assert_int_equal(sock_peek(&accepted), -1);
@@ -98,10 +91,9 @@ static void test_bytes(void **state)
     assert_memory_equal(got, "two piecestwo ", 14);
 }
 
-static void test_ends(void **state)
+static void test_ends(void **)
 {
     char byte;
-    (void)state;
     assert_int_equal(sock_send(&dialed, "x", 1), 1);
     assert_int_equal(sock_end_sending(&dialed), 0);
     wait_for(accepted.fd, POLLRDHUP);
@@ -117,10 +109,9 @@ static void test_ends(void **state)
     assert_int_equal(sock_send(&dialed, "x", 1), -1); /* and no signal */
 }
 
-static void test_refused(void **state)
+static void test_refused(void **)
 {
     struct sock s;
-    (void)state;
     sock_drop(listening);
     listening = dial();
     if (listening != -1) {
@@ -145,22 +136,17 @@ static ssize_t recv_interrupted(int fd, void *buf, size_t n, int flags)
     return recv(fd, buf, n, flags);
 }
 
-static ssize_t no_sendfile(int fd, int file, off_t *pos, size_t n)
+static ssize_t no_sendfile(int, int, off_t *, size_t)
 {
-    (void)fd;
-    (void)file;
-    (void)pos;
-    (void)n;
     sendfiles++;
     errno = EINVAL;
     return -1;
 }
 
-static void test_interrupted(void **state)
+static void test_interrupted(void **)
 {
     static const struct sock_ops ops = {.recv = recv_interrupted, .close = close};
     char byte;
-    (void)state;
     assert_int_equal(sock_send(&dialed, "x", 1), 1);
     wait_for(accepted.fd, POLLIN);
     sock_set_ops(&ops);
@@ -205,16 +191,14 @@ static void send_whole_file(void)
     fclose(f);
 }
 
-static void test_file(void **state)
+static void test_file(void **)
 {
-    (void)state;
     send_whole_file();
 }
 
-static void test_file_without_sendfile(void **state)
+static void test_file_without_sendfile(void **)
 {
     static const struct sock_ops ops = {.recv = recv, .send = send, .sendfile = no_sendfile, .close = close};
-    (void)state;
     sendfiles = 0;
     sock_set_ops(&ops);
     send_whole_file();
@@ -229,9 +213,8 @@ static void turn(int times)
         event_base_loop(loop_base(loop), EVLOOP_ONCE | EVLOOP_NONBLOCK);
 }
 
-static void test_waits(void **state)
+static void test_waits(void **)
 {
-    (void)state;
     assert_int_equal(sock_send(&dialed, "x", 1), 1);
     wait_for(accepted.fd, POLLIN);
     turn(2);

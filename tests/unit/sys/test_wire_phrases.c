@@ -13,9 +13,8 @@
 #include "net/health/s3_summary.h"
 #include "net/wire_phrases.h"
 
-static void the_phrases_are_those_of_release_0_4_0(void **state)
+static void the_phrases_are_those_of_release_0_4_0(void **)
 {
-    (void)state;
     assert_string_equal(WIRE_NOT_A_FILE_ID, "not a file id");
     assert_string_equal(WIRE_HTTP_DISABLED, "runs with -disableHttp");
     assert_string_equal(WIRE_NOT_FOUND, "not found");
@@ -30,9 +29,8 @@ static void the_phrases_are_those_of_release_0_4_0(void **state)
     assert_string_equal(dfs_err_text(DFS_EBUSY), "busy");
 }
 
-static void a_volume_that_may_exist_is_never_denied(void **state)
+static void a_volume_that_may_exist_is_never_denied(void **)
 {
-    (void)state;
     assert_non_null(strstr(LOOKUP_STARTING, WIRE_UNAVAILABLE));
     assert_non_null(strstr(LOOKUP_STARTING, WIRE_TRY_AGAIN));
     assert_non_null(strstr(LOOKUP_AWAY, WIRE_UNAVAILABLE));

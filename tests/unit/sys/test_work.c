@@ -31,9 +31,8 @@ struct item {
     atomic_bool done;
 };
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     open_gate = false;
     running = ran = 0;
     return 0;
@@ -93,9 +92,8 @@ static void submit(struct work_pool *pool, struct item *i, void (*run)(struct wo
     work_submit(pool, &i->work);
 }
 
-static void items_run_in_order(void **state)
+static void items_run_in_order(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct item first, item[50];
     assert_int_equal(work_pool_new("test", 1, &pool), 0);
@@ -111,9 +109,8 @@ static void items_run_in_order(void **state)
 }
 
 /* However much normal work is stuck, privileged work gets its threads; and no thread idles while there is work for it. */
-static void a_share_is_kept_for_privileged_items(void **state)
+static void a_share_is_kept_for_privileged_items(void **)
 {
-    (void)state;
     static const struct {
         uint32_t threads, normal;
     } sizes[] = {{2, 1}, {4, 3}, {8, 6}};
@@ -136,9 +133,8 @@ static void a_share_is_kept_for_privileged_items(void **state)
     }
 }
 
-static void a_growing_pool_starts_threads_up_to_its_limit(void **state)
+static void a_growing_pool_starts_threads_up_to_its_limit(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct item item[20];
     assert_int_equal(work_pool_new_growing("test", 12, &pool), 0);
@@ -152,9 +148,8 @@ static void a_growing_pool_starts_threads_up_to_its_limit(void **state)
     assert_int_equal(ran_now(), 20);
 }
 
-static void an_elastic_pool_serves_an_item_that_comes_after_blocked_ones(void **state)
+static void an_elastic_pool_serves_an_item_that_comes_after_blocked_ones(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct item item[5];
     assert_int_equal(work_pool_new_elastic("test", 1, 4, &pool), 0);
@@ -170,9 +165,8 @@ static void an_elastic_pool_serves_an_item_that_comes_after_blocked_ones(void **
     assert_int_equal(ran_now(), 5);
 }
 
-static void privileged_items_use_every_thread(void **state)
+static void privileged_items_use_every_thread(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct item item[8];
     assert_int_equal(work_pool_new("test", 4, &pool), 0);
@@ -185,9 +179,8 @@ static void privileged_items_use_every_thread(void **state)
 }
 
 /* One thread has no share to keep, so both kinds take turns. */
-static void kinds_take_turns_on_one_thread(void **state)
+static void kinds_take_turns_on_one_thread(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct item first, normal[10], privileged[10];
     assert_int_equal(work_pool_new("test", 1, &pool), 0);
@@ -212,9 +205,8 @@ static void on_done(struct work *w)
     atomic_store(&i->done, true);
 }
 
-static void results_come_to_the_asking_loop(void **state)
+static void results_come_to_the_asking_loop(void **)
 {
-    (void)state;
     struct work_pool *pool;
     struct loop *loop;
     struct item item[100];
@@ -245,9 +237,8 @@ static void run_and_give_back(struct work *w)
     free(w);
 }
 
-static void items_without_done_may_free_themselves(void **state)
+static void items_without_done_may_free_themselves(void **)
 {
-    (void)state;
     struct work_pool *pool;
     assert_int_equal(work_pool_new("test", 2, &pool), 0);
     for (int i = 0; i < 1000; i++) {
@@ -272,9 +263,8 @@ static void run_chain(struct work *w)
 }
 
 /* An item that brings itself again while the pool is being freed. */
-static void freeing_runs_what_items_bring(void **state)
+static void freeing_runs_what_items_bring(void **)
 {
-    (void)state;
     struct item item;
     assert_int_equal(work_pool_new("test", 4, &chain_pool), 0);
     submit(chain_pool, &item, run_chain, false);
@@ -291,9 +281,8 @@ static void *submitter(void *arg)
     return NULL;
 }
 
-static void any_thread_may_submit(void **state)
+static void any_thread_may_submit(void **)
 {
-    (void)state;
     pthread_t thread[4];
     struct item *item = calloc(4 * 500, sizeof *item);
     assert_int_equal(work_pool_new("test", 3, &chain_pool), 0);
@@ -310,14 +299,13 @@ static void any_thread_may_submit(void **state)
 /* The sanitizers need address space without bounds. */
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 /* More stacks than there may be memory for. */
-static void a_thread_that_cannot_be_had_is_named(void **state)
+static void a_thread_that_cannot_be_had_is_named(void **)
 {
     struct work_pool *pool = NULL;
     struct rlimit before, now;
     unsigned long pages = 0;
     FILE *f = fopen("/proc/self/statm", "r");
 
-    (void)state;
     assert_non_null(f);
     assert_int_equal(fscanf(f, "%lu", &pages), 1);
     fclose(f);

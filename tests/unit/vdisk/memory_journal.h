@@ -392,18 +392,16 @@ static bool complete_operation(uint32_t i)
 static struct loop_msg *posted[32];
 static uint32_t posted_count;
 
-void loop_post(struct loop *loop, struct loop_msg *msg)
+void loop_post(struct loop *, struct loop_msg *msg)
 {
-    (void)loop;
     CHECK(posted_count < ARRAY_LEN(posted));
     posted[posted_count++] = msg;
 }
 
 static uint64_t now_ms;
 
-uint64_t loop_now_ms(const struct loop *loop)
+uint64_t loop_now_ms(const struct loop *)
 {
-    (void)loop;
     return now_ms;
 }
 
@@ -419,9 +417,8 @@ void loop_timer_init(struct loop_timer *t, struct loop *loop, void (*fn)(void *a
     timers[i] = t;
 }
 
-void loop_timer_set(struct loop_timer *t, uint64_t ms)
+void loop_timer_set(struct loop_timer *t, uint64_t)
 {
-    (void)ms;
     t->armed = true;
 }
 
@@ -550,9 +547,8 @@ static void stop_journal(struct journal *j, int rc)
     j->state = ENDING;
 }
 
-void journal_loaded(struct journal *j, int rc, const char *error)
+void journal_loaded(struct journal *j, int rc, const char *)
 {
-    (void)error;
     if (rc != 0)
         stop_journal(j, rc);
     else if (j->state == LOADING)
@@ -606,9 +602,8 @@ uint64_t journal_room_bytes(const struct journal *j)
     return journal_is_full(j) ? 0 : store.room_bytes != 0 ? store.room_bytes : UINT64_MAX;
 }
 
-bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited)
+bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool)
 {
-    (void)is_inherited;
     return journal_room_bytes(j) > live_bytes;
 }
 
@@ -629,15 +624,13 @@ struct space_state journal_space_state(const struct journal *j)
     return (struct space_state){.room_bytes = journal_room_bytes(j)};
 }
 
-struct space_state journal_earlier_space(const struct journal *j)
+struct space_state journal_earlier_space(const struct journal *)
 {
-    (void)j;
     return (struct space_state){.room_bytes = store.earlier_through != 0 ? 0 : UINT64_MAX};
 }
 
-uint64_t journal_earlier_through(const struct journal *j)
+uint64_t journal_earlier_through(const struct journal *)
 {
-    (void)j;
     return store.earlier_through;
 }
 
@@ -698,9 +691,8 @@ void journal_want_checkpoint(struct journal *j)
     j->wants_checkpoint = true;
 }
 
-void journal_expect_blobs(struct journal *j, uint64_t bytes)
+void journal_expect_blobs(struct journal *j, uint64_t)
 {
-    (void)bytes;
     CHECK(j->checkpoint_state == WRITING);
 }
 

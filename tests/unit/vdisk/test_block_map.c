@@ -70,19 +70,17 @@ static void change_at_random(uint32_t page_bits)
     assert_int_equal(block_map_lookup(&m, 0, ALL_BLOCKS).count, ALL_BLOCKS);
 }
 
-static void it_agrees_with_an_array(void **state)
+static void it_agrees_with_an_array(void **)
 {
-    (void)state;
     for (uint32_t page_bits = 1; page_bits <= 8; page_bits *= 2)
         change_at_random(page_bits);
 }
 
-static void scattered_blocks_take_little_memory(void **state)
+static void scattered_blocks_take_little_memory(void **)
 {
     const uint64_t blocks = 65536;
     struct block_map m;
 
-    (void)state;
     block_map_init(&m, 8);
     for (uint64_t i = 0; i < blocks; i++)
         assign(&m, random_below(UINT64_C(1) << 30), 1, 2 + 2 * i);
@@ -90,11 +88,10 @@ static void scattered_blocks_take_little_memory(void **state)
     release(&m);
 }
 
-static void pages_shrink_and_merge(void **state)
+static void pages_shrink_and_merge(void **)
 {
     struct block_map m;
 
-    (void)state;
     block_map_init(&m, 8);
     for (uint64_t block = 0; block < 256; block++)
         assign(&m, block, 1, 1000 + block);

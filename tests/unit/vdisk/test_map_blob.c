@@ -39,7 +39,7 @@ static struct map_blob_reader open_blob(struct map_extent last)
     return r;
 }
 
-static void skipping_stops_at_what_may_matter(void **state)
+static void skipping_stops_at_what_may_matter(void **)
 {
     struct map_extent stops[] = {
         first_use,
@@ -48,7 +48,6 @@ static void skipping_stops_at_what_may_matter(void **state)
         {.block = END_BLOCK - SEGMENT_BLOCKS_MAX + 1, .count = SEGMENT_BLOCKS_MAX, .segment = 1},
     };
 
-    (void)state;
     stops[0].segment = 2;
     for (size_t i = 0; i < ARRAY_LEN(stops); i++) {
         struct map_blob_reader r = open_blob(stops[i]);
@@ -60,11 +59,10 @@ static void skipping_stops_at_what_may_matter(void **state)
     }
 }
 
-static void skipping_ends_with_its_limit_or_the_blob(void **state)
+static void skipping_ends_with_its_limit_or_the_blob(void **)
 {
     struct map_blob_reader r = open_blob((struct map_extent){.block = 2000, .count = 1, .segment = 1});
 
-    (void)state;
     assert_int_equal(map_blob_skip(&r, FIRST_BLOCK, END_BLOCK, 3), 3);
     assert_int_equal(map_blob_skip(&r, FIRST_BLOCK, END_BLOCK, UINT32_MAX), PLAIN_COUNT + 1 - 3);
     assert_int_equal(r.rest.n, 0);

@@ -216,12 +216,11 @@ static void run_history(uint64_t seed, bool is_on_demand)
     finish();
 }
 
-static void random_histories(void **state)
+static void random_histories(void **)
 {
     const char *first = getenv("SEED"), *count = getenv("SEEDS");
     uint64_t seed = first != NULL ? strtoull(first, NULL, 10) : 1;
 
-    (void)state;
     for (uint64_t left = count != NULL ? strtoull(count, NULL, 10) : first != NULL ? 1 : 4; left > 0; left--) {
         run_history(seed, false);
         run_history(seed++, true);
@@ -230,11 +229,10 @@ static void random_histories(void **state)
 
 /* ---- single properties ---- */
 
-static void writes_that_wait_share_a_record(void **state)
+static void writes_that_wait_share_a_record(void **)
 {
     struct disk *d = begin(1, 4 * MIB, 0, 4 * MIB);
 
-    (void)state;
     for (uint64_t i = 0; i < 32; i++)
         write_at(d, i * 7 * BLOCK, BLOCK);
     drain(d);
@@ -256,12 +254,11 @@ static void writes_that_wait_share_a_record(void **state)
     finish();
 }
 
-static void a_corrupt_block_fails_only_its_requests(void **state)
+static void a_corrupt_block_fails_only_its_requests(void **)
 {
     struct disk *d;
     uint64_t bytes;
 
-    (void)state;
     cache = zeroed(sizeof *cache);
     d = begin(2, 4 * MIB, 0, 4 * MIB);
     write_at(d, 0, 2 * MIB);
@@ -317,14 +314,13 @@ static void a_corrupt_block_fails_only_its_requests(void **state)
     finish();
 }
 
-static void a_full_store_stalls_only_writes(void **state)
+static void a_full_store_stalls_only_writes(void **)
 {
     struct disk *d = begin(3, 4 * MIB, 0, 4 * MIB);
     int write_rc, trim_rc, read_rc;
     char expected[BLOCK] = {0};
     uint64_t bytes;
 
-    (void)state;
     write_at(d, 0, 4 * MIB);
     checkpoint(d);
 
@@ -353,12 +349,11 @@ static void a_full_store_stalls_only_writes(void **state)
     finish();
 }
 
-static void a_cancelled_write_without_a_record_has_no_effect(void **state)
+static void a_cancelled_write_without_a_record_has_no_effect(void **)
 {
     struct disk *d = begin(4, MIB, 0, MIB);
     int rc;
 
-    (void)state;
     vdisk_cancel(d->vdisk, &submit(d, VDISK_WRITE, 0, BLOCK, false, &rc)->r);
     store_settle();
     assert_int_equal(rc, DFS_ECANCELLED);
@@ -375,12 +370,11 @@ static void overwrite_at_random(struct disk *d, uint64_t blocks)
     }
 }
 
-static void the_cleaner_bounds_the_space(void **state)
+static void the_cleaner_bounds_the_space(void **)
 {
     struct disk *d = begin(5, 8 * MIB, 0, 8 * MIB);
     uint64_t bytes;
 
-    (void)state;
     write_at(d, 0, 8 * MIB);
     overwrite_at_random(d, 8192);
     store_needles(NULL, &bytes);
@@ -440,11 +434,10 @@ static struct disk *begin_with_waste(uint64_t seed, bool has_snapshot)
     return d;
 }
 
-static void the_cleaner_follows_the_free_space(void **state)
+static void the_cleaner_follows_the_free_space(void **)
 {
     struct disk *d = begin_with_waste(20, false);
 
-    (void)state;
     store.room_bytes = MIB;
     let_time_pass(3);
     assert_in_range(report_of(d).usage.stored_bytes, 36 * MIB, 39 * MIB + MIB / 2);
@@ -457,11 +450,10 @@ static void the_cleaner_follows_the_free_space(void **state)
     finish();
 }
 
-static void a_full_earlier_collection_counts_only_with_segments_there(void **state)
+static void a_full_earlier_collection_counts_only_with_segments_there(void **)
 {
     struct disk *d = begin_with_waste(20, false);
 
-    (void)state;
     store.earlier_through = 1;
     let_time_pass(5);
     assert_true(report_of(d).usage.stored_bytes > 40 * MIB);
@@ -473,11 +465,10 @@ static void a_full_earlier_collection_counts_only_with_segments_there(void **sta
     finish();
 }
 
-static void cleaning_in_a_full_store_frees_more_than_it_takes(void **state)
+static void cleaning_in_a_full_store_frees_more_than_it_takes(void **)
 {
     struct disk *d = begin_with_waste(21, false);
 
-    (void)state;
     store.is_full = true;
     for (uint32_t blobs = 0; blobs < 6; blobs++) {
         uint64_t before = report_of(d).usage.stored_bytes;
@@ -492,12 +483,11 @@ static void cleaning_in_a_full_store_frees_more_than_it_takes(void **state)
     finish();
 }
 
-static void a_reserve_without_room_is_tried_ever_more_rarely(void **state)
+static void a_reserve_without_room_is_tried_ever_more_rarely(void **)
 {
     struct disk *d = begin_with_waste(23, false);
     uint64_t before = d->journal->checkpoint;
 
-    (void)state;
     store.is_full = true;
     store.reserve_blobs = 0;
     let_time_pass(40);
@@ -509,12 +499,11 @@ static void a_reserve_without_room_is_tried_ever_more_rarely(void **state)
     finish();
 }
 
-static void a_full_store_does_not_clean_what_a_snapshot_keeps(void **state)
+static void a_full_store_does_not_clean_what_a_snapshot_keeps(void **)
 {
     struct disk *d = begin_with_waste(22, true);
     uint64_t before = store.blob_bytes;
 
-    (void)state;
     store.is_full = true;
     store.reserve_blobs = UINT32_MAX;
     let_time_pass(5);
@@ -526,12 +515,11 @@ static void a_full_store_does_not_clean_what_a_snapshot_keeps(void **state)
     finish();
 }
 
-static void small_segments_are_merged(void **state)
+static void small_segments_are_merged(void **)
 {
     struct disk *d = begin(6, 4 * MIB, 0, 4 * MIB);
     uint64_t bytes;
 
-    (void)state;
     for (uint64_t i = 0; i < 200; i++) {
         write_at(d, i * 3 * BLOCK, BLOCK);
         checkpoint(d);
@@ -553,13 +541,12 @@ static uint32_t blob_count(const struct disk *d)
 }
 
 /* The map is three slices long.  A clone reads it from inherited blobs until its own slices have gone round. */
-static void slices_replace_old_blobs(void **state)
+static void slices_replace_old_blobs(void **)
 {
     struct disk *d = begin(7, VDISK_SIZE_MAX, 0, 72 * MIB);
     uint64_t blocks = region / BLOCK;
     uint32_t most = 0;
 
-    (void)state;
     for (uint64_t parity = 0; parity < 2; parity++) {
         for (uint64_t block = parity; block < blocks; block += 2)
             write_at(d, block * BLOCK, BLOCK);
@@ -609,13 +596,12 @@ static struct disk *begin_fragmented(uint64_t seed)
     return d;
 }
 
-static void a_read_loads_only_its_slice(void **state)
+static void a_read_loads_only_its_slice(void **)
 {
     struct disk *d = begin_fragmented(30);
     uint32_t blobs = blob_count(d);
     struct journal_usage stored = d->journal->usage;
 
-    (void)state;
     assert_true(blobs > 16);
     for (uint64_t at = 0; at < region; at += MIB / 4) {
         store.reads = 0;
@@ -643,12 +629,11 @@ static void a_read_loads_only_its_slice(void **state)
     finish();
 }
 
-static void a_slow_first_read_delays_the_whole_map(void **state)
+static void a_slow_first_read_delays_the_whole_map(void **)
 {
     struct disk *d = begin_fragmented(33);
     int rc;
 
-    (void)state;
     open_disk(d);
     store.stalls_reads = true;
     submit(d, VDISK_READ, 0, BLOCK, false, &rc);
@@ -663,7 +648,7 @@ static void a_slow_first_read_delays_the_whole_map(void **state)
     finish();
 }
 
-static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **state)
+static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **)
 {
     struct disk *d = begin_fragmented(31);
     uint64_t checkpoint_before = d->journal->checkpoint;
@@ -672,7 +657,6 @@ static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **state)
     int partial_rc;
     int sync_rc;
 
-    (void)state;
     open_disk(d);
     assert_int_equal(run(d, VDISK_READ, 0, BLOCK), 0);
     store.stalls_reads = true;
@@ -704,13 +688,12 @@ static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **state)
     finish();
 }
 
-static void a_lost_blob_closes_a_disk_that_has_opened_early(void **state)
+static void a_lost_blob_closes_a_disk_that_has_opened_early(void **)
 {
     struct disk *d = begin_fragmented(32);
     struct needle *newest = &store.needles[store.needle_count - 1];
     uint64_t checkpoint_before = d->journal->checkpoint;
 
-    (void)state;
     newest->is_lost = true;
     open_disk(d);
 
@@ -743,13 +726,12 @@ static uint64_t heap_bytes(void)
     return info.uordblks + info.hblkhd;
 }
 
-static void a_large_thin_disk_is_cheap(void **state)
+static void a_large_thin_disk_is_cheap(void **)
 {
     struct disk *d = begin(8, VDISK_SIZE_MAX, VDISK_SIZE_MAX - MIB, MIB);
     uint64_t before, started, bytes;
     bool is_mapped;
 
-    (void)state;
     assert_int_equal(vdisk_extent(d->vdisk, 0, VDISK_SIZE_MAX, &is_mapped), VDISK_SIZE_MAX);
     assert_false(is_mapped);
     for (uint64_t i = 0; i < 16; i++)
@@ -771,13 +753,12 @@ static void a_large_thin_disk_is_cheap(void **state)
     finish();
 }
 
-static void writes_wait_when_memory_is_used_up(void **state)
+static void writes_wait_when_memory_is_used_up(void **)
 {
     struct disk *d = begin(9, MIB, 0, MIB);
     uint64_t written = 0;
     int rc = 0;
 
-    (void)state;
     store.stalls_blobs = true;
     for (; rc == 0; written += 32 * BLOCK) {
         assert_true(written < 100 * MIB);
@@ -807,11 +788,10 @@ static uint64_t large_records_for(struct disk *d, uint32_t count, uint64_t lengt
     return store.large_appends - before;
 }
 
-static void on_ssds_a_guest_that_commits_gets_small_records(void **state)
+static void on_ssds_a_guest_that_commits_gets_small_records(void **)
 {
     struct disk *d = begin(1, 32 * MIB, 0, 32 * MIB);
 
-    (void)state;
     store.is_on_ssd = true;
     assert_int_equal(large_records_for(d, 2, MIB, MIB), 2); /* a sequential writer, whatever its requests */
     assert_int_equal(large_records_for(d, 32, 8 * BLOCK, 8 * BLOCK), 1);
@@ -833,12 +813,11 @@ static void on_ssds_a_guest_that_commits_gets_small_records(void **state)
     finish();
 }
 
-static void writes_that_outrun_the_checkpoint_leave_the_ssds(void **state)
+static void writes_that_outrun_the_checkpoint_leave_the_ssds(void **)
 {
     struct disk *d = begin(1, 128 * MIB, 0, MIB);
     uint64_t written = 0;
 
-    (void)state;
     store.is_on_ssd = store.stalls_blobs = true;
     for (; store.large_appends == 0; written += MIB) {
         submit(d, VDISK_WRITE, 127 * MIB, BLOCK, false, NULL);
@@ -850,11 +829,10 @@ static void writes_that_outrun_the_checkpoint_leave_the_ssds(void **state)
     finish();
 }
 
-static void spread_records_share_the_writes(void **state)
+static void spread_records_share_the_writes(void **)
 {
     struct disk *d = begin(1, 32 * MIB, 0, 32 * MIB);
 
-    (void)state;
     store.is_on_ssd = true;
     store.spread_records = 8;
     large_records_for(d, 32, BLOCK, 2 * BLOCK);

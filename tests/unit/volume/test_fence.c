@@ -44,17 +44,15 @@ static void restart(const char *mark)
     open_fence();
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("fence");
     open_fence();
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     close_fence();
     tmpdir_free(dir);
     return 0;
@@ -71,9 +69,8 @@ static bool admits(const char *text)
     return rc == 0;
 }
 
-static void test_a_call_binds_no_stranger(void **state)
+static void test_a_call_binds_no_stranger(void **)
 {
-    (void)state;
     assert_true(admits(OTHER " 9"));
     assert_false(admits(OTHER " 8"));
     assert_true(admits(OURS " 2"));
@@ -88,12 +85,11 @@ static void test_a_call_binds_no_stranger(void **state)
     assert_true(admits(OURS " 2"));
 }
 
-static void test_marks_without_a_term(void **state)
+static void test_marks_without_a_term(void **)
 {
     static const char *const marks[] = {OURS " 7\n", OURS " 7 x\n", OURS " 7 -1\n", OURS " 7 99999999999999999999999\n"};
     struct cluster_mark kept;
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(marks); i++) {
         restart(marks[i]);
         assert_false(admits(OTHER " 3"));
@@ -105,9 +101,8 @@ static void test_marks_without_a_term(void **state)
     }
 }
 
-static void test_changes_over_and_never_back(void **state)
+static void test_changes_over_and_never_back(void **)
 {
-    (void)state;
     restart(OURS " 7 50\n");
     assert_true(admits(RECOVERED " 2"));
     fence_join(fence, OURS, 8, 0);
@@ -119,14 +114,13 @@ static void test_changes_over_and_never_back(void **state)
     assert_false(admits(RECOVERED " 1"));
 }
 
-static void test_texts_of_fencing_tokens(void **state)
+static void test_texts_of_fencing_tokens(void **)
 {
     static const char *const bad[] = {"", OURS, OURS " ", OURS "  1", OURS " -1", OURS " 1x", OURS "11", "x" OURS " 1",
                                       OURS " 1152921504606846977", OURS " 18446744073709551617"};
     struct fencing_token m = {OURS, FENCING_TOKEN_TERM_MAX}, back;
     char text[FENCING_TOKEN_TEXT_MAX];
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
         assert_int_equal(fencing_token_parse(bytes_str(bad[i]), &back), DFS_EINVAL);
     fencing_token_format(&m, text);

@@ -20,9 +20,8 @@
 static struct loop *loops[LOOPS];
 static struct fid_turns *turns;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     assert_int_equal(fid_turns_new(&turns), 0);
     for (unsigned i = 0; i < LOOPS; i++) {
         assert_int_equal(loop_new("turns", &loops[i]), 0);
@@ -31,9 +30,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < LOOPS; i++) {
         loop_stop(loops[i]);
         loop_join(loops[i]);
@@ -68,11 +66,10 @@ static void wait_for_count(unsigned n)
     assert_int_equal(atomic_load(&came_count), n);
 }
 
-static void turns_come_in_order(void **state)
+static void turns_come_in_order(void **)
 {
     struct named a[4];
 
-    (void)state;
     atomic_store(&came_count, 0);
     for (unsigned i = 0; i < 4; i++)
         a[i] = (struct named){.turn = {.loop = loops[0], .volume_id = 3, .key = 9, .run = on_named}, .name = i};
@@ -131,11 +128,10 @@ static void on_ask(struct loop_msg *msg)
         go(a);
 }
 
-static void one_at_a_time_from_all_loops(void **state)
+static void one_at_a_time_from_all_loops(void **)
 {
     struct asker *all = calloc(ASKERS, sizeof *all);
 
-    (void)state;
     for (unsigned i = 0; i < ASKERS; i++) {
         struct loop *loop = loops[i % LOOPS];
         all[i].turn = (struct fid_turn){.loop = loop, .volume_id = 1, .key = rand_mix64(i) % NEEDLES, .run = on_turn};

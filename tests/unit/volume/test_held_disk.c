@@ -66,14 +66,13 @@ static void *run_main(void *arg)
     return NULL;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     struct replica_placement none = {0, 0, 0};
     struct ttl forever = {0, 0};
     struct volume_options o;
     char reason[256];
 
-    (void)state;
     dir = tmpdir_new("held-disk");
     fault_install(NULL);
     ops = *fault_ops();
@@ -98,9 +97,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     fault_clear();
     fault_release();
     loop_stop(main_loop);
@@ -131,12 +129,11 @@ static void wait_held(uint32_t least)
     }
 }
 
-static void what_is_cached_is_served_while_every_other_call_is_held(void **state)
+static void what_is_cached_is_served_while_every_other_call_is_held(void **)
 {
     int hot[2 * LOOPS], writers[WRITERS], cold[COLD_READERS];
     char fid[32];
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(hot); i++)
         hot[i] = rig_connect(&at); /* dealt round the loops */
     send_put(hot[0], "3,0100000001", "hot");

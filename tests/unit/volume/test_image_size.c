@@ -38,9 +38,8 @@ static const struct {
     {50, 50, {.width = 25, .crop = {10, 10, 60, 40}}, 25, 25},
 };
 
-static void test_sizes(void **state)
+static void test_sizes(void **)
 {
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct image_plan p;
         bool changes = image_plan_make(&cases[i].wanted, cases[i].width, cases[i].height, &p);
@@ -50,11 +49,10 @@ static void test_sizes(void **state)
 }
 
 /* Whatever is asked: something is left of the image, and what is taken of it lies inside. */
-static void test_every_plan_is_inside(void **state)
+static void test_every_plan_is_inside(void **)
 {
     static const uint32_t some[] = {0, 1, 2, 3, 99, 100, 65535, 2147483647};
     struct image_plan p;
-    (void)state;
     for (uint32_t n = 0; n < 8 * 8 * 7 * 7 * 3; n++) {
         struct image_params w = {some[n % 8], some[n / 8 % 8], (enum image_mode)(n / 3136), {0}};
         uint32_t width = some[1 + n / 64 % 7], height = some[1 + n / 448 % 7];
@@ -67,7 +65,7 @@ static void test_every_plan_is_inside(void **state)
 #define PNG_HEAD "\x89PNG\r\n\x1a\n\0\0\0\rIHDR"
 #define JPEG_HEAD "\xff\xd8\xff\xe0\0\4xx\xff\xff\xc4\0\2"
 
-static void test_heads(void **state)
+static void test_heads(void **)
 {
     static const struct {
         enum image_format format;
@@ -88,7 +86,6 @@ static void test_heads(void **state)
         {IMAGE_NONE, BYTES_LIT("RIFF\0\0\0\0WEBPVP8X\0\0\0\0\0\0\0\0\x8f\1\0\xc7\0"), 0, 0},
         {IMAGE_NONE, BYTES_LIT("<svg width='400' height='200' xmlns='http://www.w3.org/2000/svg'/>"), 0, 0},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(heads); i++) {
         uint32_t width, height;
         enum image_format f = image_probe(heads[i].data, &width, &height);
@@ -102,7 +99,7 @@ static void test_heads(void **state)
 #define EXIF_6 EXIF_HEAD "II*\0\x08\0\0\0" "\1\0" "\x12\1\3\0\1\0\0\0\6\0\0\0" "\0\0\0\0"
 #define PROFILE "\xff\xe2\0\x14ICC_PROFILE\0\1\1rgb!"
 
-static void test_marks(void **state)
+static void test_marks(void **)
 {
     static const struct {
         struct bytes data;
@@ -121,7 +118,6 @@ static void test_marks(void **state)
         {BYTES_LIT(PNG_HEAD "\0\0\1\x90\0\0\0\xc8"), 1, false},
         {BYTES_NONE, 1, false},
     };
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct image_marks m = image_marks_of(rows[i].data);
         bool whole = m.colours.n == sizeof PROFILE - 1 && memcmp(m.colours.p, PROFILE, m.colours.n) == 0;

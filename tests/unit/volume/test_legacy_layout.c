@@ -30,12 +30,11 @@ static void check(struct legacy_layout l, uint64_t dat_pos, struct legacy_extent
 }
 
 /* A .dat of 25 GiB has two large rows, and then 512 small ones. */
-static void large_rows_come_first(void **state)
+static void large_rows_come_first(void **)
 {
     const struct legacy_layout layouts[] = {layout_of((struct volume_vif){.dat_file_bytes = 25 * GIB}, 0),
                                             layout_of((struct volume_vif){0}, 2 * GIB + 512 * MIB)};
 
-    (void)state;
     for (int i = 0; i < 2; i++) {
         check(layouts[i], 0, (struct legacy_extent){0, 0, GIB});
         check(layouts[i], 13 * GIB + 8, (struct legacy_extent){3, GIB + 8, GIB - 8});
@@ -46,31 +45,28 @@ static void large_rows_come_first(void **state)
 }
 
 /* Small rows may fill a shard up to a whole GiB, so only the length of the .dat tells the two cases apart. */
-static void a_shard_of_whole_large_blocks_may_have_small_ones(void **state)
+static void a_shard_of_whole_large_blocks_may_have_small_ones(void **)
 {
-    (void)state;
     assert_int_equal(layout_of((struct volume_vif){.dat_file_bytes = 10 * GIB - 8}, GIB).large_rows, 0);
     assert_int_equal(layout_of((struct volume_vif){.dat_file_bytes = 10 * GIB}, GIB).large_rows, 1);
     assert_int_equal(layout_of((struct volume_vif){0}, GIB).large_rows, 0);
 }
 
-static void a_block_size_makes_it_contiguous(void **state)
+static void a_block_size_makes_it_contiguous(void **)
 {
     struct legacy_layout l = layout_of((struct volume_vif){.dat_file_bytes = 25 * GIB, .shards = {5, 2, 0, 5 * GIB}}, 0);
 
-    (void)state;
     check(l, 5 * GIB - 1, (struct legacy_extent){0, 5 * GIB - 1, 1});
     check(l, 21 * GIB, (struct legacy_extent){4, GIB, 4 * GIB});
 }
 
-static void impossible_numbers_are_refused(void **state)
+static void impossible_numbers_are_refused(void **)
 {
     const struct volume_vif bad[] = {{.shards = {0, 4, 0, MIB}},     {.shards = {10, 0, 0, MIB}},
                                      {.shards = {266, 4, 0, MIB}},   {.shards = {10, 4, 0, UINT64_MAX}},
                                      {.dat_file_bytes = UINT64_MAX}, {0}};
     struct legacy_layout l;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++)
         assert_int_equal(legacy_layout_make(&bad[i], 0, &l), DFS_ECORRUPT);
 }

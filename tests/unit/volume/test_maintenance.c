@@ -9,15 +9,13 @@
 
 static _Atomic uint64_t now_ms = 1000000;
 
-static uint64_t read_clock(void *arg)
+static uint64_t read_clock(void *)
 {
-    (void)arg;
     return now_ms * 1000000;
 }
 
-static void move_clock(void *arg, uint64_t ms)
+static void move_clock(void *, uint64_t ms)
 {
-    (void)arg;
     now_ms += ms;
 }
 
@@ -62,13 +60,12 @@ static void without_a_cap_an_idle_disk_delays_nothing(void **state)
 }
 
 /* All were scrubbed at once, as after the first start. */
-static void passes_are_spread_and_none_is_late(void **state)
+static void passes_are_spread_and_none_is_late(void **)
 {
     enum { VOLUMES = 100, PERIOD = 10000, TENTHS = 30 };
     uint64_t read_in[TENTHS] = {0}, total = 0;
     struct scrub_state l = {0};
 
-    (void)state;
     for (uint32_t i = 0; i < VOLUMES; i++)
         total += scrub_state_entry(&l, i * 37 % VOLUMES + 1)->dat_bytes = (i % 7 + 1) * MB;
     for (uint64_t ms = 0; ms < TENTHS * PERIOD / 10; ms++) {
@@ -88,13 +85,12 @@ static void passes_are_spread_and_none_is_late(void **state)
     free(l.entries);
 }
 
-static void a_damaged_scrub_state_counts_as_none(void **state)
+static void a_damaged_scrub_state_counts_as_none(void **)
 {
     struct scrub_state l = {0};
     uint8_t *file;
     size_t n;
 
-    (void)state;
     *scrub_state_entry(&l, 9) = (struct scrub_entry){9, .scrubbed_ms = 5, .changed_ns = 6, .part_due_ms = 77};
     scrub_state_entry(&l, 4)->scrubbed_ms = 3;
     file = scrub_state_encode(&l, &n);
@@ -112,13 +108,12 @@ static void a_damaged_scrub_state_counts_as_none(void **state)
     free(l.entries);
 }
 
-static void corrupt_records_are_saved_and_rechecked(void **state)
+static void corrupt_records_are_saved_and_rechecked(void **)
 {
     const struct scrub_report report = {.corrupt = 20, .corrupt_keys = {1, 2, 3, 4, 5, 6, 7, UINT64_MAX}};
     struct scrub_state l = {0};
     size_t n;
 
-    (void)state;
     scrub_state_entry(&l, 4)->report = report;
     scrub_state_entry(&l, 5)->scrubbed_ms = 3;
     scrub_state_entry(&l, 9)->report = report;

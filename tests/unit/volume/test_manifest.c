@@ -15,10 +15,9 @@ static int parse(const char *json, struct manifest *m)
     return manifest_parse(bytes_str(json), m);
 }
 
-static void test_good(void **state)
+static void test_good(void **)
 {
     struct manifest m;
-    (void)state;
     assert_int_equal(parse("{\"name\":\"big.txt\",\"mime\":\"text/plain\",\"size\":11,\"chunks\":["
                            "{\"fid\":\"5,1700000002\",\"offset\":6,\"size\":5},{\"fid\":\"4,1600000001\",\"offset\":0,\"size\":6}]}", &m), 0);
     assert_string_equal(m.name, "big.txt");
@@ -40,7 +39,7 @@ static void test_good(void **state)
 #define CHUNK(rest) "{\"fid\":\"4,1600000001\"," rest "}"
 
 /* What does not tile a file is chunks one after another, as for SeaweedFS. */
-static void test_laid_out(void **state)
+static void test_laid_out(void **)
 {
     static const struct {
         const char *json;
@@ -54,7 +53,6 @@ static void test_laid_out(void **state)
         {"{\"size\":0,\"chunks\":null}", 0, 0, 0},
         {"{}", 0, 0, 0},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof t / sizeof t[0]; i++) {
         struct manifest m;
         assert_int_equal(parse(t[i].json, &m), 0);
@@ -67,7 +65,7 @@ static void test_laid_out(void **state)
 }
 
 /* What a client may send as a chunk list, and what it is told of one that cannot be what it meant. */
-static void test_sent(void **state)
+static void test_sent(void **)
 {
     static const char *const good[] = {
         "{\"name\":\"a\",\"mime\":\"b/c\",\"size\":16,\"chunks\":["
@@ -101,7 +99,6 @@ static void test_sent(void **state)
     };
     char why[MANIFEST_WHY_MAX], packed[512];
     size_t n;
-    (void)state;
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         assert_int_equal(manifest_check(bytes_str(good[i]), false, why), 0);
         assert_int_equal(gzip_compress(bytes_str(good[i]), 6, packed, sizeof packed, &n), 0);
@@ -115,7 +112,7 @@ static void test_sent(void **state)
     }
 }
 
-static void test_bad(void **state)
+static void test_bad(void **)
 {
     static const struct {
         int rc;
@@ -133,7 +130,6 @@ static void test_bad(void **state)
         {DFS_ECORRUPT, "{\"chunks\":[" CHUNK("\"offset\":0,\"size\":9223372036854775807") ","
                        CHUNK("\"offset\":1,\"size\":9223372036854775807") "]}"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct manifest m;
         memset(&m, 0x5a, sizeof m);
@@ -142,13 +138,12 @@ static void test_bad(void **state)
     }
 }
 
-static void test_compressed(void **state)
+static void test_compressed(void **)
 {
     const char *json = "{\"name\":\"z\",\"size\":1,\"chunks\":[{\"fid\":\"4,1600000001\",\"offset\":0,\"size\":1}]}";
     char out[512];
     size_t n;
     struct manifest m;
-    (void)state;
     assert_int_equal(gzip_compress(bytes_str(json), 6, out, sizeof out, &n), 0);
     assert_int_equal(manifest_parse_stored(bytes_of(out, n), true, &m), 0);
     assert_string_equal(m.name, "z");

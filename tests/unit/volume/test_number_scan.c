@@ -15,11 +15,10 @@ static struct number_scan scan(const char *key, uint64_t wanted, struct bytes te
     return s;
 }
 
-static void test_volumes(void **state)
+static void test_volumes(void **)
 {
     struct bytes text = BYTES_LIT("{\"Version\":\"4\",\"Volumes\":["
                                   "{\"Id\":13,\"Size\":3},{\"IdId\":7,\"x\":\"Id\",\"\"Id\": 21 ,\"c\":\"\\\"Id\\\":5\"}]}");
-    (void)state;
     for (size_t cut = 0; cut <= text.n; cut++) {
         assert_true(scan("\"Id\":", 13, text, cut).has_wanted);
         assert_true(scan("\"Id\":", 21, text, cut).has_wanted);
@@ -30,10 +29,9 @@ static void test_volumes(void **state)
     }
 }
 
-static void test_size(void **state)
+static void test_size(void **)
 {
     struct bytes text = BYTES_LIT("{\"name\":\"\\\"size\\\":99\",\"size\":5819832,\"eTag\":\"00000000\"}");
-    (void)state;
     for (size_t cut = 0; cut <= text.n; cut++)
         assert_int_equal(scan("\"size\":", 0, text, cut).first, 5819832);
     assert_false(scan("\"size\":", 0, BYTES_LIT("{\"eTag\":\"00000000\"}"), 3).has_first);

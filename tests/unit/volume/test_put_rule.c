@@ -26,7 +26,7 @@ static enum put_decision decide(enum min_replicas setting, uint32_t wanted, cons
     return put_rule_decide(&set, wanted, unreachable);
 }
 
-static void test_by_the_table(void **state)
+static void test_by_the_table(void **)
 {
     static const struct {
         enum min_replicas setting;
@@ -61,28 +61,25 @@ static void test_by_the_table(void **state)
         {ONE, 3, "ss", PUT_AWAIT_OUT},
     };
 
-    (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         if (decide(rows[i].setting, rows[i].wanted, rows[i].peers) != rows[i].decision)
             fail_msg("row %zu, '%s'", i, rows[i].peers);
 }
 
-static void test_a_server_counts_once(void **state)
+static void test_a_server_counts_once(void **)
 {
     static const struct peer a = {.at.url = "a:1"}, b = {.at.url = "b:1"}, b_again = {.at.url = "b:1"}, c = {.at.url = "c:1"};
     struct set_view set = {.count = 4, .peers = {&b, &c, &b_again, &a}};
 
-    (void)state;
     assert_int_equal(put_rule_duplicates(&set, "a:1"), 0xc);
     set.count = 2;
     assert_int_equal(put_rule_duplicates(&set, "a:1"), 0);
 }
 
-static void test_only_in_sync_members_replace_a_full_one(void **state)
+static void test_only_in_sync_members_replace_a_full_one(void **)
 {
     struct set_view set = {.role = SET_IN_SYNC, .min_replicas = MAJORITY, .full = 2, .count = 2};
 
-    (void)state;
     assert_true(put_rule_can_exclude(&set, 3, 2, true));
     assert_true(put_rule_can_exclude(&set, 3, 0, false));
     assert_false(put_rule_can_exclude(&set, 3, 2, false));

@@ -65,12 +65,11 @@ static bool has(struct bytes text, const char *s)
     return memmem(text.p, text.n, s, strlen(s)) != NULL;
 }
 
-static void test_headers(void **state)
+static void test_headers(void **)
 {
     static struct request q;
     struct needle n = sample();
     struct bytes data = BYTES_LIT("x");
-    (void)state;
     for (int bare = 0; bare < 2; bare++) {
         struct replica_body b = {0};
         assert_int_equal(replica_body_init(&b, &n, "", &data, 1, 1, 0), 0);
@@ -131,13 +130,12 @@ static void round_trip(const struct needle *n, const struct bytes *data, uint32_
     replica_body_release(&b);
 }
 
-static void test_form(void **state)
+static void test_form(void **)
 {
     struct needle n = sample();
     struct bytes data[2] = {BYTES_LIT("\r\n--"), BYTES_LIT("data")};
     struct seen s;
     char boundary[128];
-    (void)state;
     round_trip(&n, data, 2, &s, boundary);
     assert_string_equal(s.name, "a \"b\".txt");
     assert_string_equal(s.type, "text/plain");
@@ -163,12 +161,11 @@ static void test_form(void **state)
 }
 
 /* Whoever has seen every form so far can make no content that ends the next one. */
-static void test_boundary(void **state)
+static void test_boundary(void **)
 {
     struct needle n = sample();
     struct seen s;
     char boundary[128] = "", text[400] = "x", before[128];
-    (void)state;
     for (int i = 0; i < 20; i++) {
         struct bytes data = bytes_str(text);
         round_trip(&n, &data, 1, &s, boundary);
@@ -181,13 +178,12 @@ static void test_boundary(void **state)
 }
 
 /* ---- as bare bytes ---- */
-static void test_bare(void **state)
+static void test_bare(void **)
 {
     static struct request q;
     char name[NEEDLE_NAME_MAX], type[NEEDLE_MIME_MAX];
     struct bytes data[2] = {BYTES_LIT("\r\n--"), BYTES_LIT("data")}, got_name, got_type;
     struct needle n = sample();
-    (void)state;
     for (int step = 0; step < 3; step++) {
         struct replica_body b = {0};
         for (size_t i = 0; i < sizeof name; i++) { /* every byte but NUL */

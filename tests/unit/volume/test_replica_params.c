@@ -23,12 +23,11 @@ static struct needle sample(void)
     return n;
 }
 
-static void test_target(void **state)
+static void test_target(void **)
 {
     char out[REPLICA_TARGET_MAX];
     struct fid fid = {.volume_id = 3, .key = 1, .cookie = 0x637037d6};
     struct needle n = sample();
-    (void)state;
     size_t len = replica_target(&fid, &n, &(struct replica_params){.durability = DURABILITY_GROUP, .stamp_ns = 77}, out);
     assert_string_equal(out, "/3,01637037d6?type=replicate&ts_ns=77&fsync=true&ts=1500000000&ttl=5d");
     assert_int_equal(len, strlen(out));
@@ -51,7 +50,7 @@ static const char *parse(const char *query, bool replicate, struct replica_param
 }
 
 /* The longest that there is fits, and the other end reads the same; of a client it believes the durability alone. */
-static void test_both_ends(void **state)
+static void test_both_ends(void **)
 {
     char out[REPLICA_TARGET_MAX], again[REPLICA_TARGET_MAX];
     struct fid fid = {.volume_id = UINT32_MAX, .key = UINT64_MAX, .cookie = UINT32_MAX};
@@ -60,7 +59,6 @@ static void test_both_ends(void **state)
     struct replica_params all = {DURABILITY_GROUP, STAMP_MAX_NS, 0, UINT32_MAX, 0, UINT32_MAX, true, true, true, true, false, undo,
                                  {0}, {CLAIM_CHECKPOINT, UINT64_MAX}}, got;
 
-    (void)state;
     n.flags |= NEEDLE_CHUNK_MANIFEST;
     n.last_modified_s = UINT64_MAX;
     assert_in_range(replica_target(&fid, &n, &all, out), 1, sizeof out - 1);
@@ -75,13 +73,12 @@ static void test_both_ends(void **state)
     assert_string_equal(strchr(again, '&'), "&ts_ns=0&fsync=true&reserve=true&remaining=18446744073709551615");
 }
 
-static void test_rejections(void **state)
+static void test_rejections(void **)
 {
     static const char *const bad[] = {"undo_ns=1,2,3,4,5", "undo_ns=x", "undo_ns=1,,2", "undo_ns=1&before_ns=-1", "gen=4294967296",
                                       "gen=x", "to=x", "to=4294967296", "ts_ns=18446744073709551615", "waited_ms=4294967296"};
     struct replica_params got;
 
-    (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert_non_null(parse(bad[i], true, &got));
 }

@@ -9,13 +9,12 @@
 #include "needle/err.h"
 #include "volume/base/replica_suspects.h"
 
-static void only_silence_counts(void **state)
+static void only_silence_counts(void **)
 {
     static const int fine[] = {0, DFS_EUNAVAILABLE, DFS_ESTALE, DFS_EIO, DFS_ECLOSED};
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms;
 
-    (void)state;
     for (size_t i = 0; i < sizeof fine / sizeof fine[0]; i++) {
         replica_suspects_note(&t, "a:1", SUSPECT_DATA, fine[i], 1000, 1001);
         assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 1002, &silent_ms));
@@ -28,12 +27,11 @@ static void only_silence_counts(void **state)
     assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 3503, &silent_ms));
 }
 
-static void one_finds_out(void **state)
+static void one_finds_out(void **)
 {
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms, now = 3500;
 
-    (void)state;
     replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, now);
     for (int round = 0; round < 3; round++) {
         assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now + REPLICA_PROBE_MS - 1, &silent_ms));
@@ -49,12 +47,11 @@ static void one_finds_out(void **state)
 }
 
 /* A write needs both peers, whose probes become due at different moments. */
-static void a_probe_stays_due_until_it_is_sent(void **state)
+static void a_probe_stays_due_until_it_is_sent(void **)
 {
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms, first_ms = 3500, second_ms = 4000;
 
-    (void)state;
     replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, first_ms);
     replica_suspects_note(&t, "b:1", SUSPECT_DATA, DFS_ETIMEOUT, 1500, second_ms);
     for (uint64_t now = second_ms; now <= second_ms + REPLICA_PROBE_MS; now += 50) {
@@ -66,12 +63,11 @@ static void a_probe_stays_due_until_it_is_sent(void **state)
 }
 
 /* Nobody wrote for a while: it may have been back for long, so no write is refused on its account. */
-static void old_news_do_not_count(void **state)
+static void old_news_do_not_count(void **)
 {
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms, now = 3500;
 
-    (void)state;
     replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, now);
     now += REPLICA_PROBE_MS;
     assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
@@ -82,13 +78,12 @@ static void old_news_do_not_count(void **state)
         assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
 }
 
-static void no_more_than_fit(void **state)
+static void no_more_than_fit(void **)
 {
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms;
     char url[32];
 
-    (void)state;
     for (unsigned i = 0; i < REPLICA_SUSPECTS_MAX + 3; i++) {
         snprintf(url, sizeof url, "host%u:8080", i);
         replica_suspects_note(&t, url, SUSPECT_DATA, DFS_ETIMEOUT, 1000 + i, 4000);
@@ -99,12 +94,11 @@ static void no_more_than_fit(void **state)
     assert_true(replica_suspects_hold(&t, url, SUSPECT_DATA, 4001, &silent_ms));
 }
 
-static void test_an_array_does_not_condemn_the_ssd(void **state)
+static void test_an_array_does_not_condemn_the_ssd(void **)
 {
     struct replica_suspects t = {.count = 0};
     uint64_t silent_ms;
 
-    (void)state;
     replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, 3500);
     assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_JOURNAL, 3501, &silent_ms));
     replica_suspects_note(&t, "a:1", SUSPECT_JOURNAL, 0, 3501, 3502);

@@ -44,14 +44,12 @@ static struct {
     int rc;
 } x;
 
-static void on_change(struct replica_table *t)
+static void on_change(struct replica_table *)
 {
-    (void)t;
 }
 
-static void on_task_change(void *arg)
+static void on_task_change(void *)
 {
-    (void)arg;
 }
 
 static void on_taken(void *arg, const struct set_update *n)
@@ -92,9 +90,8 @@ static void restart(void)
     start();
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     dir = tmpdir_new("copies");
     fault_install(NULL);
     start();
@@ -103,9 +100,8 @@ static int setup(void **state)
     return engine_put(&x.engine, file, "data", 4);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     stop();
     fault_remove();
     tmpdir_free(dir);
@@ -189,9 +185,8 @@ static int put(uint32_t generation)
     return rc;
 }
 
-static void test_the_disk_comes_first(void **state)
+static void test_the_disk_comes_first(void **)
 {
-    (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FDATASYNC), .path_has = SET_FILE_NAME, .delay_ms = FAULT_UNTIL_RELEASED});
     send_set(5, "ba", "c");
     while (fault_held() == 0)
@@ -210,9 +205,8 @@ static void test_the_disk_comes_first(void **state)
     assert_int_equal(put(5), 0);
 }
 
-static void test_min_replicas_needs_the_flag_and_a_leader(void **state)
+static void test_min_replicas_needs_the_flag_and_a_leader(void **)
 {
-    (void)state;
     x.table.min_replicas = MIN_REPLICAS_MAJORITY;
     tell(1, "abc", "");
     assert_int_equal(view().min_replicas, MIN_REPLICAS_ALL);
@@ -227,9 +221,8 @@ static void test_min_replicas_needs_the_flag_and_a_leader(void **state)
     assert_int_equal(view().min_replicas, MIN_REPLICAS_ALL);
 }
 
-static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
+static void test_a_set_that_cannot_be_written_takes_no_writes(void **)
 {
-    (void)state;
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_WRITE), .path_has = SET_FILE_NAME, .every = 1, .err = ENOSPC});
     tell(1, "ab", "");
     EXPECT(SET_OUTSIDE, REPLICA_BROKEN);
@@ -241,9 +234,8 @@ static void test_a_set_that_cannot_be_written_takes_no_writes(void **state)
     assert_int_equal(put(3), 0);
 }
 
-static void test_a_lease_is_for_what_was_reported(void **state)
+static void test_a_lease_is_for_what_was_reported(void **)
 {
-    (void)state;
     tell(1, "ab", "");
     EXPECT(SET_IN_SYNC, REPLICA_HEALTHY);
     response(false);
@@ -262,9 +254,8 @@ static void test_a_lease_is_for_what_was_reported(void **state)
     assert_false(view().leased);
 }
 
-static void test_the_set_of_a_backup_proves_nothing(void **state)
+static void test_the_set_of_a_backup_proves_nothing(void **)
 {
-    (void)state;
     tell(1, "a", "");
     restart();
     tell(3, "ab", "");
@@ -275,9 +266,8 @@ static void test_the_set_of_a_backup_proves_nothing(void **state)
     assert_true(view().checked);
 }
 
-static void test_a_backfill_overwrites_no_unmounted_replica(void **state)
+static void test_a_backfill_overwrites_no_unmounted_replica(void **)
 {
-    (void)state;
     assert_int_equal(store_unmount(x.engine.store, ID), 0);
     tell(2, "b", "a");
     EXPECT(SET_OUTSIDE, REPLICA_STUCK);
@@ -285,9 +275,8 @@ static void test_a_backfill_overwrites_no_unmounted_replica(void **state)
     assert_int_equal(engine_check(&x.engine, file, "data", 4), 0);
 }
 
-static void test_a_backfill_replaces_a_broken_replica_and_stays_partial(void **state)
+static void test_a_backfill_replaces_a_broken_replica_and_stays_partial(void **)
 {
-    (void)state;
     stop();
     vrig_write_file(dir, "7.dat", "no volume at all", 16);
     start();
@@ -304,10 +293,9 @@ static void test_a_backfill_replaces_a_broken_replica_and_stays_partial(void **s
     assert_int_equal(put(0), 0);
 }
 
-static void test_a_drop_that_was_picked_yields_to_a_new_generation(void **state)
+static void test_a_drop_that_was_picked_yields_to_a_new_generation(void **)
 {
     struct volume_info info;
-    (void)state;
     tell(1, "bc", "");
     pthread_mutex_lock(&x.table.lock);
     entry()->set_task = SET_TASK_DROP;
@@ -323,9 +311,8 @@ static void test_a_drop_that_was_picked_yields_to_a_new_generation(void **state)
     assert_true(store_volume_info(x.engine.store, ID, &info));
 }
 
-static void test_files_of_no_use_leave_doubt(void **state)
+static void test_files_of_no_use_leave_doubt(void **)
 {
-    (void)state;
     tell(2, "a", "");
     vrig_write_file(dir, "vol_dir.uuid", "77777777-5f0a-4c39-9d27-3e1f00098c90", 36);
     restart();
@@ -354,10 +341,9 @@ static void *add_directory(void *unused)
     return unused;
 }
 
-static void test_a_new_set_file_makes_no_in_sync_replica_partial(void **state)
+static void test_a_new_set_file_makes_no_in_sync_replica_partial(void **)
 {
     pthread_t adder;
-    (void)state;
     tell(2, "b", "a");
     rename_set_files("", "later-");
     restart();
@@ -386,12 +372,11 @@ static void *read_views(void *done)
     return NULL;
 }
 
-static void test_a_view_is_of_one_generation(void **state)
+static void test_a_view_is_of_one_generation(void **)
 {
     atomic_bool done = false;
     pthread_t reader;
     void *torn;
-    (void)state;
     tell(1, "abc", "");
     assert_int_equal(pthread_create(&reader, NULL, read_views, &done), 0);
     for (uint32_t generation = 2; generation < 60; generation++)
@@ -401,9 +386,8 @@ static void test_a_view_is_of_one_generation(void **state)
     assert_null(torn);
 }
 
-static void test_only_a_direct_departure_makes_a_replica_redundant(void **state)
+static void test_only_a_direct_departure_makes_a_replica_redundant(void **)
 {
-    (void)state;
     tell(1, "abc", "");
     tell(2, "bc", "");
     assert_true(entry()->is_redundant);
@@ -435,11 +419,10 @@ static bool is_backfilled(struct sets *s)
 }
 
 /* These sets are not started, which is as if their control loop were too busy to scan the store. */
-static void test_a_backfill_counts_for_its_opening_before_any_scan(void **state)
+static void test_a_backfill_counts_for_its_opening_before_any_scan(void **)
 {
     static const struct volume_node node;
     struct sets *s;
-    (void)state;
     tell(2, "b", "a");
     assert_int_equal(sets_new(&(struct sets_deps){.node = &node, .control = x.loop, .store = x.engine.store}, &s), 0);
     uint64_t opening = reopen();

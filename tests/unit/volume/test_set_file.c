@@ -78,21 +78,19 @@ static bool cut_power(const char *dir, uint64_t step, char into[PATH_MAX])
     return had < last;
 }
 
-static void test_two_power_cuts_in_a_row(void **state)
+static void test_two_power_cuts_in_a_row(void **)
 {
     char dir[PATH_MAX], once[PATH_MAX], twice[PATH_MAX];
     uint64_t step = 1;
-    (void)state;
     for (; cut_power(new_dir(dir), step, once); step++)
         (void)cut_power(once, 1 + step % 3, twice);
     assert_true(step > 10);
 }
 
-static void test_failing_writes_spare_the_intact_file(void **state)
+static void test_failing_writes_spare_the_intact_file(void **)
 {
     char dir[PATH_MAX];
     struct set_file f;
-    (void)state;
     for (uint64_t n = 1; n <= 4; n++) {
         assert_int_equal(read_version(&f, new_dir(dir)), 0);
         assert_int_equal(write_version(&f, 1), 0);
@@ -105,12 +103,11 @@ static void test_failing_writes_spare_the_intact_file(void **state)
     }
 }
 
-static void test_damage_to_one_file_loses_nothing(void **state)
+static void test_damage_to_one_file_loses_nothing(void **)
 {
     char dir[PATH_MAX], path[2 * PATH_MAX];
     struct set_file f = {.dir = new_dir(dir)};
     int fd;
-    (void)state;
     for (uint64_t i = 0; i < 2 * (SET_FILE_HEAD_BYTES + 2); i++) {
         uint8_t byte;
         assert_int_equal(write_version(&f, 1 + i % 2), 0);
@@ -149,10 +146,9 @@ static void expect_whole_or_quarantined(const char *dir, bool must_be_quarantine
     engine_close(&e);
 }
 
-static void test_power_cuts_while_a_replica_is_quarantined(void **state)
+static void test_power_cuts_while_a_replica_is_quarantined(void **)
 {
     char dir[PATH_MAX], into[PATH_MAX];
-    (void)state;
     for (uint64_t step = 1, cut = 1; cut != 0; step++) {
         struct simdisk *sim = simdisk_new(new_dir(dir));
         struct engine e;

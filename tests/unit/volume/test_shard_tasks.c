@@ -17,26 +17,23 @@ static struct shard_tasks tasks;
 static struct tasks runner;
 static struct loop *loop;
 
-static void on_change(void *arg)
+static void on_change(void *)
 {
-    (void)arg;
 }
 
-static int wait_until_cancelled(void *arg, struct shard_task *task)
+static int wait_until_cancelled(void *, struct shard_task *task)
 {
-    (void)arg;
     while (!shard_task_is_cancelled(task))
         clock_sleep_ms(1);
     return DFS_ECANCELLED;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     static struct contact contact;
     static struct member_location here = {.contact = &contact};
     struct known_shard_set *r = malloc(sizeof *r + sizeof r->holders[0]);
 
-    (void)state;
     table = (struct replica_table){.lock = PTHREAD_MUTEX_INITIALIZER};
     memset(&tasks, 0, sizeof tasks);
     assert_non_null(r);
@@ -50,9 +47,8 @@ static int setup(void **state)
     return shard_table_put(&table.shards, r);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tasks_release(&runner);
     loop_run_posted(loop);
     shard_table_release(&table.shards);
@@ -89,15 +85,13 @@ static bool survives_a_new_stream(bool is_ordered_again)
     return report.state != DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_OVER;
 }
 
-static void an_order_ends_with_its_stream(void **state)
+static void an_order_ends_with_its_stream(void **)
 {
-    (void)state;
     assert_false(survives_a_new_stream(false));
 }
 
-static void a_cancelled_removal_that_is_ordered_again_is_repeated(void **state)
+static void a_cancelled_removal_that_is_ordered_again_is_repeated(void **)
 {
-    (void)state;
     assert_true(survives_a_new_stream(true));
 }
 

@@ -14,25 +14,22 @@
 
 static uint64_t boot_ns = 1700000000 * SECOND, up_ns = HOUR;
 
-static uint64_t wall(void *arg)
+static uint64_t wall(void *)
 {
-    (void)arg;
     return boot_ns + up_ns;
 }
 
-static uint64_t mono(void *arg)
+static uint64_t mono(void *)
 {
-    (void)arg;
     return up_ns;
 }
 
-static void it_runs_on_from_a_later_time(void **state)
+static void it_runs_on_from_a_later_time(void **)
 {
     static const struct clock_ops ops = {.wall_ns = wall, .mono_ns = mono};
     struct stamps s;
     uint64_t start = wall(NULL);
 
-    (void)state;
     clock_set_ops(&ops);
     stamps_init(&s);
     assert_int_equal(stamps_next(&s), start);
@@ -53,12 +50,11 @@ static void it_runs_on_from_a_later_time(void **state)
     clock_set_ops(NULL);
 }
 
-static void long_writes_hold_their_volume(void **state)
+static void long_writes_hold_their_volume(void **)
 {
     struct stamps s;
     struct stamp_hold h[4] = {0};
 
-    (void)state;
     stamps_init(&s);
     stamps_hold(&s, &h[0], 1, 30, STAMP_HOLD_BYTES + 1);
     stamps_hold(&s, &h[1], 1, 20, STAMP_HOLD_BYTES + 1);

@@ -20,9 +20,8 @@ struct held_task {
     int rc;
 };
 
-static void on_change(void *arg)
+static void on_change(void *)
 {
-    (void)arg;
 }
 
 static int run(struct task *t)
@@ -41,11 +40,10 @@ static void end(struct task *t, int rc)
         (void)task_fail(t, "it broke");
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     static const struct task_ops ops = {sizeof(struct held_task), .run = run, .end = end};
     static const enum task_kind kinds[] = {TASK_ENCODE, TASK_REBUILD, TASK_REMOVE, TASK_CREATE, TASK_MOVE};
-    (void)state;
     assert_int_equal(loop_new("test", &loop), 0);
     runner = (struct tasks){&lock, loop, .changed = on_change};
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
@@ -53,9 +51,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     tasks_release(&runner);
     loop_run_posted(loop);
     loop_free(loop);
@@ -79,10 +76,9 @@ static void finish(struct task *t, int rc)
     tasks_dispatch(&runner);
 }
 
-static void tasks_that_hang_hold_only_their_slots(void **state)
+static void tasks_that_hang_hold_only_their_slots(void **)
 {
     struct task *moves[5];
-    (void)state;
     for (uint32_t i = 0; i < 5; i++)
         moves[i] = add(TASK_MOVE, i + 1, 0, 0);
     assert_int_equal(moves[4]->state, TASK_WAITING);
@@ -91,9 +87,8 @@ static void tasks_that_hang_hold_only_their_slots(void **state)
     assert_int_equal(moves[0]->state, TASK_RUNNING);
 }
 
-static void a_task_waits_only_for_its_own_volume_or_shard(void **state)
+static void a_task_waits_only_for_its_own_volume_or_shard(void **)
 {
-    (void)state;
     struct task *move = add(TASK_MOVE, 1, 0, 0), *encode = add(TASK_ENCODE, 1, 9, 0);
     finish(add(TASK_ENCODE, 2, 8, 0), 0);
     assert_int_equal(encode->state, TASK_WAITING);
@@ -107,9 +102,8 @@ static void a_task_waits_only_for_its_own_volume_or_shard(void **state)
     finish(rebuild, 0);
 }
 
-static void a_shared_queue_goes_by_priority(void **state)
+static void a_shared_queue_goes_by_priority(void **)
 {
-    (void)state;
     struct task *first = add(TASK_DROP, 1, 0, 0), *purge = add(TASK_PURGE, 0, 0, 0);
     struct task *drop = add(TASK_DROP, 2, 0, 0), *create = add(TASK_CREATE, 3, 0, 0);
     finish(first, 0);
@@ -118,13 +112,12 @@ static void a_shared_queue_goes_by_priority(void **state)
     finish(purge, 0);
 }
 
-static void a_failure_is_listed_and_may_be_final(void **state)
+static void a_failure_is_listed_and_may_be_final(void **)
 {
     static const char final[] =
         "[{\"Kind\":\"encode\",\"Volume\":7,\"State\":\"failed\",\"Failures\":1,\"LastError\":\"it broke\"}]";
     struct bytes text;
     struct jsonw w;
-    (void)state;
     finish(add(TASK_ENCODE, 7, 9, 0), DFS_EIO);
     jsonw_init(&w, false);
     jsonw_array(&w);
@@ -135,9 +128,8 @@ static void a_failure_is_listed_and_may_be_final(void **state)
     jsonw_release(&w);
 }
 
-static void a_failed_task_is_repeated_after_a_pause(void **state)
+static void a_failed_task_is_repeated_after_a_pause(void **)
 {
-    (void)state;
     struct task *t = add(TASK_REBUILD, 7, 9, 0);
     uint64_t began_ms = clock_mono_ms();
     ((struct held_task *)t)->rc = DFS_EIO;

@@ -3,12 +3,11 @@
 
 #include "volume/base/trend.h"
 
-static void the_rate_is_that_of_the_last_day(void **state)
+static void the_rate_is_that_of_the_last_day(void **)
 {
     struct usage_trend t = {0};
     uint64_t used = 0, rate = 0;
 
-    (void)state;
     for (uint64_t minute = 0; minute < 3 * 1440; minute++) {
         used += minute < 1440 ? 1000 : 10;
         rate = usage_trend_note(&t, minute * 60, used);
@@ -20,14 +19,13 @@ static void the_rate_is_that_of_the_last_day(void **state)
     assert_false(usage_trend_is_sure(&t));
 }
 
-static void a_hiccup_is_not_slowness(void **state)
+static void a_hiccup_is_not_slowness(void **)
 {
     static const char seconds[] = "fSfSSffSSSfSfffSSS------S------f"; /* fast, slow, idle */
     static const char is_slow[] = "00000000011111000111111011111100";
     uint64_t count = 0, sum_ns = 0;
     struct latency_trend p = {0};
 
-    (void)state;
     for (size_t i = 0; seconds[i] != '\0'; i++) {
         count += seconds[i] != '-';
         sum_ns += seconds[i] == 'S' ? 3000000000u : 0;
@@ -35,13 +33,12 @@ static void a_hiccup_is_not_slowness(void **state)
     }
 }
 
-static void a_small_disk_is_short_of_space_in_time(void **state)
+static void a_small_disk_is_short_of_space_in_time(void **)
 {
     const uint64_t mib = 1u << 20, total = 512 * mib;
     struct recent_growth g = {0};
     uint64_t first_warning_s = 0;
 
-    (void)state;
     for (uint64_t s = 1; s <= 60 && first_warning_s == 0; s++)
         if (space_is_short(total, 8 * s * mib, (480 - 8 * s) * mib, recent_growth_note(&g, 1000 + s, 8 * s * mib)))
             first_warning_s = s;

@@ -20,11 +20,10 @@ static const struct replica_entry rising[] = {
 static const struct replica_entry *const none = &rising[0], *const older = &rising[1], *const tombstone = &rising[2];
 static const struct replica_entry *const newer = &rising[3];
 
-static void test_full_members_judge_alike(void **state)
+static void test_full_members_judge_alike(void **)
 {
     const struct verdict_rules rules = {.watermark_ns = 30}, early = {.watermark_ns = 9};
 
-    (void)state;
     for (size_t a = 0; a < ARRAY_LEN(rising); a++)
         for (size_t b = 0; b < ARRAY_LEN(rising); b++) {
             bool same = a == b || (rising[a].kind != ENTRY_LIVE && rising[b].kind != ENTRY_LIVE);
@@ -34,11 +33,10 @@ static void test_full_members_judge_alike(void **state)
         }
 }
 
-static void test_a_backfilling_replica_yields_all_but_what_was_lost(void **state)
+static void test_a_backfilling_replica_yields_all_but_what_was_lost(void **)
 {
     struct verdict_rules rules = {.watermark_ns = 30, .backfilling = true};
 
-    (void)state;
     for (rules.mine.agreed_ns = 19; rules.mine.agreed_ns <= 20; rules.mine.agreed_ns++) {
         enum verdict back = rules.mine.agreed_ns == 20 ? VERDICT_GIVE : VERDICT_YIELD;
 
@@ -52,11 +50,10 @@ static void test_a_backfilling_replica_yields_all_but_what_was_lost(void **state
     }
 }
 
-static void test_a_source_vouches_only_for_the_time_since_its_opening(void **state)
+static void test_a_source_vouches_only_for_the_time_since_its_opening(void **)
 {
     struct verdict_rules rules = {.watermark_ns = 30, .backfilling = true, .mine.agreed_ns = 10, .theirs.opened_ns = 21};
 
-    (void)state;
     assert_int_equal(verdict_of(&rules, newer, none), VERDICT_GIVE);
     assert_int_equal(verdict_of(&rules, tombstone, older), VERDICT_GIVE);
     rules.mine.agreed_ns = 9; /* the source may have taken `older` later, by a slow clock */
@@ -68,12 +65,11 @@ static void test_a_source_vouches_only_for_the_time_since_its_opening(void **sta
     assert_int_equal(verdict_of(&rules, newer, none), VERDICT_YIELD);
 }
 
-static void test_of_two_cookies_at_most_one_gives_way(void **state)
+static void test_of_two_cookies_at_most_one_gives_way(void **)
 {
     const struct replica_history pasts[] = {{.opened_ns = 30}, {.opened_ns = 5}, {.opened_ns = 40, .agreed_ns = 20}};
     struct replica_entry other = *newer;
 
-    (void)state;
     other.hash++;
     for (size_t a = 0; a < ARRAY_LEN(pasts); a++)
         for (size_t b = 0; b < ARRAY_LEN(pasts); b++) {
@@ -85,12 +81,11 @@ static void test_of_two_cookies_at_most_one_gives_way(void **state)
         }
 }
 
-static void test_without_times_the_first_member_wins(void **state)
+static void test_without_times_the_first_member_wins(void **)
 {
     const struct replica_entry one = {.kind = ENTRY_LIVE, .checksum = 1}, two = {.kind = ENTRY_LIVE, .checksum = 2};
     struct verdict_rules rules = {.watermark_ns = 30, .timeless = true};
 
-    (void)state;
     assert_int_equal(verdict_of(&rules, &one, &two), VERDICT_GIVE);
     assert_int_equal(verdict_of(&rules, none, &two), VERDICT_PULL);
     rules.peer_first = true;

@@ -52,12 +52,11 @@ static void stop_server(void)
     loop_free(main_loop);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
     char reason[256];
     struct replica_placement none = {0, 0, 0}, pair = {0, 0, 1};
     struct ttl forever = {0, 0};
-    (void)state;
     dir = tmpdir_new("volume-server");
     volume_options_init(&options);
     options.dirs[0] = dir;
@@ -77,9 +76,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     stop_server();
     tmpdir_free(dir);
     return 0;
@@ -141,9 +139,8 @@ static void several_ranges(const char *target)
 
 #define TEXT "Content-Type: text/plain\r\n"
 
-static void test_put_get_delete(void **state)
+static void test_put_get_delete(void **)
 {
-    (void)state;
     expect("GET", "/3,0100000001", "", NULL, 404, "");
     expect("PUT", "/3,0100000001", TEXT, "hello", 201, "{\"name\":\"3,0100000001\",\"size\":5,\"eTag\":\"9a71bb4c\",\"mime\":\"text/plain\"}");
     expect("PUT", "/3,0100000001", TEXT, "hello", 204, "");
@@ -159,11 +156,10 @@ static void test_put_get_delete(void **state)
     expect("GET", "/3,0100000001", "", NULL, 404, "");
 }
 
-static void test_bad_requests(void **state)
+static void test_bad_requests(void **)
 {
     static const char *const paths[] = {"/", "/3", "/3,", "/3,zz", "/3,01", "/x,0100000001", "/3,0100000001_x", "/%zz",
                                         "/3,ffffffffffffffff00000000_1"};
-    (void)state;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         expect("GET", paths[i], "", NULL, 400, NULL);
         expect("PUT", paths[i], TEXT, "x", 400, NULL);
@@ -185,10 +181,9 @@ static void test_bad_requests(void **state)
     expect("GET", "/admin/assign_volume", "", NULL, 501, NULL);
 }
 
-static void test_limit(void **state)
+static void test_limit(void **)
 {
     char *big = malloc(LIMIT + 1);
-    (void)state;
     memset(big, 'x', LIMIT + 1);
     struct rig_answer a = ask("PUT", "/3,0300000001", TEXT, big, LIMIT);
     assert_int_equal(a.head.status, 201);
@@ -211,9 +206,8 @@ static void test_limit(void **state)
     free(big);
 }
 
-static void test_conditions_and_ranges(void **state)
+static void test_conditions_and_ranges(void **)
 {
-    (void)state;
     expect("PUT", "/3,0400000001?ts=1500000000", "Content-Type: text/plain\r\nContent-Disposition: inline; filename=\"n.txt\"\r\n",
            "0123456789", 201, NULL);
     struct rig_answer a = ask("GET", "/3,0400000001", "", NULL, 0);
@@ -242,11 +236,10 @@ static void test_conditions_and_ranges(void **state)
     expect_header("GET", "/3,0400000009", "Origin: http://a\r\n", "Access-Control-Allow-Origin", "*");
 }
 
-static void test_gzip(void **state)
+static void test_gzip(void **)
 {
     char plain[200000], out[4096];
     size_t n;
-    (void)state;
     for (size_t i = 0; i < sizeof plain; i++)
         plain[i] = (char)('a' + i % 7);
     assert_int_equal(gzip_compress(bytes_of(plain, sizeof plain), 9, out, sizeof out, &n), 0);
@@ -269,12 +262,11 @@ static void test_gzip(void **state)
 }
 
 /* All at once: the first counts the text for the others.  One of them leaves meanwhile, and then the first does. */
-static void test_gzip_many(void **state)
+static void test_gzip_many(void **)
 {
     enum { CLIENTS = 12 };
     size_t n, cap = 4096, bytes = LIMIT - 1;
     char *plain = malloc(bytes), *out = malloc(cap);
-    (void)state;
     for (size_t i = 0; i < bytes; i++)
         plain[i] = (char)('a' + i % 7);
     for (unsigned leaver = 0; leaver < 3; leaver++) {
@@ -308,11 +300,10 @@ static void test_gzip_many(void **state)
 }
 
 /* What another server sent as a replica write is stored as it came: the answer is the same when it is remembered. */
-static void test_gzip_cut(void **state)
+static void test_gzip_cut(void **)
 {
     char plain[200000], out[4096];
     size_t n;
-    (void)state;
     for (size_t i = 0; i < sizeof plain; i++)
         plain[i] = (char)('a' + i % 7);
     assert_int_equal(gzip_compress(bytes_of(plain, sizeof plain), 9, out, sizeof out, &n), 0);
@@ -333,11 +324,10 @@ static unsigned own_manifest(char out[256], unsigned bytes)
                               bytes, bytes);
 }
 
-static void test_manifest_of_itself(void **state)
+static void test_manifest_of_itself(void **)
 {
     char text[256];
     unsigned own = 0;
-    (void)state;
     for (int i = 0; i < 3; i++) /* as long as it says */
         own = own_manifest(text, own);
     expect("PUT", "/3,0e00000001?cm=true", "Content-Type: application/json\r\n", text, 201, NULL);
@@ -350,11 +340,10 @@ static void test_manifest_of_itself(void **state)
     expect("DELETE", "/3,0e00000001", "", NULL, 202, "{\"size\":1000}");
 }
 
-static void test_bomb(void **state)
+static void test_bomb(void **)
 {
     size_t n, cap = 1 << 20;
     char *zeros = calloc(1, 4 * LIMIT), *out = malloc(cap);
-    (void)state;
     assert_int_equal(gzip_compress(bytes_of(zeros, 4 * LIMIT), 9, out, cap, &n), 0);
     struct rig_answer a = ask("PUT", "/3,0600000001", "Content-Encoding: gzip\r\n", out, n);
     assert_int_equal(a.head.status, 413); /* says so itself */
@@ -369,7 +358,7 @@ static void test_bomb(void **state)
 }
 
 /* Pairs named like headers of the answer: one header of each name, framing and validators ours, type and name the pair's. */
-static void test_pairs_named_like_headers(void **state)
+static void test_pairs_named_like_headers(void **)
 {
     static const char *const once[] = {"ETag", "Content-Type", "Content-Disposition", "Accept-Ranges", "Last-Modified", "Content-Length"};
     const char *target = "/3,0d00000001";
@@ -377,7 +366,6 @@ static void test_pairs_named_like_headers(void **state)
                         "Seaweed-Etag: x\r\nSeaweed-Content-Type: text/x-pair\r\nSeaweed-Content-Disposition: inline; filename=theirs\r\n"
                         "Seaweed-Accept-Ranges: none\r\nSeaweed-Last-Modified: never\r\nSeaweed-Content-Length: 99\r\n"
                         "Seaweed-Content-Range: bytes 0-0/1\r\nSeaweed-Other: kept\r\n";
-    (void)state;
     expect("PUT", target, pairs, "pairs", 201, NULL);
     struct rig_answer a = ask("GET", target, "", NULL, 0);
     assert_int_equal(a.head.status, 200);
@@ -396,10 +384,9 @@ static void test_pairs_named_like_headers(void **state)
     rig_answer_free(&a);
 }
 
-static void test_form(void **state)
+static void test_form(void **)
 {
     const char *head = "Content-Type: multipart/form-data; boundary=B\r\nSeaweed-color-of: red\r\n";
-    (void)state;
     expect("POST", "/3,0700000001", head, "--B\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\nfield\r\n--B\r\n"
            "Content-Disposition: form-data; name=\"f\"; filename=\"C:\\\\tmp\\\\b.png\"\r\nContent-Type: png\r\n\r\nDATA\r\n--B--\r\n", 201,
            "{\"name\":\"b.png\",\"size\":4,\"eTag\":\"c78fff92\",\"mime\":\"image/png\"}");
@@ -410,9 +397,8 @@ static void test_form(void **state)
     expect("GET", "/3,0700000002", "", NULL, 404, "");
 }
 
-static void test_replicated_without_replicas(void **state)
+static void test_replicated_without_replicas(void **)
 {
-    (void)state;
     expect("PUT", "/4,0100000001", TEXT, "needs two", 500, NULL); /* no master tells where the other is */
     expect("GET", "/4,0100000001", "", NULL, 404, "");
     expect("PUT", "/4,0100000001?type=replicate&ts=5&ts_ns=77", TEXT, "told so", 201, NULL);
@@ -425,10 +411,9 @@ static void test_replicated_without_replicas(void **state)
     expect("DELETE", "/4,0100000001?type=replicate&ts_ns=200", "", NULL, 202, NULL);
 }
 
-static void test_a_damaged_time_does_not_win_for_ever(void **state)
+static void test_a_damaged_time_does_not_win_for_ever(void **)
 {
     size_t n;
-    (void)state;
     expect("PUT", "/4,0300000001?type=replicate&ts=5&ts_ns=72340172838076673", TEXT, "eight bytes of 1", 201, NULL);
     char *dat = vrig_read_file(dir, "4.dat", &n), *time = memmem(dat, n, "\1\1\1\1\1\1\1\1", 8);
     assert_non_null(time);
@@ -438,9 +423,8 @@ static void test_a_damaged_time_does_not_win_for_ever(void **state)
     expect("GET", "/4,0300000001", "", NULL, 200, "new");
 }
 
-static void test_batch(void **state)
+static void test_batch(void **)
 {
-    (void)state;
     expect("PUT", "/3,0800000001", TEXT, "a", 201, NULL);
     expect("PUT", "/3,0900000001", TEXT, "b", 201, NULL);
     struct rig_answer a = ask("POST", "/delete?fid=3,0800000001&fid=3,0900000002&fid=zz&fid=3,0900000001"
@@ -456,9 +440,8 @@ static void test_batch(void **state)
     expect("GET", "/3,0900000001", "", NULL, 404, "");
 }
 
-static void test_status(void **state)
+static void test_status(void **)
 {
-    (void)state;
     expect("GET", "/healthz", "", NULL, 200, "");
     expect("HEAD", "/healthz", "", NULL, 200, NULL);
     expect("GET", "/readyz", "", NULL, 503, NULL); /* no master */
@@ -474,9 +457,8 @@ static void test_status(void **state)
 }
 
 /* What was answered is there after a clean stop, and nothing had to be repaired. */
-static void test_restart(void **state)
+static void test_restart(void **)
 {
-    (void)state;
     expect("PUT", "/3,0a00000001", TEXT, "kept", 201, NULL);
     stop_server();
     start_server();

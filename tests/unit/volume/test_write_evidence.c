@@ -19,11 +19,10 @@ static void time_out_twice(struct write_evidence *e)
     note(e, WRITE_TO_DATA, DFS_ETIMEOUT, 5500, 8000);
 }
 
-static void test_another_peer_must_store_the_same_kind(void **state)
+static void test_another_peer_must_store_the_same_kind(void **)
 {
     struct write_evidence peer = {0}, other = {0};
 
-    (void)state;
     note(&other, WRITE_TO_DATA, 0, 900, 910);
     time_out_twice(&peer);
     note(&other, WRITE_TO_JOURNAL, 0, 5500, 5510);
@@ -36,11 +35,10 @@ static void test_another_peer_must_store_the_same_kind(void **state)
     assert_false(write_evidence_blames(&peer, &other, WRITE_TO_DATA, 8100));
 }
 
-static void test_single_and_distant_failures_do_not_count(void **state)
+static void test_single_and_distant_failures_do_not_count(void **)
 {
     struct write_evidence peer = {0}, other = {0};
 
-    (void)state;
     note(&other, WRITE_TO_DATA, 0, 1000, 1010);
     note(&peer, WRITE_TO_DATA, DFS_ETIMEOUT, 1000, 30000);
     note(&peer, WRITE_TO_DATA, DFS_ETIMEOUT, 1100, 30100);
@@ -53,11 +51,10 @@ static void test_single_and_distant_failures_do_not_count(void **state)
     assert_true(write_evidence_blames(&peer, &other, WRITE_TO_DATA, 64010));
 }
 
-static void test_a_stored_write_or_an_excuse_ends_the_failures(void **state)
+static void test_a_stored_write_or_an_excuse_ends_the_failures(void **)
 {
     struct write_evidence stores = {0}, excused = {.excused_ms = 2000}, other = {0};
 
-    (void)state;
     note(&other, WRITE_TO_DATA, 0, 5500, 5510);
     note(&stores, WRITE_TO_DATA, 0, 2000, 2010);
     time_out_twice(&stores);

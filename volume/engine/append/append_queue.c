@@ -99,9 +99,8 @@ static uint32_t batches_under_way(const struct append_queue *q)
 
 /* ---- in ---- */
 
-void append_queue_run_write(struct writer_cmd *cmd)
+void append_queue_run_write(struct writer_cmd *)
 {
-    (void)cmd;
     CHECK(!"a write is taken, not run");
 }
 

@@ -234,9 +234,8 @@ int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*
 /* ---- other writers of the file ---- */
 
 /* This is a command for the volume, so it runs when no batch is in flight. */
-static int count_pause(struct volume *v, void *arg)
+static int count_pause(struct volume *v, void *)
 {
-    (void)arg;
     atomic_fetch_add(&v->appends.direct_pauses, 1);
     return 0;
 }

@@ -358,9 +358,8 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
 
 /* ---- attach and detach ---- */
 
-static int remove_unfinished(void *arg, const struct trash_file *f)
+static int remove_unfinished(void *, const struct trash_file *f)
 {
-    (void)arg;
     return strcmp(f->suffix, TRASH_TEMP_SUFFIX) == 0 && !f->loc->read_only ? disk_unlink(f->path) : 0;
 }
 

@@ -91,9 +91,8 @@ static void run_unhold(struct writer_cmd *cmd)
 }
 
 /* Unlike volume_close(), this writes nothing. */
-static int abandon(struct volume *v, void *arg)
+static int abandon(struct volume *v, void *)
 {
-    (void)arg;
     volume_publish(v, NULL);
     disk_close(&v->idx_fd);
     return 0;

@@ -12,9 +12,8 @@
 #include "volume/engine/move/move_mark.h"
 #include "volume/engine/raw/arrival_files.h"
 
-static int remove_trash_file(void *arg, const struct trash_file *f)
+static int remove_trash_file(void *, const struct trash_file *f)
 {
-    (void)arg;
     return move_takes_trash_file(f) ? disk_unlink(f->path) : 0;
 }
 

@@ -85,9 +85,8 @@ int idx_rewrite_row(struct idx_rewrite *w, const struct idx_row *row)
     return 0;
 }
 
-static int copy_row(struct load *l, const struct idx_row *row, void *arg)
+static int copy_row(struct load *, const struct idx_row *row, void *arg)
 {
-    (void)l;
     return idx_rewrite_row(arg, row);
 }
 

@@ -56,12 +56,11 @@ static int add_new(struct load *l, const struct idx_row *row, void *arg)
     return r->before == NULL ? 0 : needle_map_put(r->before, row->key, needle_offset_of(0), 0, NULL, NULL);
 }
 
-static int note_old(struct load *l, const struct idx_row *row, void *arg)
+static int note_old(struct load *, const struct idx_row *row, void *arg)
 {
     struct replay *r = arg;
     struct needle_value value;
 
-    (void)l;
     if (needle_map_get(r->before, row->key, &value) != 0)
         return 0;
     if (idx_row_deletes(row))

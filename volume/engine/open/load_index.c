@@ -79,9 +79,8 @@ int load_apply(struct load *l, const struct idx_row *row)
     return rc == DFS_ENOTFOUND ? 0 : rc; /* deleted twice, or an index that dropped what was deleted */
 }
 
-int load_apply_row(struct load *l, const struct idx_row *row, void *arg)
+int load_apply_row(struct load *l, const struct idx_row *row, void *)
 {
-    (void)arg;
     return load_apply(l, row);
 }
 

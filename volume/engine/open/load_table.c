@@ -85,9 +85,8 @@ int load_table_entries(struct load *l, int (*fn)(struct load *l, const struct id
     return rc;
 }
 
-static int add_saving(struct load *l, const struct idx_row *row, void *arg)
+static int add_saving(struct load *l, const struct idx_row *row, void *)
 {
-    (void)arg;
     l->saved_bytes += stub_saved_bytes(row->size);
     return 0;
 }

@@ -247,8 +247,7 @@ int volume_close(struct volume *v)
     return rc;
 }
 
-int volume_close_on_writer(struct volume *v, void *unused)
+int volume_close_on_writer(struct volume *v, void *)
 {
-    (void)unused;
     return volume_close(v);
 }

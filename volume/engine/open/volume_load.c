@@ -383,9 +383,8 @@ static int publish(struct load *l)
     return 0;
 }
 
-static int publish_on_writer(struct volume *v, void *arg)
+static int publish_on_writer(struct volume *, void *arg)
 {
-    (void)v;
     return publish(arg);
 }
 

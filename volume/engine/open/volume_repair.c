@@ -464,11 +464,10 @@ static int keep_torn(struct repair *p)
     return FILE_CHANGED;
 }
 
-static int write_table_entry(struct load *l, const struct idx_row *row, void *arg)
+static int write_table_entry(struct load *, const struct idx_row *row, void *arg)
 {
     struct repair *p = arg;
 
-    (void)l;
     return idx_rewrite_row(&p->out, row);
 }
 

@@ -87,11 +87,10 @@ static int check_entry(void *arg, const struct idx_row *row)
     return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
 }
 
-static int add_bad_key(uint64_t key, const struct needle_value *value, void *arg)
+static int add_bad_key(uint64_t key, const struct needle_value *, void *arg)
 {
     struct index_check *k = arg;
 
-    (void)value;
     k->bad_keys[k->bad_count++] = key;
     return k->bad_count == BAD_KEYS_MAX ? DFS_ECORRUPT : 0;
 }

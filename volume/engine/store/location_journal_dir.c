@@ -182,10 +182,8 @@ static int check_cluster(const struct disk_location *loc, char why[DIR_WHY_MAX])
     return 0;
 }
 
-static int skip_name(const char *name, void *arg)
+static int skip_name(const char *, void *)
 {
-    (void)name;
-    (void)arg;
     return 0;
 }
 
@@ -268,11 +266,10 @@ static bool is_open(const struct store *s, const char *path, const char *uuid)
     return false;
 }
 
-static int stop_at_data_file(const char *name, void *arg)
+static int stop_at_data_file(const char *name, void *)
 {
     struct bytes base;
 
-    (void)arg;
     return name_strip_suffix(bytes_str(name), ".dat", &base) ? DFS_EEXIST : 0;
 }
 

@@ -149,9 +149,8 @@ int store_open(const struct store_options *o, struct store **out)
 /* ---- stop ---- */
 
 /* One that is under way keeps the volume from a clean end: it is told to give up, and its thread needs a moment for that. */
-static int end_vacuum(struct volume *v, void *arg)
+static int end_vacuum(struct volume *v, void *)
 {
-    (void)arg;
     vacuum_drop(v);
     return v->vacuum != NULL ? DFS_EAGAIN : 0;
 }

@@ -298,9 +298,8 @@ static void close_volumes(struct disk_location *loc)
     loc->unlisted = NULL;
 }
 
-static void do_nothing(struct writer_cmd *cmd)
+static void do_nothing(struct writer_cmd *)
 {
-    (void)cmd;
 }
 
 /* The writer may still be closing and renaming volumes that store_quarantine() has abandoned.  It runs a command without a volume

@@ -59,13 +59,12 @@ static void expire(struct store *s, struct volume *v, uint64_t now_s, uint64_t u
 
 /* ---- watermarks ---- */
 
-static int lower_watermark_on_writer(struct volume *v, void *arg)
+static int lower_watermark_on_writer(struct volume *v, void *)
 {
     struct digest_state *state = v->digest_state;
     uint64_t now_ns = clock_wall_ns();
     uint64_t lowest_ns = max_u64(now_ns, max_u64(state->kept.newest_ns, state->kept.agreed_ns));
 
-    (void)arg;
     if (append_time_is_plausible(atomic_load(&state->closed_ns), now_ns) || !append_time_is_plausible(lowest_ns, now_ns))
         return 0;
     atomic_store(&state->closed_ns, lowest_ns);
@@ -86,9 +85,8 @@ static void lower_wrong_watermark(struct volume *v)
 
 /* ---- checkpoints ---- */
 
-static int checkpoint_on_writer(struct volume *v, void *arg)
+static int checkpoint_on_writer(struct volume *v, void *)
 {
-    (void)arg;
     volume_index_flush(v); /* rows that could not be written before */
     return volume_index_checkpoint(v);
 }
