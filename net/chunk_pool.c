@@ -140,7 +140,7 @@ static void *take_locked(struct chunk_pool *pool, enum taker t)
 }
 
 /* The chunks promised to the waiter whose run() is being called on this thread. */
-static __thread struct {
+static thread_local struct {
     struct chunk_pool *pool;
     enum taker taker;
     uint32_t n;

@@ -36,7 +36,7 @@ struct fiber_stack {
     bool has_begun, is_suspended, is_cancelled, has_returned;
 };
 
-static __thread struct fiber *current;
+static thread_local struct fiber *current;
 
 /* ---- the sanitizers ---- */
 

@@ -61,7 +61,7 @@ struct loop {
     struct loop_msg roll_call;
 };
 
-static __thread struct loop *current;
+static thread_local struct loop *current;
 
 static void on_mail(evutil_socket_t, short, void *arg)
 {

@@ -17,7 +17,7 @@ struct rand_buffer {
     size_t used;
     unsigned char bytes[BUFFER_BYTES];
 };
-static __thread struct rand_buffer buffer = {.used = BUFFER_BYTES};
+static thread_local struct rand_buffer buffer = {.used = BUFFER_BYTES};
 
 static bool seeded;
 static uint64_t seeded_state;

@@ -110,7 +110,7 @@ static size_t content(const struct key_state *k, uint32_t version, char *out)
 /* The version that a content is of; 0 for none. */
 static uint32_t version_of(const struct key_state *k, const char *got, size_t n)
 {
-    static __thread char want[CONTENT_MAX];
+    static thread_local char want[CONTENT_MAX];
     uint32_t version;
 
     if (n < 16)

@@ -28,7 +28,7 @@
 /* ---- turns (preload_threads.c) ---- */
 
 /* The calling thread, or NULL if it is outside the simulation. */
-extern __thread struct thread *self __attribute__((tls_model("initial-exec")));
+extern thread_local struct thread *self __attribute__((tls_model("initial-exec")));
 
 /* Whether the calling thread sleeps, polls and starts programs in virtual time. */
 static inline bool is_simulated(void)

@@ -10,7 +10,7 @@
 #define FAR_FUTURE_S  INT64_C(9000000000)
 #define CLOCK_READ_NS US
 
-static __thread uint64_t reading_ended_ns __attribute__((tls_model("initial-exec")));
+static thread_local uint64_t reading_ended_ns __attribute__((tls_model("initial-exec")));
 
 static uint64_t wall_offset_ns(void)
 {

@@ -39,7 +39,7 @@ static struct descriptor *entry_of(int fd)
 /* It is not inlined, so that the frequent lookup of a known descriptor needs no stack frame. */
 __attribute__((noinline)) static struct descriptor *classify(int fd)
 {
-    static __thread struct descriptor untracked __attribute__((tls_model("initial-exec")));
+    static thread_local struct descriptor untracked __attribute__((tls_model("initial-exec")));
     struct descriptor *d = entry_of(fd);
     struct stat st;
 

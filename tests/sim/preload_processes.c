@@ -20,7 +20,7 @@
 #define PRELOAD_BYTES  4096
 #define HOST_VARIABLE  "SIM_HOST"
 
-static __thread bool interrupted __attribute__((tls_model("initial-exec")));
+static thread_local bool interrupted __attribute__((tls_model("initial-exec")));
 
 /* ---- joining and leaving ---- */
 

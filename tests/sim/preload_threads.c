@@ -15,10 +15,10 @@
 #define COPY_UNIT_NS      (16 * US)
 #define DESTRUCTOR_ROUNDS 3 /* of PTHREAD_DESTRUCTOR_ITERATIONS; AddressSanitizer needs the last */
 
-__thread struct thread *self;
+thread_local struct thread *self;
 
 /* Inside pthread_once() a thread must keep the turn, because other callers would block in the kernel. */
-static __thread uint32_t once_depth __attribute__((tls_model("initial-exec")));
+static thread_local uint32_t once_depth __attribute__((tls_model("initial-exec")));
 
 static uint32_t lock_waiters;
 
