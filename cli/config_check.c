@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 
 #include "cli/config_meaning.h"
-#include "cli/found_dirs.h"
+#include "cli/daemon/found_dirs.h"
+#include "cli/daemon/protection_record.h"
+#include "cli/daemon/reload_socket.h"
 #include "cli/machine/machine_start.h"
-#include "cli/protection_record.h"
-#include "cli/reload_socket.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/option_sources.h"

@@ -5,14 +5,14 @@
 #include <time.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/fs/fs_admin.h"
-#include "cli/journal/needles.h"
-#include "cli/journal/partition_client.h"
 #include "cli/machine/machine_commands.h"
 #include "cli/nbd/key_commands.h"
 #include "cli/s3/s3_commands.h"
 #include "gateway/map/peer/secrets.h"
 #include "gateway/s3/auth/session.h"
+#include "gateway/tools/fs/fs_admin.h"
+#include "gateway/tools/journal/needles.h"
+#include "gateway/tools/journal/partition_client.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"

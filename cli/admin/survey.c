@@ -136,30 +136,3 @@ int survey_group(const char *tool, const struct tool_options *o, bool awaits_sta
     survey_free(s);
     return 1;
 }
-
-/* Whether the admin port that the master announces is reachable from here.  It is usually a loopback address, where a master of
- * another cluster may listen.  The certificate there must name the master, not that address. */
-static bool find_admin_port(struct sync_client *c, const struct surveyed *m, const char *cluster_id, struct addr *out)
-{
-    json_t *status;
-    bool ours;
-
-    if (addr_parse(bytes_str(survey_text(m->status, "AdminAddress")), out) != 0 || addr_look_up(out) != 0)
-        return false;
-    snprintf(out->name, sizeof out->name, "%s", addr_name(&m->at));
-    out->role = m->at.role;
-    status = sync_get_json(c, out, "/cluster/status", NULL);
-    ours = cluster_id[0] != '\0' && strcmp(survey_text(status, "TopologyId"), cluster_id) == 0;
-    json_decref(status);
-    return ours;
-}
-
-const struct surveyed *survey_find_admin_port(const struct survey *s, struct sync_client *c, struct addr *out)
-{
-    const struct surveyed *best = survey_best(s);
-
-    for (const struct surveyed *m = s->masters; best != NULL && m < s->masters + s->count; m++)
-        if (find_admin_port(c, m, survey_text(best->status, "TopologyId"), out))
-            return m;
-    return NULL;
-}

@@ -23,9 +23,6 @@ void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX]);
 /* For a command that has failed: prints a line if the cause may be that this user cannot read dfs.ini. */
 void survey_explain_failure(const char *tool, const struct tool_options *o);
 
-/* Returns the first master whose admin port is reachable from here, and sets *out to that port.  NULL if there is none. */
-const struct surveyed *survey_find_admin_port(const struct survey *s, struct sync_client *c, struct addr *out);
-
 /* The member of a JSON object as a number; 0 if it is missing, negative or no integer. */
 uint64_t survey_number(const json_t *object, const char *key);
 

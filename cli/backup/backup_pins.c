@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/array.h"
 #include "needle/err.h"
 

@@ -3,8 +3,8 @@
 #define DFS_CLI_BACKUP_BACKUP_PINS_H
 
 #include "cli/backup/saved.h"
-#include "cli/journal/journal_admin.h"
 #include "gateway/journal/backup_pin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 /* The id of the backup directory that owns the pin; not NUL-terminated.  NULL for other pins. */
 const char *backup_pin_owner(const struct journal_pin *pin);

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 
 #include "cli/backup/backup_pins.h"
-#include "cli/journal/needles.h"
-#include "cli/journal/pinned_map.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/store/rows.h"
 #include "gateway/service/arena.h"
+#include "gateway/tools/journal/needles.h"
+#include "gateway/tools/journal/pinned_map.h"
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"

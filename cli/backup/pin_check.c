@@ -4,12 +4,12 @@
 #include <stdlib.h>
 
 #include "cli/journal/check.h"
-#include "cli/journal/pinned_map.h"
 #include "cli/s3/audit.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/map/new_tables.h"
 #include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/s3/store/rows.h"
+#include "gateway/tools/journal/pinned_map.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"

@@ -4,7 +4,7 @@
 #define DFS_CLI_BACKUP_PIN_CHECK_H
 
 #include "cli/backup/check_cache.h"
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "volume/tools/tools.h"
 
 /* The state is unusable, because a block or a table is missing, or the checkpoint cannot be read.  The value is stored. */

@@ -5,7 +5,7 @@
 
 #include "cli/backup/check_file.h"
 #include "cli/backup/pin_job.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 #include "volume/tools/tools.h"
 
 struct pin_set {

@@ -7,7 +7,7 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "master/policy/settings.h"
 #include "master/raft/policy_file.h"
 #include "needle/err.h"

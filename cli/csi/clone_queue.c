@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "cli/fs/fs_open.h"
 #include "cli/restore/clone.h"
 #include "needle/check.h"
 #include "needle/err.h"

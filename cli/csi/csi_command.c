@@ -14,7 +14,7 @@
 #include "cli/csi/node.h"
 #include "cli/csi/snapshots.h"
 #include "cli/csi/spawn.h"
-#include "cli/fs/mount_process.h"
+#include "cli/mount/mount_process.h"
 #include "conf/security.h"
 #include "needle/err.h"
 #include "net/client/master_follower.h"

@@ -1,6 +1,7 @@
 /* Connects a call to its file system, and translates the errors of the cluster. */
 #include "cli/csi/csi_op.h"
 
+#include "cli/fs/fs_open.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 

@@ -7,6 +7,7 @@
 #include "cli/csi/block/disk_id.h"
 #include "cli/csi/block/disk_snapshots.h"
 #include "cli/csi/csi_op.h"
+#include "cli/fs/fs_open.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 

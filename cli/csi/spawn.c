@@ -13,7 +13,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "cli/fs/mount_process.h"
+#include "cli/mount/mount_process.h"
 #include "net/sys/mounts.h"
 
 #define GROUP_NAME      "dfs-csi"

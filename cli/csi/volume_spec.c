@@ -7,9 +7,9 @@
 
 #include "cli/csi/access.h"
 #include "cli/csi/block/disk_id.h"
-#include "cli/fs/unfinished_clone.h"
 #include "conf/size.h"
 #include "gateway/fs/base/claim_limit.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 

@@ -3,7 +3,7 @@
 #define DFS_CLI_CSI_VOLUME_SPEC_H
 
 #include "cli/csi/csi_server.h"
-#include "cli/fs/pin_source.h"
+#include "gateway/tools/fs/pin_source.h"
 
 #define CSI_RESERVED_PREFIX     "csi.storage.k8s.io/" /* of the parameters that Kubernetes adds */
 #define CSI_NAMESPACE_PARAMETER CSI_RESERVED_PREFIX "pvc/namespace"

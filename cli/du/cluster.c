@@ -8,7 +8,7 @@
 #include "cli/du/report.h"
 #include "cli/du/stored.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_admin.h"
+#include "cli/fs/fs_open.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/fs/fs_admin.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "net/text/ascii.h"
 
 const char *fs_address_parse(const char *url, struct fs_address *out)

@@ -5,8 +5,8 @@
 
 #include "cli/fs/subvolume_audit.h"
 #include "cli/journal/check_report.h"
-#include "cli/journal/needle_inventory.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/tools/journal/needle_inventory.h"
 
 /* The ranges of keys in the order in which the audit needs them.  Together they have every key.  An empty `to` is no limit. */
 #define FS_AUDIT_RANGES 9u

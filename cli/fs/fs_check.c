@@ -8,8 +8,8 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_audit.h"
+#include "cli/fs/fs_open.h"
 #include "cli/journal/content_check.h"
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/base/format.h"

@@ -2,7 +2,7 @@
 #ifndef DFS_CLI_FS_FS_COMMAND_RUN_H
 #define DFS_CLI_FS_FS_COMMAND_RUN_H
 
-#include "cli/fs/fs_admin.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "net/text/jsonw.h"
 
 /* A step returns 0, or a code with one line in the error of `admin`. */

@@ -2,9 +2,9 @@
 #ifndef DFS_CLI_FS_FS_COMMANDS_H
 #define DFS_CLI_FS_FS_COMMANDS_H
 
-#include "cli/fs/fs_admin.h"
 #include "conf/option.h"
 #include "conf/tool_options.h"
+#include "gateway/tools/fs/fs_admin.h"
 
 /* argv has the words that are not options.  Returns the exit status. */
 int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char **argv);

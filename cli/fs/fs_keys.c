@@ -7,7 +7,7 @@
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_admin.h"
+#include "cli/fs/fs_open.h"
 #include "conf/option.h"
 #include "conf/owner.h"
 #include "gateway/fs/base/format.h"

@@ -7,7 +7,7 @@
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_admin.h"
+#include "cli/fs/fs_open.h"
 #include "cli/fs/user_access.h"
 #include "gateway/fs/store/rows.h"
 #include "needle/check.h"

@@ -3,9 +3,9 @@
 #ifndef DFS_CLI_FS_FS_PLACEMENT_H
 #define DFS_CLI_FS_FS_PLACEMENT_H
 
-#include "cli/fs/fs_admin.h"
 #include "conf/tool_options.h"
 #include "gateway/fs/base/fs_collection.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "net/cluster/derived_collection.h"
 
 /* The name that a call carries for a value of -collection. */

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "cli/journal/needles.h"
 #include "cli/journal/plan_option.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 
 /* A partition that was never created has no plans.  The caller zeroes *r, and releases it after any outcome. */

@@ -2,8 +2,8 @@
 #ifndef DFS_CLI_FS_FS_PLANS_H
 #define DFS_CLI_FS_FS_PLANS_H
 
-#include "cli/fs/fs_admin.h"
 #include "gateway/journal/plan_table.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "net/text/jsonw.h"
 
 /* Ends the name of a file system where a command means each of its subvolumes. */

@@ -6,8 +6,9 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_pins.h"
+#include "cli/fs/fs_open.h"
 #include "cli/fs/fs_plans.h"
+#include "gateway/tools/fs/fs_pins.h"
 #include "needle/err.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"

@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_FS_FS_SNAPSHOTS_H
 #define DFS_CLI_FS_FS_SNAPSHOTS_H
 
-#include "cli/fs/fs_admin.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "net/text/jsonw.h"
 
 /* `dfs fs snapshot NAME[/DIR]@SNAP` and `dfs fs rm NAME[/DIR]@SNAP`.  They return the exit status. */

@@ -8,7 +8,7 @@
 #include "cli/fs/fs_plans.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
-#include "cli/fs/unfinished_clone.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 

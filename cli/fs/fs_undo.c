@@ -5,15 +5,15 @@
 #include <sys/stat.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_buckets.h"
+#include "cli/fs/fs_open.h"
 #include "cli/fs/user_access.h"
-#include "cli/journal/needles.h"
 #include "cli/undo/removals.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
 #include "gateway/fs/base/format.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/sys/clock.h"

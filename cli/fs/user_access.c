@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cli/fs/fs_key_file.h"
-#include "cli/fs/mount_point.h"
+#include "cli/mount/mount_point.h"
 #include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/user_packet.h"
 #include "needle/check.h"

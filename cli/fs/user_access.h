@@ -7,7 +7,7 @@
 #include <limits.h>
 
 #include "cli/fs/fs_address.h"
-#include "cli/fs/mount_source.h"
+#include "cli/mount/mount_source.h"
 
 struct user_access {
     char top[PATH_MAX];              /* the directory or the address at which paths begin, as the user would write it */

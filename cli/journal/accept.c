@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/journal/empty_partition.h"
-#include "cli/journal/journal_dirs.h"
 #include "cli/journal/journal_tool.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/empty_partition.h"
+#include "gateway/tools/journal/journal_dirs.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 #include "net/client/master_survey.h"
 #include "net/cluster/attachment.h"

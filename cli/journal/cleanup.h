@@ -2,7 +2,7 @@
 #ifndef DFS_CLI_JOURNAL_CLEANUP_H
 #define DFS_CLI_JOURNAL_CLEANUP_H
 
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 /* Deletes roots and tables that can no longer be committed, drops the pins of clones that do not exist, and finishes removals.
  * What a running `dfs nbd create` or `clone` may still need is kept for a day; `force` asserts that no such command runs and that

@@ -14,8 +14,8 @@
 #define DFS_CLI_JOURNAL_CONTENT_CHECK_H
 
 #include "cli/journal/check_report.h"
-#include "cli/journal/needle_inventory.h"
-#include "cli/journal/pinned_map.h"
+#include "gateway/tools/journal/needle_inventory.h"
+#include "gateway/tools/journal/pinned_map.h"
 
 /* The caller zeroes it, and sets the first group of members. */
 struct content_check {

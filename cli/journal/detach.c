@@ -1,5 +1,5 @@
 /* Checks and ends the attachment of a disk, for the commands that must not run under a guest. */
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 #include <stdio.h>
 #include <string.h>

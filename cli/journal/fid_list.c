@@ -1,7 +1,7 @@
 /* The lists of ids of needles.h. */
 #include <stdlib.h>
 
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/array.h"
 #include "needle/err.h"
 

@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_JOURNAL_LOG_SCAN_H
 #define DFS_CLI_JOURNAL_LOG_SCAN_H
 
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 #include "volume/tools/tools.h"
 
 struct found_needle {

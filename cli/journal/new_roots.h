@@ -4,7 +4,7 @@
 #define DFS_CLI_JOURNAL_NEW_ROOTS_H
 
 #include "cli/backup/saved.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 
 struct needle_access {
     void *arg;

@@ -2,9 +2,9 @@
 #ifndef DFS_CLI_JOURNAL_PLAN_OPTION_H
 #define DFS_CLI_JOURNAL_PLAN_OPTION_H
 
-#include "cli/journal/journal_admin.h"
 #include "conf/tool_options.h"
 #include "gateway/journal/plan_change.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 /* Whether the option is omitted or valid.  Otherwise it prints an error. */
 bool plan_option_check(const char *tool, const struct tool_options *o);

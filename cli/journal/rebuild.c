@@ -6,11 +6,11 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/cleanup.h"
-#include "cli/journal/journal_dirs.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/log_scan.h"
 #include "cli/journal/lost_journals.h"
 #include "cli/journal/new_roots.h"
+#include "gateway/tools/journal/journal_dirs.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"

@@ -6,7 +6,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/backup/backup_pins.h"
 #include "cli/journal/journal_tool.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/text/json_print.h"

@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/daemon.h"
+#include "cli/daemon/daemon.h"
+#include "cli/daemon/notify.h"
+#include "cli/daemon/waiting_master.h"
 #include "cli/machine/key_client.h"
-#include "cli/notify.h"
-#include "cli/waiting_master.h"
 #include "master/raft/member_list.h"
 #include "needle/err.h"
 #include "net/client/master_lists.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cli/daemon.h"
+#include "cli/daemon/daemon.h"
 #include "cli/machine/first_contact.h"
 #include "cli/machine/key_agent.h"
 #include "cli/machine/key_client.h"

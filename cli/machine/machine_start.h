@@ -3,9 +3,9 @@
 #ifndef DFS_CLI_MACHINE_MACHINE_START_H
 #define DFS_CLI_MACHINE_MACHINE_START_H
 
-#include "cli/found_dirs.h"
+#include "cli/daemon/found_dirs.h"
+#include "cli/daemon/protection_record.h"
 #include "cli/machine/key_socket.h"
-#include "cli/protection_record.h"
 
 /* Where a command of this user stores a new file. */
 void machine_default_path(char out[PATH_MAX]);

@@ -3,9 +3,9 @@
 #ifndef DFS_CLI_NBD_DISK_COPY_H
 #define DFS_CLI_NBD_DISK_COPY_H
 
-#include "cli/nbd/disk_ops.h"
-#include "cli/nbd/open_disk.h"
 #include "gateway/nbd/disk_names.h"
+#include "gateway/tools/nbd/disk_ops.h"
+#include "gateway/tools/nbd/open_disk.h"
 #include "net/text/progress.h"
 #include "volume/backup/backup_reader.h"
 

@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_NBD_DISK_REPORT_H
 #define DFS_CLI_NBD_DISK_REPORT_H
 
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 /* Asks only the masters, so it also works while the volume servers are down. */
 int disk_report_list(struct journal_admin *a, bool as_json);

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/nbd/open_disk.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
 #include "gateway/nbd/disk_names.h"
+#include "gateway/tools/nbd/open_disk.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

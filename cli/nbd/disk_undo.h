@@ -2,8 +2,8 @@
 #ifndef DFS_CLI_NBD_DISK_UNDO_H
 #define DFS_CLI_NBD_DISK_UNDO_H
 
-#include "cli/journal/journal_admin.h"
 #include "conf/tool_options.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 #define DISK_SCHEME "nbd://"
 

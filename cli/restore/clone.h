@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_RESTORE_CLONE_H
 #define DFS_CLI_RESTORE_CLONE_H
 
-#include "cli/fs/pin_source.h"
+#include "gateway/tools/fs/pin_source.h"
 
 struct clone_request {
     struct pin_source source;

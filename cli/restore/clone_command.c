@@ -5,9 +5,10 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
+#include "cli/fs/fs_open.h"
 #include "cli/fs/fs_placement.h"
-#include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 #include "net/sys/log.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"

@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
-#include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone_room.h"
 #include "cli/restore/files.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

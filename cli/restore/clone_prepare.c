@@ -2,9 +2,9 @@
 #include "cli/restore/clone.h"
 
 #include "cli/fs/fs_placement.h"
-#include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone_room.h"
 #include "gateway/service/outcome.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 
 struct preparation {
     struct fs_admin *admin;

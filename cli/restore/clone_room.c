@@ -4,9 +4,9 @@
 
 #include <stdlib.h>
 
-#include "cli/fs/unfinished_clone.h"
 #include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/rows.h"
+#include "gateway/tools/fs/unfinished_clone.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"

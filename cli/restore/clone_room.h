@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_RESTORE_CLONE_ROOM_H
 #define DFS_CLI_RESTORE_CLONE_ROOM_H
 
-#include "cli/fs/fs_admin.h"
+#include "gateway/tools/fs/fs_admin.h"
 
 /* Earlier unfinished clones of the file system have the first claim.  ENOSPC: a new clone that names that
  * collection, or for "" none, does not fit. */

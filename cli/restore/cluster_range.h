@@ -2,7 +2,7 @@
 #ifndef DFS_CLI_RESTORE_CLUSTER_RANGE_H
 #define DFS_CLI_RESTORE_CLUSTER_RANGE_H
 
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "volume/backup/backup_reader.h"
 
 /* Fills the buffer, and waits out an outage for the client's timeout.  DFS_ECORRUPT: no replica has the range intact.  After any

@@ -1,12 +1,12 @@
 /* Restores and lists nbd:// addresses.  cli/nbd/disk_restore.c does the copying. */
 #include <stdio.h>
 
-#include "cli/journal/disk_removal.h"
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/listing.h"
 #include "gateway/journal/plan_change.h"
+#include "gateway/tools/journal/disk_removal.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "cli/fs/fs_pins.h"
-#include "cli/journal/needles.h"
+#include "gateway/tools/fs/fs_pins.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 

@@ -4,9 +4,9 @@
 
 #include <pthread.h>
 
-#include "cli/fs/fs_admin.h"
 #include "cli/restore/saved_map.h"
 #include "gateway/service/chunk_put.h"
+#include "gateway/tools/fs/fs_admin.h"
 
 #define RESTORE_TOOL     "restore"
 #define RESTORE_NAME_MAX 4200u /* of an address in a message */

@@ -4,9 +4,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "cli/journal/needles.h"
 #include "cli/restore/cluster_range.h"
 #include "gateway/service/row_key.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"

@@ -5,9 +5,9 @@
 #define DFS_CLI_RESTORE_SAVED_MAP_H
 
 #include "cli/backup/saved.h"
-#include "cli/journal/journal_admin.h"
 #include "gateway/map/merge.h"
 #include "gateway/service/arena.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "volume/backup/backup_reader.h"
 
 struct saved_map;

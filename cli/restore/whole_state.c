@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "cli/backup/backup_pins.h"
-#include "cli/journal/needles.h"
 #include "cli/restore/saved_map.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 
 struct row_visit {

@@ -3,10 +3,10 @@
 #ifndef DFS_CLI_S3_AUDIT_H
 #define DFS_CLI_S3_AUDIT_H
 
-#include "cli/journal/needle_inventory.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/service/arena.h"
+#include "gateway/tools/journal/needle_inventory.h"
 #include "net/pb/s3.pb-c.h"
 
 struct audit_bucket {

@@ -3,9 +3,9 @@
 #ifndef DFS_CLI_S3_HOLDER_CALL_H
 #define DFS_CLI_S3_HOLDER_CALL_H
 
-#include "cli/journal/partition_client.h"
 #include "gateway/s3/admin/buckets.h"
 #include "gateway/s3/admin/keys.h"
+#include "gateway/tools/journal/partition_client.h"
 
 /* For the functions of gateway/s3/admin. */
 struct s3_caller holder_caller(struct partition_client *c, struct arena *arena);

@@ -3,8 +3,8 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
-#include "cli/fs/fs_admin.h"
 #include "gateway/s3/admin/bindings.h"
+#include "gateway/tools/fs/fs_admin.h"
 #include "needle/err.h"
 #include "net/cluster/derived_collection.h"
 

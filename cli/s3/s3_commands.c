@@ -5,7 +5,6 @@
 
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
-#include "cli/journal/needles.h"
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/client_settings.h"
 #include "cli/s3/command_run.h"
@@ -25,6 +24,7 @@
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/base/usage.h"
 #include "gateway/s3/base/xml.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"

@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/journal/needles.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/s3/withheld.h"
@@ -14,6 +13,7 @@
 #include "cli/undo/since.h"
 #include "cli/undo/undo_words.h"
 #include "cli/undo/wipe.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"

@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/journal/journal_admin.h"
 #include "cli/undo/purge_shards.h"
 #include "cli/undo/trash_client.h"
 #include "cli/undo/undo.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/collection_role.h"

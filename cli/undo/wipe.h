@@ -4,7 +4,7 @@
 #define DFS_CLI_UNDO_WIPE_H
 
 #include "cli/admin/tool.h"
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 /* What the first half has done for one address. */
 struct wipe_target {

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "net/client/master_client.h"
+#include "net/client/sync_client.h"
 #include "net/grpc/grpc_caller.h"
 #include "net/pb/master.pb-c.h"
 
@@ -67,5 +68,8 @@ typedef int survey_server_fn(void *arg, const MasterPb__DataNodeInfo *node, bool
  * grpc_caller_call(), and are described in m->why.  timeout_ms 0 means a minute. */
 int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms,
                        survey_server_fn *fn, void *arg);
+
+/* Returns the first master whose admin port is reachable from here, and sets *out to that port.  NULL if there is none. */
+const struct surveyed *survey_find_admin_port(const struct survey *s, struct sync_client *c, struct addr *out);
 
 #endif

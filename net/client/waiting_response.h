@@ -1,4 +1,4 @@
-/* The response of a master that waits for its directory (cli/waiting_master.h).  Pure; any thread. */
+/* The response of a master that waits for its directory (cli/daemon/waiting_master.h).  Pure; any thread. */
 #ifndef DFS_NET_CLIENT_WAITING_RESPONSE_H
 #define DFS_NET_CLIENT_WAITING_RESPONSE_H
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 #include "master/machines/dfs_key.h"
 #include "needle/err.h"
 

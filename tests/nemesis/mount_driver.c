@@ -20,8 +20,9 @@
 #include <unistd.h>
 
 #include "cli/fs/fs_key_file.h"
-#include "cli/fs/mount_source.h"
+#include "cli/fs/fs_open.h"
 #include "cli/machine/key_socket.h"
+#include "cli/mount/mount_source.h"
 #include "gateway/fs/base/acl.h"
 #include "needle/check.h"
 #include "needle/err.h"

@@ -2,8 +2,8 @@
 #include "cli/csi/block/disk_op.h"
 
 #include "cli/csi/csi_op.h"
-#include "cli/journal/disk_removal.h"
 #include "cli/nbd/disk_undo.h"
+#include "gateway/tools/journal/disk_removal.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 

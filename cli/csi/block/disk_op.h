@@ -5,7 +5,7 @@
 
 #include "cli/csi/block/disk_id.h"
 #include "cli/csi/csi_server.h"
-#include "cli/journal/journal_admin.h"
+#include "gateway/tools/journal/journal_admin.h"
 
 struct disk_op {
     struct csi_call *call;

@@ -6,8 +6,8 @@
 
 #include "cli/csi/block/disk_op.h"
 #include "cli/csi/csi_op.h"
-#include "cli/fs/unfinished_clone.h"
-#include "cli/nbd/disk_ops.h"
+#include "gateway/tools/fs/unfinished_clone.h"
+#include "gateway/tools/nbd/disk_ops.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/fs/mount_process.h"
+#include "cli/mount/mount_process.h"
 #include "cli/nbd/attach/attach_lock.h"
 #include "cli/nbd/attach/device_users.h"
 #include "cli/nbd/attach/local_server.h"

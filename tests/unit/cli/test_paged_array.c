@@ -1,6 +1,6 @@
 /* A paged array keeps few pages in memory, sorts with a number of file calls in proportion to its size, and survives a full disk.
  */
-#include "cli/journal/paged_array.h"
+#include "gateway/tools/journal/paged_array.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -12,7 +12,7 @@
 #include "volume/engine/files/volume_remove.h"
 
 /* How long a commit waits for the old generation's last reader. */
-#define OLD_WAIT_STEPS 100
+#define OLD_WAIT_STEPS   100
 #define OLD_WAIT_STEP_MS 2u
 
 /* Waits briefly for the readers of the old generation and frees it. The old .dat keeps its blocks until then. */
