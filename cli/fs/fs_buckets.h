@@ -3,6 +3,7 @@
 #ifndef DFS_CLI_FS_FS_BUCKETS_H
 #define DFS_CLI_FS_FS_BUCKETS_H
 
+#include "conf/tool_options.h"
 #include "gateway/tools/fs/fs_admin.h"
 #include "net/text/jsonw.h"
 

@@ -2,6 +2,7 @@
 #ifndef DFS_CLI_FS_FS_PLANS_H
 #define DFS_CLI_FS_FS_PLANS_H
 
+#include "conf/tool_options.h"
 #include "gateway/journal/plan_table.h"
 #include "gateway/tools/fs/fs_admin.h"
 #include "net/text/jsonw.h"

@@ -8,6 +8,7 @@
 
 #include "cli/fs/fs_address.h"
 #include "cli/mount/mount_source.h"
+#include "conf/tool_options.h"
 
 struct user_access {
     char top[PATH_MAX];              /* the directory or the address at which paths begin, as the user would write it */

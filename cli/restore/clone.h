@@ -3,6 +3,7 @@
 #ifndef DFS_CLI_RESTORE_CLONE_H
 #define DFS_CLI_RESTORE_CLONE_H
 
+#include "conf/tool_options.h"
 #include "gateway/tools/fs/pin_source.h"
 
 struct clone_request {

@@ -5,6 +5,7 @@
 #include <pthread.h>
 
 #include "cli/restore/saved_map.h"
+#include "conf/tool_options.h"
 #include "gateway/service/chunk_put.h"
 #include "gateway/tools/fs/fs_admin.h"
 
