@@ -1,7 +1,13 @@
 # dfs: a distributed store for objects, file systems and disks.  `make help` lists the targets.
 PREFIX ?= /usr/local
 prefix ?= $(PREFIX)
-CC ?= gcc
+# Succeeds if its argument is GCC 16, clang 22 or a later one.
+IS_SUPPORTED = echo 'int supported[__GNUC__ >= 16 ? 1 : -1];' | $(1) -fsyntax-only -x c - 2>/dev/null || \
+	echo 'int supported[__clang_major__ >= 22 ? 1 : -1];' | $(1) -fsyntax-only -x c - 2>/dev/null
+# Debian 12 and 13 have only an older GCC, so there the default is clang 22, which `make deps-build` installs.
+ifeq ($(origin CC),default)
+CC := $(shell for c in cc gcc-16 clang clang-22; do if $(call IS_SUPPORTED,$$c); then break; fi; done; echo $$c)
+endif
 V ?= 0
 Q := $(if $(filter 1,$(V)),,@)
 B ?= build/release
@@ -26,10 +32,9 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointe
 # Line tables suffice for backtraces and profiles.  For a debugger, build with OPT='-O2 -g', which takes a fifth longer.
 OPT ?= -O2 -g1
 HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
-STD ?= gnu23
 # Without this option, GCC 15 and later let `= {0}` zero only the first member of a union.  Other compilers zero it all, and lack the option.
 ZERO_UNIONS := $(shell option=-fzero-init-padding-bits=unions; $(CC) $$option -E -x c /dev/null >/dev/null 2>&1 && echo $$option)
-CFLAGS_ALL := -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -I. --embed-dir=. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
+CFLAGS_ALL := -std=gnu23 $(ZERO_UNIONS) -D_GNU_SOURCE -I. --embed-dir=. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
 LDFLAGS_ALL := -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The tests are hundreds of programs, and gold links them faster than the default linker.
@@ -67,10 +72,10 @@ ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
 TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 
 # The packages of Debian 12 or 13: libraries first, then what only the tests use.
-DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
-	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
-	libfuse3-dev libzip-dev protobuf-compiler
-DEPS_TEST := libcmocka-dev clang-22 clang-tidy-22 libclang-rt-22-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
+DEPS_BUILD := $(filter clang-22,$(CC)) binutils libc6-dev make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev \
+	libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev \
+	libexpat1-dev libxxhash-dev libfuse3-dev libzip-dev protobuf-compiler
+DEPS_TEST := gcc libcmocka-dev clang-22 clang-tidy-22 libclang-rt-22-dev shellcheck python3-venv curl strace mandoc xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
@@ -125,9 +130,11 @@ $(patsubst %.c,$(B)/%.o,$(shell grep -l '^.embed ' $(SRC) /dev/null)): export CC
 # Any file may include the generated protobuf headers, so they are built first.
 $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check
 
+$(PBC:.c=.o) $(B)/gen/commit.o build/sim/simulate build/sim/libsim.so raft: | compiler-check
+
 compiler-check:
-	@$(CC) -std=$(STD) -E -x c /dev/null >/dev/null 2>&1 || \
-		{ echo "$(CC) does not know -std=$(STD): use GCC 16, or for the compiler of Debian 12 run \`make STD=gnu2x\`" >&2; exit 1; }
+	@$(call IS_SUPPORTED,$(CC)) || { echo "dfs needs GCC 16 or clang 22, but $(CC) is missing or older." \
+		"On Debian 12 and 13, leave CC unset and run \`make deps-build\`, which installs clang-22." >&2; exit 1; }
 
 raft-check: compiler-check
 	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
@@ -155,7 +162,7 @@ $(PBC:.c=.o): | $(PBC)
 
 $(B)/gen/%.o: $(B)/gen/%.c
 	@echo "  CC    $<"
-	$(Q)$(CC) -std=$(STD) $(ZERO_UNIONS) -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
+	$(Q)$(CC) -std=gnu23 $(ZERO_UNIONS) -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(B)/tests/support/thread_use.o $(LIBSUPPORT) $(LIBDFS)
@@ -200,7 +207,7 @@ $(FLEET): $(patsubst %.c,$(B)/%.o,$(wildcard tests/scale/*.c)) $(LIBDFS)
 # The simulation replaces functions of the C library, so it is never fortified or sanitized.  All builds share one copy.
 # It makes no tail calls: ThreadSanitizer would ignore those that come from leveldb, and see a lock without its unlock.
 SIM_SRC := $(filter-out tests/sim/simulate.c,$(wildcard tests/sim/*.c))
-SIM_CC = $(CC) -std=$(STD) $(ZERO_UNIONS) -D_GNU_SOURCE -U_FORTIFY_SOURCE -I. $(WARN) $(if $(DEVELOPER),-Werror) -O2 -g
+SIM_CC = $(CC) -std=gnu23 $(ZERO_UNIONS) -D_GNU_SOURCE -U_FORTIFY_SOURCE -I. $(WARN) $(if $(DEVELOPER),-Werror) -O2 -g
 $(B)/tests/sim/%.o: CFLAGS_ALL += -U_FORTIFY_SOURCE
 simulator: build/sim/simulate build/sim/libsim.so
 build/sim/simulate: SIM_ARGUMENTS = $(addprefix tests/sim/,simulate.c world.c tcp.c)
@@ -386,7 +393,7 @@ fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 	@for source in $(FUZZ_SRC); do t=$$(basename $${source#*fuzz_} .c); echo "  $$t"; \
 		$(MAKE) --no-print-directory CC=clang-22 B=build/fuzz OPT="-O1 -g" HARDEN=-fPIE \
 			SAN="-fsanitize=fuzzer-no-link,address,undefined" build/fuzz/libdfs.a && \
-		clang-22 -std=$(STD) -D_GNU_SOURCE -I. -Ibuild/fuzz/gen $(PKG_CFLAGS) -O1 -g -fsanitize=fuzzer,address,undefined \
+		clang-22 -std=gnu23 -D_GNU_SOURCE -I. -Ibuild/fuzz/gen $(PKG_CFLAGS) -O1 -g -fsanitize=fuzzer,address,undefined \
 			-o build/fuzz/fuzz_$$t $$source build/fuzz/libdfs.a $(LIBS) && \
 		mkdir -p build/fuzz/corpus/$$t && \
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \

@@ -49,7 +49,7 @@ has_raft() {
 options="$*"
 has_compiler=true
 preprocess </dev/null || has_compiler=false
-$has_compiler || note "a working C compiler ($compiler)"
+$has_compiler || note "a working C compiler: GCC 16 or clang 22 (tried $compiler)"
 command -v protoc-c >/dev/null || need_programs protoc
 need_programs ar pkg-config protoc-gen-c python3
 need_libraries libevent:event2/event.h LevelDB:leveldb/c.h libsodium:sodium.h inih:ini.h nghttp2:nghttp2/nghttp2.h \

@@ -12,14 +12,12 @@ from collections.abc import Iterator
 from typing import IO
 
 from kit import simulation
-from kit.system import ROOT, LeftOut, run
+from kit.system import ROOT, LeftOut, compiler, run
 
 LAST_RELEASE = '5be93346e'
 RELEASE_0_8_0 = 'b7796552c'  # it is rejected, and the last to write logs without replica sets and file systems of the first formats
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
-# Releases up to 0.8.0 need that option too, but their Makefiles lack it.
-COMPILER_RULE = 'compiler: ; @echo $(CC) $(ZERO_UNIONS)'
 
 
 def names_in(code: types.CodeType) -> set[str]:
@@ -75,11 +73,11 @@ def locked(path: os.PathLike, mode: str) -> Iterator[IO]:
 
 
 def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
-    """The build inherits the lock, because it may outlive a script that is killed."""
+    """The build inherits the lock, because it may outlive a script that is killed.  Releases up to 0.8.0 need the compiler's option
+    for unions too, but their Makefiles lack it."""
     env = {name: value for name, value in os.environ.items() if name not in CHECKOUT_VARIABLES}
-    compiler = subprocess.check_output(['make', '-s', '--eval', COMPILER_RULE, 'compiler'], cwd=ROOT, env=env, text=True).strip()
-    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'CC=' + compiler, *words], cwd=tree, env=env, stdout=subprocess.DEVNULL,
-                   pass_fds=[lock.fileno()], check=True)
+    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', 'CC=' + ' '.join(compiler()), *words], cwd=tree, env=env,
+                   stdout=subprocess.DEVNULL, pass_fds=[lock.fileno()], check=True)
 
 
 @simulation.paused()

@@ -108,6 +108,14 @@ def large_output(argv):
 
 @functools.cache
 @simulation.paused()
+def compiler() -> list[str]:
+    """The command of the C compiler that the Makefile chooses, with its option for zeroing unions."""
+    return subprocess.check_output(['make', '-s', '--eval', 'compiler: ; @echo $(CC) $(ZERO_UNIONS)', 'compiler'], cwd=ROOT,
+                                   env={**os.environ, 'MAKEFLAGS': ''}, text=True).split()
+
+
+@functools.cache
+@simulation.paused()
 def built_preload(name):
     """Returns the path of the library built from tests/preload/NAME.c, and compiles it if it is missing or out of date."""
     source, library = os.path.join(ROOT, 'tests/preload', name + '.c'), os.path.join(ROOT, 'build/preload', name + '.so')
@@ -115,8 +123,8 @@ def built_preload(name):
         os.makedirs(os.path.dirname(library), exist_ok=True)
         partial = f'{library}.{os.getpid()}.{threading.get_ident()}'
         strictness = ['-Werror'] if os.environ.get('DEVELOPER') else []
-        subprocess.run(['gcc', '-shared', '-fPIC', '-D_GNU_SOURCE', '-O1', '-Wall', '-Wextra', *strictness, '-o', partial, source, '-ldl',
-                        '-pthread'], check=True)
+        subprocess.run([*compiler(), '-std=gnu23', '-shared', '-fPIC', '-D_GNU_SOURCE', '-O1', '-Wall', '-Wextra', *strictness, '-o', partial,
+                        source, '-ldl', '-pthread'], check=True)
         os.replace(partial, library)
     return library
 

@@ -19,7 +19,7 @@ import omissions
 import run as runner
 import steps
 from kit.checks import Checks, arguments, draws_four_loops, run_cases
-from kit.system import ROOT, run, temp_dir
+from kit.system import ROOT, compiler, run, temp_dir
 from results import Results, fingerprint
 from steps import Step
 
@@ -162,7 +162,7 @@ def a_c_test_without_threads_is_omitted_under_tsan(c):
 
     def is_omitted_after_run(statements):
         source.write_text('#include <pthread.h>\n#include <unistd.h>\nvoid *f(void *p) { return p; }\nint main(void) { ' + statements + ' }\n')
-        run(['cc', '-pthread', '-o', program, source, os.path.join(ROOT, 'tests/support/thread_use.c')])
+        run([*compiler(), '-std=gnu23', '-pthread', '-o', program, source, os.path.join(ROOT, 'tests/support/thread_use.c')])
         report_of([Step('test_x', [program], only_computes=True)], logs)
         return is_omitted()
     c.ok('not before it has run', not is_omitted())

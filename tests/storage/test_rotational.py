@@ -11,7 +11,7 @@ from production_site import MIB, Testbed, command  # noqa: E402
 from production_systems import BUCKET, Dfs  # noqa: E402
 from kit import dat  # noqa: E402
 from kit.checks import Checks, arguments, run_cases  # noqa: E402
-from kit.system import has_namespaces, temp_dir  # noqa: E402
+from kit.system import compiler, has_namespaces, temp_dir  # noqa: E402
 
 o = arguments(__doc__)
 del os.environ['DFS_TEST_ROTATIONAL']  # the nodes must find it out
@@ -60,7 +60,7 @@ checks = Checks()
 if not (has_namespaces() and os.path.exists('/dev/fuse') and os.path.exists('/dev/loop-control')):
     checks.skip_all('it needs root, FUSE and loop devices')
 raid10 = os.path.join(temp_dir(), 'raid10')
-command('gcc', '-O2', '-D_GNU_SOURCE', '-o', raid10, os.path.join(TESTS, 'bench/raid10.c'), '-lfuse3', '-lm')
+command(*compiler(), '-std=gnu23', '-O2', '-D_GNU_SOURCE', '-o', raid10, os.path.join(TESTS, 'bench/raid10.c'), '-lfuse3', '-lm')
 with contextlib.ExitStack() as stack:
     site = Testbed(stack, raid10, 0)
     site.erase()

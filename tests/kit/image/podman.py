@@ -48,7 +48,7 @@ def download_base():
         must('unshare', '--mount', 'debootstrap', '--variant=minbase', SUITES[base_name()], root, mirror, timeout=BUILD_S)
         must('mv', root, BASE)
     names = re.search(r'--no-install-recommends ([^&]+)', (FILES / 'Dockerfile').read_text())[1].split()
-    names += must('make', '-s', '--eval', 'names: ; @echo $(DEPS_BUILD) python3 libraft-dev', 'names', cwd=ROOT).split()
+    names += must('make', '-s', '--eval', 'names: ; @echo $(DEPS_BUILD) python3 libraft-dev', 'names', 'CC=clang-22', cwd=ROOT).split()
     stamp = PACKAGES / 'names'
     if stamp.exists() and stamp.read_text().split() == names:
         return
