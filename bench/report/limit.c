@@ -41,6 +41,7 @@ struct evidence {
     double part_ns, second_ns;  /* its time, and that of the next one */
     const struct time_row *row; /* the server that has most of it, or NULL */
     double named_ns;            /* that server's time in it, or else all */
+    bool lacks_cpu;             /* waits for a CPU fall into any part, so the parts then say nothing */
 };
 
 const char *time_part_name(enum time_part part)
@@ -169,10 +170,12 @@ static const char *judge(struct evidence *e, struct text_buffer *t)
                     e->load->busiest_loop >= CLIENT_BUSY ? "a thread of it used its whole core, so try -loops"
                                                          : "it had to share its cores");
         e->row = NULL;
+        e->lacks_cpu = true;
         return "client cpu";
     }
     if (is_long && (e->part == PART_NETWORK || e->part == PART_QUEUE || e->part == PART_SERVER) && server_busy(e) >= SERVER_BUSY) {
         text_printf(t, "%s were limited by %s, which lacked CPU time.", subject, e->row != NULL ? e->row->server : "the servers");
+        e->lacks_cpu = true;
         return "server cpu";
     }
     if (is_long && (why = doubt(e)) == NULL) {
@@ -204,8 +207,8 @@ void run_limit_find(const struct load_result *load, enum load_kind kind, struct 
     run_text_set(out->server, sizeof out->server, e.row != NULL ? e.row->server : "");
     if (e.total_ns > 0) {
         text_printf(&t, " One took %.2f ms", e.total_ns / e.times->requests / 1e6);
-        for (enum time_part part = 0; part < TIME_PARTS; part++) {
-            if (out->shares[part] < 0.005 || strstr(out->cause, "cpu") != NULL) /* waits for a CPU fall into any part */
+        for (enum time_part part = 0; part < TIME_PARTS && !e.lacks_cpu; part++) {
+            if (out->shares[part] < 0.005)
                 continue;
             text_printf(&t, "%s %s %.0f %%", between, parts[part].name, 100 * out->shares[part]);
             between = ",";
