@@ -7,30 +7,14 @@
 #include "net/http/http_server.h"
 #include "net/http/http_wait.h"
 #include "net/sys/clock.h"
-#include "net/sys/thread.h"
+#include "net/sys/cpu_shortage.h"
 
-#define NS_PER_US      1000u
-#define BUSY_WINDOW_NS (100 * NS_PER_MS)
-#define FIELDS(n)      "total=%" n " receive=%" n " disk=%" n " replicas=%" n " busy=%" n " peer="
+#define NS_PER_US 1000u
+#define FIELDS(n) "total=%" n " receive=%" n " disk=%" n " replicas=%" n " busy=%" n " peer="
 
 bool http_timing_is_wanted(const struct http_req *r)
 {
     return http_header_get(&r->head, HTTP_TIMING_HEADER).p != NULL;
-}
-
-/* Measures the calling thread from one call to a later one, so it costs nothing while no client asks. */
-static uint64_t busy_percent(uint64_t now_ns)
-{
-    static thread_local uint64_t began_ns, former_ns, percent;
-
-    if (began_ns != 0 && now_ns < began_ns + BUSY_WINDOW_NS)
-        return percent;
-    uint64_t busy_ns = clock_thread_cpu_ns() + thread_waited_ns();
-
-    percent = began_ns != 0 ? min_u64(100 * (busy_ns - former_ns) / (now_ns - began_ns), 100) : 0;
-    began_ns = now_ns;
-    former_ns = busy_ns;
-    return percent;
 }
 
 void http_timing_reply(struct http_req *r, const struct http_timing *phases, uint64_t paused_ns)
@@ -39,7 +23,7 @@ void http_timing_reply(struct http_req *r, const struct http_timing *phases, uin
     uint64_t receive_ns = received_ns - min_u64(received_ns, r->start_ns + paused_ns);
 
     http_reply_headerf(r, HTTP_TIMING_HEADER, FIELDS(PRIu64) "%s", (now_ns - r->start_ns) / NS_PER_US, receive_ns / NS_PER_US,
-                       phases->disk_us, phases->replicas_us, busy_percent(now_ns), phases->peer);
+                       phases->disk_us, phases->replicas_us, cpu_shortage_measure_loop(), phases->peer);
 }
 
 bool http_timing_parse(const struct http_head *head, struct http_timing *out)

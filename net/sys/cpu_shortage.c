@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "needle/bytes.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -25,6 +26,12 @@
 #define STARVING_PERCENT 85u
 #define LOOP_WINDOW_MS   500u  /* a loop is measured once a second, but is late by varying times */
 #define LOOP_KEPT_MS     1500u /* for which that result counts */
+#define BUSY_WINDOW_MS   100u  /* a benchmark has it measured more often, because its phases may be short */
+
+/* For how long a loop had waited for a CPU, and had run or waited, at one moment. */
+struct reading {
+    uint64_t ms, waited_ns, busy_ns;
+};
 
 /* One sign of a shortage: the end of the last window without it, with it, and long with it. */
 struct sign {
@@ -42,18 +49,16 @@ static _Atomic uint64_t waiting_until_ms, starving_until_ms;
 static _Atomic uint32_t grace_ms, reported_millicpus;
 static _Atomic bool is_reported, is_acute;
 
-void cpu_shortage_measure_loop(void)
+static uint64_t percent_of(uint64_t ns, uint64_t ms)
 {
-    static thread_local uint64_t began_ms, former_ns;
-    uint64_t now_ms = clock_mono_ms();
+    return min_u64(ns / ms / (NS_PER_MS / 100), 100);
+}
 
-    if (now_ms < began_ms + LOOP_WINDOW_MS || getpriority(PRIO_PROCESS, 0) > getpriority(PRIO_PROCESS, (id_t)getpid()))
+static void judge_loop(const struct reading *from, const struct reading *to)
+{
+    if (from->ms == 0 || getpriority(PRIO_PROCESS, 0) > getpriority(PRIO_PROCESS, (id_t)getpid()))
         return;
-    uint64_t waited_ns = thread_waited_ns();
-
-    if (waited_ns < former_ns) /* the file could not be opened */
-        return;
-    uint64_t percent = began_ms != 0 ? (waited_ns - former_ns) / (now_ms - began_ms) / (NS_PER_MS / 100) : 0;
+    uint64_t percent = percent_of(to->waited_ns - from->waited_ns, to->ms - from->ms), now_ms = to->ms;
 
     if (percent >= STARVING_PERCENT)
         starving_until_ms = now_ms + LOOP_KEPT_MS;
@@ -61,8 +66,26 @@ void cpu_shortage_measure_loop(void)
         waiting_until_ms = now_ms + LOOP_KEPT_MS;
         grace_ms = CPU_SHORTAGE_GRACE_MS; /* calls would time out before the end of the window */
     }
-    began_ms = now_ms;
-    former_ns = waited_ns;
+}
+
+uint64_t cpu_shortage_measure_loop(void)
+{
+    static thread_local struct reading last, judged;
+    static thread_local uint64_t busy_percent;
+    struct reading now = {.ms = clock_mono_ms()};
+
+    if (now.ms < last.ms + BUSY_WINDOW_MS)
+        return busy_percent;
+    if ((now.waited_ns = thread_waited_ns()) < last.waited_ns) /* the file could not be opened */
+        return busy_percent;
+    now.busy_ns = now.waited_ns + clock_thread_cpu_ns();
+    busy_percent = percent_of(now.busy_ns - last.busy_ns, now.ms - last.ms);
+    last = now;
+    if (now.ms >= judged.ms + LOOP_WINDOW_MS) {
+        judge_loop(&judged, &now);
+        judged = now;
+    }
+    return busy_percent;
 }
 
 static bool has_lasted(const struct sign *s, uint64_t now_ms)

@@ -15,9 +15,9 @@
 
 /* Measures the use since the last second.  Call it about that often, or more.  One thread only. */
 void cpu_shortage_tick(void);
-/* Measures how long the calling loop has waited for a CPU.  Call it when the loop starts, and after each tick.  A loop with a low
- * priority always waits, and is ignored. */
-void cpu_shortage_measure_loop(void);
+/* Measures how long the calling loop has waited for a CPU.  Call it when the loop starts, and at least after each tick.  A loop
+ * with a low priority always waits, and shows no shortage.  Returns the percentage of its recent time in which it ran or waited. */
+uint64_t cpu_shortage_measure_loop(void);
 
 /* The rest is for any thread, and cheap. */
 
