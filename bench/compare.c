@@ -3,6 +3,7 @@
 #include "bench/compare.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <math.h>
 #include <string.h>
 
@@ -18,16 +19,19 @@ enum setting {
     SETTING_MODE,
     REPLICAS,
     REPLICATION,
+    COLLECTION,
     DURABILITY,
     FSYNC,
     OBJECT_SIZE,
     REQUEST_SIZE,
     CLIENTS,
+    CLIENT_THREADS,
     RATE,
     SERVERS,
     SERVER_RELEASE,
     CLIENT_RELEASE,
     CLIENT_MACHINE,
+    MODE_OPTIONS,
     SETTINGS
 };
 
@@ -35,33 +39,53 @@ static const char *const setting_names[SETTINGS] = {
     [SETTING_MODE] = "mode",
     [REPLICAS] = "replicas",
     [REPLICATION] = "replication asked for",
+    [COLLECTION] = "collection",
     [DURABILITY] = "durability",
     [FSYNC] = "fsync",
     [OBJECT_SIZE] = "object size",
     [REQUEST_SIZE] = "request size",
     [CLIENTS] = "clients",
+    [CLIENT_THREADS] = "client threads",
     [RATE] = "rate asked for",
     [SERVERS] = "servers",
     [SERVER_RELEASE] = "server release",
     [CLIENT_RELEASE] = "client release",
     [CLIENT_MACHINE] = "client machine",
+    [MODE_OPTIONS] = "options",
 };
 
 struct comparison {
     const struct compare_options *o;
     struct run_result runs[2];
     struct jsonw json;
+    uint32_t differences;
 };
 
 /* ---- what differed ---- */
 
-/* Reports of 0.9.0 and of `records` name only one of their servers, which says nothing beside the other report's list. */
+/* Reports of 0.9.0 and of a grid name only one of their servers, which says nothing beside the other report's list. */
 static void tell_servers(const struct run_result *r, const struct run_result *other, struct text_buffer *t)
 {
     for (uint32_t i = 0; i < r->server_count; i++)
         text_printf(t, "%s%s", i > 0 ? "," : "", r->servers[i].address);
     if (r->server_count == 0 && other->server_count <= 1)
         text_printf(t, "%s", r->meta.server);
+}
+
+/* Only the command line of a mode has all its options.  This leaves out those that name the output. */
+static void tell_options(const char *command, struct text_buffer *t)
+{
+    static const char *const outputs[] = {"json", "csv", "svg", "label"};
+
+    for (const char *option = strstr(command, " -"), *next; option != NULL; option = next) {
+        bool is_output = false;
+
+        next = strstr(option + 1, " -");
+        for (size_t i = 0; i < ARRAY_LEN(outputs); i++)
+            is_output |= strncmp(option + strspn(option, " -"), outputs[i], strlen(outputs[i])) == 0;
+        if (!is_output)
+            text_printf(t, "%s%.*s", t->len > 0 ? " " : "", next != NULL ? (int)(next - option - 1) : INT_MAX, option + 1);
+    }
 }
 
 /* Writes nothing if the report does not have the setting. */
@@ -71,6 +95,7 @@ static void tell(const struct run_result *r, const struct run_result *other, enu
     const char *const texts[SETTINGS] = {
         [SETTING_MODE] = m->mode[0] != '\0' ? m->mode : "plain",
         [REPLICATION] = m->replication[0] != '\0' ? m->replication : "default",
+        [COLLECTION] = m->collection[0] != '\0' ? m->collection : "default",
         [DURABILITY] = m->durability,
         [FSYNC] = m->fsync ? "yes" : "no",
         [SERVER_RELEASE] = m->server_version,
@@ -78,10 +103,14 @@ static void tell(const struct run_result *r, const struct run_result *other, enu
         [CLIENT_MACHINE] = m->host,
     };
     const uint64_t numbers[SETTINGS] = {
-        [REPLICAS] = m->replicas, [OBJECT_SIZE] = m->object_bytes, [REQUEST_SIZE] = m->request_bytes, [CLIENTS] = m->concurrency};
+        [REPLICAS] = m->replicas, [OBJECT_SIZE] = m->object_bytes, [REQUEST_SIZE] = m->request_bytes,
+        [CLIENTS] = m->concurrency, [CLIENT_THREADS] = m->loops,
+    };
 
     if (setting == SERVERS)
         tell_servers(r, other, t);
+    else if (setting == MODE_OPTIONS)
+        tell_options(m->command, t);
     else if (setting == RATE)
         m->rate > 0 ? text_printf(t, "%g", m->rate) : text_printf(t, "unlimited");
     else if (texts[setting] != NULL)
@@ -92,6 +121,10 @@ static void tell(const struct run_result *r, const struct run_result *other, enu
 
 static void put_difference(struct comparison *c, const char *name, const char *a, const char *b)
 {
+    if (strcmp(a, b) == 0)
+        return;
+    if (c->differences++ == 0 && !c->o->json)
+        puts("The runs differ in:");
     jsonw_object(&c->json);
     jsonw_put_str(&c->json, "setting", name);
     jsonw_put_str(&c->json, "a", a);
@@ -103,7 +136,7 @@ static void put_difference(struct comparison *c, const char *name, const char *a
 
 static void put_differences(struct comparison *c)
 {
-    uint32_t count = 0;
+    const struct run_meta *of_a = &c->runs[0].meta, *of_b = &c->runs[1].meta;
 
     jsonw_put_array(&c->json, "differences");
     for (enum setting setting = 0; setting < SETTINGS; setting++) {
@@ -111,17 +144,15 @@ static void put_differences(struct comparison *c)
 
         tell(&c->runs[0], &c->runs[1], setting, &a);
         tell(&c->runs[1], &c->runs[0], setting, &b);
-        if (!bytes_eq(bytes_of(a.data, a.len), bytes_of(b.data, b.len))) {
-            if (count++ == 0 && !c->o->json)
-                puts("The runs differ in:");
-            put_difference(c, setting_names[setting], a.len > 0 ? a.data : "", b.len > 0 ? b.data : "");
-        }
+        put_difference(c, setting_names[setting], a.len > 0 ? a.data : "", b.len > 0 ? b.data : "");
         text_release(&a);
         text_release(&b);
     }
+    for (size_t i = 0; i < RUN_OPTIONS && strcmp(of_a->mode, of_b->mode) == 0; i++)
+        put_difference(c, run_option_names[i], of_a->options[i], of_b->options[i]);
     jsonw_array_end(&c->json);
-    if (count == 0 && !c->o->json)
-        puts("The runs have the same replicas, durability, sizes, clients, servers and releases.");
+    if (c->differences == 0 && !c->o->json)
+        puts("The settings that the reports record are the same.");
 }
 
 /* ---- the figures ---- */
@@ -228,8 +259,9 @@ static int put_phases(struct comparison *c)
                                    100 * (1 - after / before), c->o->max_loss_percent);
     }
     jsonw_array_end(&c->json);
-    if (!c->runs[1].meta.good && c->o->max_loss_percent < 100)
-        status = mode_complain(MODE, "B failed or was interrupted, so -maxLoss does not accept it");
+    for (int i = 0; i < 2; i++)
+        if (!c->runs[i].meta.good && c->o->max_loss_percent < 100)
+            status = mode_complain(MODE, "%c failed or was interrupted, so -maxLoss does not accept it", 'A' + i);
     return pairs > 0 ? status : mode_complain(MODE, "the runs have no phase in common");
 }
 

@@ -338,10 +338,10 @@ void mode_run_note_servers(struct mode_run *r, const struct load *l)
     }
 }
 
-/* Agents do not report their limits, so only their CPU time can be judged. */
+/* Agents of 0.9.0 do not report their limits, so only their CPU time can be judged. */
 static void print_limits(const struct run_result *r)
 {
-    bool names_phases = r->phase_count > 2 || strcmp(r->meta.mode, "s3") == 0, has_limit = false;
+    bool names_phases = r->phase_count > 2 || r->grid_count > 0 || strcmp(r->meta.mode, "s3") == 0, has_limit = false;
 
     fflush(stdout);
     for (uint32_t i = 0; i < r->phase_count; i++) {

@@ -8,6 +8,7 @@
 #include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "bench/mode_run.h"
@@ -371,6 +372,7 @@ static int each_run(const struct mode_options *o, const char *folder)
 {
     char path[OBJECT_LIST_PATH_MAX];
     struct dirent **lists;
+    struct stat st;
     int status = 0, n = scandir(folder, &lists, is_list, alphasort);
 
     if (n == -1)
@@ -382,7 +384,7 @@ static int each_run(const struct mode_options *o, const char *folder)
     }
     free(lists);
     list_file_path(o->plain_list, false, path, sizeof path);
-    if (access(path, F_OK) == 0)
+    if (stat(path, &st) == 0 && st.st_size > 0) /* a run that has stored nothing leaves it empty */
         status |= clean_or_name(o, path, true);
     else if (n == 0 && o->all_runs)
         puts("No run has left a list of objects.");

@@ -162,8 +162,18 @@ static void merge_second(struct run_second *into, const struct run_second *from)
     into->bytes += from->bytes;
 }
 
+/* Clients with the same limit keep the figures of the first. */
+static void merge_limit(struct run_phase *into, const struct run_phase *from)
+{
+    if (into->completed == 0)
+        into->limit = from->limit;
+    else if (strcmp(into->limit.cause, from->limit.cause) != 0 || strcmp(into->limit.server, from->limit.server) != 0)
+        into->limit = (struct run_limit){.cause = "unclear", .text = "The agents did not report the same limit."};
+}
+
 static int merge_side(struct run_phase *into, const struct run_phase *from)
 {
+    merge_limit(into, from);
     into->seconds = larger(into->seconds, from->seconds);
     into->completed += from->completed;
     into->failed += from->failed;

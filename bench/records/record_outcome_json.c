@@ -4,6 +4,7 @@
 
 #include "bench/records/record_outcome.h"
 #include "bench/report/run_histogram.h"
+#include "bench/report/run_json.h"
 #include "needle/err.h"
 #include "net/text/fields.h"
 
@@ -47,6 +48,7 @@ static int put_side(struct jsonw *w, const struct run_phase *p)
     jsonw_put_object(w, p->name);
     fields_put(w, side_fields, p);
     jsonw_put_str(w, "first_error", p->first_error);
+    run_json_put_limit(w, &p->limit);
     rc = run_histogram_put(w, "latency", &p->latency);
     jsonw_put_array(w, "series");
     for (size_t i = 0; i < p->series_n && i < SERIES_MAX; i++) {
@@ -104,7 +106,7 @@ static int read_side(const json_t *o, struct run_phase *p, uint64_t *long_budget
     int rc;
 
     run_text_set(p->first_error, sizeof p->first_error, error);
-    if (fields_get(o, side_fields, p) != NULL)
+    if (fields_get(o, side_fields, p) != NULL || run_json_get_limit(o, &p->limit) != 0)
         return DFS_ECORRUPT;
     if (error == NULL || !json_is_array(series) || json_array_size(series) > SERIES_MAX)
         return DFS_ECORRUPT;

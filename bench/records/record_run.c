@@ -57,6 +57,11 @@ const struct record_set *record_run_set(const struct record_run *r)
     return r->set;
 }
 
+const struct load *record_run_load(const struct record_run *r)
+{
+    return r->load;
+}
+
 void record_run_stop(struct record_run *r)
 {
     __atomic_store_n(&r->stopped, true, __ATOMIC_RELAXED);

@@ -32,6 +32,8 @@ int record_run_new(const struct record_run_options *o, struct record_run **out, 
 void record_run_free(struct record_run *r);
 /* Valid as long as the run. */
 const struct record_set *record_run_set(const struct record_run *r);
+/* The client of the last phase, or NULL. */
+const struct load *record_run_load(const struct record_run *r);
 
 struct record_phase {
     enum record_step step;

@@ -313,6 +313,8 @@ static int run_here(struct records *r)
         r->good = false;
     if (r->run.result.phase_count > 0)
         mode_run_print(stdout, &r->run, &r->cpu);
+    if (record_run_load(run) != NULL)
+        mode_run_note_servers(&r->run, record_run_load(run));
     clean_up(run, r);
     records_list_end(r, record_set_present(record_run_set(run)));
     record_run_free(run);

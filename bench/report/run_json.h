@@ -6,6 +6,7 @@
 #ifndef DFS_BENCH_REPORT_RUN_JSON_H
 #define DFS_BENCH_REPORT_RUN_JSON_H
 
+#include <jansson.h>
 #include <stdio.h>
 
 #include "bench/report/run_result.h"
@@ -30,6 +31,8 @@ int run_json_put_latency(struct jsonw *w, const struct latency *l);
 void run_json_put_servers(struct jsonw *w, const struct run_result *r);
 /* "limit", if the phase has one. */
 void run_json_put_limit(struct jsonw *w, const struct run_limit *l);
+/* Reads that back, or leaves *l empty.  0 or DFS_ECORRUPT. */
+int run_json_get_limit(const json_t *phase, struct run_limit *l);
 /* "resources". */
 void run_json_put_resources(struct jsonw *w, const struct run_resources *s);
 /* What w holds and a newline.  0, DFS_ENOMEM, DFS_ETOOBIG, DFS_EIO. */

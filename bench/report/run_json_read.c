@@ -180,11 +180,17 @@ static void read_meta(struct reader *rd, const json_t *root, struct run_meta *m)
     m->request_bytes = get_count(rd, load, "request_bytes", RUN_NUMBER_MAX, OPTIONAL);
     m->concurrency = (uint32_t)get_count(rd, load != NULL ? load : options, load != NULL ? "concurrency" : "c", UINT32_MAX,
                                          OPTIONAL);
-    m->loops = (uint32_t)get_count(rd, load, "loops", UINT32_MAX, OPTIONAL);
+    m->loops = (uint32_t)get_count(rd, load != NULL ? load : options, "loops", UINT32_MAX, OPTIONAL);
     m->rate = get_real(rd, load, "rate", OPTIONAL);
     m->fsync = get_bool(rd, load != NULL ? load : options, "fsync");
-    get_text(rd, load, "collection", m->collection, sizeof m->collection, OPTIONAL);
+    get_text(rd, load != NULL ? load : options, "collection", m->collection, sizeof m->collection, OPTIONAL);
     get_text(rd, load != NULL ? load : options, "replication", m->replication, sizeof m->replication, OPTIONAL);
+    for (size_t i = 0; i < RUN_OPTIONS; i++) {
+        char *text = json_dumps(json_object_get(options, run_option_names[i]), JSON_ENCODE_ANY);
+
+        run_text_set(m->options[i], sizeof m->options[i], text);
+        free(text);
+    }
     get_text(rd, server, "address", m->server, sizeof m->server, OPTIONAL);
     get_text(rd, server, "version", m->server_version, sizeof m->server_version, OPTIONAL);
     get_text(rd, server, "durability", m->durability, sizeof m->durability, OPTIONAL);
@@ -214,6 +220,15 @@ static void read_limit(struct reader *rd, const json_t *in, struct run_limit *l)
     get_text(rd, in, "text", l->text, sizeof l->text, OPTIONAL);
     for (enum time_part part = 0; part < TIME_PARTS; part++)
         l->shares[part] = get_real(rd, get_object(rd, in, "shares"), time_part_name(part), OPTIONAL);
+}
+
+int run_json_get_limit(const json_t *phase, struct run_limit *l)
+{
+    char error[RUN_JSON_ERROR_MAX];
+    struct reader rd = {.error = error};
+
+    read_limit(&rd, get_object(&rd, phase, "limit"), l);
+    return rd.rc;
 }
 
 static void read_resources(struct reader *rd, const json_t *root, struct run_resources *s)

@@ -10,6 +10,8 @@
 #include "needle/utf8.h"
 #include "net/text/text_buffer.h"
 
+const char *const run_option_names[] = {"n", "ttl", "disk", "deletePercent", "readSequentially", "assignBatch", "submit"};
+
 void run_result_init(struct run_result *r)
 {
     memset(r, 0, sizeof *r);

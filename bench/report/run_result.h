@@ -30,6 +30,10 @@
 #define RUN_REAL_MAX 1e15            /* of every rate and time */
 #define RUN_UNKNOWN (-1)            /* of the figures that say so: as null in JSON */
 
+/* The options of a plain run that shape its load, and that have no member of their own in struct run_meta. */
+#define RUN_OPTIONS 7u
+extern const char *const run_option_names[RUN_OPTIONS];
+
 struct run_meta {
     char version[RUN_TEXT_MAX];     /* of the client: "0.1.0 linux amd64" */
     char mode[RUN_TEXT_MAX];        /* "objects", "mix", "records" */
@@ -40,6 +44,7 @@ struct run_meta {
     char server_version[RUN_TEXT_MAX];
     char durability[RUN_TEXT_MAX];  /* of the server: "group", "paced", "none"; "" = it does not say */
     char collection[RUN_TEXT_MAX], replication[RUN_TEXT_MAX]; /* "" = the master's default */
+    char options[RUN_OPTIONS][RUN_TEXT_MAX]; /* as JSON, and only in a report that was read; "" = not recorded */
     uint64_t started_unix_s;
     uint64_t seed;
     uint64_t object_bytes;          /* of one object; 0 = of many sizes */

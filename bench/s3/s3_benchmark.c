@@ -186,6 +186,7 @@ static int prepare(struct s3_benchmark *b)
     run_text_set(meta->server, sizeof meta->server, b->o->s3_endpoint);
     run_text_set(meta->collection, sizeof meta->collection, b->o->s3_bucket);
     meta->rate = b->o->rate;
+    meta->object_bytes = b->o->s3_object_bytes;
     sizes_init(&b->sizes, b->o->s3_object_bytes, 0, b->o->s3_object_bytes);
     b->objects.sizes = &b->sizes;
     b->objects.dice.state = b->run.seed;

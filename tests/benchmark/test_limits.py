@@ -18,7 +18,9 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.machines import make_machines
 from kit.network import make_network
+from kit.release import released_program
 from kit.system import FIXTURES, temp_dir
+from kit.wait import wait_for
 
 o = arguments(__doc__)
 checks = Checks()
@@ -32,9 +34,9 @@ class Evaluator:
         self.s, self.network, self.home = s, network, temp_dir()
         self.disks = {node: machines.images[node.data] for node in s.volume_nodes}
 
-    def start(self, *words):
+    def start(self, *words, host=CLIENT):
         return subprocess.Popen([o.dfs, 'benchmark', *words], cwd=self.home, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                                env={**os.environ, 'SIM_HOST': CLIENT, 'HOME': self.home, 'TMPDIR': self.home})
+                                env={**os.environ, 'SIM_HOST': host, 'HOME': self.home, 'TMPDIR': self.home})
 
     def run(self, *words, millicpus=0):
         """(the exit status, standard output, standard error)."""
@@ -133,8 +135,45 @@ def other_modes(c):
     slow = e.s.volume_nodes[1]
     for mode in ['objects', '1', 'write', '-b=4k'], ['mix', '-runtime=1s', '-n=10'], ['records', '-rw=write', '-size=400k']:
         with e.slow_disks([slow], 20):
-            status, _, err = e.run(*mode, f'-master={e.s.masters}')
+            status, _, err = e.run(*mode, f'-master={e.s.masters}', '-json=run.json')
         c.ok(f'{mode[0]} names the disk', status == 0 and f'for the flush of {slow.volume}.' in err, err)
+        c.equal('and records the replicas and servers', (e.report('run')['replicas'], len(e.report('run')['servers'])), (3, 3))
+
+
+def agents(c):
+    slow, hosts = e.s.volume_nodes[1], ['10.92.2.201', '10.92.2.202']
+
+    def limits():
+        _, _, err = e.run('records', '-rw=write', '-size=400k', '-procs=4', f'-master={e.s.masters}', '-json=run.json',
+                          '-clients=' + ','.join(f'{host}:9400' for host in hosts))
+        return [verdict(phase['limit']) for phase in e.report('run')['phases']], err
+
+    with contextlib.ExitStack() as stack:
+        for host in hosts:
+            agent = stack.enter_context(e.start('agent', f'-listen={host}:9400', f'-master={e.s.masters}', host=host))
+            stack.callback(agent.terminate)
+            wait_for('the agent', lambda: ask(f'{host}:9400', '/')[0])
+        with e.slow_disks([slow], 20):
+            verdicts, err = limits()
+        c.equal('one agent and two name the disk', verdicts, [('disk', slow.volume)] * 2)
+        c.ok('the report ends with each cell', err.splitlines()[-1].startswith('2 clients x 4 processes: Writes waited'), err)
+        with e.slow_links(hosts[0], [e.s.nodes[0].host], 10):
+            c.equal('the limit of one is not that of both', limits()[0], [('master', e.s.nodes[0].master), ('unclear', '')])
+
+
+def servers_that_do_not_report_their_times(c):
+    with ReplicaCluster(released_program(), 0, 0, ['-defaultReplication=000']) as old:
+        machines.populate(old, 1, ['r1'])
+        by = Evaluator(old.up(), network, machines)
+        by.measure(count=20)
+        with by.slow_disks(old.volume_nodes, 20):
+            limits, err = by.measure('-writeOnly', count=100)
+        c.equal('a slow disk is not told from the network', verdict(limits['write']), ('server and network', old.volume_nodes[0].volume))
+        c.equal('only the parts that a client sees have a share',
+                {part for part, share in limits['write']['shares'].items() if share} - {'client'}, {'master', 'server and network'})
+        c.ok('no figure is missed', 'not known' not in err, err)
+        with by.slow_links(CLIENT, [old.nodes[0].host], 10):
+            c.equal('a slow master is still named', verdict(by.measure('-writeOnly', count=100)[0]['write']), ('master', old.nodes[0].master))
 
 
 def two_runs_are_compared(c):
@@ -160,6 +199,9 @@ def two_runs_are_compared(c):
     c.equal('-maxLoss fails only a loss beyond it',
             [compare(*runs, f'-maxLoss={percent}')[0] for *runs, percent in
              (('one.json', 'three.json', 10), ('one.json', 'three.json', 95), ('three.json', 'one.json', 0))], [1, 0, 0])
+    e.run(f'-server={e.s.masters}', '-n=1', '-writeOnly', '-replication=200', '-json=failed.json')
+    c.equal('and accepts a failed run on neither side',
+            [compare(*runs, '-maxLoss=10')[0] for runs in (('one.json', 'failed.json'), ('failed.json', 'one.json'))], [1, 1])
     status, text = compare(os.path.join(FIXTURES, 'benchmark-0.9.0.json'), 'one.json')
     c.ok('a report of 0.9.0 is read', status == 0 and 'replicas: not recorded in A, 1 in B' in text, text)
     c.equal('a missing report, and one too few', [compare('one.json', 'none.json')[0], compare('one.json')[0]], [1, 2])
@@ -167,6 +209,26 @@ def two_runs_are_compared(c):
     with open(os.path.join(e.home, 'both.svg')) as f:
         picture = f.read()
     c.ok('the plot has replicas and shares', all(x in picture for x in ('1 replica', '3 replicas', f'{e.s.volume_nodes[0].volume} ')))
+
+
+def each_option_is_compared(c):
+    def differences(words, *other):
+        for name, more in ('a', ()), ('b', other):
+            status, _, err = e.run(*words, f'-master={e.s.masters}', '-json', f'{name}.json', f'-label=run {name}', *more)
+            assert status == 0, err
+        result = json.loads(e.run('compare', '-json', 'a.json', 'b.json')[1])
+        return {x['setting']: (x['a'], x['b']) for x in result['differences'] if x['setting'] != 'servers'}
+
+    plain, mix = ['-n=20'], ['mix', '-runtime=100ms', '-n=10']
+    c.equal('a repetition differs in nothing', [differences(plain), differences(mix)], [{}, {}])
+    for option, setting, values in [('-ttl=1d', 'ttl', ('""', '"1d"')), ('-deletePercent=10', 'deletePercent', ('0', '10')),
+                                    ('-assignBatch=4', 'assignBatch', ('1', '4')), ('-submit', 'submit', ('false', 'true')),
+                                    ('-readSequentially', 'readSequentially', ('false', 'true')),
+                                    ('-collection=other', 'collection', ('benchmark', 'other'))]:
+        c.equal(option, differences(plain, option), {setting: values})
+    c.equal('-loops', differences([*plain, '-loops=1'], '-loops=2'), {'client threads': ('1', '2')})
+    common = f'-runtime=100ms -n=10 -master={e.s.masters}'
+    c.equal('an option of a mode', differences(mix, '-mix', '1:1:0'), {'options': (common, f'{common} -mix 1:1:0')})
 
 
 def runs_are_cleaned_up(c):
@@ -186,6 +248,9 @@ def runs_are_cleaned_up(c):
     c.equal('-all fails without the cluster', (e.run('cleanup', '-all', '-master=10.92.2.199:9333')[0], stored(first + fourth)), (1, 20))
     c.equal('and otherwise deletes every run', (e.run('cleanup', '-all')[0], stored(first + second + fourth)), (0, 0))
     c.ok('nothing is left for another', 'No run has left' in e.run('cleanup', '-all')[1])
+    for option, status in ('-replication=200', 1), ('-deletePercent=100', 0):
+        c.equal(f'a run with {option} leaves nothing, and that is no failure of -all',
+                [e.run(f'-server={e.s.masters}', '-n=1', '-writeOnly', option)[0], e.run('cleanup', '-all')[0]], [status, 0])
 
 
 with make_network() as network, make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, ['-defaultReplication=002']) as cluster:
@@ -193,5 +258,5 @@ with make_network() as network, make_machines(network) as machines, ReplicaClust
     e = Evaluator(cluster.up(), network, machines)
     e.measure(count=20)
     run_cases(checks, [a_slow_disk, a_slow_link, a_slow_replica, a_slow_master, too_little_cpu_time, nothing_is_slow, other_modes,
-                       two_runs_are_compared, runs_are_cleaned_up])
+                       agents, two_runs_are_compared, each_option_is_compared, runs_are_cleaned_up, servers_that_do_not_report_their_times])
 checks.done()

@@ -28,7 +28,8 @@ def benchmark(server, *words, endpoint=None, **environment):
     if not os.path.exists(path) or not os.path.getsize(path):
         return status, output, {}
     with open(path) as f:
-        phases = {phase['name']: phase for phase in json.load(f)['phases']}
+        report = json.load(f)
+    phases = {phase['name']: {**phase, 'load': report['load']} for phase in report['phases']}
     os.unlink(path)
     return status, output, phases
 
@@ -40,6 +41,7 @@ def all_phases(server, s3):
     c.equal('its phases', [name.split()[0] for name in phases if name not in ('mix read', 'mix delete')],
             ['put', 'get', 'list', 'mix', 'delete'])
     c.equal('it writes -n objects', phases['put']['completed'], 1100)
+    c.equal('and records their size', phases['put']['load']['object_bytes'], 100)
     c.ok('every phase completes requests', all(p['completed'] and not p['failed'] for p in phases.values()), phases)
     c.ok('it prints percentiles, and draws a chart', '99.9%' in output and os.path.getsize(chart) > 1000, output)
     c.equal('it leaves the bucket empty', s3.keys('benchmark'), [])
