@@ -124,7 +124,7 @@ struct load_worker {
     uint64_t begin_cpu_ns, cpu_ns; /* CPU of this thread in the phase */
     uint64_t begin_waited_ns, waited_ns; /* likewise its waits for a core */
     uint32_t unsampled, sample_gap;      /* operations since the last sample, and from that to the next */
-    uint64_t samples;
+    uint64_t operations;                 /* begun in this phase, up to the last sample */
     uint32_t last_volume_id;
     uint64_t verified_pieces, verified_bytes, timed_bytes, timed_ns; /* compared, and the CPU for some of it */
     uint64_t end_ns;           /* of its last answer */

@@ -1,15 +1,13 @@
 /* Divides the time of a sample of the requests into the parts of time_shares.h.
  *
  * The client reads its clock before and after the assign, and the server reports its own phases in a header.  What is left is the
- * network.  The first requests of a phase are all sampled, and later ever fewer, so a slow run has enough samples and a fast one
- * loses no speed. */
+ * network.  The gaps between samples follow the rate, so a slow run has enough samples and a fast one loses no speed. */
 #include "bench/load/load_internal.h"
 
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define SAMPLES_PER_STEP  16u /* after so many, the mean gap between samples grows by one request */
-#define GAP_MAX           256u
+#define SAMPLE_EVERY_NS   (10 * NS_PER_MS) /* on average, in each thread */
 /* An S3 gateway moves a larger object while it stores or fetches it, so its transfer does not show the network. */
 #define S3_BUFFERED_BYTES (8u << 20)
 /* Likewise a volume server goes on reading a larger blob from its disk while it sends it. */
@@ -25,9 +23,13 @@ void load_sample_begin(struct load_slot *s)
         return;
     *x = (struct load_sample){.weight = w->unsampled, .begun_ns = clock_mono_ns()};
     x->assigned_ns = x->sent_ns = x->begun_ns;
+    w->operations += w->unsampled;
     w->unsampled = 0;
-    /* A fixed gap would always meet the same place in the slots' rounds. */
-    w->sample_gap = 1 + rand_below(2 * (uint32_t)min_u64(w->samples++ / SAMPLES_PER_STEP, GAP_MAX) + 1);
+    uint64_t ended = w->operations - min_u64(w->operations, w->slot_count);
+    uint64_t mean_gap = ended / (1 + (x->begun_ns - w->phase->start_ns) / SAMPLE_EVERY_NS);
+
+    /* A fixed gap would always meet the same place in the slots' rounds, and a timer would favor the requests after a stall. */
+    w->sample_gap = 1 + rand_below(2 * (uint32_t)mean_gap + 1);
 }
 
 void load_sample_head(struct load_slot *s, const struct http_head *head)
@@ -89,4 +91,5 @@ void load_sample_end(const struct load_slot *s, uint64_t now_ns, struct time_sha
     }
     t->requests += x->weight;
     t->samples++;
+    t->has_network = t->has_network || !addr_text_is_loopback(s->server->host);
 }

@@ -284,7 +284,7 @@ static void on_begin(struct loop_msg *msg)
     w->busy = w->slot_count;
     w->begin_cpu_ns = clock_thread_cpu_ns();
     w->begin_waited_ns = thread_waited_ns();
-    w->samples = w->unsampled = w->sample_gap = 0;
+    w->operations = w->unsampled = w->sample_gap = 0;
     w->verified_pieces = w->verified_bytes = w->timed_bytes = w->timed_ns = 0;
     w->end_ns = w->phase->start_ns;
     for (uint32_t i = 0; i < w->slot_count; i++) {

@@ -35,6 +35,7 @@ struct time_shares {
     uint32_t count, cap;
     double ns[TIME_PARTS], requests;
     uint64_t samples;
+    bool has_network; /* a server was not on loopback */
 };
 
 /* Adds the time that so many requests have each spent in a part.  Returns the server's row, or NULL if there is no room for it. */

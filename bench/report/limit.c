@@ -145,6 +145,8 @@ static const char *doubt(const struct evidence *e)
         return "other programs kept the client's machine busy";
     if (includes_loops && e->part_ns / e->times->requests < SHORT_TRIP_NS)
         return "they mostly waited for short round trips, so more requests at once may raise the rate";
+    if (e->part == PART_NETWORK && !e->times->has_network)
+        return "no server saw most of their time, although they crossed no network";
     return NULL;
 }
 

@@ -42,6 +42,8 @@ def all_phases(server, s3):
             ['put', 'get', 'list', 'mix', 'delete'])
     c.equal('it writes -n objects', phases['put']['completed'], 1100)
     c.equal('and records their size', phases['put']['load']['object_bytes'], 100)
+    c.equal('the delay on loopback is not blamed on a network',
+            (max(phases['get']['limit']['shares'].items(), key=lambda x: x[1])[0], phases['get']['limit']['cause']), ('network', 'unclear'))
     c.ok('every phase completes requests', all(p['completed'] and not p['failed'] for p in phases.values()), phases)
     c.ok('it prints percentiles, and draws a chart', '99.9%' in output and os.path.getsize(chart) > 1000, output)
     c.equal('it leaves the bucket empty', s3.keys('benchmark'), [])
