@@ -103,7 +103,7 @@ static void tell(const struct run_result *r, const struct run_result *other, enu
         [CLIENT_MACHINE] = m->host,
     };
     const uint64_t numbers[SETTINGS] = {
-        [REPLICAS] = m->replicas, [OBJECT_SIZE] = m->object_bytes, [REQUEST_SIZE] = m->request_bytes,
+        [REPLICAS] = m->replicas,   [OBJECT_SIZE] = m->object_bytes, [REQUEST_SIZE] = m->request_bytes,
         [CLIENTS] = m->concurrency, [CLIENT_THREADS] = m->loops,
     };
 
