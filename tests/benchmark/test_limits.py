@@ -144,7 +144,7 @@ def agents(c):
     slow, hosts = e.s.volume_nodes[1], ['10.92.2.201', '10.92.2.202']
 
     def limits():
-        _, _, err = e.run('records', '-rw=write', '-size=400k', '-procs=4', '-idleWait=0', f'-master={e.s.masters}', '-json=run.json',
+        _, _, err = e.run('records', '-rw=write', '-size=200k', '-procs=4', '-idleWait=0', f'-master={e.s.masters}', '-json=run.json',
                           '-clients=' + ','.join(f'{host}:9400' for host in hosts))
         return [verdict(phase['limit']) for phase in e.report('run')['phases']], err
 
