@@ -8,17 +8,24 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/backoff.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store.h"
+
+#define RETRY ((struct backoff){.first_ms = 1000, .limit_ms = 60000})
 
 struct fence {
     struct store *store;
     pthread_mutex_t writing; /* taken before `lock`, and held during disk writes */
     pthread_mutex_t lock;    /* protects the fields below */
-    struct cluster_mark mark, kept;
-    bool belongs; /* the server belongs to mark.id; otherwise that is only the last cluster seen */
-    bool joined;  /* directories without a cluster id are to record it too */
+    struct cluster_mark mark;
+    struct cluster_mark tried; /* by the last write, even if that failed */
+    bool belongs;              /* the server belongs to mark.id; otherwise that is only the last cluster seen */
+    bool joined;               /* directories without a cluster id are to record it too */
     bool dirty;
+    uint32_t failures; /* of writes, in a row */
+    uint64_t retry_ms; /* when the next write is due after a failure */
     struct log_gate rejections;
 };
 
@@ -43,7 +50,7 @@ int fence_new(struct store *store, struct fence **out)
     }
     f->mark.directories = 0; /* only a leader may count a new directory, which could otherwise pass for a missing one */
     f->belongs = f->mark.id[0] != '\0';
-    f->kept = f->mark;
+    f->tried = f->mark;
     *out = f;
     return 0;
 }
@@ -137,10 +144,15 @@ struct fencing_token fence_known(struct fence *f)
     return m;
 }
 
+static bool is_dirty_locked(const struct fence *f)
+{
+    return f->dirty || (f->failures != 0 && clock_mono_ms() >= f->retry_ms);
+}
+
 bool fence_is_dirty(struct fence *f)
 {
     pthread_mutex_lock(&f->lock);
-    bool dirty = f->dirty;
+    bool dirty = is_dirty_locked(f);
     pthread_mutex_unlock(&f->lock);
     return dirty;
 }
@@ -150,13 +162,15 @@ void fence_keep(struct fence *f)
     pthread_mutex_lock(&f->writing);
     pthread_mutex_lock(&f->lock);
     struct cluster_mark mark = f->mark;
-    bool dirty = f->dirty, joined = f->joined;
+    bool dirty = is_dirty_locked(f), joined = f->joined;
     f->dirty = false;
     pthread_mutex_unlock(&f->lock);
     if (dirty) {
-        (void)store_join_cluster(f->store, &mark, joined);
+        int rc = store_join_cluster(f->store, &mark, joined);
         pthread_mutex_lock(&f->lock);
-        f->kept = mark;
+        f->tried = mark;
+        f->failures = rc == 0 ? 0 : f->failures + 1;
+        f->retry_ms = clock_mono_ms() + backoff_ms(RETRY, f->failures);
         pthread_mutex_unlock(&f->lock);
     }
     pthread_mutex_unlock(&f->writing);
@@ -165,7 +179,7 @@ void fence_keep(struct fence *f)
 void fence_keep_term(struct fence *f)
 {
     pthread_mutex_lock(&f->lock);
-    bool due = f->belongs && (f->kept.term != f->mark.term || strcmp(f->kept.id, f->mark.id) != 0);
+    bool due = f->belongs && (f->tried.term != f->mark.term || strcmp(f->tried.id, f->mark.id) != 0);
     pthread_mutex_unlock(&f->lock);
     if (due)
         fence_keep(f);

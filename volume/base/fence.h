@@ -6,8 +6,8 @@
  *   a cluster that was recovered from ours  valid, and the server adopts that cluster and its term
  *   another cluster                         rejected; but valid, with its term, while the server belongs to no cluster
  *
- * The cluster id and term are stored in each directory that belongs to the cluster.  If they cannot be written they still apply
- * until the server exits, because a full disk must not block the deletions that would free space.  Any thread. */
+ * The cluster id and term are stored in each directory that belongs to the cluster.  If they cannot be written they still apply,
+ * because a full disk must not block the deletions that would free space, and the write is repeated later.  Any thread. */
 #ifndef DFS_VOLUME_BASE_FENCE_H
 #define DFS_VOLUME_BASE_FENCE_H
 
@@ -34,11 +34,12 @@ void fence_join(struct fence *f, const char *cluster_id, uint32_t volume_id, uin
 /* Returns the server's cluster id ("" if it belongs to none) and term. */
 struct fencing_token fence_known(struct fence *f);
 
-/* Whether fence_keep() has anything to write. */
+/* Whether fence_keep() has anything to write.  A failed write is due again after a pause of up to a minute. */
 bool fence_is_dirty(struct fence *f);
 /* Writes the state durably to the directories, and logs failures. Blocks. */
 void fence_keep(struct fence *f);
-/* The same, but only if the cluster or the term has changed. A new volume id is not worth waiting for. */
+/* The same, but only if the cluster or the term has changed since the last attempt. A new volume id is not worth waiting for,
+ * and a failing disk must not delay every call. */
 void fence_keep_term(struct fence *f);
 /* Records the cluster and the term in a directory that was added to the store.  Blocks. */
 void fence_add_dir(struct fence *f);

@@ -4,13 +4,17 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 
@@ -114,6 +118,34 @@ static void test_changes_over_and_never_back(void **)
     assert_false(admits(RECOVERED " 1"));
 }
 
+static void test_a_failed_write_is_repeated(void **)
+{
+    char path[512];
+    struct cluster_mark kept;
+
+    restart(OURS " 7 1\n");
+    snprintf(path, sizeof path, "%s/dfs.cluster", dir);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(mkdir(path, 0700), 0); /* no file can replace a directory */
+    uint64_t began_ms = clock_mono_ms();
+
+    assert_true(admits(OURS " 2"));
+    assert_int_equal(rmdir(path), 0);
+    /* Further calls of that term do not wait for the disk. */
+    assert_true(admits(OURS " 2"));
+    assert_false(vrig_exists(dir, "dfs.cluster"));
+    for (int i = 0; i < 1000 && !fence_is_dirty(fence); i++)
+        clock_sleep_ms(10);
+    assert_true(fence_is_dirty(fence));
+    /* Without a pause, the heartbeat would repeat the write in a tight loop. */
+    assert_true(clock_mono_ms() - began_ms >= 1000);
+    fence_keep(fence);
+    assert_false(fence_is_dirty(fence));
+    restart(NULL);
+    store_cluster(store, 0, &kept);
+    assert_int_equal(kept.term, 2);
+}
+
 static void test_texts_of_fencing_tokens(void **)
 {
     static const char *const bad[] = {"", OURS, OURS " ", OURS "  1", OURS " -1", OURS " 1x", OURS "11", "x" OURS " 1",
@@ -135,6 +167,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_call_binds_no_stranger, setup, teardown),
         cmocka_unit_test_setup_teardown(test_marks_without_a_term, setup, teardown),
         cmocka_unit_test_setup_teardown(test_changes_over_and_never_back, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_failed_write_is_repeated, setup, teardown),
         cmocka_unit_test(test_texts_of_fencing_tokens),
     };
 
