@@ -218,6 +218,18 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
     return status;
 }
 
+/* Prints the keys of a service's clients with its `key` command, and returns the exit status. */
+static int list_client_keys(const struct tool_options *o, const char *service,
+                            int (*key_command)(const struct tool_options *o, int argc, char **argv))
+{
+    if (key_command(o, 1, (char *[]){(char[]){"ls"}}) == 0)
+        return 0;
+    return tool_complain("key rotate",
+                         "the cluster key is rotated, but the clients' keys for %s are not listed; run `dfs %s key ls`, "
+                         "and replace them",
+                         service, service);
+}
+
 /* A thief may know both secrets of a rotation that is under way. */
 static int replace_stolen(const struct tool_options *o, const char *service)
 {
@@ -236,13 +248,15 @@ static int replace_stolen(const struct tool_options *o, const char *service)
         rc = add(&run);
     if (rc == 0 && !o->json)
         show(&run);
+    int status = 0;
+
     if (rc == 0 && !o->json && strcmp(service, "s3") == 0)
-        tool_s3_key(o, 1, (char *[]){(char[]){"list"}});
+        status = list_client_keys(o, "s3", tool_s3_key);
     if (rc != 0 && has_run)
-        tool_complain("key rotate", "the secret of %s is not replaced: %s; then run `dfs secret add %s`", service, a->error,
-                      service);
+        status = tool_complain("key rotate", "the secret of %s is not replaced: %s; then run `dfs secret add %s`", service,
+                               a->error, service);
     partition_client_close(&run.cluster.client);
-    return rc != 0 && has_run;
+    return status;
 }
 
 int tool_key_rotate_with_secrets(const struct tool_options *o, int argc, char **argv)
@@ -254,7 +268,7 @@ int tool_key_rotate_with_secrets(const struct tool_options *o, int argc, char **
     status = replace_stolen(o, "s3");
     status |= replace_stolen(o, FS_SERVICE);
     if (!o->json)
-        tool_nbd_key(o, 1, (char *[]){(char[]){"ls"}});
+        status |= list_client_keys(o, "nbd", tool_nbd_key);
     tool_say(o, "S3 clients need the new CA, which `dfs s3 key new` writes. Replace the clients' keys that are listed above, and "
                 "those that `dfs fs key ls` shows for each file system.\n");
     return status;

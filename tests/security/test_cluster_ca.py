@@ -8,7 +8,9 @@ import re
 import shlex
 import socket
 import ssl
+import subprocess
 import sys
+import tempfile
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -17,7 +19,7 @@ from kit.network import make_network
 from kit.s3.client import Client, Key
 from kit.s3.servers import S3Server
 from kit.security.machines import key_path
-from kit.system import json_in, run, temp_dir
+from kit.system import json_in, preload, run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -95,11 +97,39 @@ def a_theft_replaces_the_ca_and_the_secrets(c):
     c.equal('the peer port has a new secret', json_in(dfs('secret', 'status', 's3', '-json'))['Phase'], 'switched')
 
 
+def check_theft_without_list(c, service, previous):
+    """The command lists the keys of the service after it has replaced the secret of `previous`."""
+    with S3Server(o.dfs, ['-generateKey', '-fs'], None, 'server', network.new_host()) as robbed, tempfile.TemporaryFile('w+') as file:
+        network.connect(robbed)
+        robbed.up()
+        master = '-master=' + robbed.masters
+        env = {'DFS_KEY_PATH': key_path(robbed)}
+        robbed.wait('the file gateway', lambda: run([o.dfs, 'secret', 'status', 'fs', master], env=env)[0] == 0)
+        env |= {'LD_PRELOAD': preload('cut_after_output'), 'CUT_AFTER': f'`dfs secret drop {previous}`.\n',
+                'ASAN_OPTIONS': os.environ.get('ASAN_OPTIONS', '') + ':verify_asan_link_order=0'}
+        status = subprocess.run([o.dfs, 'key', 'rotate', '-all', master], env=os.environ | env, stdout=file, stderr=file,
+                                timeout=300).returncode
+        file.seek(0)
+        output = file.read()
+    c.ok('the listing fails', f'dfs {service} key: ' in output, output)
+    c.equal('both secrets are replaced all the same', re.findall(r'The new secret of (\w+) has been in use', output), ['s3', 'fs'])
+    c.equal('the exit status', status, 1)
+    c.ok('the command that lists them is named', f'run `dfs {service} key ls' in output, output)
+
+
+def a_theft_without_the_list_for_s3(c):
+    check_theft_without_list(c, 's3', previous='s3')
+
+
+def a_theft_without_the_list_for_disks(c):
+    check_theft_without_list(c, 'nbd', previous='fs')
+
+
 home = pathlib.Path(temp_dir())
 with make_network() as network:
     with S3Server(o.dfs, ['-generateKey', '-s3.region=north', '-s3.domain=s3.test'], None, 'server', network.new_host()) as s:
         network.connect(s)
         s.up()
         run_cases(checks, [a_new_key_has_all_that_a_client_needs, the_admin_key_has_the_same_settings, each_start_issues_a_certificate,
-                           a_theft_replaces_the_ca_and_the_secrets])
+                           a_theft_replaces_the_ca_and_the_secrets, a_theft_without_the_list_for_s3, a_theft_without_the_list_for_disks])
 checks.done()
