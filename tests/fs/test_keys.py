@@ -232,7 +232,7 @@ def a_key_reaches_nothing_else(c):
 def few_calls_of_keys_wait_at_a_holder(c):
     """Each would keep its response in memory.  The last of nine full requests finds no room."""
     client, volume_server = Raw(site.new_key(site.admin.create('busy'), '-readOnly')), site.volume_nodes[0]
-    register = peer.message({1: client.header[1], 10: peer.REGISTRATION})
+    register = peer.message({1: client.header[1], 10: peer.REGISTRATION, **peer.RELEASE})
     with concurrent.futures.ThreadPoolExecutor(9) as pool:
         volume_server.freeze()
         requests = [pool.submit(client.send, peer.CALL, register, copies=64) for _ in range(9)]
