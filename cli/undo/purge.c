@@ -16,7 +16,7 @@
 
 struct purging {
     struct trash_client trash_client;
-    struct fids chunks, live_chunks; /* of past versions; those of them that still exist */
+    struct fid_list chunks, live_chunks; /* of past versions; those of them that still exist */
     bool at_chunks, has_gateway_data;
     bool leaves_content; /* something that was named is current, or unknown */
     const struct purge_choice *choice;
@@ -103,18 +103,11 @@ static void purge_volume(struct trash_client *client, struct holdings volume)
         printf("Volume %u: all blobs that were deleted, overwritten or dropped: %s.\n", volume.first->volume_id, verb(client));
 }
 
-static bool has_fid(struct fids list, struct fid f)
-{
-    while (list.count != 0 && memcmp(&list.v[list.count - 1], &f, sizeof f) != 0)
-        list.count--;
-    return list.count != 0;
-}
-
 /* Adds the chunks of the file's past versions, except those that its current version uses too.  That is the last of the list. */
 static void add_chunks(struct trash_client *client, struct holdings volume, const struct file_version *file,
-                       struct version_list versions, struct fids *chunks)
+                       struct version_list versions, struct fid_list *chunks)
 {
-    struct fids current = {0};
+    struct fid_list current = {0};
     size_t kept = chunks->count;
 
     for (const struct file_version *version = versions.v; versions.count-- > 0; version++) {
@@ -128,8 +121,9 @@ static void add_chunks(struct trash_client *client, struct holdings volume, cons
         if (rc != 0 && rc != DFS_ECORRUPT)
             TRASH_FAIL(client, "cannot determine whether %s has chunks: %s", trash_fid(volume, version).text, client->why);
     }
+    fid_list_sort(&current);
     for (size_t i = kept; i < chunks->count; i++)
-        if (!has_fid(current, chunks->v[i]))
+        if (!fid_list_has(&current, &chunks->v[i]))
             chunks->v[kept++] = chunks->v[i];
     chunks->count = kept;
     free(current.v);
@@ -138,12 +132,12 @@ static void add_chunks(struct trash_client *client, struct holdings volume, cons
 /* Whether the file must keep its past versions, because the next run finds a chunk that still exists through them. */
 static bool is_held_back(struct purging *p, struct holdings volume, const struct file_version *file, struct version_list versions)
 {
-    struct fids chunks = {0};
+    struct fid_list chunks = {0};
     bool is_held = false;
 
     add_chunks(&p->trash_client, volume, file, versions, &chunks);
     for (size_t i = 0; i < chunks.count && !is_held; i++)
-        if (has_fid(p->live_chunks, chunks.v[i]))
+        if (fid_list_has(&p->live_chunks, &chunks.v[i]))
             is_held = tool_complain("purge", "%s is not purged yet, because a former chunk stays", trash_fid(volume, file).text);
     free(chunks.v);
     return is_held || p->trash_client.status != 0;
@@ -204,7 +198,7 @@ static void purge_files(struct trash_client *client, struct holdings volume, con
 
 static void find_chunks(struct trash_client *client, struct holdings volume, const struct version_list *files)
 {
-    struct fids *chunks = &CONTAINER_OF(client, struct purging, trash_client)->chunks;
+    struct fid_list *chunks = &CONTAINER_OF(client, struct purging, trash_client)->chunks;
     struct version_list all = {0};
 
     (void)trash_list_versions(client, volume, (DfsPb__TrashRequest){.any_age = true}, files, &all);
@@ -228,6 +222,7 @@ static void purge_named(struct purging *p)
     if (all_known)
         trash_each_volume_of(client, p->chunks, purge_files);
     p->at_chunks = false;
+    fid_list_sort(&p->live_chunks);
     if (all_known && (client->status == 0 || p->chunks.count == 0))
         trash_each_volume_of(client, client->named, purge_files);
     else

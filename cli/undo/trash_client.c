@@ -8,6 +8,7 @@
 #include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/client/master_start.h"
 #include "net/health/findings.h"
 
@@ -88,7 +89,7 @@ bool trash_list_versions(struct trash_client *client, struct holdings volume, Df
     return rc == 0;
 }
 
-static int add_fids(struct fids *f, char *const *texts, size_t count)
+static int add_fids(struct fid_list *f, char *const *texts, size_t count)
 {
     if (!ARRAY_RESERVE(f->v, f->cap, f->count + count + 1))
         return DFS_ENOMEM;
@@ -106,7 +107,7 @@ static int take_chunks(void *fids, const ProtobufCMessage *response)
 }
 
 int trash_call_version(struct trash_client *client, struct holdings volume, const char *path, DfsPb__TrashRequest q,
-                       const struct file_version *file, struct fids *chunks)
+                       const struct file_version *file, struct fid_list *chunks)
 {
     int rc = DFS_ECORRUPT;
 
@@ -135,9 +136,9 @@ static struct holdings holdings_of(const struct trash_client *client, uint32_t v
 {
     struct holdings of = {NULL, NULL};
 
-    for (size_t i = 0; i < client->count && client->v[i].volume_id <= volume_id; i++)
-        if (client->v[i].volume_id == volume_id)
-            of = (struct holdings){of.first != NULL ? of.first : &client->v[i], &client->v[i + 1]};
+    for (size_t i = lower_bound_u32(client->v, sizeof *client->v, (uint32_t)client->count, volume_id);
+         i < client->count && client->v[i].volume_id == volume_id; i++)
+        of = (struct holdings){of.first != NULL ? of.first : &client->v[i], &client->v[i + 1]};
     return of;
 }
 
@@ -192,7 +193,7 @@ static int visit(struct trash_client *client, struct holdings volume, const stru
     return 0;
 }
 
-void trash_each_volume_of(struct trash_client *client, struct fids files,
+void trash_each_volume_of(struct trash_client *client, struct fid_list files,
                           void (*fn)(struct trash_client *client, struct holdings volume, const struct version_list *files))
 {
     if (files.count > 0)

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "cli/admin/tool_run.h"
+#include "gateway/tools/journal/needles.h"
 #include "needle/collection.h"
 #include "net/client/master_survey.h"
 #include "net/cluster/file_version.h"
@@ -20,8 +21,8 @@ struct trash_server {
 
 /* What one server has of one volume: TrashVolume. */
 struct holding {
+    uint32_t volume_id; /* it is first, for lower_bound_u32() */
     const struct trash_server *server;
-    uint32_t volume_id;
     char collection[COLLECTION_NAME_MAX + 1];
     bool chosen; /* it belongs to -collection, or no collection was named */
     bool served, member, is_clean;
@@ -37,16 +38,10 @@ struct holdings {
 };
 #define HOLDINGS_EACH(h, of) for (struct holding *h = (of).first; h != (of).end; h++) /* NOLINT(bugprone-macro-parentheses) */
 
-/* Its owner frees v. */
-struct fids {
-    struct fid *v;
-    size_t count, cap;
-};
-
 struct trash_client {
     const char *tool;
     const struct tool_options *o;
-    struct fids named; /* on the command line */
+    struct fid_list named; /* on the command line */
     int status;        /* the exit status */
     char why[ADDR_TEXT_MAX + GRPC_WHY_MAX + 2]; /* of the last call that failed */
     struct sync_client *client;
@@ -69,7 +64,7 @@ int trash_client_close(struct trash_client *client);
 /* Calls fn for each volume of -collection, or for every volume.  Returns false if there is none. */
 bool trash_each_chosen(struct trash_client *client, void (*fn)(struct trash_client *client, struct holdings volume));
 /* Calls fn for each volume of the files, with their keys and cookies as a sorted list; repeatedly if there are very many. */
-void trash_each_volume_of(struct trash_client *client, struct fids files,
+void trash_each_volume_of(struct trash_client *client, struct fid_list files,
                           void (*fn)(struct trash_client *client, struct holdings volume, const struct version_list *files));
 
 /* Calls the server of that holding; rows and take may be NULL.  Returns the errors of grpc_caller.h, described in client->why. */
@@ -82,7 +77,7 @@ bool trash_list_versions(struct trash_client *client, struct holdings volume, Df
 /* Makes a call about a version from the last list, trying each replica that has it.  Adds the chunk ids of the response to
  * `chunks` unless that is NULL. */
 int trash_call_version(struct trash_client *client, struct holdings volume, const char *path, DfsPb__TrashRequest q,
-                       const struct file_version *file, struct fids *chunks);
+                       const struct file_version *file, struct fid_list *chunks);
 /* Returns /vol/sets for one volume, which the caller releases; NULL if the master keeps no replica sets. */
 json_t *trash_replica_set(struct trash_client *client, uint32_t volume_id);
 /* Whether the server is offline and, according to that result of trash_replica_set(), drained. */

@@ -167,7 +167,7 @@ static void undo_chunks(struct trash_client *client, struct holdings volume, con
 /* A manifest is restored after its chunks, or not at all. */
 static bool restore_chunks(struct trash_client *client, struct holdings volume, const struct file_version *dead)
 {
-    struct fids chunks = {0};
+    struct fid_list chunks = {0};
     int before = client->status,
         rc = trash_call_version(client, volume, TRASH_SERVICE "Chunks", (DfsPb__TrashRequest){0}, dead, &chunks);
 
