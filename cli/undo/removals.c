@@ -71,7 +71,7 @@ static void choose(const struct removals *r, bool takes_churn, struct removal_ch
 
     while (last > r->bursts && is_churn(r, last))
         last--;
-    if (is_churn(r, last) || (last->young + last->old == 1 && start_of_run(r, last) == last)) /* it is no larger than the churn */
+    if (is_churn(r, last))
         last = newest;
     const struct removal *first = start_of_run(r, last);
 

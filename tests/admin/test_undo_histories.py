@@ -405,6 +405,22 @@ class InterruptedRemoval:
             check('the printed command', server.command(*shlex.split(command)), 0, list(self.files), [])
 
 
+def temporary_files_do_not_hide_one_file(c, kind):
+    with contextlib.ExitStack() as stack:
+        place = globals()[kind](f'{kind.lower()}-single', random.Random(SEED), stack)
+        place.names = ''
+        for name in 'kept', 'mistake':
+            place.upload(name, b'x')
+        time.sleep(4)
+        place.remove('mistake')
+        time.sleep(3)
+        place.upload('temporary', b'x')
+        place.remove('temporary')
+        for what in 'the undo', 'its repetition':
+            status, output = place.undo_run()
+            c.ok(what, (status, sorted(place.contents())) == (0, ['kept', 'mistake']) and 'Left in the trash: 1 ' in output, output)
+
+
 def an_undo_takes_the_whole_removal(c, kind, count):
     for number in range(count):
         label = f'{kind.lower()}-removal-{number}'
@@ -421,6 +437,7 @@ def an_undo_takes_the_whole_removal(c, kind, count):
 checks = Checks()
 with FileBucketServer(o.dfs, ['-s3.partitions=1']).up() as server:
     run_cases(checks, [(an_undo_takes_the_whole_removal, 'Files', 5), (an_undo_takes_the_whole_removal, 'Objects', 6)])
+    run_cases(checks, [(temporary_files_do_not_hide_one_file, x) for x in ('Files', 'Objects')])
     run_cases(checks, [(every_undo_agrees_with_the_model, *x)
                        for x in (('Files', 6), ('Objects', 8), ('ObjectsInTheWebUi', 4), ('Blobs', 3), ('Disk', 2))])
 checks.done()

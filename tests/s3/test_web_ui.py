@@ -516,6 +516,30 @@ def restoring_what_is_shown(c):
     c.equal('that takes a removal with pauses, but not the work around it', s3.keys('untouched'), ['log-1', 'log-2', 'report'])
 
 
+def a_temporary_file_after_one_mistake(c):
+    """The numbers that order the changes are too large for a double, which rounds them to multiples of four.  Each directory begins at
+    another remainder."""
+    bucket = s3.create_bucket('single')
+    for number in range(4):
+        for key in (f'{number}/mistake', f'other-{number}'):
+            s3.put(bucket, key, b'x').must()
+    time.sleep(3.1)
+    for number in range(4):
+        s3.delete_many(bucket, [f'other-{number}']).must()
+        s3.delete(bucket, f'{number}/mistake').must()
+        time.sleep(2.1)
+        s3.put(bucket, f'{number}/temporary').must()
+        s3.delete(bucket, f'{number}/temporary').must()
+    sign_in()
+    for number in range(4):
+        go(bucket, f'{number}/')
+        show('trash')
+        enter('#restore-all')
+        enter('#restoring .primary')
+        expect(c, '#done', f'of {number}/')
+    c.equal('it does not hide the mistake', s3.keys(bucket), [f'{number}/mistake' for number in range(4)])
+
+
 def the_trash_with_versioning(c):
     bucket = s3.create_bucket('changing')
     for key, content in (('f', b'old'), ('f', b'new'), ('dir/a', b'a'), ('dir/b', b'b')):
@@ -811,7 +835,8 @@ with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
                        share_links, deleting_a_directory, restoring_a_directory, each_state_of_versioning, restoring_what_is_shown,
-                       the_trash_with_versioning, creating_a_directory, emptying_a_bucket, a_file_bucket, the_status_page])
+                       a_temporary_file_after_one_mistake, the_trash_with_versioning, creating_a_directory, emptying_a_bucket, a_file_bucket,
+                       the_status_page])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

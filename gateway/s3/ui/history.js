@@ -152,14 +152,17 @@ async function listRemovals(bucket, prefix, sinceS, signal) {
     if (!textOf(xml, 'RemovalsSince'))
       throw new Error('This needs all gateways to be upgraded.');
     for (const node of xml.querySelectorAll('Deleted')) {
-      const numbers = name => Array.from(node.querySelectorAll(name), x => Number(x.textContent));
-      const [written] = numbers('WrittenOrder'), [writtenS] = numbers('WrittenSeconds');
-      found.push({key: keyOf(node), id: textOf(node, 'Id'), timesMs: numbers('RemovalMs'), orders: numbers('RemovalOrder'), written, writtenS});
+      const numbers = (name, type = Number) => Array.from(node.querySelectorAll(name), x => type(x.textContent));
+      const orders = numbers('RemovalOrder', BigInt), [written] = numbers('WrittenOrder', BigInt); // a Number would round them
+      const [writtenS] = numbers('WrittenSeconds');
+      found.push({key: keyOf(node), id: textOf(node, 'Id'), timesMs: numbers('RemovalMs'), orders, written, writtenS});
     }
     next = textOf(xml, 'NextContinuationToken');
   } while (next);
   return found;
 }
+
+const least = (a, b) => a < b ? a : b, greatest = (a, b) => a > b ? a : b; // Math rejects a BigInt
 
 // The groups of removals without a pause, the oldest first.
 function burstsOf(items) {
@@ -167,11 +170,11 @@ function burstsOf(items) {
   for (const {ms, order, written, writtenS} of removals.sort((a, b) => a.ms - b.ms)) {
     if (!(ms - bursts.at(-1)?.lastMs < REMOVAL_PAUSE_MS))
       bursts.push({firstMs: ms, order, young: 0, old: 0, written: Infinity, lastWritten: 0});
-    const burst = Object.assign(bursts.at(-1), {lastMs: ms, order: Math.min(bursts.at(-1).order, order)});
+    const burst = Object.assign(bursts.at(-1), {lastMs: ms, order: least(bursts.at(-1).order, order)});
     if (!written)
       continue;
     burst[ms < (writtenS + 1) * 1000 + REMOVAL_PAUSE_MS ? 'young' : 'old']++;
-    Object.assign(burst, {written: Math.min(burst.written, written), lastWritten: Math.max(burst.lastWritten, written)});
+    Object.assign(burst, {written: least(burst.written, written), lastWritten: greatest(burst.lastWritten, written)});
   }
   return bursts;
 }
@@ -193,7 +196,7 @@ function countBelow(numbers, limit) {
 // only the seconds of their writes are known here.
 function chooseRun(items, objects) {
   const bursts = burstsOf(items), writes = [...new Set(items.map(item => item.written).filter(order => order > 1))];
-  writes.sort((a, b) => a - b);
+  writes.sort((a, b) => Number(a - b));
   const before = order => countBelow(writes, order), isTemporary = b => b.young > 0 && b.old === 0;
   const isChurn = (i, b = bursts[i]) =>
       isTemporary(b) && (i === 0 || b.written > bursts[i - 1].order) && (b.young === 1 || b.lastWritten > b.order);
@@ -204,7 +207,7 @@ function chooseRun(items, objects) {
   if (bursts.length === 0)
     return undefined;
   let last = bursts.findLastIndex((_, i) => !isChurn(i));
-  if (last < 0 || bursts[last].young + bursts[last].old === 1 && startOf(last) === last)
+  if (last < 0)
     last = bursts.length - 1;
   return {sinceMs: bursts[startOf(last)].firstMs, untilMs: bursts[last + 1]?.firstMs};
 }
