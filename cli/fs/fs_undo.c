@@ -575,7 +575,11 @@ static int undo_target(struct command *c)
 
 static void take_purged(struct command *c, const Fs__Change *change)
 {
-    if (count_change(c, "purge", change) && c->o->dry_run)
+    c->wipe.target.is_known |= change->error == EMLINK;
+    if (change->error == EMLINK)
+        WIPE_LEAVE(&c->wipe, "%s: the file still exists under another hard link, or is in the trash under one: purge that first",
+                   shown(c, change->path).text);
+    else if (count_change(c, "purge", change) && c->o->dry_run)
         printf("%s%s, which was %s at %s, would be purged.\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
                loss_of(change), phrase_time(change->deleted_ms / 1000).text);
 }
@@ -669,7 +673,7 @@ static int purge_target(struct command *c)
     bool exists = false;
     int rc = fs_admin_list_entries(&c->admin, &list);
 
-    c->wipe.target = (struct wipe_target){.names_whole = c->target.path[0] == '\0'};
+    c->wipe.target = (struct wipe_target){.is_known = c->target.path[0] == '\0'};
     for (size_t i = 0; rc == 0 && i < list->n_file_systems; i++) {
         const Fs__Entry *entry = list->file_systems[i];
 
@@ -794,5 +798,5 @@ int tool_fs_purge(const struct tool_options *o, int argc, char **argv)
     struct command c = {.tool = "purge", .o = o};
     int status = run(&c, argc, argv, purge_target);
 
-    return status | wipe_finish(&c.wipe);
+    return wipe_finish(&c.wipe, status);
 }

@@ -330,5 +330,7 @@ int tool_disk_purge(const struct tool_options *o, int argc, char **argv)
     struct command c = {.tool = "purge", .o = o};
     int status = run(&c, purge_disks, argc, argv);
 
-    return status | (o->purge_all ? c.wipe.status | c.wipe.leaves_content : wipe_finish(&c.wipe)); /* -all purges every volume */
+    if (o->purge_all) /* it purges every volume afterwards */
+        return status | c.wipe.status | c.wipe.leaves_content;
+    return wipe_finish(&c.wipe, status);
 }

@@ -560,6 +560,15 @@ static bool take_purged(struct command *c, const S3__Change *change)
     return true;
 }
 
+/* Names the first deleted object that is not in the trash, because a delete marker only hides its versions. */
+static bool name_hidden(struct command *c, const S3__Change *change)
+{
+    if (!change->is_from_trash)
+        WIPE_LEAVE(&c->wipe, "s3://%s/%s still exists below a delete marker, as others may: delete their versions, and purge again",
+                   c->target.bucket, shown(change->key).text);
+    return change->is_from_trash;
+}
+
 /* A deleted bucket is forgotten only when nothing of it is left, because the next run finds its trash through its entry. */
 static int purge_deleted_bucket(struct command *c, S3__DeletedBucket *deleted)
 {
@@ -601,7 +610,7 @@ static int purge_target(struct command *c)
 
     if ((rc != 0 && rc != S3_NO_SUCH_BUCKET) || (rc = list_deleted(c, &list)) != 0)
         return rc;
-    c->wipe.target = (struct wipe_target){.names_whole = t->key[0] == '\0'};
+    c->wipe.target = (struct wipe_target){.is_known = t->key[0] == '\0'};
     if (bucket == NULL && list->n_deleted_buckets == 0) {
         wipe_await_former(&c->wipe, shown(t->url).text);
         rc = journal_admin_fail(&c->client.admin, S3_NO_SUCH_BUCKET, "there is no such bucket, and none that was deleted is kept");
@@ -618,7 +627,9 @@ static int purge_target(struct command *c)
            c->existed ? " The object itself still exists: to remove it, delete all its versions and purge again." : "");
     c->wipe.leaves_content |= c->existed;
     await_deletes(c, bucket, list);
-    if (c->done + c->failed != 0 || t->is_prefix || bucket == NULL)
+    if (t->is_prefix && bucket != NULL)
+        return call_undo_removals(c, bucket, t, 1, name_hidden);
+    if (c->done + c->failed != 0 || bucket == NULL)
         return 0;
     rc = call_purge(c, bucket, true, true, take_first);
     if (rc == 0 && c->done != 0)
@@ -676,8 +687,9 @@ int tool_s3_purge(const struct tool_options *o, int argc, char **argv)
     json_t *key;
 
     json_object_foreach(c.copied, body, key)
-        WIPE_LEAVE(&c.wipe, "s3://%.*s/%s shared its content with a copy or a restored version, which keeps it on the disks",
+        WIPE_LEAVE(&c.wipe, "s3://%.*s/%s shared its content with a copy or a restored version, which keeps it on the disks: "
+                            "purge that too, because a repetition no longer knows of it",
                    (int)strcspn(body, "/"), body, json_string_value(key));
     json_decref(c.copied);
-    return status | wipe_finish(&c.wipe);
+    return wipe_finish(&c.wipe, status);
 }

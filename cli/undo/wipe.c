@@ -3,6 +3,7 @@
  * the tables of their map, and old blocks in the segments of their disk, so the holder then rewrites those, which die in turn. */
 #include "cli/undo/wipe.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -179,6 +180,39 @@ void wipe_note_content(struct wipe *w, uint64_t number)
         w->target.oldest_content = number;
 }
 
+/* Whether a value of -pins has the checkpoint.  It is a list of JOURNAL:FIRST-LAST, and any other text has all checkpoints. */
+static bool is_listed(const char *list, uint64_t journal, uint64_t checkpoint)
+{
+    uint64_t id, first, last;
+
+    for (int n; sscanf(list, "%" SCNu64 ":%" SCNu64 "-%" SCNu64 "%n", &id, &first, &last, &n) == 3; list += n + (list[n] == ','))
+        if (id == journal && first <= checkpoint && checkpoint <= last)
+            return true;
+    return *list != '\0';
+}
+
+/* Names the pins before the checkpoint `clean` that may keep content.  A repetition would always name some under a snapshot plan
+ * or a nightly backup, so -pins tells it those of the first run.  Any pin of a disk may keep old blocks. */
+static void name_pins(struct wipe *w, const struct journal_root *root, uint64_t clean, const char *subject)
+{
+    bool is_told = w->o->until[0] != '\0' && w->kind != JOURNAL_KIND_DISK && !w->target.has_freed;
+    const struct journal_pin *first = NULL, *last = NULL;
+    size_t length = strlen(w->pins);
+
+    for (struct journal_pin *pin = root->pins.v; pin < root->pins.v + root->pins.count; pin++) {
+        if (is_told ? !is_listed(w->o->until, root->id, pin->checkpoint)
+                    : !root->is_removed && (pin->checkpoint >= clean || !may_keep(w, root, pin)))
+            continue;
+        WIPE_LEAVE(w, "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
+                   subject, pin->name, phrase_time(pin->created_s).text);
+        first = first != NULL ? first : pin;
+        last = pin;
+    }
+    if (last != NULL)
+        w->lacks_pins |= (size_t)snprintf(w->pins + length, sizeof w->pins - length, ",%" PRIu64 ":%" PRIu64 "-%" PRIu64, root->id,
+                                          first->checkpoint, last->checkpoint) >= sizeof w->pins - length;
+}
+
 /* is_guess: the journal may never have had the subject. */
 static void await_journal(struct wipe *w, uint64_t id, const char *name, const char *subject, bool is_guess)
 {
@@ -202,10 +236,8 @@ static void await_journal(struct wipe *w, uint64_t id, const char *name, const c
         rc = (w->rewrite_released != NULL && r.lease_left_ms == 0 ? w->rewrite_released : wipe_await_rewrite)(w, &r, &clean);
     bool is_own = !is_guess || w->kind == JOURNAL_KIND_MAP || r.report.fs.is_removed || strcmp(r.root.name, subject) == 0;
 
-    for (struct journal_pin *pin = r.root.pins.v; rc == 0 && is_own && pin < r.root.pins.v + r.root.pins.count; pin++)
-        if (r.root.is_removed || (pin->checkpoint < clean && may_keep(w, &r.root, pin)))
-            WIPE_LEAVE(w, "%s: the snapshot, clone or backup '%s' of %s may keep content; when it is gone, run this with -force",
-                       subject, pin->name, phrase_time(pin->created_s).text);
+    if (rc == 0 && is_own)
+        name_pins(w, &r.root, clean, subject);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* a journal loses its register only after its last needle */
         w->status = tool_complain("purge", "%s: the gateway has not deleted all needles yet: %s", subject, w->admin->error);
     root_read_release(&r);
@@ -213,8 +245,9 @@ static void await_journal(struct wipe *w, uint64_t id, const char *name, const c
 
 void wipe_await_deletes(struct wipe *w, uint64_t id, const char *name, const char *subject)
 {
-    if (!w->target.has_freed && !w->target.names_whole && !w->o->force) {
+    if (!w->target.has_freed && !w->target.is_known && !w->o->force) {
         WIPE_LEAVE(w, "%s: the trash has nothing under this name, so nothing is erased. To repeat a purge, add -force", subject);
+        w->lacks_pins = true;
     } else if (!w->o->dry_run) {
         w->since_ms = w->target.has_freed ? w->since_ms : 0;
         await_journal(w, id, name, subject, false);
@@ -238,7 +271,7 @@ void wipe_await_former(struct wipe *w, const char *subject)
     free(all);
 }
 
-int wipe_finish(struct wipe *w)
+int wipe_finish(struct wipe *w, int status)
 {
     const struct journal_collections *names = &w->collections;
     /* Small writes to disks and files are in the journal's own records, and small files also in its tables. */
@@ -248,10 +281,12 @@ int wipe_finish(struct wipe *w)
         .since_ms = w->since_ms,
     };
 
+    if (w->pins[0] != '\0' && !w->lacks_pins && (status | w->status) == 0 && w->kind != JOURNAL_KIND_DISK)
+        WIPE_LEAVE(w, "no other snapshot or backup may keep content, so repeat this with -force -pins %s", w->pins + 1);
     if (choice.bases[0][0] != '\0')
         w->status |= purge_chosen_volumes(w->o, &choice);
     if (w->status != 0)
         return tool_complain("purge", "content stays on the disks: when the cause is fixed, run this again with -force");
     (void)fflush(stdout);
-    return w->leaves_content ? tool_complain("purge", "not all that was named is erased") : 0;
+    return w->leaves_content ? tool_complain("purge", "not all that was named is erased") : status;
 }

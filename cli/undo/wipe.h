@@ -9,7 +9,7 @@
 /* What the first half has done for one address. */
 struct wipe_target {
     bool has_freed;
-    bool names_whole;                 /* it names a bucket or a file system that exists, so it has no typing mistake */
+    bool is_known;                    /* it is no typing mistake, as for a bucket or a file system that exists */
     uint64_t oldest_content;          /* of a map: the lowest body or content number that it has purged, or 0 */
     uint64_t first_state, last_state; /* of a disk: the checkpoints of the purged undo pins */
 };
@@ -28,6 +28,8 @@ struct wipe {
     /* private */
     uint64_t since_ms;                      /* as in struct purge_choice */
     struct journal_collections collections; /* empty until a journal was awaited */
+    char pins[1024];                        /* the value of -pins for a repetition, after a comma */
+    bool lacks_pins;                        /* that value is incomplete */
 };
 
 /* Says why something is not erased. */
@@ -46,7 +48,7 @@ void wipe_await_former(struct wipe *w, const char *subject);
 int wipe_await_rewrite(const struct wipe *w, struct root_read *r, uint64_t *clean);
 /* Erases the deleted needles from all volumes of that kind.  If objects were freed without -force, it takes only the volumes that
  * have changed since the beginning, because an object's content is in no other needles than its own.  It does nothing if no journal
- * was awaited, and does not use `admin`.  Returns the exit status. */
-int wipe_finish(struct wipe *w);
+ * was awaited, and does not use `admin`.  Returns the exit status, which includes that of the first half. */
+int wipe_finish(struct wipe *w, int status);
 
 #endif

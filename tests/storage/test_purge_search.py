@@ -88,6 +88,13 @@ class Store(GatewayStore):
         status, text = self.tool('purge', *words)
         c.ok(what, status == 1 and says in text, f'{status} {text}')
 
+    def advised(self, c, what, address):
+        """The words with which to repeat a purge that names pins."""
+        status, text = self.tool('purge', address)
+        words = re.findall(r'repeat this with (-force) (-pins) (\S+)', text)
+        c.ok(what, status == 1 and len(words) == 1, f'{status} {text}')
+        return address, *(words[0] if words else ['-force'])
+
     def put(self, content, *options):
         path = pathlib.Path(temp_dir(), 'secret.jpg')  # so that it is not compressed
         path.write_bytes(content.data)
@@ -199,6 +206,44 @@ def objects(c):
         c.equal('only -force accepts a repetition', [s.tool('purge', 's3://pay', *x)[0] for x in ([], ['-force'])], [1, 0])
 
 
+def objects_with_versions_and_backups(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        s3, secret, backup = ObjectData(s, stack).s3, Content(rng, 1000), pathlib.Path(temp_dir(), 'backup')
+        s3.set_versioning(s3.create_bucket('pay'))
+        for key, content in ('old/a', secret.data), ('new/a', b'first'), ('new/a', b'second'):
+            s3.put('pay', key, content).must()
+        s3.delete('pay', 'old/a').must()
+        for words in ['s3://pay'], ['s3://pay/old/', '-prefix', '-force']:
+            s.leaves(c, f'a delete marker, with {words}', 's3://pay/old/a still exists', *words)
+        c.equal('the history of an object that exists is not named', s.tool('purge', 's3://pay/new/', '-prefix', '-force')[0], 0)
+        s.must('backup', backup)
+        s3.delete('pay', 'old/a', versionId=s3.get('pay', versions='', prefix='old/').texts('Version/VersionId')[0]).must()
+        repetition = s.advised(c, 'the pin of a backup', 's3://pay')
+        s.must('backup', backup)
+        s.erases(c, 'beside the pin of the next backup', [secret], *repetition)
+
+
+def hard_links(c):
+    rng = random.Random(SEED)
+    with Store().up() as s, contextlib.ExitStack() as stack:
+        data, secret, moved = FileData(s, stack), Content(rng, 300), Content(rng, 300)
+        s.must('fs', 'create', 'team')
+        calls = data.mount(stack, 'team')
+        for name in 'a', 'b':
+            calls.mkdir(name)
+        for name, link, content in ('a/x', 'b/y', secret), ('b/temporary', 'b/final', moved):
+            calls.write_file(name, content.data)
+            calls.link(name, link)
+            calls.unlink(name)
+        for options in [], ['-force']:
+            s.leaves(c, f'a link that exists, with {options}', 'a/x: the file still exists', 'fs://team/a', *options)
+        calls.unlink('b/y')
+        s.leaves(c, 'one in the trash', 'a/x: the file still exists', 'fs://team/a')
+        s.erases(c, 'the last link, beside a file that has only changed its name there', [secret], 'fs://team/b')
+        c.equal('the first link then goes', (s.tool('purge', 'fs://team/a', '-force')[0], calls.read_file('b/final')), (0, moved.data))
+
+
 def write_files(calls, contents):
     for content in contents:
         with calls.opened(f'keys/{len(content.data)}', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
@@ -230,16 +275,21 @@ def files(c):
         s.leaves(c, 'a current file', 'still exists', 'fs://team/kept', '-force')
         c.ok('which is whole', calls.read_file('kept') == kept.data)
 
+        s.must('fs', 'snapshot', 'team@sunday')
         calls.write_file('saved', saved.data)
         s.must('fs', 'snapshot', 'team@monday')
         calls.write_file('late', late.data)
         for name in 'saved', 'late':
             calls.unlink(name)
         s.erases(c, 'a file that is younger than the snapshot', [late], 'fs://team/late')
-        for options in [], ['-force']:
-            s.leaves(c, f'one that the snapshot has, with {options}', "'monday'", 'fs://team/saved', *options)
+        repetition = s.advised(c, 'one that the snapshot has', 'fs://team/saved')
+        s.must('fs', 'snapshot', 'team@tuesday')
+        for words in repetition, repetition[:2], (*repetition[:3], 'mistyped'):
+            s.leaves(c, f'its repetition with {len(words)} words', "'monday'", *words)
         s.must('fs', 'rm', 'team@monday')
-        s.erases(c, 'when the snapshot is gone', [saved], 'fs://team/saved', '-force')
+        s.erases(c, 'when that snapshot is gone, and others stay', [saved], *repetition)
+        for name in 'sunday', 'tuesday':
+            s.must('fs', 'rm', 'team@' + name)
         stack.close()
         s.must('fs', 'rm', 'team', '-force')
         s.erases(c, 'a file system', [kept], 'fs://team')
@@ -304,5 +354,6 @@ def disks(c):
 
 
 checks = Checks()
-run_cases(checks, [blobs, collections_and_what_a_crash_has_left, objects, files, a_gateway_of_0_9_0, disks])
+run_cases(checks, [blobs, collections_and_what_a_crash_has_left, objects, objects_with_versions_and_backups, hard_links, files,
+                   a_gateway_of_0_9_0, disks])
 checks.done()

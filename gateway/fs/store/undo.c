@@ -1035,6 +1035,24 @@ int fs_serve_user_undo(struct fs_txn *t)
 
 /* ---- purge ---- */
 
+/* Drops an entry that is only a name, which frees no data.  It is reported with EMLINK instead, and stays for the next purge, if
+ * its file may exist or be in the trash outside the walk's path.  A file knows only its last name. */
+static int purge_name(struct walk *w, const struct fs_garbage *g, struct bytes path, struct fs_node *n)
+{
+    if (n != NULL && !n->is_removed && S_ISREG(n->inode->mode) && w->path.n != 0) {
+        struct fs_garbage last = {.row = FS_MESSAGE(Garbage, garbage, .directory = n->row->directory, .name = n->row->name)};
+        struct fs_node *named = n;
+        struct bytes last_path;
+        int rc = n->inode->links != 0 ? fs_name_find(w->txn, n->row->directory, fs_bytes(n->row->name), &named) : 0;
+
+        if (rc != 0 || (rc = find_path(w, &last, &last_path)) != 0)
+            return rc;
+        if (named != n || !is_wanted(w, last_path))
+            return report(w, g, path, n->row, false, EMLINK);
+    }
+    return w->is_dry ? 0 : fs_trash_take(w->txn, g);
+}
+
 static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
@@ -1043,10 +1061,8 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
 
     if (g->row->kind == FS__GARBAGE__KIND__INODE)
         rc = fs_trash_load_inode(t, g, &n);
-    if (rc == ESTALE && w->is_dry)
-        return 0;
-    if (rc == ESTALE) /* only a name, which frees no data and is not reported */
-        return fs_trash_take(t, g);
+    if (rc == ESTALE)
+        return purge_name(w, g, path, n);
     if (rc != 0)
         return rc;
     if (n != NULL && fs_census_may_be_open(t, w->census, n))
