@@ -25,6 +25,7 @@
 #include "net/health/quota_error.h"
 #include "net/http/http_util.h"
 #include "net/keyring.h"
+#include "net/site.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -152,10 +153,8 @@ int assign_layout(struct assign *a, struct volume_layout **out)
 }
 
 /* Names that exist, for the answer to one that does not. */
-static bool location_known(const struct topology *t, struct bytes name, size_t field, char *known, size_t cap)
+static bool location_known(const struct topology *t, struct bytes name, size_t field, char known[SITE_LIST_MAX])
 {
-    size_t n = 0;
-
     known[0] = '\0';
     for (const struct data_node *d = t->nodes; d != NULL; d = d->next) {
         const char *have = (const char *)d + field;
@@ -164,8 +163,7 @@ static bool location_known(const struct topology *t, struct bytes name, size_t f
             continue;
         if (bytes_eq(bytes_str(have), name) || (field == offsetof(struct data_node, url) && bytes_eq(bytes_str(d->id), name)))
             return true;
-        if (strstr(known, have) == NULL && n + strlen(have) + 3 < cap)
-            n += (size_t)snprintf(known + n, cap - n, "%s%s", n != 0 ? ", " : "", have);
+        site_list_add(known, have);
     }
     return false;
 }
@@ -180,12 +178,12 @@ static int check_locations(struct assign *a)
         {"rack", offsetof(struct placement_filter, rack), offsetof(struct data_node, rack)},
         {"volume server", offsetof(struct placement_filter, data_node), offsetof(struct data_node, url)},
     };
-    char known[256];
+    char known[SITE_LIST_MAX];
 
     for (size_t i = 0; i < ARRAY_LEN(places); i++) {
         const struct bytes *name = (const struct bytes *)((const char *)&a->filter + places[i].in_filter);
 
-        if (name->n != 0 && !location_known(a->assigner->topology, *name, places[i].in_node, known, sizeof known))
+        if (name->n != 0 && !location_known(a->assigner->topology, *name, places[i].in_node, known))
             return refuse(a, DFS_ENOTFOUND, 400, "%s '%.*s' is not known; known: %s", places[i].what,
                           BYTES_SHOWN(*name, 60), known[0] != '\0' ? known : "none (no server is up)");
     }
