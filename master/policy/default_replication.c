@@ -21,23 +21,14 @@
 static const struct replica_placement ranked[] = {{0, 2, 0}, {0, 1, 1}, {0, 0, 2}, {2, 0, 0}, {1, 1, 0},
                                                   {1, 0, 1}, {0, 1, 0}, {0, 0, 1}, {1, 0, 0}};
 
-/* The log also has two of the stages with the value of the other (DESIGN.md), so the value decides between them. */
-static enum replication_stage stage_of(struct fsm_replication r)
-{
-    if (r.stage != REPLICATION_PENDING && r.stage != REPLICATION_RAISING)
-        return r.stage;
-    return replica_placement_copies(r.value) < REPLICAS ? REPLICATION_PENDING : REPLICATION_RAISING;
-}
-
 enum replication_stage default_replication_stage(const struct policies *policies)
 {
-    return policies->self->has_auto_replication ? stage_of(raft_cluster_fsm(policies->raft)->replication) : REPLICATION_UNMANAGED;
+    return policies->self->has_auto_replication ? raft_cluster_fsm(policies->raft)->replication.stage : REPLICATION_UNMANAGED;
 }
 
 bool default_replication_only_moves(const struct policies *policies)
 {
-    return default_replication_stage(policies) == REPLICATION_RAISING &&
-           raft_cluster_fsm(policies->raft)->replication.stage == REPLICATION_PENDING;
+    return policies->self->has_auto_replication && raft_cluster_fsm(policies->raft)->replication.only_moves;
 }
 
 /* ---- the servers ---- */
@@ -142,11 +133,16 @@ struct replica_placement default_replication_that_fits(struct policies *policies
 {
     struct servers s = list_servers(policies, false);
     struct replica_placement best = {0};
+    uint32_t most_hosts = 0;
 
-    for (const struct replica_placement *rp = ranked; rp < ranked + ARRAY_LEN(ranked); rp++)
-        if (replica_placement_copies(*rp) == replicas &&
-            hosts_for(s, *rp) > (replica_placement_copies(best) == replicas ? hosts_for(s, best) : 0))
+    for (const struct replica_placement *rp = ranked; rp < ranked + ARRAY_LEN(ranked); rp++) {
+        uint32_t hosts = replica_placement_copies(*rp) == replicas ? hosts_for(s, *rp) : 0;
+
+        if (hosts > most_hosts) {
             best = *rp;
+            most_hosts = hosts;
+        }
+    }
     free(s.all);
     return best;
 }
@@ -274,17 +270,11 @@ static void choose(struct policies *policies)
     free(s.all);
     if (replica_placement_copies(value) < REPLICAS || data.is_growing) /* the raise could end before that volume exists */
         return;
-    if (stage_of(state->replication) == REPLICATION_PENDING && cluster_is_restored(state) && !data.has_three_replicas)
+    if (state->replication.stage == REPLICATION_PENDING && cluster_is_restored(state) && !data.has_three_replicas)
         allow_writes_by_majority(policies);
     replica_placement_format(value, text);
     log_info("three replicas fit, so the default replication becomes %s", text);
-    bool only_moves = state->replication.stage == REPLICATION_CHOSEN || default_replication_only_moves(policies);
-
-    propose(policies,
-            state->ids.max_volume_id == 0 ? REPLICATION_CHOSEN
-            : only_moves                  ? REPLICATION_PENDING
-                                          : REPLICATION_RAISING,
-            value);
+    propose(policies, state->ids.max_volume_id == 0 ? REPLICATION_CHOSEN : REPLICATION_RAISING, value);
 }
 
 /* ---- after the loss of the log ---- */
@@ -328,7 +318,7 @@ static void recover(struct policies *policies)
     if (policies->self->has_auto_replication)
         allow_writes_by_majority(policies);
     if (policies->topology->nodes_up < REPLICAS)
-        propose(policies, REPLICATION_RAISING, (struct replica_placement){0});
+        propose(policies, REPLICATION_PENDING, (struct replica_placement){0});
     else
         propose(policies, c.is_raise_unfinished ? REPLICATION_RAISING : REPLICATION_CHOSEN, c.commonest);
 }
@@ -343,7 +333,7 @@ void default_replication_update(struct policies *policies)
         return;
     if (state->replication.stage == REPLICATION_LOST && !lookup_may_miss(policies->lookups)) {
         recover(policies);
-    } else if (state->replication.stage == REPLICATION_PENDING && stage_of(state->replication) == REPLICATION_PENDING &&
+    } else if (state->replication.stage == REPLICATION_PENDING && !state->replication.is_recovered &&
                policies->min_replicas->adopted_volumes && !cluster_is_restored(state)) {
         propose(policies, policies->min_replicas->has_lost_log ? REPLICATION_LOST : REPLICATION_UNMANAGED,
                 (struct replica_placement){0});

@@ -507,7 +507,10 @@ static void encode_balance(const struct fsm_balance *b, struct codec *out)
 static void encode_replication(const struct fsm *fsm, struct codec *out)
 {
     const struct fsm_replication *r = &fsm->replication;
+    enum replication_stage earlier = r->only_moves ? REPLICATION_CHOSEN : REPLICATION_LOST;
 
+    if (r->only_moves || r->is_recovered)
+        entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(earlier, r->value)), out);
     if (r->stage != REPLICATION_UNMANAGED)
         entry_encode(&ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, replication_stage_value(r->stage, r->value)), out);
     for (uint32_t i = 0; i < fsm->policies.count; i++)

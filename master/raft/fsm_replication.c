@@ -23,7 +23,12 @@ void fsm_replication_apply(struct fsm_replication *r, struct fsm_policies *polic
     if (field != REPLICATION_FIELD_STAGE || value >> 8 > REPLICATION_LOST ||
         replica_placement_from_byte((uint8_t)value, &placement) != 0)
         return;
-    *r = (struct fsm_replication){.stage = (enum replication_stage)(value >> 8), .value = placement};
+    enum replication_stage stage = (enum replication_stage)(value >> 8);
+
+    r->only_moves = stage == REPLICATION_RAISING && (r->stage == REPLICATION_CHOSEN || r->only_moves);
+    r->is_recovered = stage == REPLICATION_PENDING && (r->stage == REPLICATION_LOST || r->is_recovered);
+    r->stage = stage;
+    r->value = placement;
     if (r->stage == REPLICATION_CHOSEN)
         end_temporary_replications(policies);
 }

@@ -24,6 +24,9 @@ enum replication_field {
 struct fsm_replication {
     enum replication_stage stage;
     struct replica_placement value;
+    /* These follow from the order of the entries, so a snapshot repeats the earlier stage. */
+    bool only_moves;   /* the stage is REPLICATION_RAISING, and has followed REPLICATION_CHOSEN */
+    bool is_recovered; /* it is REPLICATION_PENDING, and has followed REPLICATION_LOST */
 };
 
 static inline uint64_t replication_stage_value(enum replication_stage stage, struct replica_placement value)

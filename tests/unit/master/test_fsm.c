@@ -209,6 +209,34 @@ static uint32_t fields_of(const char *collection)
     return p != NULL ? p->fields : 0;
 }
 
+/* Returns the state as a snapshot restores it. */
+static struct fsm_replication enter_stage(enum replication_stage stage)
+{
+    uint64_t value = replication_stage_value(stage, (struct replica_placement){0});
+    struct codec snapshot = {0};
+
+    assert_int_equal(fsm_apply(&a, &ENTRY_REPLICATION(REPLICATION_FIELD_STAGE, value)), 0);
+    fsm_encode(&a, &snapshot);
+    fsm_release(&a);
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&snapshot)), 0);
+    codec_release(&snapshot);
+    assert_int_equal(a.replication.stage, stage);
+    return a.replication;
+}
+
+static void a_snapshot_keeps_what_a_stage_has_followed(void **)
+{
+    assert_false(enter_stage(REPLICATION_PENDING).is_recovered);
+    assert_false(enter_stage(REPLICATION_RAISING).only_moves);
+    assert_false(enter_stage(REPLICATION_CHOSEN).only_moves);
+    assert_true(enter_stage(REPLICATION_RAISING).only_moves);
+    assert_true(enter_stage(REPLICATION_RAISING).only_moves);
+    assert_false(enter_stage(REPLICATION_LOST).only_moves);
+    assert_true(enter_stage(REPLICATION_PENDING).is_recovered);
+    assert_false(enter_stage(REPLICATION_RAISING).is_recovered);
+    assert_false(a.replication.only_moves);
+}
+
 static void the_end_of_a_raise_removes_only_the_temporary_replications(void **)
 {
     static const char *const marked[] = {"plain", "limited", "confirmed", "absent"};
@@ -272,6 +300,7 @@ int main(void)
         TEST(the_log_records_that_it_may_lack_sets),
         TEST(the_state_of_balancing_is_bounded_and_invisible_to_older_masters),
         TEST(the_end_of_a_raise_removes_only_the_temporary_replications), TEST(the_last_allowlist_survives_a_snapshot),
+        TEST(a_snapshot_keeps_what_a_stage_has_followed),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
