@@ -63,6 +63,7 @@ static void ask_next(struct collection_volumes *c)
                                        .response = c->response,
                                        .response_cap = sizeof c->response,
                                        .is_urgent = true,
+                                       .is_query = true,
                                        .done = on_response};
         if (master_call_start(c->client->masters, &c->call) != 0)
             note_response(c, MEMBERSHIP_UNKNOWN);

@@ -154,6 +154,7 @@ int register_call_start(const struct object_client *c, struct register_call *cal
             .response = x->response,
             .response_cap = response_cap,
             .is_urgent = call->op == REGISTER_RENEW,
+            .is_query = call->op == REGISTER_RENEW,
             .done = on_response,
         };
         rc = x->form.failed ? DFS_ENOMEM : master_call_start(c->masters, &x->master_call);

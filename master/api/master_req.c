@@ -51,6 +51,13 @@ static void handle_locally(struct http_req *r)
     q->route->run(q);
 }
 
+/* The method does not tell, because a GET may delete. */
+static bool is_query(const struct master_req *q)
+{
+    return q->route->run == master_assign || q->route->run == master_lookup ||
+           (q->route->run == master_journal && bytes_eq(http_params_get(&q->params, "op"), BYTES_LIT("renew")));
+}
+
 void master_req_forward(struct master_req *q, enum handled_by by)
 {
     const char *key = raft_cluster_fsm(q->api->raft)->ids.cluster_key;
@@ -58,5 +65,6 @@ void master_req_forward(struct master_req *q, enum handled_by by)
     bool is_form = q->body == &q->form_read;
 
     q->forwarded = true;
-    relay_http(q->api->relay, &(struct relay_request){q->http, by, client, key, q->body, q->body_count, handle_locally, is_form});
+    relay_http(q->api->relay,
+               &(struct relay_request){q->http, by, client, key, q->body, q->body_count, handle_locally, is_form, is_query(q)});
 }

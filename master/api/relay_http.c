@@ -183,6 +183,7 @@ static int send_task(struct relay_task *task, uint32_t deadline_ms)
         .body = h->request.body,
         .body_count = h->request.body_count,
         .body_is_form = h->request.body_is_form,
+        .is_query = h->request.is_query,
         .deadline_ms = deadline_ms,
         .fresh_connection = task->by == BY_LEADER_ONCE, /* if a reused one breaks, it is unknown whether the request arrived */
         .ops = &ops,

@@ -18,7 +18,7 @@ struct relay_request {
     uint32_t body_count;
     /* Called instead of a response when this master has become the leader, or is to serve a lookup itself after all. */
     void (*handle_locally)(struct http_req *http);
-    bool body_is_form; /* as in struct http_call_request */
+    bool body_is_form, is_query; /* as in struct http_call_request */
 };
 
 /* Holds and forwards the request, and sends the response, possibly before it returns. */

@@ -496,7 +496,7 @@ static void ask_leader(struct health *h)
     struct monitor *monitor = h->monitor;
     struct http_call_request call = {.addr = &monitor->relay->leader_at, .method = HTTP_GET,
                                      .target = BYTES_LIT("/cluster/health?traffic=true"),
-                                     .deadline_ms = LEADER_MS, .ops = &ops, .arg = h};
+                                     .deadline_ms = LEADER_MS, .is_query = true, .ops = &ops, .arg = h};
 
     h->ask_ms = loop_now_ms(monitor->loop) + ASK_EVERY_MS;
     h->fetches++;

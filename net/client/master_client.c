@@ -409,6 +409,7 @@ static int question_send(struct master_question *q)
         .silence_ms = is_urgent(q) ? 0 : try_ms(q),
         .deadline_ms = is_urgent(q) ? try_ms(q) : 0, /* its result is of no use later */
         .is_urgent = is_urgent(q),
+        .is_query = q->post == NULL || q->post->is_query,
         .ops = &question_ops,
         .arg = q,
     };

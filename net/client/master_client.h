@@ -134,6 +134,7 @@ struct master_call {
     char *response;
     size_t response_cap;
     bool is_urgent; /* a late response is useless: silent masters are left early, and "later" is not waited out */
+    bool is_query;  /* as in struct http_call_request */
     /* Called once, never inside master_call_start().  rc 0: a master responded with this status and body; otherwise see `error`. */
     void (*done)(struct master_call *c, int rc, int status, struct bytes body);
 

@@ -147,6 +147,7 @@ static void run_probes(struct master_follower *f)
                                                   .method = HTTP_GET,
                                                   .target = BYTES_LIT("/cluster/status"),
                                                   .deadline_ms = RESPONSE_MS,
+                                                  .is_query = true,
                                                   .ops = &ops,
                                                   .arg = &f->probes[i]};
 

@@ -242,29 +242,13 @@ static void on_late_response(void *, struct http_call *call, int, int)
     call->peer->late_conns--;
 }
 
-/* Whether the request does no harm if it runs after later ones.  At a master, the method does not tell: a GET may delete. */
-static bool is_query(const struct http_call *call)
-{
-    static const char *const paths[] = {"/dir/lookup", "/dir/assign", "/cluster/status", "/cluster/health", "/healthz"};
-    struct bytes query = bytes_of(strchr(call->text, ' ') + 1, call->target_n), path, op;
-    struct bytes form = call->has_body && call->body_is_form ? call->pieces[0] : BYTES_NONE;
-
-    if (call->peer->addr.role != ADDR_OF_MASTER)
-        return call->method == HTTP_HEAD;
-    bytes_split(&query, '?', &path);
-    for (size_t i = 0; i < ARRAY_LEN(paths); i++)
-        if (bytes_eq(path, bytes_str(paths[i])))
-            return true;
-    return bytes_eq(path, BYTES_LIT("/journal")) && bytes_split(&form, '&', &op) && bytes_eq(op, BYTES_LIT("op=renew"));
-}
-
 /* A late server is probably busy, and a new handshake would make it later.  Writes are reset all the same, or they could overtake
  * later ones.  So are the reads of blobs, which an overloaded disk then skips. */
 static bool keeps_late_conn(const struct http_call *call)
 {
     const struct client_peer *peer = call->peer;
 
-    if (call->state != CALL_ON_CONN || call->ops->on_done == on_late_response || !is_query(call))
+    if (call->state != CALL_ON_CONN || call->ops->on_done == on_late_response || !call->is_query)
         return false;
     return !mux_is_channel(&call->conn->sock) && call->client->foreign_host == NULL && peer->late_conns < CLIENT_LATE_CONNS_MAX &&
            client_conn_awaits_response(call->conn);
@@ -781,6 +765,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->on_interim = req->on_interim;
     call->asks_progress = req->asks_progress;
     call->is_urgent = req->is_urgent;
+    call->is_query = req->is_query || req->method == HTTP_HEAD;
     call->may_be_plain = req->may_be_plain;
     call->has_slot = call->is_parked = false;
     call->patient_until_ms = patient_until_ms(c, req);

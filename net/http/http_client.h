@@ -84,6 +84,7 @@ struct http_call_request {
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
     bool asks_progress;             /* a dfs server is to send interim responses while the request makes progress */
     bool is_urgent;                 /* it goes before the others in line, and they leave one connection to such calls */
+    bool is_query;                  /* it may run after later calls, so its connection can outlast a timeout; HEAD implies it */
     bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */

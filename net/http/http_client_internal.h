@@ -88,7 +88,7 @@ struct http_call {
     enum http_method method;
     bool fresh, retried, patient, may_be_plain;
     void (*on_interim)(void *arg);
-    bool asks_progress, is_urgent;
+    bool asks_progress, is_urgent, is_query;
     bool lacks_slot, has_slot; /* of a large call */
     bool is_parked;            /* it awaits a handshake outside the line, because others there may need none */
     bool has_body, body_is_form;

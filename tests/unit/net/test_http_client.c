@@ -1186,10 +1186,12 @@ static void time_out(struct http_call_request r)
 
 static void test_late_query_keeps_its_connection(void **)
 {
+    struct http_call_request r = request(NULL, HTTP_GET, "/dir/lookup?held");
     struct probe next;
 
     addr.role = ADDR_OF_MASTER;
-    time_out(request(NULL, HTTP_GET, "/dir/lookup?held"));
+    r.is_query = true;
+    time_out(r);
     assert_int_equal(http_client_stats(client).open, 1);
     server.is_released = true;
     while (client->last_peer->late_conns > 0)
@@ -1214,7 +1216,7 @@ static void test_late_writes_to_a_master_are_reset(void **)
     r.body_count = 1;
     time_out(r);
     assert_int_equal(http_client_stats(client).open, 0);
-    form = BYTES_LIT("op=renew&id=1");
+    r.is_query = true;
     time_out(r);
     assert_int_equal(http_client_stats(client).open, 1);
 }
