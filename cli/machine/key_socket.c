@@ -23,6 +23,7 @@
 #define BACKLOG        128
 #define TIMEOUT_MS     1000
 #define THIS_DIRECTORY 0 /* in place of a port */
+#define UNKNOWN_FIT    (-1)
 
 struct address {
     struct sockaddr_un un;
@@ -127,17 +128,27 @@ static bool is_out_of_reach(struct addr *given, struct addr *known)
     return may_stand_for(known, given);
 }
 
+struct match {
+    const struct shared_secrets *file;
+    bool (*test)(struct addr *given, struct addr *known);
+};
+
+static int is_listed(struct bytes master, void *arg)
+{
+    const struct match *match = arg;
+    struct addr given, known;
+
+    for (uint32_t i = 0; i < match->file->master_count; i++)
+        if (addr_parse(master, &given) == 0 && addr_parse(bytes_str(match->file->masters[i].address), &known) == 0 &&
+            given.port == known.port && match->test(&given, &known))
+            return 1;
+    return 0;
+}
+
 /* Whether one of the masters has the port of one that the file lists, and their hosts pass the test. */
 static bool lists(const struct dfs_key *k, const char *masters, bool (*test)(struct addr *given, struct addr *known))
 {
-    struct addr given, known;
-
-    for (const struct known_master *m = k->shared.masters; m < k->shared.masters + k->shared.master_count; m++)
-        for (struct bytes rest = bytes_str(masters), one; bytes_split(&rest, ',', &one);)
-            if (addr_parse(bytes_trim(one), &given) == 0 && addr_parse(bytes_str(m->address), &known) == 0 &&
-                given.port == known.port && test(&given, &known))
-                return true;
-    return false;
+    return addr_list_each(bytes_str(masters), is_listed, &(struct match){&k->shared, test}) != 0;
 }
 
 int key_file_fit(const struct dfs_key *k, const char *masters)
@@ -154,7 +165,7 @@ static bool are_of_one_cluster(const struct dfs_key *a, const struct dfs_key *b)
     return sodium_memcmp(a->shared.keys.keys[0], b->shared.keys.keys[0], KEYRING_KEY_BYTES) == 0;
 }
 
-/* Of the files of one cluster, the first stays. */
+/* Of the files of one cluster, the first stays.  A fit needs name lookups, so it is computed only if two clusters compete. */
 static void consider(struct key_search *s, const char *path)
 {
     struct dfs_key k;
@@ -162,14 +173,18 @@ static void consider(struct key_search *s, const char *path)
                      (!lists(&k, s->masters, is_out_of_reach) || lists(&k, s->masters, is_equal));
 
     if (is_usable && (s->path[0] == '\0' || !are_of_one_cluster(&k, &s->key))) {
-        int lead = s->path[0] == '\0' ? 1 : s->are_default ? 0 : key_file_fit(&k, s->masters) - key_file_fit(&s->key, s->masters);
+        bool is_first = s->path[0] == '\0';
+        int fit = is_first || s->are_default ? UNKNOWN_FIT : key_file_fit(&k, s->masters);
 
-        if (lead > 0) {
+        if (fit != UNKNOWN_FIT && s->fit == UNKNOWN_FIT)
+            s->fit = key_file_fit(&s->key, s->masters);
+        if (is_first || fit > s->fit) {
             s->key = k;
+            s->fit = fit;
             snprintf(s->path, sizeof s->path, "%s", path);
             s->is_own_file = path == s->own_file;
             s->rival[0] = '\0';
-        } else if (lead == 0) {
+        } else if (fit == s->fit) {
             snprintf(s->rival, sizeof s->rival, "%s (%s)", master_name(k.shared.masters[0].address).text, path);
         }
     }
@@ -231,14 +246,19 @@ static void ask_daemons_at(struct key_search *s, uint16_t port)
     }
 }
 
-bool key_socket_find(struct key_search *s)
+static int ask_daemons_of(struct bytes master, void *arg)
 {
-    uint16_t asked = 0;
+    struct key_search *s = arg;
     struct addr a;
 
-    for (struct bytes rest = bytes_str(s->masters), one; bytes_split(&rest, ',', &one);)
-        if (addr_parse(bytes_trim(one), &a) == 0 && a.port != asked)
-            ask_daemons_at(s, asked = a.port);
+    if (addr_parse(master, &a) == 0 && a.port != s->asked_port)
+        ask_daemons_at(s, s->asked_port = a.port);
+    return 0;
+}
+
+bool key_socket_find(struct key_search *s)
+{
+    addr_list_each(bytes_str(s->masters), ask_daemons_of, s);
     /* A cluster without a generated key has no socket, and must not lose its commands to another one. */
     if (s->are_default && (s->path[0] != '\0' || servers_all_refuse(s->masters)))
         ask_daemons_at(s, THIS_DIRECTORY);

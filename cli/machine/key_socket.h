@@ -40,6 +40,9 @@ struct key_search {
     char path[PATH_MAX];  /* of that key, or "" */
     bool is_own_file;     /* no daemon has offered it */
     char rival[PATH_MAX]; /* "MASTER (FILE)" of another cluster that fits as well, or "" */
+
+    int fit;             /* private: key_file_fit() of `key` */
+    uint16_t asked_port; /* private: the last one */
 };
 
 /* Finds the dfs.key of the local cluster that fits the masters best.  Returns false if there is none, or a rival.  Blocks, for a

@@ -240,14 +240,18 @@ static void remove_records(const struct removal *r)
     }
     reportf(&reporter, "%.300s is removed. Stop it if it still runs.", r->node);
     for (const struct fsm_machine *record = list->all; has_list && record < list->all + list->count; record++) {
-        if (machine_leaves(r, record) && record->removed_s == 0) {
+        if (!is_target(r, record))
+            continue;
+        const char *survivor = find_survivor(r, record);
+
+        has_machine |= survivor == NULL;
+        if (survivor != NULL) {
+            reportf(&reporter, "Its dfs.key stays valid, because %s has it too. To remove both: dfs node rm %08" PRIx32, survivor,
+                    machine_id(record->public_key));
+        } else if (record->removed_s == 0) {
             machines_remove(r->m, record);
             rotates = true;
-        } else if (is_target(r, record) && find_survivor(r, record) != NULL) {
-            reportf(&reporter, "Its dfs.key stays valid, because %s has it too. To remove both: dfs node rm %08" PRIx32,
-                    find_survivor(r, record), machine_id(record->public_key));
         }
-        has_machine |= machine_leaves(r, record);
     }
     if (has_list && !has_machine && said.count == 1)
         reportf(&reporter,
