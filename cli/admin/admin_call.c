@@ -9,6 +9,7 @@
 #include "cli/admin/tool_run.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -245,6 +246,14 @@ void admin_close(struct admin *a)
     sync_client_free(a->client);
 }
 
+/* A command that was typed together with the start of its cluster finds the key only once a master runs. */
+static bool must_repeat(const struct attempt *t)
+{
+    bool has_new_key = masters_may_reopen() && masters_find_late_key();
+
+    return t->is_transient || (has_new_key && t->admin->http_status == 401);
+}
+
 json_t *admin_call(struct admin *a, const struct admin_request *request)
 {
     struct attempt t = {.admin = a, .request = request};
@@ -257,7 +266,7 @@ json_t *admin_call(struct admin *a, const struct admin_request *request)
     } else if (request->server != NULL) {
         call_server(&t, request->server);
     } else {
-        for (call_master(&t); t.is_transient && clock_mono_ms() < until_ms; call_master(&t)) {
+        for (call_master(&t); must_repeat(&t) && clock_mono_ms() < until_ms; call_master(&t)) {
             clock_sleep_ms(RETRY_EVERY_MS);
             survey_again(a);
         }

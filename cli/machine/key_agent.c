@@ -16,6 +16,7 @@
 #include "needle/err.h"
 #include "net/auth/security_notes.h"
 #include "net/client/master_client.h"
+#include "net/client/master_start.h"
 #include "net/client/sync_client.h"
 #include "net/health/own_daemons.h"
 #include "net/marker_files.h"
@@ -352,6 +353,8 @@ static void *run(void *arg)
 void key_agent_configure(const struct key_agent_options *o)
 {
     options = *o;
+    if (o->copies_local_file && keyring_count() == 0)
+        masters_expect_local_key();
 }
 
 void key_agent_resume(void)

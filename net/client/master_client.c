@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/address_forms.h"
 #include "net/client/master_lists.h"
+#include "net/client/master_start.h"
 #include "net/client/peer_health.h"
 #include "net/client/resolver.h"
 #include "net/clock/cluster_clock.h"
@@ -332,7 +333,10 @@ static int ask_another(struct master_question *q, int rc)
     if (++q->unanswered < m->master_count)
         return question_send(q);
     q->unanswered = 0;
-    return master_client_has_group(m) && now_ms < m->awaited_until_ms && wait_and_ask_again(q) ? 0 : rc;
+    bool may_return = (master_client_has_group(m) && now_ms < m->awaited_until_ms) ||
+                      ((rc == DFS_EUNAVAILABLE || rc == DFS_ECLOSED) && masters_may_reopen());
+
+    return may_return && wait_and_ask_again(q) ? 0 : rc;
 }
 
 /* The wrong key may be that master's.  So a rejection is final only when each master has had a try, and none of them has asked for
@@ -380,10 +384,11 @@ static void on_done(void *arg, struct http_call *, int rc, int status)
         if (rc != 0)
             question_end(q, rc, 0);
     } else if (status == 401) {
-        if (!ask_after_rejection(q))
+        if (!ask_after_rejection(q) && !(masters_may_admit_soon() && wait_and_ask_again(q)))
             question_end(q, 0, status);
     } else if (is_later(status) && !(q->ends_if_full && reports_no_space(q))) {
         q->unanswered = 0;
+        masters_note_start();
         if (m->master_count > 1)
             next_master(q);
         if (!(m->polls && status == 503 ? poll_again(q) : wait_and_ask_again(q)))

@@ -15,6 +15,7 @@
 
 #define PORT_PATIENCE_MS    4000u /* a wrong address fails after so long */
 #define SERVICE_PATIENCE_MS 10000u
+#define KEY_PATIENCE_MS     4000u /* a daemon looks for a local key twice in this time */
 #define QUIET_MS            2000u /* a cluster that starts is ready by then */
 #define POLL_MS             100u
 #define CONNECT_MS          200
@@ -55,7 +56,7 @@ bool servers_all_refuse(const char *addresses)
     return addr_list_each(bytes_str(addresses), needs_no_wait, NULL) == 0;
 }
 
-void server_await_port(const char *what, const char *addresses, uint32_t timeout_ms)
+bool server_await_port(const char *what, const char *addresses, uint32_t timeout_ms)
 {
     uint64_t patience_ms = PORT_PATIENCE_MS;
 
@@ -64,12 +65,41 @@ void server_await_port(const char *what, const char *addresses, uint32_t timeout
     uint64_t until_ms = clock_mono_ms() + patience_ms;
 
     if (!servers_all_refuse(addresses))
-        return;
+        return true;
     if (isatty(STDERR_FILENO))
         fprintf(stderr, "dfs: waiting for %s to start at %s\n", what, addresses);
     do
         clock_sleep_ms(POLL_MS);
     while (clock_mono_ms() < until_ms && servers_all_refuse(addresses));
+    return clock_mono_ms() < until_ms;
+}
+
+static _Atomic uint64_t reopens_until_ms; /* 0 in a daemon, and if the masters' ports were never open */
+
+void masters_note_start(void)
+{
+    if (reopens_until_ms != 0)
+        reopens_until_ms = clock_mono_ms() + PORT_PATIENCE_MS;
+}
+
+bool masters_may_reopen(void)
+{
+    return clock_mono_ms() < reopens_until_ms;
+}
+
+/* ---- the key ---- */
+
+static _Atomic uint64_t admits_until_ms; /* UINT64_MAX until the first rejection */
+
+void masters_expect_local_key(void)
+{
+    admits_until_ms = UINT64_MAX;
+}
+
+bool masters_may_admit_soon(void)
+{
+    atomic_compare_exchange_strong(&admits_until_ms, &(uint64_t){UINT64_MAX}, clock_mono_ms() + KEY_PATIENCE_MS);
+    return clock_mono_ms() < admits_until_ms;
 }
 
 static bool (*_Atomic key_finder)(void);
@@ -96,7 +126,8 @@ void masters_await_port(const char *masters, uint32_t timeout_ms)
     if (was_called)
         return;
     was_called = true;
-    server_await_port("a master", masters, timeout_ms);
+    if (server_await_port("a master", masters, timeout_ms))
+        reopens_until_ms = clock_mono_ms() + PORT_PATIENCE_MS;
     (void)masters_find_late_key();
 }
 
@@ -146,7 +177,10 @@ void masters_await_service(const char *tool, const char *masters, struct sync_cl
             say_obstacle(tool, obstacle);
             has_said = true;
         }
-        is_waiting = obstacle != NULL && waited_ms < SERVICE_PATIENCE_MS;
+        if (obstacle != NULL)
+            masters_note_start();
+        is_waiting = (obstacle != NULL || (health == NULL && masters_may_reopen() && servers_all_refuse(master.name))) &&
+                     waited_ms < SERVICE_PATIENCE_MS;
         json_decref(health);
         if (is_waiting)
             clock_sleep_ms(POLL_MS);

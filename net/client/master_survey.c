@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/client/master_lists.h"
+#include "net/client/master_start.h"
 #include "net/client/survey_rejection.h"
 #include "net/client/waiting_response.h"
 #include "net/site.h"
@@ -78,6 +79,9 @@ static void on_done(void *arg, struct http_call *, int rc, int status)
     m->group = json_object_get(m->status, "Group");
     m->is_denied = status == 401 || is_withheld;
     m->is_expired = rc == DFS_EUNAVAILABLE && tls_take_expiry(m->at.host, &m->expired_s);
+    m->survey->has_closed_port |= !m->is_expired && (rc == DFS_EUNAVAILABLE || rc == DFS_ECLOSED);
+    if (json_object_get(m->status, "FirstContact") != NULL)
+        masters_note_start();
     if (m->is_expired)
         m->error = "its certificate has expired";
     else if (rc == DFS_EUNAVAILABLE)
@@ -159,7 +163,7 @@ static void on_enough(void *arg)
         ask_leader(s);
 }
 
-int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
+static int take_once(const char *masters, uint32_t timeout_ms, struct survey **out)
 {
     struct survey *s = calloc(1, sizeof *s);
     struct http_client_options o;
@@ -195,6 +199,21 @@ int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
     loop_timer_release(&s->enough);
     *out = s;
     return 0;
+}
+
+int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
+{
+    int rc = take_once(masters, timeout_ms, out);
+
+    if (rc != 0 || !masters_may_reopen())
+        return rc;
+    bool has_new_key = masters_find_late_key();
+
+    if (!has_new_key && (survey_best(*out) != NULL || !(*out)->has_closed_port || !server_await_port("a master", masters, timeout_ms)))
+        return 0;
+    survey_free(*out);
+    (void)masters_find_late_key();
+    return take_once(masters, timeout_ms, out);
 }
 
 void survey_free(struct survey *s)

@@ -31,13 +31,14 @@ struct survey {
     struct http_client *client;
     struct loop_timer enough;
     uint32_t timeout_ms;
+    bool has_closed_port;            /* a connection was refused, or has ended without a response */
     uint32_t listed, count, pending; /* count includes a leader that the list lacks */
     struct surveyed masters[MASTERS_MAX];
 };
 
 /* Queries a comma-separated list of masters, and then the leader that they name.  Each of the two steps takes at most timeout_ms,
  * and ends soon after a leader has responded.  Returns 0 even if no master responds; the caller frees *out.  DFS_EINVAL and
- * DFS_ETOOBIG: a bad list; DFS_ENOMEM. */
+ * DFS_ETOOBIG: a bad list; DFS_ENOMEM.  A command may first wait for a port to open again (masters_may_reopen()). */
 int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out);
 void survey_free(struct survey *s);
 

@@ -35,6 +35,30 @@ def commands_wait_for_the_server(c):
     node.end()
 
 
+def founders(*options):
+    nodes = [Node(o.dfs, f'node{i}', 'server', list(options)) for i in range(3)]
+    for node in nodes:
+        node.peers = [peer.full for peer in nodes]
+    return nodes
+
+
+def commands_outlast_the_first_contact(c):
+    """A founder closes its port before its master opens it.  A restart makes that gap long enough for every command to meet it."""
+    nodes = founders()
+    nodes[0].start().wait('the founder', nodes[0].status)
+    with concurrent.futures.ThreadPoolExecutor(len(COMMANDS)) as pool:
+        results = [pool.submit(command, nodes[0].full, words) for words in COMMANDS]
+        time.sleep(0.5)
+        nodes[0].end()
+        time.sleep(1)
+        for node in nodes:
+            node.start()
+        for words, result in zip(COMMANDS, results, strict=True):
+            c.ok(' '.join(words), result.result()[0] == 0, result.result())
+    for node in nodes:
+        node.end()
+
+
 def a_purge_waits_for_a_volume_server(c):
     master = Master(o.dfs)
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -47,9 +71,7 @@ def a_purge_waits_for_a_volume_server(c):
 
 
 def the_status_waits_for_all_masters(c):
-    nodes = [Node(o.dfs, f'node{i}', 'server', ['-master.defaultReplication=002']) for i in range(3)]
-    for node in nodes:
-        node.peers = [peer.full for peer in nodes]
+    nodes = founders('-master.defaultReplication=002')
     masters = ','.join(nodes[0].peers)
     nodes[0].start().wait('the master', nodes[0].status)
     status, text, _ = command(masters, ['cluster', 'status', '-timeout=1s'])
@@ -122,5 +144,5 @@ def a_missing_volume_server_is_named(c):
 checks = Checks()
 run_cases(checks, [commands_wait_for_the_server, the_status_waits_for_all_masters, a_wrong_address_fails_soon, a_missing_leader_is_named,
                    a_missing_gateway_is_named, a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server,
-                   masters_die_while_the_status_waits])
+                   masters_die_while_the_status_waits, commands_outlast_the_first_contact])
 checks.done()

@@ -12,6 +12,7 @@ import pathlib
 import select
 import stat
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
@@ -210,7 +211,7 @@ def a_snapshot_waits_for_its_volume(c):
     files = {x: x.replace('/dfs-data', '/absent') + '.away' for x in glob.glob(glob.escape(node.data) + '/dfs-data*')}
     for path, away in files.items():
         os.rename(path, away)
-    node.start().wait_ready()  # a new gateway takes its key from the server
+    node.start()
     with Gateway(o.dfs, node.master).start() as gateway, gateway.connect().greet() as client:
         client.ask_for('vm@old')
         c.ok('the client waits, and the log says why', gateway.says("cannot serve 'vm@old'") and not client.has_input())
@@ -220,6 +221,21 @@ def a_snapshot_waits_for_its_volume(c):
         node.start()
         client.receive(10)
         c.equal('the client is served when the volume is back', client.read(0, 1), b'\0')
+    node.end()
+
+
+def a_gateway_starts_before_its_key(c, lead_s):
+    """It copies the key of the server, for which it looks ever more rarely."""
+    node = Server(o.dfs)
+    Disks(o.dfs, node.master).create('vm')
+    node.end()
+    with Gateway(o.dfs, node.master).start() as gateway:
+        time.sleep(lead_s)
+        node.start().wait('the master', node.status)
+        with gateway.connect().greet() as client:
+            client.ask_for('vm')
+            client.receive(10)
+            c.equal('its first client is served', client.read(0, 1), b'\0')
     node.end()
 
 
@@ -287,6 +303,7 @@ disks = Disks(o.dfs, server.master)
 run_cases(checks, [a_silent_handshake_times_out, a_client_waits_for_a_tool, a_disk_has_one_holder, a_snapshot_waits_for_its_volume,
                    a_disk_is_not_taken_for_a_client_that_left, options_are_checked, the_unix_socket_and_the_lock, the_allowlist,
                    the_connection_limit, a_deposed_gateway_rejects_the_disk, a_server_with_a_gateway, the_cluster_is_down,
-                   a_handshake_returns_from_the_loops_of_disks, the_loops_share_memory_and_cache], at_once=6)
+                   a_handshake_returns_from_the_loops_of_disks, the_loops_share_memory_and_cache,
+                   (a_gateway_starts_before_its_key, 5), (a_gateway_starts_before_its_key, 6)], at_once=6)
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()
