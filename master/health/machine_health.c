@@ -20,9 +20,14 @@ static void report_joins(const struct cluster_check *check)
     struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
     uint32_t count = 0;
 
-    for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++)
-        if (m->joined_s != 0 && m->removed_s == 0 && check->now_s < m->joined_s + JOIN_SHOWN_S && count++ < JOINS_NAMED)
+    f.since_s = check->now_s;
+    for (const struct fsm_machine *m = list->all; m < list->all + list->count; m++) {
+        if (m->joined_s == 0 || m->removed_s != 0 || check->now_s >= m->joined_s + JOIN_SHOWN_S)
+            continue;
+        f.since_s = min_u64(f.since_s, m->joined_s);
+        if (count++ < JOINS_NAMED)
             finding_say(f.what, "%.100s joined as %s at %s.", m->name, machine_role_name(m->role), phrase_time(m->joined_s).text);
+    }
     if (count > JOINS_NAMED) {
         finding_say(f.what, "%u more machines have joined within a day.", count - JOINS_NAMED);
         finding_say(f.advice, "List them: %s", advice_command("dfs key status -master %s", check->monitor->self->address).text);

@@ -175,15 +175,31 @@ static bool continues(const struct finding *f, const struct finding *was)
     return is_same_problem && has_same_expiry && strcmp(was->server, f->server) == 0;
 }
 
+static bool goes_on_unchanged(const struct findings *all, const struct finding *was)
+{
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (continues(f, was) && strcmp(f->what, was->what) == 0)
+            return true;
+    return false;
+}
+
+/* Several findings may have the same kind and server, so one whose text has not changed keeps its date to itself. */
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s)
 {
     for (struct finding *f = all->list; f < all->list + all->count; f++) {
         if (f->since_s != 0)
             continue;
         f->since_s = now_s;
-        for (const struct finding *was = before->list; was < before->list + before->count; was++)
-            if (continues(f, was))
+        for (const struct finding *was = before->list; was < before->list + before->count; was++) {
+            if (!continues(f, was))
+                continue;
+            bool is_unchanged = strcmp(f->what, was->what) == 0;
+
+            if (is_unchanged || !goes_on_unchanged(all, was))
                 f->since_s = was->since_s;
+            if (is_unchanged)
+                break;
+        }
     }
 }
 

@@ -50,6 +50,24 @@ static void what_lasts_keeps_its_time(void **)
     assert_int_equal(all.list[1].since_s, 10);
 }
 
+static void notes_of_one_kind_have_their_own_times(void **)
+{
+    static const char *const texts[] = {"Blobs are open.", "A machine has joined."};
+
+    findings_clear(&before, 10);
+    for (uint64_t now_s = 10; now_s <= 30; now_s += 10) {
+        findings_clear(&all, now_s);
+        for (uint32_t i = 0; i < (now_s == 10 ? 1 : 2); i++) {
+            add(FINDING_SECURITY, SEVERITY_FINE);
+            finding_say(all.list[i].what, "%s", texts[i]);
+        }
+        findings_date(&all, &before, now_s);
+        for (uint32_t i = 0; i < all.count; i++)
+            assert_int_equal(all.list[i].since_s, 10 + 10 * i);
+        findings_copy(&before, &all);
+    }
+}
+
 static void an_expiry_is_not_dated_from_its_warning(void **)
 {
     findings_clear(&before, 10);
@@ -105,6 +123,7 @@ int main(void)
         cmocka_unit_test(the_gravest_is_never_left_out),
         cmocka_unit_test(many_of_one_kind_hide_no_other),
         cmocka_unit_test(what_lasts_keeps_its_time),
+        cmocka_unit_test(notes_of_one_kind_have_their_own_times),
         cmocka_unit_test(an_expiry_is_not_dated_from_its_warning),
         cmocka_unit_test(a_command_is_whole_and_ends_its_line),
         cmocka_unit_test(a_text_that_does_not_fit_ends_at_a_boundary),
