@@ -27,6 +27,7 @@
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
 #include "master/sets/leader_check.h"
+#include "master/sets/port_check.h"
 #include "master/sets/server_clocks.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
@@ -586,6 +587,7 @@ void master_server_free(struct master_server *m)
     raft_cluster_free(m->raft);
     relay_free(m->relay);
     id_blocks_free(m->api.id_blocks);
+    port_check_free(m->api.reach.check);
     chunk_pool_free(m->api.chunks);
     gate_release(&m->gate);
     registration_queue_release(&m->registration_queue);

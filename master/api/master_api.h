@@ -6,6 +6,7 @@
 
 #include "master/base/master_node.h"
 #include "net/grpc/grpc.h"
+#include "net/health/own_daemons.h"
 #include "net/http/http_server.h"
 
 /* The owner sets the first group of fields, and zeroes the rest. */
@@ -49,6 +50,11 @@ struct master_api {
     uint32_t subscriber_count;
     struct location_news *news; /* for them, not sent yet; NULL without subscribers */
     bool is_planning_stop;      /* a planned stop is on its way into the log */
+    struct {
+        struct port_check *check; /* or NULL; the owner frees it */
+        char server[ADDR_TEXT_MAX];
+        enum own_daemon gateway;
+    } reach; /* the connection that reach_http.c is trying */
 };
 
 /* The argument of its servers is the master_api. */

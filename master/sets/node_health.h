@@ -25,16 +25,17 @@ struct node_probe {
     enum probe_outcome outcome;   /* see node_health_probe_outcome() */
     uint64_t leader_epoch, up_ms; /* the leadership and the heartbeat stream that the results belong to */
     uint64_t due_ms;
-    uint64_t epoch;        /* of the cluster when peer_list was computed */
-    uint32_t peer_list;    /* id of the list that the server should probe */
-    uint32_t failures;     /* consecutive failed pings */
-    bool running;          /* a ping is in flight */
-    bool discard;          /* it was sent before the last reset */
-    bool responded;        /* a ping has succeeded */
-    bool is_lost;          /* the last ping got no response at all */
-    bool implements_ping;  /* the last response was no UNIMPLEMENTED; only then is the HTTP port probed */
-    char error[160];       /* of the last failed ping */
-    char token_error[160]; /* why the server rejected the last sample token; or "" */
+    uint64_t epoch;                /* of the cluster when peer_list was computed */
+    uint32_t peer_list;            /* id of the list that the server should probe */
+    uint32_t failures;             /* consecutive failed pings */
+    bool running;                  /* a ping is in flight */
+    bool discard;                  /* it was sent before the last reset */
+    bool responded;                /* a ping has succeeded */
+    bool is_lost;                  /* the last ping got no response at all */
+    bool implements_ping;          /* the last response was no UNIMPLEMENTED; only then is the HTTP port probed */
+    char error[160];               /* of the last failed ping */
+    char token_error[160];         /* why the server rejected the last sample token; or "" */
+    bool has_reached[OWN_DAEMONS]; /* the peer port of that gateway, for `dfs join` (master/api/reach_http.c) */
     struct {
         uint64_t due_ms;
         uint32_t failures;

@@ -113,6 +113,7 @@ struct finding {
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */
     bool is_faulty_node;           /* it is the leader's verdict on `server`, and so comes first in its severity */
     bool affects_clients;          /* a note: it comes before other notes, and begins a summary without problems */
+    char peer[ADDR_TEXT_MAX];      /* the first "host:port" that `server` cannot reach; or "" */
     uint32_t disk;                 /* 1 + the number of the server's directory that it is about; or 0 */
 
     /* A check may set these for findings_group(). */

@@ -17,6 +17,7 @@ static const struct field finding_fields[] = {
     FIELD_OF(finding, doing, "Doing", TEXT),
     FIELD_OF(finding, advice, "Advice", TEXT),
     FIELD_OF(finding, origin, "Origin", TEXT, .omits_empty = true),
+    FIELD_OF(finding, peer, "Peer", TEXT, .omits_empty = true),
     FIELD_OF(finding, is_faulty_node, "FaultyNode", FLAG, .omits_empty = true),
     FIELD_OF(finding, affects_clients, "AffectsClients", FLAG, .omits_empty = true),
     {0},

@@ -11,7 +11,8 @@ from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.default_replication import AUTO, SETTLE_S, dfs, of_a_new_collection, policies, replication_of, separate_servers, store
-from kit.network import make_network
+from kit.network import Simulated, make_network
+from kit.partial.site import PartialSite
 from kit.s3.servers import S3Cluster
 from kit.system import run, small_disk, temp_dir
 
@@ -215,6 +216,21 @@ def a_server_that_admits_only_the_leader_is_left_out(c):
         c.equal('the others get three replicas', of_a_new_collection(s, 'new'), '002')
 
 
+def gateways_must_reach_each_other(c):
+    def reach():
+        return ask(s.leader().master, f'/node/reach?server={node.volume}')
+
+    with Simulated() as network, PartialSite(o.dfs, network, 3).up() as s:
+        node = next(n for n in s.nodes if n is not s.leader())
+        for port in node.peer_port, node.fs_port:
+            network.heal()
+            network.cut(s.leader(), node, [port])
+            s.wait(f'word of the port {port}', lambda port=port: f'port {port} ' in reach()[2].decode(), explain=lambda: str(reach()))
+            c.ok('the node does not count as reached', s.holds(lambda: reach()[0] == 503, 5))
+        network.heal()
+        s.wait('the node counts as reached', lambda: reach()[0] == 204, explain=lambda: str(reach()))
+
+
 def a_restored_cluster_chooses_again(c):
     backup = temp_dir() + '/backup'
     with Cluster(o.dfs, 1, 'server', SMALL).up() as s:
@@ -247,4 +263,5 @@ run_cases(checks, [three_founders_survive_the_loss_of_one, a_single_node_grows, 
                    (the_servers_decide, [('a/r1', 1), ('b/r1', 2), ('c/r1', 3)], '200')], at_once=3)
 run_cases(checks, [(only_servers_that_reach_each_other_count, caller) for caller in ('master', 'peer')] +
           [a_server_that_admits_only_the_leader_is_left_out])
+run_cases(checks, [gateways_must_reach_each_other])
 checks.done()

@@ -30,8 +30,8 @@ struct peer_probes {
 
     /* The result of the last complete round. */
     uint32_t probed_id, failed;
-    char first_failure[ADDR_TEXT_MAX + 100];
-    char failed_url[ADDR_TEXT_MAX]; /* of one of them */
+    char failed_url[ADDR_TEXT_MAX]; /* of the first of them */
+    int failed_rc;
 };
 
 static void end_round(void *arg)
@@ -44,11 +44,10 @@ static void end_round(void *arg)
         const char *url = p->list.peers[i].url;
         int rc = link_probes_verdict(sets_link_probes(p->sources->sets), url);
 
-        if (rc != 0 && failed == 0)
-            snprintf(p->first_failure, sizeof p->first_failure, "%s (%s)", url, link_probes_error_text(rc));
-        if (rc != 0)
+        if (rc != 0 && failed++ == 0) {
             snprintf(p->failed_url, sizeof p->failed_url, "%s", url);
-        failed += rc != 0;
+            p->failed_rc = rc;
+        }
     }
     p->is_in_round = false;
     news = failed != p->failed || p->list.id != p->probed_id;
@@ -112,8 +111,9 @@ uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
 
     if (p->failed == 0)
         return p->probed_id;
-    finding_say(f.what, "%s cannot reach the volume server %s: writes that need a replica on both fail.", f.server,
-                p->first_failure);
+    finding_say(f.what, "%s cannot reach the volume server %s (%s): writes that need a replica on both fail.", f.server,
+                p->failed_url, link_probes_error_text(p->failed_rc));
+    memcpy(f.peer, p->failed_url, sizeof f.peer);
     if (p->failed > 1)
         finding_say(f.what, "%s unreachable from it, too.", phrase_count(p->failed - 1, "more server is", "more servers are").text);
     else
