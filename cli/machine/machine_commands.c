@@ -375,5 +375,9 @@ int tool_node_rm(const struct tool_options *o, int argc, char **argv)
     admin_target_text(&target, "node", argv[0]);
     admin_target_flag(&target, "force", o->force);
     admin_target_flag(&target, "drain", true);
-    return change_key("node rm", o, &target);
+    int status = change_key("node rm", o, &target);
+
+    if (status == 0 && !o->json)
+        tool_say(o, "The disks of a removed machine may still hold data, which `dfs purge` does not reach. Erase them yourself.\n");
+    return status;
 }

@@ -313,6 +313,8 @@ static void report_offline_servers(struct trash_client *client)
 
     if (servers == NULL)
         tool_say(client->o, "The master does not report which servers are offline, so only online servers are queried.\n");
+    for (size_t i = 0; (url = json_string_value(json_array_get(json_object_get(set, "Removed"), i))) != NULL; i++)
+        json_object_del(servers, url);
     json_object_foreach(servers, url, drained) {
         if (trash_server_is_retired(client, set, url))
             tool_say(client->o, "%s was drained and is offline: its disks are left unchanged.\n", url);

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "master/machines/removed_directories.h"
 #include "master/sets/rules.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
@@ -218,6 +219,16 @@ static void put_servers(const struct fsm *fsm, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+/* Those of them that have left the cluster. */
+static void put_removed_servers(const struct fsm *fsm, struct jsonw *w)
+{
+    jsonw_put_array(w, "Removed");
+    for (const struct fsm_location *l = fsm->locations; l < fsm->locations + fsm->location_count; l++)
+        if (removed_directory(&fsm->machines, l->uuid, l->server) != NULL && !has_directory_at(fsm, l->server, false))
+            jsonw_string(w, bytes_str(l->server));
+    jsonw_array_end(w);
+}
+
 /* For `dfs undo` and `dfs purge`: who may have files of that volume, besides its members. */
 static void put_others(struct controller *controller, uint32_t volume_id, struct jsonw *w)
 {
@@ -225,6 +236,7 @@ static void put_others(struct controller *controller, uint32_t volume_id, struct
     struct set_record set;
 
     put_servers(fsm, w);
+    put_removed_servers(fsm, w);
     if (!fsm_sets_next(&fsm->sets, volume_id - 1, &set) || set.volume_id != volume_id || !(set.flags & SET_IS_DELETED))
         return;
     jsonw_put_array(w, "Leftover");

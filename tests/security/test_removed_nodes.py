@@ -93,6 +93,18 @@ def a_removed_node_stays_out(c, how):
         s.wait('a member again, also without its key', lambda: is_registered(s, node) and admits_address(s))
 
 
+def a_purge_names_a_server_until_it_is_removed(c):
+    with guarded_cluster(is_drained=True) as (s, node, _):
+        other = s.join(s.add_server(host='127.0.0.4'))
+        s.wait('another server', lambda: is_registered(s, other))
+        status, said = s.dfs_on(s.admin(), 'purge', '-all')
+        c.ok('while it is only drained', status == 0 and node.volume in said, said)
+        said = s.wait('the removal', lambda: (r := s.dfs_on(s.admin(), 'node', 'rm', node.volume))[0] == 0 and r)[1]
+        c.ok('the removal says that its disks may hold data', 'dfs purge' in said, said)
+        status, said = s.dfs_on(s.admin(), 'purge', '-all')
+        c.ok('and no purge names it any more', status == 0 and node.volume not in said, said)
+
+
 def a_lost_key_is_no_removal(c):
     with guarded_cluster() as (s, node, neighbor):
         machine = machine_id(node)
@@ -114,5 +126,5 @@ def a_server_that_never_had_the_key_returns(c):
 
 checks = Checks()
 run_cases(checks, [(a_removed_node_stays_out, 'forced'), (a_removed_node_stays_out, 'drained'), a_lost_key_is_no_removal,
-                   a_server_that_never_had_the_key_returns])
+                   a_server_that_never_had_the_key_returns, a_purge_names_a_server_until_it_is_removed])
 checks.done()
