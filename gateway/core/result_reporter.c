@@ -8,8 +8,10 @@
 #include "gateway/core/gateway_core.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/excluded_servers.h"
 #include "net/health/gateway_faults.h"
 #include "net/health/request_results.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
@@ -39,12 +41,15 @@ static void put_field(struct text_buffer *form, const char *name, const char *va
 }
 
 /* A lost report needs no retry: the next verdict follows in a second, and the leader forgets one that is not repeated.  Its traffic
- * is missing from the charts. */
-static void on_response(struct master_call *call, int, int, struct bytes)
+ * is missing from the charts.  A gateway without a lease learns of a recall only from the response. */
+static void on_response(struct master_call *call, int rc, int status, struct bytes body)
 {
     struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
+    uint64_t recall;
 
     r->is_sending = false;
+    if (rc == 0 && status == 200 && bytes_u64(body, &recall))
+        excluded_servers_note_recall(recall, clock_mono_ms());
 }
 
 static void put_traffic(struct result_reporter *r)

@@ -1,4 +1,5 @@
 /* The master's HTTP API: a table of routes, and what each answers. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -452,7 +453,9 @@ static void run_gateway_report(struct master_req *q)
         rc = master_page_take_traffic(q->api->monitor->page, &q->params);
     if (rc == 0)
         rc = verdict_take_gateway_report(q->api->controller, &q->params);
-    if (rc == 0)
+    if (rc == 0 && verdict_id_recall(q->api->controller) != 0)
+        http_reply_text(q->http, 200, "%" PRIu64, verdict_id_recall(q->api->controller));
+    else if (rc == 0)
         http_reply_empty(q->http, 204);
     else
         http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds and counts must be numbers");

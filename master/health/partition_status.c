@@ -224,13 +224,13 @@ static void check_keyless(const struct cluster_check *check)
         finding_say(f.advice, "To restrict them, set -whiteList on the masters.");
     }
     TOPOLOGY_FOREACH_NODE (n, check->monitor->topology)
-        if (n->up && n->claim.is_keyless && n->version.release[0] != '\0' && count++ == 0)
+        if (data_node_lacks_key(n) && count++ == 0)
             first = n;
     if (first != NULL) {
         finding_say(f.what, "%u volume server%s of dfs, such as %s, lack%s the cluster key.", count, count == 1 ? "" : "s",
                     first->url, count == 1 ? "s" : "");
         finding_say(f.what, "Such a server stores only blobs, and replicates them as one of SeaweedFS does.");
-        finding_say(f.advice, "To join a server, run `dfs token new storage` on a node, and restart the server with -join TOKEN.");
+        finding_say(f.advice, "%s", JOIN_SERVER_ADVICE);
     }
     if (f.what[0] != '\0')
         findings_add(check->out, &f);

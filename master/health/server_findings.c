@@ -160,6 +160,13 @@ static void check_speed(const struct cluster_check *check, const struct data_nod
     finding_say(f.what, "The volume server %s is much slower than its peers.", n->url);
     finding_say(f.doing, "New data goes to other servers where the replication allows it.");
     finding_say(f.advice, "Check the speed of its network link, its disks, and what else runs on it.");
+    TOPOLOGY_FOREACH_NODE (other, check->monitor->topology) {
+        if (other != n && data_node_lacks_key(other)) {
+            finding_say(f.doing, "The data of gateways cannot go to %s, which lacks the cluster key.", other->url);
+            finding_say(f.advice, "%s", JOIN_SERVER_ADVICE);
+            break;
+        }
+    }
     findings_add(check->out, &f);
 }
 

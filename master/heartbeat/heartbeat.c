@@ -255,6 +255,8 @@ static struct data_node *bind_node(struct heartbeats *heartbeats, struct grpc_ca
     heartbeats->on_change(heartbeats->arg);
     grpc_call_set_user(call, n);
     log_info("volume server %s is up: data center %s, rack %s", n->url, n->data_center, n->rack);
+    if (data_node_lacks_key(n))
+        log_warning("volume server %s lacks the cluster key, and so stores only blobs. " JOIN_SERVER_ADVICE, n->url);
     heartbeat_response_send(heartbeats, n);
     count_servers(heartbeats);
     if (changes_announcement || !n->keeps_sets) /* the others may admit such a server only by its address */

@@ -405,6 +405,8 @@ static void take_heartbeat(struct session *session, const DfsPb__SetHeartbeat *b
     session->system_time_ns = b->system_time_ns;
     session->own_time_ns = b->own_time_ns;
     session->background_bytes_per_s = b->background_bytes_per_s;
+    if (!session->node->attends && session->controller->id_recall != 0) /* it may be the way around a slow server */
+        session->controller->id_recall++;
     session->node->attends = true;
     session->listed |= !b->more;
     session->leaving |= b->leaving != 0;

@@ -227,6 +227,14 @@ static inline __attribute__((always_inline)) void data_node_prefetch(const struc
     __builtin_prefetch(&n->ping_fails);
 }
 
+/* Whether it is up and runs dfs, but has registered without the cluster key. */
+static inline bool data_node_lacks_key(const struct data_node *n)
+{
+    return n->up && n->claim.is_keyless && n->version.release[0] != '\0';
+}
+
+#define JOIN_SERVER_ADVICE "To join a server, run `dfs token new storage` on a node, and restart the server with -join TOKEN."
+
 /* Whether it protects the volumes of a collection with that role. */
 static inline bool data_node_supports(const struct data_node *n, enum collection_role role)
 {
