@@ -14,6 +14,7 @@
 #include "bench/report/run_stats.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/master_service.h"
 #include "net/client/master_start.h"
 #include "net/client/sync_client.h"
 #include "net/sys/clock.h"

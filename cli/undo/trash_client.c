@@ -9,7 +9,7 @@
 #include "needle/collection.h"
 #include "needle/err.h"
 #include "needle/order.h"
-#include "net/client/master_start.h"
+#include "net/client/master_service.h"
 #include "net/health/findings.h"
 
 #define RESPONSE_BYTES_MAX (8u << 20)

@@ -5,8 +5,6 @@
 
 #include <stdint.h>
 
-#include "net/client/sync_client.h"
-
 /* Whether every address of the comma-separated list refuses connections. */
 bool servers_all_refuse(const char *addresses);
 /* While that is so, waits for a few seconds, and says on a terminal that it waits for `what`.  The command's `timeout_ms`
@@ -31,9 +29,5 @@ bool masters_may_admit_soon(void);
 void masters_set_key_finder(bool (*fn)(void));
 /* Calls that function until it has succeeded once, as masters_await_port() does too.  Returns whether it has now.  Any thread. */
 bool masters_find_late_key(void);
-
-/* While the masters report that they have no leader or no volume server, waits for up to ten seconds, and prints that finding.
- * Returns at once if they cannot be asked. */
-void masters_await_service(const char *tool, const char *masters, struct sync_client *c);
 
 #endif

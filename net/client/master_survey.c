@@ -207,9 +207,9 @@ int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
 
     if (rc != 0 || !masters_may_reopen())
         return rc;
-    bool has_new_key = masters_find_late_key();
+    bool is_closed = survey_best(*out) == NULL && (*out)->has_closed_port;
 
-    if (!has_new_key && (survey_best(*out) != NULL || !(*out)->has_closed_port || !server_await_port("a master", masters, timeout_ms)))
+    if (!masters_find_late_key() && !(is_closed && server_await_port("a master", masters, timeout_ms)))
         return 0;
     survey_free(*out);
     (void)masters_find_late_key();
