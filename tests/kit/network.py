@@ -17,6 +17,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import threading
 
 from kit import exemptions, simulation
 from kit.key_socket import offered_key
@@ -94,7 +95,7 @@ class Namespaces(Network):
            f'address add {self.NET}1/24 dev hub\nlink set hub up\n')
         self.handles = self.enter_context(small_disk('1m'))
         self.deaf = set()
-        self.namespaces, self.masters, self.offers = [None], {}, set()
+        self.namespaces, self.masters, self.offers, self.offering = [None], {}, set(), threading.Lock()
         if exemptions.DECLARED.isdisjoint({'key', 'proofs'}):
             start_observers.append(self.note_start)
             self.callback(start_observers.remove, self.note_start)
@@ -105,9 +106,10 @@ class Namespaces(Network):
             self.offer_keys()
 
     def offer_keys(self):
-        for port, namespace in set(itertools.product(self.masters, self.namespaces)) - self.offers:
-            self.offers.add((port, namespace))
-            self.enter_context(offered_key(port, lambda port=port: self.masters[port].key_file.path(), namespace))
+        with self.offering:  # cases may run side by side
+            for port, namespace in set(itertools.product(self.masters, self.namespaces)) - self.offers:
+                self.offers.add((port, namespace))
+                self.enter_context(offered_key(port, lambda port=port: self.masters[port].key_file.path(), namespace))
 
     @staticmethod
     def possible():

@@ -37,7 +37,8 @@ s = Server(o.dfs, directory, OPTIONS)
 c.equal('with keys, a write needs a token', s.put(b'x'), None)
 try_clients(s.master, {'TOKENS_FROM': s.master, 'PYTHONPATH': hooks, 'NODE_OPTIONS': f'--require "{hooks}/sign.js"'})
 c.equal('SIGTERM with keys', s.end(), 0)
-with Cluster(o.dfs, 3, 'server', [*OPTIONS, '-master.electionTimeout=10s']).start() as g:
+# node-seaweedfs sends a delete to every replica, and takes the 404 of the second for an error.
+with Cluster(o.dfs, 3, 'server', [*OPTIONS, '-master.electionTimeout=10s', '-master.defaultReplication=000']).start() as g:
     try_clients(g.others(g.settled())[0].master, {'AT_FOLLOWER': '1'})
     c.equal('SIGTERM to three', g.end(), {})
 c.done()

@@ -86,7 +86,7 @@ def no_free_bytes(c, file_system, size, order):
             objects.delete([objects.items.pop()])
 
         def purge():
-            s.must('purge', purged)
+            s.must('purge', '-force', purged)  # the lack of space may already have emptied the trash
 
         def drop():
             s.must('collection', 'rm', 'dropped')

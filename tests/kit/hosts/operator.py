@@ -111,7 +111,7 @@ class HostOperator(AdvisedOperator):
         findings += [f'{node.host}: ' + '\n'.join(x for x in node.warnings() if x.startswith('E')) for node in failed]
         self.show('\n'.join(findings) or status_text)
         if named := [event for event in self.causes if any(map(event.is_named_in, findings))]:
-            if any(x.hides_volumes for x in named) and any('-force' in words for words in advice_in(status_text)):
+            if any(x.hides_volumes for x in named) and any('-force' in words and 'node' not in words for words in advice_in(status_text)):
                 self.fail(f'the status suggests giving up journals that an absent directory may hold: {status_text}')
             self.undo(named)
             return
