@@ -1,5 +1,6 @@
-/* An empty file beside a volume's .dat says that a verification outside of a server has found the volume damaged.  A mirror repairs
- * such a volume.  A promotion leaves the mark, and the new server's scrub takes it over. */
+/* Names the damage mark: an empty file beside a volume's .dat, which says that a verification outside of a server found the volume
+ * damaged.  A mirror repairs such a volume.  If the mirror is promoted to a server first, the mark stays, and the scrub of the new
+ * server takes it over. */
 #ifndef DFS_VOLUME_ENGINE_DAMAGE_MARK_H
 #define DFS_VOLUME_ENGINE_DAMAGE_MARK_H
 

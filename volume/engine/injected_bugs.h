@@ -1,4 +1,5 @@
-/* Known bugs of the volume server that the tests inject, to show that their checker detects each one. */
+/* Lists the bugs that tests can inject into the volume server, to show that their checker detects each one. The code of a bug
+ * stands at the place that it breaks, under the condition INJECTED(BUG_...). */
 #ifndef DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 #define DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 

@@ -1,5 +1,8 @@
-/* Keeps a server from waiting for a journal directory (-journalDir) whose disk hangs, and from using its empty mount point.  Also
- * tells what else was wrong with that directory when it was opened. */
+/* Checks the journal directory (-journalDir), the optional directory that holds the logs of journals beside the data directories.
+ *
+ * A server starts without that directory if it is unusable.  These calls keep the server from waiting for a disk that hangs, and
+ * from using the empty mount point of a disk that is not mounted.  They also report what else was wrong with the directory when it
+ * was opened.  A *slot* is an index into the store's table of directories (store_directories.h). */
 #ifndef DFS_VOLUME_ENGINE_LOCATION_JOURNAL_DIR_H
 #define DFS_VOLUME_ENGINE_LOCATION_JOURNAL_DIR_H
 
@@ -7,17 +10,19 @@
 
 #include "volume/engine/store_directories.h"
 
-/* It is long, because a journal with one replica cannot be opened without the directory. */
+/* How long a start waits for the disk.  The timeout is long, because a journal with one replica cannot be opened without the
+ * directory. */
 #define JOURNAL_DIR_TIMEOUT_S 30u
 
 struct store;
 
-/* Whether the disk of the journal directory does not respond, so that a start must not touch the path.  False for "".  The first
- * call blocks for up to JOURNAL_DIR_TIMEOUT_S, and later calls repeat its result.  Main thread. */
+/* Returns whether the disk of the journal directory does not respond, so that a start must not touch the path.  Returns false for
+ * "".  The first call blocks for up to JOURNAL_DIR_TIMEOUT_S, and later calls repeat its result.  Main thread. */
 bool journal_dir_hangs(const char *path);
-/* The same without the memory of an earlier call. */
+/* Like journal_dir_hangs(), but probes the disk again at each call. */
 bool journal_dir_probe_hangs(const char *path);
-/* Sets store_journal_dir_error() for a store that was opened without that directory.  Call it before the server starts. */
+/* Records in store_journal_dir_error() that the store was opened without its journal directory, because that hangs.  Call it before
+ * the server starts. */
 void store_note_hanging_journal_dir(struct store *s, const char *path);
 
 /* Checks that the disk of the journal directory `path` is mounted.  DFS_ENOTFOUND: it is not.  DFS_ECORRUPT: that is unknown,
@@ -33,14 +38,14 @@ uint32_t store_read_journal_dir_ids(struct store *s, char out[JOURNAL_DIR_IDS_MA
 /* Looks for an earlier journal directory of this server that still has volumes, and that the options do not name.  Call it once,
  * before the server starts.  Blocks. */
 void store_find_unused_journal_dir(struct store *s);
-/* Its path, which lives as long as the store; NULL if there is none, or if a reload has added it.  This and the next two are for
- * any thread. */
+/* Returns the path that store_find_unused_journal_dir() found, which lives as long as the store.  Returns NULL if it found none, or
+ * if a reload has added that directory since.  This function and the next two are for any thread. */
 const char *store_unused_journal_dir(const struct store *s);
-/* The clock_mono_ms() at which the slot's directory was found to be rolled back, or 0. */
+/* Returns the clock_mono_ms() at which the slot's directory was found to be rolled back to an older state, or 0. */
 uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index);
-/* Whether the slot has a journal directory whose contents a reboot erases. */
+/* Returns whether the slot has a journal directory whose contents a reboot erases. */
 bool store_journal_dir_is_in_memory(struct store *s, uint32_t index);
-/* Whether all directories are on tmpfs or ramfs. */
+/* Returns whether all directories of the store are on tmpfs or ramfs. */
 bool store_is_in_memory(struct store *s);
 
 #endif

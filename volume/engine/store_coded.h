@@ -1,4 +1,8 @@
-/* The engine's interface to coded replicas, whose .dat has a table of stubs in front of its records (DESIGN.md).
+/* The engine's interface to erasure-coded replicas (coded/DESIGN.md).
+ *
+ * The .dat of a coded replica has a table of *stubs* in front of its records. A stub stands in for a record whose bytes are in a
+ * shard set, and keeps the fields by which that version is compared, deleted and expired. The superblock names the shard set. Only
+ * a *conversion* writes a table: it is a vacuum that encodes the replica, moves it to another shard set, or decodes it.
  *
  * Calls block unless noted otherwise, and may return the errors of store_replica.h and shard_source.h. */
 #ifndef DFS_VOLUME_ENGINE_STORE_CODED_H
@@ -17,14 +21,15 @@ struct shard_set_uses {
     uint64_t by_superblock;
     uint64_t by_conversion; /* the target of a running conversion; after an interrupted swap, what the former files name */
 };
-/* Reads both at one instant, so the target of a conversion that is just ending is in one of them. After an error nothing is known
- * of the files. Each change is signalled through store_on_change(). Any thread; does not block. */
+/* Returns the shard sets that the replica uses. Both are read at one instant, so the target of a conversion that is just ending is
+ * in one of them. After an error, the caller knows nothing of the replica's files. Each change is signalled through
+ * store_on_change(). Any thread; does not block. */
 int store_shard_set_uses(struct store *s, uint32_t volume_id, struct shard_set_uses *out);
-/* Whether damage has removed files from the replica without a trace of their keys. Any thread; does not block. */
+/* Returns whether damage has removed blobs from the replica without a trace of their keys. Any thread; does not block. */
 bool store_has_lost_stubs(struct store *s, uint32_t volume_id);
 
 /* ---- the record of a stub that needle_read_start() has returned ---- */
-/* Reads all stub_record_bytes() of it from the shards, and checks them against the stub. */
+/* Reads the stub's whole record from the shards, and checks it against the stub. `out` needs room for stub_record_bytes(). */
 int store_read_stub_record(struct store *s, uint64_t shard_set, const struct stub *stub, void *out);
 
 /* ---- the live stubs of a replica, in the order of their keys ---- */
@@ -36,12 +41,14 @@ struct stub_page {
     uint8_t *stubs;    /* the caller's room for STUB_PAGE_MAX encoded stubs */
     uint32_t count;    /* out; it may be 0 on any page */
 };
-/* DFS_ESTALE: the superblock does not name that shard set. */
+/* Fills the page with the next live stubs. DFS_ESTALE: the superblock does not name page->shard_set. */
 int store_list_stubs(struct store *s, uint32_t volume_id, struct stub_page *page);
 
 /* ---- conversion ---- */
+/* Receives a record that fetch() got from a peer replica, and returns 0 if the conversion has used it. */
 typedef int conversion_use_fn(void *arg, struct bytes record);
 
+/* What store_convert() is to do, and the callbacks through which it reaches the rest of the server. */
 struct conversion {
     uint32_t volume_id;
     uint64_t shard_set; /* the target; 0 = every record is stored whole */
@@ -53,13 +60,14 @@ struct conversion {
     int (*fetch)(void *arg, uint64_t key, conversion_use_fn *use, void *use_arg);
     /* Called just before the swap. It must return 0 only if every holder of the target confirms an intact shard. */
     int (*confirm)(void *arg);
-    /* If it is not NULL, the conversion seeds a replica that is being backfilled in `generation` and is not coded. The new table
-     * then has the stubs that this call fetches from the source, as by store_list_stubs(), and all that the replica has stored
-     * follows it as if it were newer. Only such a conversion changes the digest. It needs no shard and no holder's word. */
+    /* If this callback is not NULL, the conversion *seeds* a replica that is being backfilled in `generation` and is not coded. The
+     * callback fetches stubs from the source of the backfill, as by store_list_stubs(), and they become the new table. All that the
+     * replica has stored follows the table as if it were newer. Only such a conversion changes the digest. It needs no shard, and
+     * no confirmation by a holder. */
     int (*seed)(void *arg, struct stub_page *page);
     uint32_t generation;
-    /* While the shards of dead stubs that the trash wants are offline, conversions fail with DFS_EUNAVAILABLE. So long after the
-     * first such failure, those versions are given up. */
+    /* A conversion copies recently deleted versions to the trash, and fails with DFS_EUNAVAILABLE while their shards are offline.
+     * Once this time has passed since the first such failure, it gives those versions up instead. */
     uint64_t outage_wait_ms;
     void *arg;
 };

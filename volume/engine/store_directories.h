@@ -17,9 +17,10 @@
 
 #define DIR_WHY_MAX 1024u
 
-/* Writes the reason of a failure into `why`, and returns rc. */
+/* Formats the reason for a failure into `why`, and returns rc. */
 int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
+/* The options of one data directory. */
 struct dir_spec {
     const char *path;
     uint32_t max_volumes; /* 0 = by free space */
@@ -34,17 +35,18 @@ struct disk_location;
  * a full stop.  Each result must be passed to store_dir_publish() or store_dir_discard().  Blocks. */
 int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id,
                     struct disk_location **out, char why[DIR_WHY_MAX]);
+/* Stops and frees a directory that was opened but is not in the table. */
 void store_dir_discard(struct disk_location *loc);
-/* Starts the directory's threads, and puts it into a slot that is CLOSED or is the next new one.  It takes ownership of loc, also
- * on failure.  DFS_ENOMEM, DFS_ENOTHREAD, or an error of journal_serial_open().  Blocks. */
+/* Starts the directory's threads, and puts it into a slot that is CLOSED or is the next new one.  The call takes ownership of loc,
+ * also on failure.  DFS_ENOMEM, DFS_ENOTHREAD, or an error of journal_serial_open().  Blocks. */
 int store_dir_publish(struct disk_location *loc, uint32_t index);
 /* Lists the volumes of a JOINING directory, begins to load them, and lets it accept new ones.  After an error,
  * the directory must be released.  Blocks. */
 int store_dir_serve(struct store *s, uint32_t index);
 
-/* store_count_unserved(), after listing the directories again.  A disk that hangs keeps its last result.  Blocks. */
+/* Lists the directories again, and returns store_count_unserved().  A directory whose disk hangs keeps its last result.  Blocks. */
 uint32_t store_dir_count_unserved(struct store *s, uint32_t index);
-/* While a directory is fenced, no volume can be added to it. */
+/* Fences the directory, or lifts its fence.  While a directory is fenced, no volume can be added to it. */
 void store_dir_fence(struct store *s, uint32_t index, bool fenced);
 /* Removes the volumes of a fenced directory from the store, without touching the disk.  After DFS_ENOMEM nothing has changed. */
 int store_dir_unlist(struct store *s, uint32_t index);
@@ -52,14 +54,14 @@ int store_dir_unlist(struct store *s, uint32_t index);
  * the directory any more, which takes as long as its disk hangs.  Until then no other disk may be served at that path, because a
  * thread that resumes could change the files there. */
 void store_dir_close(struct store *s, uint32_t index);
-/* Sets location_info.awaited. */
+/* Sets location_info.awaited, which says that a new disk is expected at the path of a released directory. */
 void store_dir_await(struct store *s, uint32_t index, bool awaited);
 
 /* Reads the id of a directory that is not open.  DFS_ENOTFOUND: it has none.  DFS_ECORRUPT, or the error of a file call. */
 int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX]);
-/* No server uses a directory that has this file (backup/restore_target.h). */
+/* Marks a directory that is being restored from a backup (backup/restore_target.h).  No server uses a directory with this file. */
 #define RESTORE_MARKER_NAME "dfs.restoring"
-/* Returns whether such a directory belongs to a cluster. */
+/* Reads the cluster mark of a directory that is not open.  Returns whether the directory belongs to a cluster. */
 bool store_dir_read_cluster(const char *path, struct cluster_mark *out);
 
 #endif

@@ -1,6 +1,12 @@
 /* Lists and reads the versions of a replica while writes continue, for local reconciliation and for requests from peer replicas.
  *
- * Calls block, and return the errors of store_replica.h. They return DFS_EBUSY while entries are waiting to be written to the
+ * A *version* is a record or a tombstone, and an *entry* describes one without its data. When the digests of two replicas differ
+ * (store_replica.h), reconciliation uses these calls to find the keys that differ and to fetch their records:
+ *   store_entries_list()   walks the index, limited to some digest buckets or to versions after some time
+ *   store_entries_find()   looks up given keys
+ *   store_entries_read()   reads the raw records of given keys, which store_replica_merge() can store on another replica
+ *
+ * Calls block, and return the errors of store_replica.h. They return DFS_EBUSY while index entries are waiting to be written to the
  * .idx. */
 #ifndef DFS_VOLUME_ENGINE_STORE_ENTRIES_H
 #define DFS_VOLUME_ENGINE_STORE_ENTRIES_H
@@ -9,7 +15,7 @@
 
 #include "volume/engine/store_replica.h"
 
-/* These values are sent between peers. */
+/* What a replica has for a key. These values are sent between peers. */
 enum entry_kind {
     ENTRY_ABSENT, /* the key is not live; it may have a tombstone */
     ENTRY_LIVE,
@@ -54,6 +60,7 @@ int store_entries_list(struct store *s, struct entry_walk *walk, struct entry_pa
 /* Looks up each key of the page. The result is ENTRY_ABSENT, ENTRY_LIVE, or ENTRY_UNREAD with keys_only or after a read error. */
 int store_entries_find(struct store *s, bool keys_only, struct entry_page *page);
 
+/* The buffer and the options of store_entries_read(). */
 struct record_read {
     uint64_t offset; /* into the first record */
     uint64_t now_s;  /* skip records that have expired by this time; 0 = skip none */

@@ -1,4 +1,11 @@
-/* The engine's interface for background maintenance: disk health, and the scrub of one volume. */
+/* The engine's interface for background maintenance: the health of disks, and the scrub of one volume.
+ *
+ * Each data directory has a monitor, which notices when its disk hangs or fails. A thread that serves several directories does its
+ * file I/O through store_run_on_disk(), so that one disk that hangs cannot stop it.
+ *
+ * The *scrub* reads a volume from the disk, verifies it, and repairs corrupt records in place from peer replicas. The server
+ * decides when (volume/maintenance/DESIGN.md), with the help of the triggers below: readers report the corrupt records that they
+ * meet, and the engine notices when another process has changed a volume's files. */
 #ifndef DFS_VOLUME_ENGINE_STORE_HEALTH_H
 #define DFS_VOLUME_ENGINE_STORE_HEALTH_H
 
@@ -11,14 +18,14 @@
 /* Returns a number below STORE_LOCATIONS_MAX that identifies the directory's device or pool, and stays the same while the
  * directory is in use. After a start, it is the index of the first directory there. */
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
-/* The st_dev of the directory. */
+/* Returns the st_dev of the directory. */
 uint64_t store_device_of(const struct store *s, uint32_t dir_index);
 
 /* ---- disks that hang or fail; `index` is that of a data directory ---- */
 /* Starts a monitor for each directory (net/sys/disk_monitor.h); without one a disk counts as healthy.  store_free() ends them.
  * DFS_ENOTHREAD. */
 int store_monitor_disks(struct store *s);
-/* The errno with which the disk has failed; 0 for one that is healthy, or whose calls do not return.  Any thread. */
+/* Returns the errno with which the disk has failed, or 0 if the disk is healthy or merely hangs. Any thread. */
 int store_disk_error(struct store *s, uint32_t index);
 /* Returns a failed disk to service without waiting for its probes.  Any thread. */
 void store_clear_disk(struct store *s, uint32_t index);
@@ -34,8 +41,8 @@ struct disk_job {
 /* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
  * has then not started or continues in the background, so whatever *arg points to must live until the store stops. Blocks. */
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
-/* disk_replace_file() as an ordered job, so that the directory is not released under it.  Empty content removes the file.
- * DFS_ENOMEM; DFS_EUNAVAILABLE: the directory is gone, or the disk hangs and the file may still be replaced.  Blocks. */
+/* Runs disk_replace_file() as an ordered job, so that the directory cannot be released during the call. Empty content removes the
+ * file. DFS_ENOMEM; DFS_EUNAVAILABLE: the directory is gone, or the disk hangs and the file may still be replaced. Blocks. */
 [[nodiscard]] int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
 
 /* ---- scrub triggers ---- */
@@ -56,7 +63,8 @@ static inline bool scrub_part_has(const struct scrub_part *p, uint32_t bucket)
 
 /* Returns a counter that increases whenever a reader finds a corrupt or unreadable record in the directory. Any thread. */
 uint64_t store_bad_read_count(struct store *s, uint32_t dir_index);
-/* Adds the buckets in which readers found such records since the last call. Returns false if none is new to *part. Any thread. */
+/* Adds to *part the buckets in which readers found corrupt or unreadable records since the last call. Returns false if *part had
+ * all of them already. Any thread. */
 bool store_take_suspects(struct store *s, uint32_t volume_id, struct scrub_part *part);
 /* Returns st_ctim of the volume's .dat; 0 = unknown. May be called after store_stop(). Blocks. */
 uint64_t store_volume_changed_ns(struct store *s, uint32_t volume_id);
@@ -67,8 +75,10 @@ bool store_files_changed(struct store *s, uint32_t volume_id);
 uint32_t store_volume_of_file(struct bytes name);
 
 /* ---- the scrub ---- */
+/* Receives a record that fetch() got from a peer replica, and returns 0 if the scrub has used it. */
 typedef int scrub_use_fn(void *arg, struct bytes record);
 
+/* The options, callbacks and results of one scrub of one volume. */
 struct scrub_pass {
     uint32_t volume_id;
     const struct scrub_part *part; /* NULL = the whole volume; empty = only the index */
@@ -86,15 +96,15 @@ struct scrub_pass {
     uint64_t entry_count;
     struct scrub_part left; /* buckets with unrepaired faults */
     uint32_t lost_count;    /* of those, the live records for which no source has supplied an intact copy */
-    uint64_t lost_key;      /* one of these */
+    uint64_t lost_key;      /* the key of one such record */
     bool needs_all;         /* the remaining faults need a pass over the whole volume */
     bool needs_sum;         /* the digest is unknown or the files override it: call store_replica_compute_digest() */
     bool meta_changed;      /* metadata such as a name has changed and no peer has another value, so it was accepted */
     bool irreparable;       /* in-place repair is impossible: the replica must be rebuilt */
 };
-/* Reads the records with direct I/O, and overwrites each corrupt one with an intact copy of the same version. Writes and vacuums
- * continue. Only one pass may run per volume. Blocks. DFS_ESTALE: the volume was vacuumed or closed meanwhile. DFS_EBUSY:
- * entries are waiting to be written to the .idx. Also returns the errors of store_replica.h and of pace(). */
+/* Scrubs a volume: reads its records with direct I/O, and overwrites each corrupt one with an intact copy of the same version.
+ * Writes and vacuums continue. Only one pass may run per volume. Blocks. DFS_ESTALE: the volume was vacuumed or closed meanwhile.
+ * DFS_EBUSY: index entries are waiting to be written to the .idx. Also returns the errors of store_replica.h and of pace(). */
 int store_scrub(struct store *s, struct scrub_pass *pass);
 
 #endif

@@ -13,7 +13,7 @@ struct store;
 /* The values are stored in checkpoints. */
 enum loss {
     LOSS_NONE = 0,
-    LOSS_SUSPECTED = 1, /* open: the files have gone back together, or may have got outdated records from a peer */
+    LOSS_SUSPECTED = 1, /* open: the files were rolled back together, or may have got outdated records from a peer */
     LOSS_PROVEN = 2,    /* open: records that had been flushed are gone */
     LOSS_FINAL = 3,     /* no peer had those records; this is reported until an operator accepts it */
 };
@@ -23,26 +23,27 @@ static inline bool loss_is_open(enum loss loss)
     return loss == LOSS_SUSPECTED || loss == LOSS_PROVEN;
 }
 
-/* Returns LOSS_NONE also for a volume that is absent or has not been opened.  Any thread; does not block. */
+/* Returns the volume's loss mark, or LOSS_NONE if the volume is absent or has not been opened.  Any thread; does not block. */
 enum loss store_loss(struct store *s, uint32_t volume_id);
 
-/* These three take effect at once, and become durable within seconds.  Any thread; they do not block. */
+/* The next three calls take effect at once, and become durable within seconds.  Any thread; they do not block. */
 
 /* Ends an open loss, because no peer has more to supply.  A proven loss becomes final, unless the replica was `reconciled` with its
  * peers and its .dat has thereby regained the length that it had lost. */
 void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
-/* Sets a final loss that a master has found.  A volume with a mark or with damaged files is left to its own repair. */
+/* Sets a final loss that a master found.  A volume that has a mark or damaged files is left to its own repair. */
 void store_loss_declare(struct store *s, uint32_t volume_id);
-/* Removes the mark. */
+/* Removes the mark, and thereby accepts the loss. */
 void store_loss_accept(struct store *s, uint32_t volume_id);
 
-/* A .dat that ends before its checkpoint is read-only, and one that is truncated while it is open is offline, so that the missing
- * part can be put back.  This opens a proven loss instead, and has the volume reopened and repaired.  Returns false, and does
- * nothing, for any other volume.  Any thread; does not block. */
+/* Gives up the missing end of a truncated .dat: opens a proven loss, and has the volume reopened and repaired.  Until this call,
+ * such a volume waits for the missing part to be put back.  It is read-only if its .dat ended before its checkpoint when it was
+ * opened, and offline if the .dat was truncated later.  Returns false, and does nothing, for any other volume.  Any thread; does
+ * not block. */
 bool store_loss_concede_truncation(struct store *s, uint32_t volume_id);
 
-/* Opens a suspected loss unless one is open, or removes an open loss.  The change is durable on return.  Blocks; the errors are
- * those of store_replica.h. */
+/* With is_open, opens a suspected loss unless a loss is open already.  Otherwise removes an open loss.  The change is durable on
+ * return.  Blocks; the errors are those of store_replica.h. */
 int store_loss_set_open(struct store *s, uint32_t volume_id, bool is_open);
 
 #endif

@@ -11,21 +11,22 @@
  * directory that cannot be written, the volume leaves the store at once, and its files are renamed later if the disk allows.
  * Returns DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY or a disk error. */
 int store_quarantine(struct store *s, uint32_t volume_id);
-/* The same for a replica that was in sync until now, so that others have all of its data.  An empty file with the suffix
- * "redundant" records that, if it can be created. */
+/* Like store_quarantine(), for a replica that was in sync until now, so that other replicas have all of its data. An empty file
+ * with the suffix "redundant" records that fact, if the file can be created. */
 int store_quarantine_redundant(struct store *s, uint32_t volume_id);
 /* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or store_has_unserved(). */
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id);
-/* Returns whether the volume is present but unmounted, erasure-coded or on a remote tier. Does not block. */
+/* Returns whether the volume is *unserved*: present, but unmounted, erasure-coded or on a remote tier. Does not block. */
 bool store_has_unserved(struct store *s, uint32_t volume_id);
-/* Counts such volumes in one directory. Does not block. */
+/* Counts the unserved volumes in one directory. Does not block. */
 uint32_t store_count_unserved(struct store *s, uint32_t dir_index);
 
+/* One replica in quarantine. */
 struct quarantined {
     uint32_t volume_id, dir_index;
     uint64_t since_s, bytes;
     uint64_t disk_bytes; /* without the holes */
-    bool is_redundant;   /* store_quarantine_redundant() */
+    bool is_redundant;   /* it was quarantined by store_quarantine_redundant() */
     char prefix[256]; /* common to the names of its files */
 };
 /* Lists the quarantined replicas of all readable directories. The caller frees *out. DFS_ENOMEM. */
@@ -45,7 +46,8 @@ void store_on_delete(struct store *s, void (*fn)(void *arg, uint32_t volume_id),
 void store_set_draining(struct store *s, char *const *uuids, size_t count);
 bool store_is_draining(struct store *s, uint32_t dir_index);
 
-/* Checks that files can be created. DFS_EREADONLY; DFS_EIO: unhealthy disk; DFS_EUNAVAILABLE: the directory was replaced. */
+/* Checks that files can be created in the directory. DFS_EREADONLY; DFS_EIO: its disk is unhealthy; DFS_EUNAVAILABLE: the directory
+ * was replaced. */
 int store_dir_writable(struct store *s, uint32_t dir_index);
 /* Releases the space that the directory reserves for a full disk. Returns false if there is no reserve. */
 bool store_dir_release_reserve(struct store *s, uint32_t dir_index);

@@ -1,4 +1,9 @@
-/* File-level access to volumes. SeaweedFS's tools and servers read volumes by offset, and copy them whole.
+/* Gives access to volumes as plain files, because SeaweedFS's tools and servers read volumes by offset, and copy them whole.
+ *
+ * The sending side opens a snapshot with raw_open(), and reads its bytes and index entries while writes continue. The receiving
+ * side is an *arrival*, which writes the files under temporary names and serves them only after it has verified them:
+ *
+ *   arrival_begin() -> arrival_append() ... -> arrival_verify() -> arrival_mount() -> arrival_release()
  *
  * All calls block, and may return the errors of store_replica.h. Each object is used by one thread at a time. */
 #ifndef DFS_VOLUME_ENGINE_STORE_RAW_H
@@ -18,6 +23,7 @@ struct raw_volume {
     bool begins_copy, ends_copy; /* the reader may set one; the pause of hole punching ends with the last copy that has begun */
     bool tolerates_holes; /* the reader may set it; hole punching then does not pause after raw_close() */
 };
+/* Takes a snapshot of the volume, which the caller ends with raw_close(). */
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out);
 void raw_close(struct raw_volume *r); /* NULL is allowed */
 /* Makes a coded volume appear as an ordinary one, in which each stub is replaced by its record. This applies to the offsets, sizes
@@ -37,11 +43,13 @@ bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out);
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
 /* Has the scrub examine the key's record, which the caller has found corrupt or unreadable. Does not block. */
 void raw_suspect(struct raw_volume *r, uint64_t key);
-/* Whether the field sum of a record differs, and the scrub has not confirmed the record (read/doubts.h). */
+/* Returns whether the record n is doubted: the checksum of its header and metadata differs, and the scrub has not confirmed the
+ * record (read/doubts.h). */
 bool raw_is_doubted(struct raw_volume *r, const struct needle *n);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
-/* Returns the first entry that a reader may lack if its last record has the time since_ns; r->entry_count if it lacks none. */
+/* Sets *row to the first index entry that a reader may lack whose last record has the time since_ns, or to r->entry_count if that
+ * reader lacks none. */
 int raw_entry_since(struct raw_volume *r, uint64_t since_ns, uint64_t *row);
 
 #define RAW_PIECE_BYTES (1u << 20)
@@ -55,6 +63,7 @@ int raw_each_piece(struct raw_volume *r, const char *suffix, uint64_t from, uint
  * has, even if a vacuum or another replica has them at other offsets. */
 #define RAW_FINGERPRINTS_SUFFIX ".marks"
 #define RAW_FINGERPRINT_BYTES   16u
+/* Computes the fingerprint of one record. */
 void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES]);
 
 /* Atomically stores an extra file next to a volume. next() supplies the pieces, and an empty one at the end. DFS_EINVAL as above;
@@ -62,7 +71,7 @@ void raw_fingerprint(const struct needle *n, uint8_t out[RAW_FINGERPRINT_BYTES])
 [[nodiscard]] int raw_store_beside(struct store *s, uint32_t volume_id, const char *suffix,
                                    int (*next)(void *arg, struct bytes *piece), void *arg);
 
-/* Finds the collection of a volume by the name of its file, so also if it is not mounted.  Blocks on the disks. */
+/* Finds the collection of a volume by the name of its file, so the volume need not be mounted. Blocks on the disks. */
 bool raw_find_collection(struct store *s, uint32_t volume_id, char out[COLLECTION_NAME_MAX + 1]);
 
 /* ---- receiving a volume ---- */
@@ -91,15 +100,18 @@ struct arrival {
     struct volume *volume;
     int fd[ARRIVAL_FILES];
 };
-/* Chooses a directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or it is already being received. */
+/* Begins to receive a volume, and chooses its directory. DFS_ENOSPC; DFS_EINVAL; DFS_EEXIST: unserved files have the id, or the
+ * volume is already being received. */
 int arrival_begin(struct arrival *a);
+/* Appends a piece to one of the files. DFS_ENOSPC if the directory is low on space, or the error of a file call. */
 [[nodiscard]] int arrival_append(struct arrival *a, enum arrival_file file, struct bytes piece);
 /* Flushes the files, and verifies each live index entry and its record. A few corrupt records are accepted if the volume is
- * under-replicated: there may be no other source, and it then rejects deletes. DFS_ECORRUPT, DFS_ECANCELLED. */
+ * under-replicated, because there may be no other source, and the volume then rejects deletes. DFS_ECORRUPT, DFS_ECANCELLED. */
 int arrival_verify(struct arrival *a);
 /* Gives the files their final names and opens the volume. DFS_EEXIST: the store already has a volume with this id. */
 [[nodiscard]] int arrival_mount(struct arrival *a);
-/* Must follow arrival_begin(), whether or not that succeeded. */
+/* Ends an arrival, and removes the files that still have temporary names. It must follow arrival_begin(), whether or not that
+ * succeeded. */
 void arrival_release(struct arrival *a);
 
 #endif

@@ -1,9 +1,17 @@
 /* The engine's interface for replication: which writes a replica rejects, its digest, and merging versions from a peer replica.
  *
- * A version of a needle is a record or a tombstone, identified by its append time. The digest is the sum modulo 2^64 of a hash
- * of each live needle (key, cookie, Size, checksum, append time), so it does not depend on order, dead bytes or tombstones. A
- * watermark is a timestamp; the digest as of a watermark excludes the changes made by later versions. A replica rejects writes
- * up to its closed watermark. At the agreed watermark, all replicas were known to be equal.
+ * A *version* of a needle is a record or a tombstone, identified by its append time. The *digest* is the sum modulo 2^64 of a hash
+ * of each live needle (key, cookie, Size, checksum, append time), so it does not depend on order, dead bytes or tombstones. The
+ * writer updates it with each write. It is kept in *buckets* of keys, so that a difference can be narrowed down.
+ *
+ * Replicas receive the same writes at slightly different moments, so their current digests rarely match under load. They are
+ * compared as of a *watermark* instead. That is a timestamp, and the digest as of a watermark excludes the changes made by later
+ * versions. The server (volume/repair/DESIGN.md) uses these calls in this order:
+ *   1. store_replica_close() makes each replica reject writes up to the watermark, which is then *closed*, and returns its digest.
+ *   2. If the digests differ, store_replica_buckets() and store_entries.h find the versions that differ, and store_replica_merge()
+ *      stores those that win.
+ *   3. Once the digests are equal, store_replica_agree() records the watermark as *agreed*: all replicas were equal there. Vacuum
+ *      keeps the tombstones after it, because a peer may still lack them.
  *
  * Calls block unless noted otherwise, and may return DFS_ENOVOLUME, DFS_ELOADING, DFS_EUNAVAILABLE, DFS_EIO and DFS_ENOMEM. */
 #ifndef DFS_VOLUME_ENGINE_STORE_REPLICA_H
@@ -16,6 +24,7 @@
 struct store;
 
 /* ---- admission of writes ---- */
+/* What a replica must know of its replica set to accept or reject a write. The set's generation rises when its members change. */
 struct replica_guard {
     uint32_t generation; /* writes with an older generation, or none, are rejected; 0 = not in a managed replica set */
     bool backfilling;    /* rollbacks are rejected, because the replica cannot know what a write replaced */
@@ -28,23 +37,26 @@ int store_replica_guard(struct store *s, uint32_t volume_id, struct replica_guar
 void store_replica_close_async(struct store *s, uint32_t volume_id, uint64_t time_ns);
 
 /* ---- the digest ---- */
+/* A replica keeps the changes of its digest for the last WATERMARK_STEPS steps of time, each about a quarter of a second long. */
 #define WATERMARK_STEP_NS (1ull << 28)
 #define WATERMARK_STEPS   128u
 #define DIGEST_BUCKETS    512u
 
-/* Keys are assigned in order, so adjacent keys are close together in the file. They therefore share a bucket. */
+/* Returns the digest bucket of a key. Each run of 64 adjacent keys shares a bucket, because keys are assigned in order, so their
+ * records are close together in the file. */
 static inline uint32_t digest_bucket_of(uint64_t key)
 {
     return (uint32_t)(((key >> 6) * 0x9e3779b97f4a7c15ull) >> 55);
 }
 
-/* Records before inherited_ns are inherited from SeaweedFS, whose replicas of one upload differ slightly in append time and may
- * differ in Size. The hash of such a record therefore omits Size, and rounds the time to 18 minutes. */
+/* Rounds an append time to 18 minutes, for the hash of an *inherited* record: one from before inherited_ns, which SeaweedFS wrote.
+ * SeaweedFS's replicas of one upload differ slightly in append time and may differ in Size, so that hash omits Size too. */
 static inline uint64_t digest_coarse_time(uint64_t time_ns)
 {
     return time_ns >> 40;
 }
 
+/* The digest and the watermarks of a replica at one moment. */
 struct replica_facts {
     bool summed;           /* the digest is known; if not, call store_replica_compute_digest() */
     uint64_t digest;       /* covers all published versions */
@@ -57,7 +69,7 @@ struct replica_facts {
     uint64_t opened_ns;    /* before this time, the files may have been replaced */
     uint64_t inherited_ns; /* earlier records are inherited; digests are comparable only if this is equal */
 };
-/* Any thread; does not block. */
+/* Copies the replica's current facts to *out. Any thread; does not block. */
 int store_replica_facts(struct store *s, uint32_t volume_id, struct replica_facts *out);
 
 /* Raises the closed watermark, waits for the writes that the writer has accepted, and returns the digest as of the watermark
@@ -70,9 +82,10 @@ int store_replica_buckets(struct store *s, uint32_t volume_id, uint64_t out[DIGE
 /* Records an agreed watermark. It becomes durable with the next checkpoint, and before vacuum drops a tombstone because of it.
  * DFS_ESTALE: the guard has a different generation. */
 [[nodiscard]] int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns);
-/* Raises forgot_ns durably. A backfilled replica lacks the tombstones that its source had already dropped. */
+/* Raises replica_facts.forgot_ns durably. A backfilled replica needs this, because it lacks the tombstones that its source had
+ * already dropped. */
 int store_replica_forget(struct store *s, uint32_t volume_id, uint64_t time_ns);
-/* Raises inherited_ns, after which the digest is unknown. */
+/* Raises replica_facts.inherited_ns. That changes the hash of records, so the digest is unknown afterwards. */
 [[nodiscard]] int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns);
 /* Recomputes the digest from the files while writes continue, and stores the result. pace() receives the number of bytes read,
  * may sleep, and cancels by returning an error. *differed is set if the previous digest was different. DFS_ESTALE: a damaged
@@ -82,6 +95,7 @@ int store_replica_compute_digest(struct store *s, uint32_t volume_id, int (*pace
                                  bool *differed);
 
 /* ---- versions from a peer replica ---- */
+/* A record or a tombstone that was fetched from a peer replica. */
 struct replica_version {
     uint64_t key;
     struct bytes record; /* raw bytes from the peer's .dat; empty for a tombstone */
@@ -89,6 +103,7 @@ struct replica_version {
     bool as_it_is;       /* store it despite a wrong checksum, because no replica is intact */
     int rc;              /* out: 0 = stored; DFS_EEXIST: the local version is equal or wins; DFS_ECORRUPT */
 };
+/* The state of the replica set under which versions were fetched, and the rule by which they win. */
 struct merge_terms {
     uint32_t generation; /* this and agreed_ns: their values before the versions were fetched */
     uint64_t agreed_ns;

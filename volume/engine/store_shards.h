@@ -1,7 +1,12 @@
-/* The shards that this server stores: the files dfs.shards/ID.NN of its data directories, each a shard followed by its manifest.
+/* The engine's interface to the erasure-coding shards that this server stores.
  *
- * This is the engine's interface to them.  It knows nothing of the log or of other servers; volume/holder/ decides what is
- * written and retired.  DESIGN.md has the states of a file and what a crash leaves.  Calls marked "blocks" are never for a loop. */
+ * A shard is a file dfs.shards/ID.NN in a data directory, where ID names the shard set and NN is the shard's index.  The shard's
+ * blocks are followed by its *manifest*, which describes the set and has a CRC for each block.  A new file has a temporary name
+ * until store_shard_commit() has read it back and verified it.  A block that is later found corrupt is remembered as *bad* until it
+ * is repaired.  A shard that is no longer needed is *retired*, which usually moves it to the trash.
+ *
+ * The engine knows nothing of the masters' log or of other servers; volume/holder/ decides what is written and retired.
+ * shards/DESIGN.md has the states of a file and what a crash leaves.  An event loop must not make the calls marked "blocks". */
 #ifndef DFS_VOLUME_ENGINE_STORE_SHARDS_H
 #define DFS_VOLUME_ENGINE_STORE_SHARDS_H
 
@@ -46,43 +51,45 @@ struct shard_file_info {
 };
 
 /* ---- listing: any thread, no I/O ---- */
-/* Finds the data directory whose vol_dir.uuid that is.  Returns false if there is none, or it is released. */
+/* Finds the data directory that has this id in its vol_dir.uuid.  Returns false if there is none, or if it is released. */
 bool store_find_directory(struct store *s, struct bytes uuid, uint32_t *dir_index);
-/* Whether the directory rejects writes for lack of space. */
+/* Returns whether the directory rejects writes for lack of space. */
 bool store_directory_is_low(struct store *s, uint32_t dir_index);
-/* Whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
+/* Returns whether every directory in use has been listed.  Until then, a shard that is not listed may still exist. */
 bool store_shards_loaded(struct store *s);
-/* Changes whenever store_shards_list() would, except for `scrub_due` and `available`.
- * Each change also triggers store_on_change(). */
+/* Returns a number that changes whenever the result of store_shards_list() does, except for `scrub_due` and `available`.  Each
+ * change also triggers store_on_change(). */
 uint64_t store_shards_version(struct store *s);
-/* The shards of one directory or of SHARD_ANY_DIR, ordered by directory, set and index.  The caller frees *out, which is NULL if
- * there are none.  Files that are still being written are not listed.  DFS_ENOMEM. */
+/* Lists the shards of one directory or of SHARD_ANY_DIR, ordered by directory, set and index.  The caller frees *out, which is NULL
+ * if there are none.  Files that are still being written are not listed.  DFS_ENOMEM. */
 int store_shards_list(struct store *s, uint32_t dir_index, struct shard_file_info **out, uint32_t *count);
-/* Returns false if there is no such shard.  With SHARD_ANY_DIR it describes the best copy. */
+/* Describes one shard, or with SHARD_ANY_DIR its best copy.  Returns false if there is no such shard. */
 bool store_shard_info(struct store *s, struct shard_place place, struct shard_file_info *out);
-/* The collection that the shard's manifest names; "" if that is unreadable. */
+/* Copies the collection that the shard's manifest names to `out`, or "" if the manifest is unreadable. */
 void store_shard_collection(struct store *s, struct shard_place place, char out[COLLECTION_NAME_MAX + 1]);
 
 /* ---- reading ---- */
 /* Takes a reference to the best copy of a shard, or to the one in that directory.  A shard that was retired a short time ago is
  * still found, so that downloads can finish.  DFS_ENOTFOUND, DFS_ELOADING, DFS_ECORRUPT (it is not whole).  Any thread. */
 int store_shard_get(struct store *s, struct shard_place place, struct stored_shard **out);
-/* The same for a file that may be damaged, whose bytes the caller must verify.  It has no manifest. */
+/* Like store_shard_get(), but also returns a damaged file.  The caller must verify its bytes, and cannot use its manifest. */
 int store_shard_get_remains(struct store *s, struct shard_place place, struct stored_shard **out);
-/* Never closes a file, so a loop may call it.  NULL is allowed. */
+/* Drops a reference.  This never closes a file, so a loop may call it.  NULL is allowed. */
 void stored_shard_unref(struct stored_shard *shard);
-/* The footer of its manifest, without the table.  Valid as long as the reference. */
+/* Returns the footer of the shard's manifest, without the table of CRCs.  The result is valid as long as the reference. */
 const struct shard_manifest *stored_shard_manifest(const struct stored_shard *shard);
 
 /* Reads a range of the file.  With `verify`, the range must consist of whole blocks of the shard; they are checked against the
  * manifest.  A corrupt or unreadable block is remembered for repair.  DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (the disk hangs).
  * Blocks. */
 int stored_shard_read(struct stored_shard *shard, uint64_t offset, void *buf, size_t n, bool verify);
-/* The same from the page cache, for a loop.  DFS_EAGAIN: call stored_shard_read() on stored_shard_readers(). */
+/* Like stored_shard_read(), but only from the page cache, so a loop may call it.  After DFS_EAGAIN, call stored_shard_read() on a
+ * thread of stored_shard_readers(). */
 int stored_shard_read_cached(struct stored_shard *shard, uint64_t offset, void *buf, size_t n, bool verify);
-/* The threads that read from the file's disk; valid as long as the store. */
+/* Returns the threads that read from the file's disk.  The pool is valid as long as the store. */
 struct work_pool *stored_shard_readers(struct stored_shard *shard);
-/* The queue in which such a read takes its turn, and the counters for its cost.  Both live as long as the store. */
+/* Return the queue in which a read of the shard waits for the disk, and the counters for its cost.  Both live as long as the
+ * store. */
 struct disk_queue *stored_shard_queue(struct stored_shard *shard);
 struct tenant_load *stored_shard_tenants(struct stored_shard *shard);
 /* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
@@ -90,7 +97,8 @@ struct tenant_load *stored_shard_tenants(struct stored_shard *shard);
 int stored_shard_confirm(struct stored_shard *shard);
 
 /* ---- writing: blocks, unless noted ---- */
-/* Receives the number of bytes that are about to be read; it may sleep, and cancels the work by returning an error. */
+/* Limits the rate of a verification.  spend() receives the number of bytes that are about to be read.  It may sleep, and cancels
+ * the work by returning an error. */
 struct shard_pace {
     int (*spend)(void *arg, uint64_t bytes);
     void *arg;
@@ -133,7 +141,7 @@ void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_
 /* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults,
  * and otherwise the error of `pace` or of opening the file.  Blocks. */
 int stored_shard_scrub(struct stored_shard *shard, struct shard_pace pace);
-/* Finds the first bad block from *block on.  Any thread; does not block. */
+/* Advances *block to the first bad block at or after it.  Returns false if there is none.  Any thread; does not block. */
 bool stored_shard_next_bad(struct stored_shard *shard, uint64_t *block);
 /* Overwrites a bad block, flushes it, and reads it back.  DFS_ECORRUPT: `data` does not have the block's stored CRC.  If that CRC
  * is itself corrupt, stored_shard_confirm() takes the file out of service.  Blocks. */

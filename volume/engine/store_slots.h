@@ -1,4 +1,7 @@
-/* The slots that volumes without live files take, and the removal of such a volume. */
+/* Frees the slots of volumes whose blobs are all deleted.
+ *
+ * A data directory has a limited number of *slots*, each for one volume.  An emptied volume holds no data, but may still keep a new
+ * volume from being created.  These calls say whether it does, and remove it. */
 #ifndef DFS_VOLUME_ENGINE_STORE_SLOTS_H
 #define DFS_VOLUME_ENGINE_STORE_SLOTS_H
 
@@ -6,13 +9,13 @@
 
 struct store;
 
-/* Whether the volume has had files, and all of them are deleted.  Pure. */
+/* Returns whether the volume once had blobs, and all of them are deleted.  Pure. */
 static inline bool volume_is_emptied(const struct volume_info *v)
 {
     return v->live_count == 0 && v->shard_set == 0 && (v->file_count > 0 || v->compact_revision > 0);
 }
 
-/* Whether the removal of this volume without live files would give its directory a free slot.  Any thread. */
+/* Returns whether removing v, which has no live blobs, would give its directory a free slot.  Any thread. */
 bool store_empty_takes_slot(struct store *s, const struct volume_info *v);
 /* Checks that the volume is a user's, is intact and unmarked, has no live file, and has not been written for quiet_s.  With `apply`
  * it then stops the writes, checks again after those in flight, and removes the volume, into the trash if it has had files.

@@ -1,4 +1,8 @@
-/* What the policy for space (net/cluster/SPACE.md) asks of the engine, beside the vacuum calls of store.h.  Calls may block. */
+/* Reports the space of data directories to the server's policy for space (net/cluster/SPACE.md), and carries out what that policy
+ * decides beyond the vacuum calls of store.h.
+ *
+ * Several directories may draw on the same free bytes, and then share a *space*: a file system, a pool or a quota.  A directory's
+ * *room* is what it can still take above its reserve.  *Garbage* is the dead bytes that a vacuum would free.  Calls may block. */
 #ifndef DFS_VOLUME_ENGINE_STORE_SPACE_H
 #define DFS_VOLUME_ENGINE_STORE_SPACE_H
 
@@ -9,28 +13,30 @@
 
 struct store;
 
-/* The index of the first directory that has the same free space: that of a file system, of a pool, or of a quota.  Any thread. */
+/* Returns the index of the first directory that shares this directory's space.  Any thread. */
 uint32_t store_space_of(const struct store *s, uint32_t dir_index);
-/* The project whose quota limits the directory, or 0. */
+/* Returns the id of the file system project whose quota limits the directory, or 0. */
 uint32_t store_project_of(const struct store *s, uint32_t dir_index);
-/* What dfs stores in that space, plus what is free there, including the reserve.  0 if it is unknown.  Any thread. */
+/* Returns what dfs stores in the directory's space, plus what is free there, including the reserve; 0 if that is unknown.  Any
+ * thread. */
 uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
-/* What is preallocated in that space and still unwritten.  It counts as free.  Any thread. */
+/* Returns the bytes that are preallocated in the directory's space and still unwritten.  They count as free.  Any thread. */
 uint64_t store_unwritten_bytes(const struct store *s, uint32_t dir_index);
 
-/* With -max 0, a directory's slots follow its room, so a small volume uses none up.  All are 0 with another -max. */
+/* How many volumes a directory can still add.  With -max 0, its slots follow its room, so a small volume uses none up.  With
+ * another -max, all fields are 0. */
 struct auto_slots {
-    uint64_t renewal_bytes; /* until it has taken so much more, it has room for a whole volume, and so a free slot */
+    uint64_t renewal_bytes; /* until the directory has taken so much more, it has room for a whole volume, and so a free slot */
     uint32_t renewed;       /* the most volumes that it can add until then */
     uint32_t assured;       /* those that it can add whatever their sizes */
 };
 
-/* Any thread. */
+/* Returns those figures for one directory.  Any thread. */
 struct auto_slots store_auto_slots(struct store *s, uint32_t dir_index);
 /* Records the garbage that the directory frees when its space is needed, which counts as room for slots.  Any thread. */
 void store_note_garbage(struct store *s, uint32_t dir_index, uint64_t bytes);
 
-/* The space of a data directory.  The figures of the room lie above the directory's reserve. */
+/* The space of a data directory.  Room is counted above the directory's reserve. */
 struct dir_room {
     uint64_t capacity_bytes; /* store_capacity_bytes() */
     uint64_t free_bytes;
@@ -40,11 +46,12 @@ struct dir_room {
     bool request_keeps_undo;  /* that room must cost no deleted file its undo */
 };
 
-/* The figures may be a second old.  Any thread. */
+/* Returns the space of the directory.  The figures may be a second old.  Any thread. */
 struct dir_room store_dir_room(struct store *s, uint32_t dir_index);
 /* Asks the file system for its free space now, unless its disk is out of service.  Not on a loop. */
 void store_refresh_space(struct store *s, uint32_t dir_index);
 
+/* The leader's request that a directory make room for a new replica. */
 struct room_request {
     const char *uuid; /* of a directory */
     uint64_t room_bytes;
@@ -61,14 +68,15 @@ struct quarantine_usage {
 /* Records what the quarantined replicas of a directory take, for dir_room and the heartbeats.  Not on a loop. */
 void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantine_usage usage);
 
-/* Like store_punch_holes(), for a volume of S3 or of file systems.  Undo can restore its dead records, so they are punched only if
- * their space `is_needed`.  Otherwise the first call counts the holes that the volume has from earlier runs. */
+/* Like store_punch_holes(), for a volume of S3 or of file systems.  Undo can restore the dead records of such a volume, so they are
+ * punched only if their space `is_needed`.  Otherwise the first call counts the holes that the volume has from earlier runs. */
 [[nodiscard]] int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed);
 /* Like store_vacuum_check(), but what punching frees in a volume of S3 or of file systems is no garbage.  Any thread. */
 int store_vacuum_check_beside_holes(struct store *s, uint32_t volume_id, double *garbage_ratio);
-/* Whether a vacuum of the volume could have to copy deleted files to the trash.  Any thread. */
+/* Returns whether a vacuum of the volume might have to copy deleted blobs to the trash.  Any thread. */
 bool store_vacuum_fills_trash(struct store *s, uint32_t volume_id);
-/* Whether the volume is nearly at its size limit, in a directory that has few slots left for a successor.  Any thread. */
+/* Returns whether a vacuum would save a slot: the volume is nearly at its size limit, and its directory has few slots left for a
+ * successor.  Any thread. */
 bool store_vacuum_saves_slot(struct store *s, uint32_t volume_id);
 
 #endif

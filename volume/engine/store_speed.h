@@ -1,4 +1,4 @@
-/* How fast the disks of a store respond. */
+/* Reports how fast the disks of a store respond, as measured by the monitor of each data directory (net/sys/disk_monitor.h). */
 #ifndef DFS_VOLUME_ENGINE_STORE_SPEED_H
 #define DFS_VOLUME_ENGINE_STORE_SPEED_H
 
@@ -7,9 +7,9 @@
 
 struct store;
 
-/* For the data directory with that index.  Any thread. */
+/* Returns the speed of the disk that has the data directory with that index.  Any thread. */
 enum disk_speed store_disk_speed(struct store *s, uint32_t index);
-/* Likewise; see disk_monitor_latencies(). */
+/* Returns the latencies of that disk; see disk_monitor_latencies().  Any thread. */
 struct disk_latencies store_disk_latencies(struct store *s, uint32_t index);
 
 #endif

@@ -1,5 +1,8 @@
-/* What the server needs of the queues before the disks (disk_queue.h), and the load that each tenant puts on them.
- * Times are those of clock_mono_ms(). */
+/* The server's interface to the fair queues in front of the disks (base/disk_queue.h), and to the load that each tenant puts on
+ * them.
+ *
+ * When a disk is busy, uncached reads and uploads wait in those queues, and the tenants get equal shares of the disk.  A request's
+ * *tenant* is the one that it names, or else the collection of its volume.  Times are those of clock_mono_ms(). */
 #ifndef DFS_VOLUME_ENGINE_STORE_TENANTS_H
 #define DFS_VOLUME_ENGINE_STORE_TENANTS_H
 
@@ -7,27 +10,29 @@
 
 struct store;
 
-/* The id under which a tenant's reads queue if they cannot send interim responses: the later pieces of a response, and
- * the reads that a write needs.  They alternate with its new requests, so that neither kind can starve the other. */
+/* Returns the id under which a tenant's reads queue if they cannot send interim responses: the later pieces of a response, and the
+ * reads that a write needs.  They alternate with the tenant's new requests, so that neither kind can starve the other. */
 static inline uint64_t tenant_id_of_begun(uint64_t tenant)
 {
     return tenant + 1;
 }
 
-/* The counters of that directory, which live as long as the store.  Any thread. */
+/* Returns the directory's counters of load by tenant, which live as long as the store.  Any thread. */
 struct tenant_load *store_tenant_load(struct store *s, uint32_t dir_index);
-/* Adds to the counters of the volume's directory, if the volume is here.  tenant NULL: its collection.  Loop thread. */
+/* Adds `counts` to the counters of the volume's directory, if the volume is here.  A NULL tenant means the volume's collection.
+ * Loop thread. */
 void store_count_load(struct store *s, uint32_t volume_id, const char *tenant, const struct tenant_counts *counts, uint64_t now_ms);
 
-/* disk_queue_pass() for the reads and writes of all directories on that directory's disk.  Blocks. */
+/* Makes background work wait for its tenant's turn, and charges it `bytes`.  This calls disk_queue_pass() on the read and upload
+ * queues of all directories that share this directory's disk.  Blocks. */
 void store_wait_for_turn(struct store *s, uint32_t dir_index, const char *tenant, uint64_t bytes, uint32_t parts);
-/* Whether requests wait for their turns in that directory.  Any thread. */
+/* Returns whether requests are waiting in the queues of that directory.  Any thread. */
 bool store_has_backlog(struct store *s, uint32_t dir_index);
 
-/* Whether a write to that volume, which has waited from began_ms on, has come closer to its end since since_ms, because
- * the disk works.  Loop thread. */
+/* Returns whether a write to the volume, which has waited since began_ms, has come closer to its end since since_ms.  That tells a
+ * busy disk from one that hangs.  Loop thread. */
 bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t began_ms, uint64_t since_ms);
-/* Whether the volume is here, and in the journal directory.  Loop thread. */
+/* Returns whether this server has the volume in its journal directory.  Loop thread. */
 bool store_is_in_journal_dir(struct store *s, uint32_t volume_id);
 
 #endif

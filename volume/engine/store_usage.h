@@ -1,4 +1,5 @@
-/* The space of a data directory as du(1) and df(1) see it.  Only `dfs du` asks what each file takes; no routine work does. */
+/* Reports the space of a data directory as du(1) and df(1) see it.  A scan looks at every file, so only `dfs du` asks for one, and
+ * no routine work does. */
 #ifndef DFS_VOLUME_ENGINE_STORE_USAGE_H
 #define DFS_VOLUME_ENGINE_STORE_USAGE_H
 
@@ -10,7 +11,7 @@
 struct location_info;
 struct store;
 
-/* A data file, a shard or a file of the trash.  With volume_id 0, it is the sum of all files of another kind. */
+/* The space that one data file, shard or file of the trash takes.  With volume_id 0, it is the sum of all files of another kind. */
 struct file_usage {
     const char *kind; /* static; dfs-http(7) lists them */
     uint64_t bytes;   /* as du(1) counts them */

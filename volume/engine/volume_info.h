@@ -1,4 +1,7 @@
-/* The state and statistics of a volume, as the storage engine copies them out for the volume server. */
+/* The state and statistics of a volume, as the storage engine copies them out for the volume server.
+ *
+ * The server never sees struct volume itself. A request gets the small struct volume_facts from store_volume_facts(), and reports
+ * get struct volume_info from store_volume_info() or store_snapshot(). Both are copies, so they may be out of date at once. */
 #ifndef DFS_VOLUME_ENGINE_VOLUME_INFO_H
 #define DFS_VOLUME_ENGINE_VOLUME_INFO_H
 

@@ -1,10 +1,15 @@
-/* A command in the queue of a data directory's writer thread. struct needle_write embeds it. */
+/* A command for the writer thread of a data directory.
+ *
+ * That thread makes all changes to the directory's open volumes. Another thread that wants a change fills in a command and posts it
+ * (core/writer_inbox.h), and the writer runs it between its batches of writes (append/append_queue.h). Writes travel in the same
+ * queue, so struct needle_write embeds a command, which is why this header is public. */
 #ifndef DFS_VOLUME_ENGINE_WRITER_CMD_H
 #define DFS_VOLUME_ENGINE_WRITER_CMD_H
 
 struct volume;
 
-/* Embedded in the object that the command acts on. Initialize it to zero, and set run. */
+/* A command is embedded in the object that it acts on. Initialize it to zero, and set `run`. By default, the command waits until no
+ * write is in flight in the whole directory. */
 struct writer_cmd {
     struct writer_cmd *next;
     void (*run)(struct writer_cmd *cmd); /* writer thread; may free the struct */
