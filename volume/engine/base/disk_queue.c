@@ -1,4 +1,5 @@
-/* Puts a lock around a fair queue, starts the turns that it admits, and notes whether the disk makes progress. */
+/* Implements the queue in front of a disk (disk_queue.h).  The fair queue itself only chooses an order.  This file puts a lock
+ * around it, starts the turns that it admits after each change, and notes whether the disk makes progress. */
 #include "volume/engine/base/disk_queue.h"
 
 #include "needle/bytes.h"
@@ -7,12 +8,14 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 
-/* A client that leaves sooner has changed its mind, as a reader does that seeks, and has not run out of patience. */
+/* A client that leaves after waiting this long has run out of patience.  One that leaves sooner has changed its mind, as a reader
+ * does that seeks. */
 #define IMPATIENT_MS    500u
-/* Background work waits no longer at a disk that serves nobody, because the others may be waiting for that work. */
+/* Background work waits at most this long at a disk that serves nobody, because the other requests may be waiting for that work. */
 #define PASS_SILENCE_MS 1000u
 /* A turn that takes so many times as long as the slowest recent one probably hangs. */
 #define OVERDUE_FACTOR  4u
+/* Each turn that ends lowers slowest_ms by this fraction (1/n), so that an old peak is forgotten. */
 #define SLOWEST_DECAY   16u
 
 void disk_queue_init(struct disk_queue *q, struct fair_queue_options options)
@@ -29,8 +32,8 @@ void disk_queue_release(struct disk_queue *q)
     pthread_mutex_destroy(&q->lock);
 }
 
-/* Starts the turns that are due.  `own` is the caller's, and needs no call.  A turn without start() is one of
- * disk_queue_pass(), which takes no room in the window. */
+/* Starts the turns that are due.  `own` is the caller's turn, whose start() is not called.  A turn without start() belongs to
+ * disk_queue_pass(), and takes no room in the fair queue's window of running requests. */
 static void dispatch_locked(struct disk_queue *q, const struct disk_turn *own, uint64_t now_ms)
 {
     struct fair_ticket *t;
@@ -114,6 +117,7 @@ bool disk_queue_cancel(struct disk_queue *q, struct disk_turn *turn)
     return waits;
 }
 
+/* Queues a turn of disk_queue_pass(), and waits until it has come or the disk has served nobody for PASS_SILENCE_MS. */
 static void pass_locked(struct disk_queue *q, struct disk_turn *turn)
 {
     fair_queue_add(&q->fair, &turn->ticket);

@@ -1,4 +1,5 @@
-/* A hash table with linear probing, kept at most half full. */
+/* A hash table from keys to nonzero numbers, with linear probing. The value 0 marks a free slot, and the table is kept at most half
+ * full. Entries are never removed in place: key_table_drop() builds a new table from those that stay. */
 #include "volume/engine/base/key_table.h"
 
 #include <stdlib.h>
@@ -13,7 +14,7 @@ struct key_entry {
     uint64_t key, value;
 };
 
-/* The key's slot, or the free one where it would go. */
+/* Returns the key's slot, or the free one where the key would go. */
 static struct key_entry *slot_of(const struct key_table *t, uint64_t key)
 {
     size_t mask = t->slot_count - 1, i = rand_mix64(key ^ t->seed) & mask;

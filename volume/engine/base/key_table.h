@@ -1,4 +1,5 @@
-/* A hash table from keys to nonzero numbers. A zeroed table is empty. One thread at a time. */
+/* A hash table from 64-bit keys to nonzero numbers, such as the time of a key's last tombstone. A zeroed table is empty, and grows
+ * as needed. One thread at a time. */
 #ifndef DFS_VOLUME_ENGINE_BASE_KEY_TABLE_H
 #define DFS_VOLUME_ENGINE_BASE_KEY_TABLE_H
 
@@ -11,13 +12,14 @@ struct key_table {
     uint64_t seed; /* random, because clients choose the keys */
 };
 
-/* Returns 0 if the key is absent. */
+/* Returns the value of the key, or 0 if the key is absent. */
 uint64_t key_table_get(const struct key_table *t, uint64_t key);
-/* DFS_ENOMEM, for a new key only. */
+/* Sets the value of the key, which must not be 0. Only a new key can fail, with DFS_ENOMEM. */
 int key_table_set(struct key_table *t, uint64_t key, uint64_t value);
 /* Returns the mean of the values, rounded down; 0 if the table is empty. */
 uint64_t key_table_mean(const struct key_table *t);
-/* Drops the values up to `limit`, and more if memory runs out.  Returns the greatest that was dropped; 0 = none. */
+/* Removes the entries whose values are at most `limit`, and others too if memory runs out. Returns the greatest value that was
+ * removed, or 0 if none was. */
 uint64_t key_table_drop(struct key_table *t, uint64_t limit);
 /* Frees the memory and leaves the table empty. */
 void key_table_clear(struct key_table *t);

@@ -1,4 +1,5 @@
-/* The kinds of needle map, and the value that a map holds for a key. The structs of store.h and needle_io.h embed these types. */
+/* The kinds of needle map, and the value that a map holds for a key. A needle map finds the current record of a key in a volume
+ * (map/needle_map.h). These types have a header of their own, because the public structs of store.h and needle_io.h embed them. */
 #ifndef DFS_VOLUME_ENGINE_BASE_NEEDLE_VALUE_H
 #define DFS_VOLUME_ENGINE_BASE_NEEDLE_VALUE_H
 
@@ -15,7 +16,7 @@ struct needle_value {
     bool deleted;
 };
 
-/* A reader's claim against hole punching (base/read_section.h). Zeroed, it is not entered. */
+/* A reader's claim against hole punching (base/read_section.h). A zeroed section is not entered. */
 struct read_section {
     atomic_uint *count;
 };

@@ -1,4 +1,8 @@
-/* The state of hole punching (punch.c) in one generation of a volume. Internal to the engine. Zeroed, it is the initial state. */
+/* The state of hole punching in one generation of a volume. Internal to the engine. A zeroed struct is the initial state.
+ *
+ * Punching frees the blocks of dead records without a vacuum (vacuum/punch.c). It works in rounds, which read the new entries of
+ * the .idx, and keep those whose records are large enough for a hole. A record that has died is punched after a grace period, in
+ * which the reads end that found it live (read_section.h). */
 #ifndef DFS_VOLUME_ENGINE_BASE_PUNCH_STATE_H
 #define DFS_VOLUME_ENGINE_BASE_PUNCH_STATE_H
 
@@ -8,7 +12,8 @@
 #include "needle/idx.h"
 #include "volume/engine/base/read_section.h"
 
-/* A raw reader copies the index first and the records later, in several calls, so punching pauses for this long after each call. */
+/* How long punching pauses after each call of a raw reader, normally and when space is low. Such a reader copies the index first
+ * and the records later, in several calls. */
 #define PUNCH_PAUSE_AFTER_RAW_MS 600000u
 #define PUNCH_PAUSE_LOW_SPACE_MS 10000u
 
@@ -25,7 +30,7 @@ struct punch_state {
     /* Any thread may read these. */
     _Atomic uint64_t punched_bytes;
     _Atomic uint64_t freed_bytes; /* the part of the holes that the file system has got back */
-    atomic_bool is_counted;      /* those two include the holes from before the volume was opened */
+    atomic_bool is_counted;      /* the two counts above include the holes from before the volume was opened */
     atomic_bool has_run;         /* a round has succeeded; until then all dead bytes are garbage */
     _Atomic uint64_t left_bytes; /* the garbage that the last round could not free, and did not expect to */
 };

@@ -17,12 +17,12 @@ struct read_sections {
     atomic_uint open[2];
 };
 
-/* Zeroed, it begins a grace period. */
+/* The wait for all sections that were open at one moment. A zeroed struct begins a new grace period. */
 struct grace_period {
     unsigned drained_phases;
 };
 
-/* s must outlive the section. */
+/* Enters a section in the current phase. s must outlive the section. */
 static inline struct read_section read_section_enter(struct read_sections *s)
 {
     struct read_section section = {&s->open[atomic_load(&s->phase) % 2]};
@@ -32,7 +32,7 @@ static inline struct read_section read_section_enter(struct read_sections *s)
     return section;
 }
 
-/* Does nothing if the section is not entered. */
+/* Leaves the section. Does nothing if it is not entered. */
 static inline void read_section_leave(struct read_section *section)
 {
     if (section->count != NULL)

@@ -1,4 +1,5 @@
-/* Detects futile evictions for the trash. */
+/* Detects that evicting files from the trash frees no space, as when a snapshot holds their blocks, and then makes the evictions
+ * pause (trash_guard.h). */
 #include "volume/engine/base/trash_guard.h"
 
 #include "needle/bytes.h"
@@ -8,7 +9,7 @@
 /* One futile eviction proves nothing: writers may have used the freed space, and small files have no visible effect. */
 #define FUTILE_COUNT_MIN 2u
 #define FUTILE_BYTES_MIN (1u << 20)
-/* After that, one more eviction is tried after a pause that doubles each time. */
+/* After FUTILE_COUNT_MIN futile evictions, one more is tried after a pause that doubles each time. */
 static const struct backoff pauses = {.first_ms = 3600000, .limit_ms = 256 * 3600000};
 
 bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes)

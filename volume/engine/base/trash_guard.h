@@ -1,5 +1,8 @@
-/* Keeps the trash from being emptied needlessly: after a start with the clock ahead, or when evicting frees no space because a
- * snapshot holds the blocks. Internal to the engine. It does no I/O. */
+/* Keeps the trash, which holds deleted data for undo, from being emptied needlessly. Internal to the engine. It does no I/O.
+ *
+ * There are two such cases. After a start with the clock ahead, every file would seem to have expired, so ages are measured by the
+ * monotonic clock for a while. And if a snapshot holds the blocks, evicting files frees no space, so evictions pause after a few
+ * *futile* ones. */
 #ifndef DFS_VOLUME_ENGINE_BASE_TRASH_GUARD_H
 #define DFS_VOLUME_ENGINE_BASE_TRASH_GUARD_H
 
@@ -17,11 +20,11 @@ struct trash_guard {
     uint64_t futile_ms;    /* time of the last of them */
 };
 
-/* The caller of these holds the lock. */
+/* The caller of both functions holds the guard's lock. */
 
 /* Returns whether an eviction is worth trying, given the current free space. */
 bool trash_guard_allow_removal(struct trash_guard *b, uint64_t free_bytes);
-/* Records the eviction of a file of `bytes` bytes. */
+/* Records the eviction of a file of `bytes` bytes. The eviction was futile unless it freed more than half of them. */
 void trash_guard_note_removal(struct trash_guard *b, uint64_t bytes, uint64_t free_before, uint64_t free_after);
 
 #endif

@@ -10,30 +10,30 @@ struct append_batch;
 struct volume;
 struct writer_cmd;
 
-/* Batches of one volume under way. */
+/* The most batches that one volume can have in flight. */
 #define APPEND_FLIGHTS_MAX 4u
 
-/* What waits for one volume and what is under way to it.  Part of struct volume; zero at first; writer thread only. */
+/* The writes and commands that wait for one volume, and its batches in flight.  Initially zero; writer thread only. */
 struct volume_appends {
     struct writer_cmd *head, *tail;                   /* waiting, in order of arrival */
-    bool listed;                                      /* stands in the queue's list of volumes with something to do */
+    bool listed;                                      /* the volume is in the writer's list of those with work to do */
     bool held;                                        /* a vacuum swaps files: nothing is written until append_queue_unhold() */
-    struct volume *next;                              /* in that list, or in that of those who wait for the disk */
+    struct volume *next;                              /* in that list, or in that of the volumes that wait for the disk */
     uint64_t arrived_bytes;                           /* of bodies, since a batch last took all that waited */
-    struct append_batch *flights[APPEND_FLIGHTS_MAX]; /* under way, the oldest first */
+    struct append_batch *flights[APPEND_FLIGHTS_MAX]; /* in flight, the oldest first */
     uint32_t flight_count;
     atomic_uint direct_pauses;    /* direct_pause(); any thread */
-    uint64_t synced_pos;          /* all before it is known to be on the disk */
-    uint64_t zero_end;            /* from the end of data to here the file is zeros: zero_ahead.h; 0 or less: it is not longer */
-    uint64_t zero_step;           /* how many are written next time; 0 = none were yet */
-    uint32_t zero_pause;          /* batches that are still to go without */
-    uint64_t room_end;            /* blocks were asked for up to here, ahead of large appends: preallocate.h; 0 = none were */
-    uint64_t room_step;           /* how many bytes of them next time; 0 = as at first */
+    uint64_t synced_pos;          /* all bytes before this offset are known to be on the disk */
+    uint64_t zero_end;            /* the file has zeros from the end of the data to here, if this is beyond it: zero_ahead.h */
+    uint64_t zero_step;           /* how many zeros are written ahead next time; 0 = none were yet */
+    uint32_t zero_pause;          /* so many further batches get no zeros ahead */
+    uint64_t room_end;            /* blocks were preallocated up to here, ahead of large appends (preallocate.h); 0 = none were */
+    uint64_t room_step;           /* how many bytes are preallocated next time; 0 = the initial step */
     _Atomic uint64_t trimmed_pos; /* the end of the data at the last volume_trim() of this file; any thread */
 };
 
-/* The length of the .dat, or the file itself, has changed under the writer's feet (load, vacuum, close): nothing of it counts as
- * synced before synced_pos. */
+/* Resets what the writer knows of the .dat, after loading, vacuum or closing has changed its length or replaced it.  Only the bytes
+ * before synced_pos then count as flushed, and nothing counts as zeroed or preallocated. */
 static inline void volume_appends_moved(struct volume_appends *a, uint64_t synced_pos)
 {
     a->synced_pos = synced_pos;

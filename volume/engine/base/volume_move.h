@@ -7,6 +7,7 @@
 
 #define MOVE_UUID_BYTES 36u
 
+/* Says that the volume's files were copied from one directory to another, in that generation of its replica set. */
 struct move_mark {
     char from_uuid[MOVE_UUID_BYTES + 1], to_uuid[MOVE_UUID_BYTES + 1];
     uint32_t generation;
@@ -17,7 +18,7 @@ struct move_mark {
 /* Part of struct volume, under its lock. */
 struct volume_move {
     struct move_mark mark; /* generation 0: the volume has none */
-    bool pending, vouched; /* struct pending_move */
+    bool pending, vouched; /* the volume has a struct pending_move, and that struct's `vouched` (move/store_move.h) */
     bool obsolete;         /* no source has files any more, so the mark is removed once the move is confirmed */
 };
 
