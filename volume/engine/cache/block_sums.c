@@ -1,5 +1,8 @@
-/* Computes and compares the checksums of blocks, and caches them in a hash table that approximates
- * the order of use by second chances.  So a lookup changes no list, and takes no lock that all readers share. */
+/* Computes, compares and caches the checksums of the blocks of large records (block_sums.h).
+ *
+ * The cache is one hash table for the process, keyed by file and position.  It approximates the order of use by second chances: a
+ * lookup only sets a flag in the entry, and eviction moves a flagged entry to the back of its list instead of dropping it.  So a
+ * lookup changes no list, and takes no lock that all readers share, but only that of a *stripe* of the buckets. */
 #include "volume/engine/cache/block_sums.h"
 
 #include <pthread.h>
@@ -50,6 +53,8 @@ static struct {
 
 /* ---- computing ---- */
 
+/* Notes the CRC at the end of a block.  After one allocation has failed, no further CRC is noted, which block_sums_new()
+ * detects. */
 static void end_block(struct running_crc *c)
 {
     bool has_all_earlier = c->count + 1 == c->bytes / SUM_BLOCK_BYTES;
@@ -178,6 +183,7 @@ static struct block_sums *find_locked(const struct file_sums *f, uint64_t pos)
     return s;
 }
 
+/* Removes s from the cache, and drops the cache's reference.  NULL is allowed. */
 static void drop_locked(struct block_sums *s)
 {
     if (s == NULL)
@@ -192,6 +198,7 @@ static void drop_locked(struct block_sums *s)
     block_sums_unref(s);
 }
 
+/* Evicts entries until `bytes` more fit under the limit, or the cache is empty. */
 static void make_room_locked(size_t bytes, uint64_t limit_bytes)
 {
     unsigned chances = 0;
@@ -250,7 +257,7 @@ void file_sums_forget(const struct file_sums *f, uint64_t pos)
     pthread_mutex_unlock(&cache.lock);
 }
 
-/* The lock is taken for each record, so that a large file does not hold up the loops. */
+/* Drops all sums of a file.  The cache's lock is taken again for each record, so that a large file does not hold up the loops. */
 void file_sums_release(struct file_sums *f)
 {
     bool is_empty = false;

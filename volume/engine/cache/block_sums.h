@@ -18,7 +18,8 @@
 
 /* ---- computing ---- */
 
-/* Zeroed, it has seen no data.  One thread at a time. */
+/* A CRC in progress, which also notes its value at the end of each block.  A zeroed struct has seen no data.  One thread at a
+ * time. */
 struct running_crc {
     uint32_t crc; /* unmasked CRC-32C of all bytes so far */
     uint64_t bytes;
@@ -28,44 +29,46 @@ struct running_crc {
     uint32_t count, cap;
 };
 
-/* Without memory the CRC stays right, and only block_sums_new() fails. */
+/* Adds data to the CRC.  If memory runs out, the CRC stays right, and only block_sums_new() fails. */
 void running_crc_add(struct running_crc *c, struct bytes data);
-/* Leaves it zeroed. */
+/* Frees the memory of c, and leaves it zeroed. */
 void running_crc_release(struct running_crc *c);
 
 /* ---- verifying ---- */
 
-/* Immutable, and counted by references. */
+/* The sums of one record.  They are immutable and reference-counted. */
 struct block_sums;
 
 /* Returns the sums of the data that c has seen, or NULL if memory is exhausted. */
 struct block_sums *block_sums_new(const struct running_crc *c);
-/* The same from the CRC at the end of each block but the last, and the CRC of all data.  block_bytes is a power of two. */
+/* Builds sums from the CRC at the end of each block but the last, and the CRC of all data.  block_bytes is a power of two.  Returns
+ * NULL if memory is exhausted. */
 struct block_sums *block_sums_from(const uint32_t *ends, uint32_t block_bytes, uint64_t data_bytes, uint32_t crc);
 struct block_sums *block_sums_ref(struct block_sums *s);
-/* NULL is allowed. */
+/* Drops a reference.  NULL is allowed. */
 void block_sums_unref(struct block_sums *s);
 uint64_t block_sums_data_bytes(const struct block_sums *s);
 uint32_t block_sums_block_bytes(const struct block_sums *s);
-/* The CRC of the data before `off`, which is the start of a block or the end of the data. */
+/* Returns the CRC of the data before `off`, which must be the start of a block or the end of the data. */
 uint32_t block_sums_crc_before(const struct block_sums *s, uint64_t off);
-/* Whether these are the right bytes at `off`.  They begin and end at such offsets. */
+/* Returns whether `data` has the right bytes for the offset `off`.  It must consist of whole blocks, of which the record's last may
+ * be short. */
 bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes data);
 
 /* ---- the cache ---- */
 
-/* The cached sums of one file, by the position of their records.  Zeroed, it has none.  It must not move. */
+/* The cached sums of one file, by the position of their records.  A zeroed struct has none.  It must not move. */
 struct file_sums {
     LIST_HEAD(, block_sums) list; /* private, like the next */
     uint64_t memory_bytes;
 };
 
-/* Takes a reference of its own to s, which must not have been cached before.  Drops the least recently used sums of any file,
- * except these, until the cache is no larger than limit_bytes. */
+/* Caches s for the record at `pos`, with a reference of the cache's own.  s must not have been cached before.  The least recently
+ * used sums of any file, except s, are dropped until the cache is no larger than limit_bytes. */
 void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint64_t limit_bytes);
-/* Returns a reference, or NULL. */
+/* Returns a reference to the cached sums of the record at `pos`, or NULL. */
 struct block_sums *file_sums_get(const struct file_sums *f, uint64_t pos);
-/* For a record that has been found damaged, so that its next read verifies all of it first. */
+/* Drops the sums of a record that was found damaged, so that its next read verifies all of it first. */
 void file_sums_forget(const struct file_sums *f, uint64_t pos);
 /* Drops all sums of the file. */
 void file_sums_release(struct file_sums *f);

@@ -1,4 +1,5 @@
-/* Keeps the CPU time of filling as a debt, which time pays. */
+/* Implements the budget for filling the page cache (fill_budget.h) as a leaky bucket. The CPU time of each fill is added to a debt,
+ * which passing time pays off at a fixed rate. The budget is spent while the debt exceeds DEBT_ALLOWED_NS. */
 #include "volume/engine/cache/fill_budget.h"
 
 #include "needle/bytes.h"
@@ -7,10 +8,10 @@
 /* Filling may take these fractions (1/n) of the CPUs, and of each directory's writer. */
 #define CPU_PART        16u
 #define WRITER_PART     2u
-/* No byte is charged more, so that one stall of a virtual CPU cannot spend the budget. */
+/* No byte is charged more than this, so that one stall of a virtual CPU cannot spend the budget. */
 #define NS_PER_BYTE_MAX 4u
 #define DEBT_ALLOWED_NS (FILL_BUDGET_FIRST_BYTES * NS_PER_BYTE_MAX)
-/* Writes that have to use the cache are charged too, and must not keep the others out long after their end. */
+/* The debt has a cap. Writes that have to use the cache are charged too, and must not keep the others out long after their end. */
 #define DEBT_MAX_NS     (2 * DEBT_ALLOWED_NS)
 /* The latest write has this weight (1/n) in the average cost. */
 #define LATEST_PART     8u
@@ -20,6 +21,7 @@ void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_co
     *b = (struct fill_budget){.ns_per_ms = min_u64(millicpus * NS_PER_MS / 1000 / CPU_PART, dir_count * NS_PER_MS / WRITER_PART)};
 }
 
+/* Reduces the debt by what the time since the last call has paid. */
 static void pay(struct fill_budget *b, uint64_t now_ms)
 {
     if (now_ms <= b->debt_at_ms)

@@ -1,7 +1,10 @@
-/* Limits the CPU time that large records may spend on filling the page cache.  The cost of a new page differs tenfold between
- * machines, and one thread fills the pages for a whole data directory.
+/* Limits the CPU time that large records may spend on filling the page cache.
  *
- * A part of write_cache.h, whose lock protects it.  now_ms is monotonic, but another thread may have passed a later one. */
+ * The cost of a new page differs tenfold between machines, and one thread fills the pages for a whole data directory.  So the cost
+ * is measured, and records bypass the cache with direct I/O while the budget is spent.
+ *
+ * The budget is a part of struct write_cache (write_cache.h), whose lock protects it.  now_ms is monotonic, but another thread may
+ * have passed a later value already. */
 #ifndef DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
 #define DFS_VOLUME_ENGINE_CACHE_FILL_BUDGET_H
 
@@ -9,7 +12,8 @@
 
 /* So many bytes fit into an unused budget, whatever they cost. */
 #define FILL_BUDGET_FIRST_BYTES ((uint64_t)16 << 20)
-/* Writes that find the budget spent leave it alone for so long, because caching a small part of them would help no reader. */
+/* After a write has found the budget spent, all writes bypass the cache for this long, because caching a small part of them would
+ * help no reader. */
 #define FILL_BUDGET_PAUSE_MS    4000u
 
 /* All fields are private. */
@@ -20,10 +24,11 @@ struct fill_budget {
     uint64_t paused_until_ms;
 };
 
-/* millicpus: the thousandths of a CPU that the process may use. */
+/* Initializes an unused budget.  millicpus is the thousandths of a CPU that the process may use. */
 void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_count);
+/* Returns whether a write may go through the cache now.  If the budget is spent, this begins a pause of FILL_BUDGET_PAUSE_MS. */
 bool fill_budget_allows_write(struct fill_budget *b, uint64_t now_ms);
-/* Writing so many bytes, at least one, through the cache has taken cpu_ns. */
+/* Charges the budget for a write of `bytes`, at least one, that took cpu_ns to go through the cache. */
 void fill_budget_charge_write(struct fill_budget *b, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);
 /* Returns whether the budget has room to load so many bytes from the disk, and then charges what writing them would cost. */
 bool fill_budget_takes_read(struct fill_budget *b, uint64_t bytes, uint64_t now_ms);

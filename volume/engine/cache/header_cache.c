@@ -1,4 +1,5 @@
-/* A direct-mapped table of record headers. An entry is one word, so that a reader never sees half of it:
+/* Caches the headers of records (header_cache.h) in a direct-mapped table, with one entry for each *block* of 256 KB of the .dat.
+ * An entry is one word, so that a reader never sees half of it:
  *
  *   bits 63..32  the cookie
  *   bits 31..16  the offset of the record within its block, in units of 8 bytes, plus 1; an empty entry has 0
@@ -25,6 +26,8 @@ void header_cache_release(struct header_cache *c)
     free((void *)atomic_exchange(&c->entries, NULL));
 }
 
+/* Returns the table, which the first caller allocates, or NULL if there is no memory. Of two threads that race, one frees its
+ * table. */
 static _Atomic uint64_t *table_of(struct header_cache *c)
 {
     _Atomic uint64_t *entries = atomic_load_explicit(&c->entries, memory_order_acquire), *fresh;

@@ -16,7 +16,7 @@ struct header_cache {
     uint64_t count;
 };
 
-/* The cache covers records that begin in the first file_bytes of the .dat. */
+/* Initializes an empty cache for the records that begin in the first file_bytes of the .dat. */
 void header_cache_init(struct header_cache *c, uint64_t file_bytes);
 void header_cache_release(struct header_cache *c);
 /* Stores the cookie, body_bytes and data_bytes of the record at pos. */

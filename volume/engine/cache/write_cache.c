@@ -1,18 +1,24 @@
-/* Keeps the credit that decides whether large records go through the page cache. */
+/* Keeps the credit that decides whether large records go through the page cache (write_cache.h).
+ *
+ * Writes spend the credit of their kind, and time and reads earn it.  To notice that a record is read soon after its write, or that
+ * cold data is read twice, two small tables remember hashes of recent records.  Both are lossy, which is harmless: a wrong or
+ * missing entry changes only the way that some bytes take. */
 #include "volume/engine/cache/write_cache.h"
 
 #include "needle/bytes.h"
 #include "net/sys/cgroup.h"
 
+/* How long the kernel's figures of free memory are cached. */
 #define MEMORY_AGE_MS 1000u
 #define TIME_EARNS_PER_S ((uint64_t)16 << 20)
+/* The first read of a recently written record earns this multiple of its length. */
 #define READ_EARNS 4u
 /* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
 #define READ_BURSTS 8u
 #define REREADS_SAVED_MAX 4u /* cold reads keep the credit of so many second reads */
 /* Writes without credit leave this fraction (1/n) of the available memory free. */
 #define RESERVE_PART 4u
-/* Data that was read past the cache so often is loaded even beyond the budget. */
+/* Data that has bypassed the cache in so many reads is loaded by the next one, even beyond the budget. */
 #define BYPASSES_MAX 3u
 
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count)
@@ -29,12 +35,13 @@ void write_cache_release(struct write_cache *c)
     pthread_mutex_destroy(&c->lock);
 }
 
+/* Adds `bytes` of credit, but not beyond up_to.  Credit that is above that already is kept. */
 static void earn_locked(struct write_cache_account *a, uint64_t bytes, uint64_t up_to)
 {
     a->credit_bytes = max_u64(a->credit_bytes, min_u64(a->credit_bytes + bytes, up_to));
 }
 
-/* Returns whether the credit was enough. */
+/* Spends `bytes` of credit, or all that there is.  Returns whether the credit was enough, which a full burst always is. */
 static bool spend_locked(struct write_cache_account *a, uint64_t bytes)
 {
     bool has_credit = a->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
@@ -70,7 +77,8 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_k
     earn_locked(a, READ_EARNS * atomic_exchange(&a->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
     bool takes = spend_locked(a, bytes) || (kind == CACHE_BLOB && fits_unused_memory_locked(c, bytes));
 
-    /* Nothing tells whether blobs will be read, and on such a disk each read that misses the cache would cost a seek. */
+    /* Blobs on a disk that seeks are exempt from the budget.  Nothing tells whether they will be read, and each read that misses
+     * the cache would cost a seek. */
     takes = takes && ((kind == CACHE_BLOB && seeks) || fill_budget_allows_write(&c->budget, now_ms));
     if (takes) /* until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
@@ -88,7 +96,8 @@ void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, 
 
 /* ---- tracking reads of recent records ---- */
 
-/* The lower half of a slot has the kind above so many bits of the tick.  Ticks wrap, so only their differences are used. */
+/* A slot has a tag in its upper half.  Its lower half has the kind above so many bits of a *tick*, which measures the record's age.
+ * Ticks wrap, so only their differences are used. */
 #define TICK_BITS 29u
 #define TICK_MASK ((1u << TICK_BITS) - 1)
 
@@ -99,7 +108,7 @@ static uint64_t hash_of(uint32_t volume_id, uint64_t key)
     return (key ^ (uint64_t)volume_id << 32) * 0x9e3779b97f4a7c15u;
 }
 
-/* The upper half of a slot; never 0. */
+/* Returns the upper half of the slot for that hash, which is never 0. */
 static uint64_t tag_of(uint64_t hash)
 {
     return hash >> 32 | 1;
@@ -122,7 +131,8 @@ static uint64_t take_slot(_Atomic uint64_t *set, uint64_t hash)
     return 0;
 }
 
-/* Replaces an earlier slot of that hash.  The others move down until one was empty, or the oldest drops out. */
+/* Puts a slot for that hash at the front of the set, and removes an earlier one.  The other slots move down until an empty one is
+ * filled, or the oldest drops out. */
 static void add_slot(_Atomic uint64_t *set, uint64_t hash, enum write_cache_kind kind, uint32_t tick)
 {
     uint64_t slot = tag_of(hash) << 32 | (uint64_t)kind << TICK_BITS | (tick & TICK_MASK);
@@ -137,7 +147,8 @@ static uint32_t age_of(uint64_t slot, uint32_t tick)
     return (tick - (uint32_t)slot) & TICK_MASK;
 }
 
-/* The tick of a written record. */
+/* Returns the tick for the table of written records: the megabytes of large records written so far.  A record's age in those says
+ * whether it would still be in memory. */
 static uint32_t written_mb(const struct write_cache *c)
 {
     return (uint32_t)(atomic_load(&c->written_bytes) >> 20);
@@ -158,7 +169,9 @@ void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, 
         atomic_fetch_add(&c->accounts[(uint32_t)seen >> TICK_BITS].asked_bytes, bytes);
 }
 
-/* The tick of a read is its time, made odd, or twice the number of times that the data has bypassed the cache. */
+/* Decides whether a cold read loads its data into the cache, and remembers the read.  The tick in its slot has two meanings.  If it
+ * is odd, it is the time at which a read began to load the data.  If it is even, it is twice the number of reads that have bypassed
+ * the cache. */
 bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms)
 {
     struct write_cache_account *a = &c->accounts[CACHE_COLD_READ];

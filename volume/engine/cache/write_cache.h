@@ -1,10 +1,15 @@
-/* Decides whether large records are written and read through the page cache: `-writeCache auto`.
+/* Decides whether large records are written and read through the page cache, or with direct I/O: `-writeCache auto`.
  *
- * A write uses it if its kind has credit or memory is unused, and if filling the cache is within its budget (fill_budget.h).  Each
- * record spends credit, whichever way it goes.  Time earns a little, so a light load stays in memory, and a record that is read
- * again earns a multiple of its length.  volume/write/DESIGN.md has the figures, and volume/read/DESIGN.md those for reads.
+ * Filling the cache costs CPU time and evicts other data, which pays only if the records are read soon.  So each kind of record has
+ * a *credit* of bytes.  Each written record spends credit, whichever way it goes.  Time earns a little, so a light load stays in
+ * memory, and a record that is read again earns a multiple of its length.  A write uses the cache if its kind has credit or memory
+ * is unused, and if filling the cache is within its budget of CPU time (fill_budget.h).
  *
- * One per store, since its directories share the memory.  Any thread; now_ms is monotonic, and nothing here waits for a disk. */
+ * A *cold read* is a long read of data that is not cached.  The first one usually bypasses the cache, and the second loads the
+ * data.  volume/write/DESIGN.md has the figures for writes, and volume/read/DESIGN.md those for reads.
+ *
+ * A store has one struct write_cache, since its directories share the memory.  Any thread; now_ms is monotonic, and nothing here
+ * waits for a disk. */
 #ifndef DFS_VOLUME_ENGINE_CACHE_WRITE_CACHE_H
 #define DFS_VOLUME_ENGINE_CACHE_WRITE_CACHE_H
 
@@ -15,13 +20,13 @@
 #include "volume/engine/cache/fill_budget.h"
 
 #define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time */
-/* The table of written records has this size, and so has that of cold reads.  With one way, two records that are read in turn
- * could keep each other out of the cache for ever. */
+/* The size of two set-associative tables: that of written records, and that of cold reads.  With only one way, two records that are
+ * read in turn could keep each other out of the cache for ever. */
 #define WRITE_CACHE_SETS 4096u
 #define WRITE_CACHE_WAYS 4u
-/* A second read earns this multiple of its length. */
+/* The second cold read of some data earns this multiple of its length, as credit for first reads. */
 #define WRITE_CACHE_REREAD_EARNS 8u
-/* For so long that credit lasts, and data counts as being loaded into the cache. */
+/* How long the credit of cold reads lasts, and how long data counts as still being loaded into the cache. */
 #define WRITE_CACHE_RECENT_MS 2000u
 
 /* Each kind of record has its own credit, because reads of one say nothing about the others. */
@@ -36,7 +41,7 @@ enum write_cache_kind {
 
 /* All fields are private. */
 struct write_cache {
-    pthread_mutex_t lock; /* taken alone, and never on a loop */
+    pthread_mutex_t lock; /* never held together with another lock, and never taken on a loop */
     const char *root;
     struct memory_room memory;
     uint64_t memory_until_ms;
@@ -52,18 +57,19 @@ struct write_cache {
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
-/* c must be zeroed. root is borrowed, and is passed to memory_room() and cgroup_usable_millicpus(). */
+/* Initializes c, which must be zeroed.  root is borrowed, and is passed to memory_room() and cgroup_usable_millicpus(). */
 void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count);
 void write_cache_release(struct write_cache *c);
 
-/* Returns whether `bytes` of large records should go through the cache. On a disk that `seeks`, blobs need no budget. */
+/* Returns whether `bytes` of large records should be written through the cache, and spends their credit either way.  On a disk that
+ * `seeks`, blobs need no budget. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms);
-/* The same for a long read of data that is not cached.  The second read of the data does, and those that follow while it is being
- * loaded.  Data that is absent again later counts as new.  `hash` is that of the data's place. */
+/* Returns whether a cold read should go through the cache.  The second read of the data does, and so do those that follow while the
+ * data is being loaded.  Data that is absent again later counts as new.  `hash` identifies the data's volume and offset. */
 bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms);
 /* Reports the CPU time that writing `bytes` of large records through the cache has taken. */
 void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);
-/* Reports that a large record was stored, by either path. */
+/* Reports that a large record was stored, through the cache or not, so that a read of it can earn credit. */
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_kind kind);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */
 void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, uint64_t bytes);
