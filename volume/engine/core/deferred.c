@@ -1,4 +1,8 @@
-/* Maps the hole of an in-place vacuum to the old .dat, stores that map, and reads through it. */
+/* Maps the hole of an in-place vacuum to the old .dat, stores that map in B.cpm, and reads through it.
+ *
+ * An in-place vacuum swaps in a new .dat that has a hole where the live records belong, and copies them afterwards (deferred.h).
+ * The map is a sorted array of *extents*, each a run of records that are adjacent in both files. B.cpm has a header and then that
+ * array. */
 #include "volume/engine/core/deferred.h"
 
 #include <stdlib.h>
@@ -11,9 +15,10 @@
 #include "net/sys/disk.h"
 
 #define MAGIC            "DFSVMAP1"
-/* The extents that are written or read with one call. */
+/* The number of extents that are written with one call. */
 #define BATCH_EXTENTS    4096u
-/* A direct append rewrites the block in which the file ends, so the last bytes of the map are never copied after the swap. */
+/* So many bytes at the end of the mapped range are copied before the swap, because a direct append rewrites the block in which the
+ * file ends. */
 #define UNDEFERRED_BYTES ((uint64_t)64 << 10)
 
 /* The offsets of the fields in the header of B.cpm. */
@@ -57,6 +62,7 @@ int deferred_add(struct deferred *d, uint64_t new_pos, uint64_t old_pos, uint64_
     return 0;
 }
 
+/* Returns the position in the new file at which extent i ends. */
 static uint64_t end_of(const struct deferred *d, uint64_t i)
 {
     return i + 1 < d->count ? d->extents[i + 1].new_pos : d->new_end;
@@ -120,7 +126,7 @@ int deferred_save(const struct deferred *d, const struct superblock *sb, int fd)
     return rc == 0 ? disk_write(fd, head, sizeof head, 0) : rc;
 }
 
-/* Sets old_end, if the extents ascend in both files and begin after the superblock and the stubs. */
+/* Checks that the loaded extents ascend in both files and begin after the superblock and the stubs, and sets old_end. */
 static int check_extents(struct deferred *d, const struct superblock *sb)
 {
     if (d->extents[0].new_pos < superblock_end(sb))
@@ -213,7 +219,9 @@ int deferred_read_old(const struct deferred *d, void *buf, size_t n, uint64_t po
     return rc;
 }
 
-/* The old file is truncated only after `end` has moved, so what was read from it is valid if `end` is still beyond it. */
+/* Reads the part of the range that lies in the hole from the old file, and the rest from the new one. The copying thread truncates
+ * the old file only after it has lowered `end`. So bytes from the old file are valid if `end` is still beyond them afterwards, and
+ * otherwise the read is repeated. */
 int deferred_read(const struct deferred *d, int new_fd, void *buf, size_t n, uint64_t pos, bool cached)
 {
     if (!deferred_covers(d, pos))

@@ -44,9 +44,10 @@ struct deferred {
 
 /* Returns an empty map, or NULL if memory is exhausted. */
 struct deferred *deferred_new(void);
-/* Closes old_fd. NULL is allowed. May block. */
+/* Closes old_fd, and frees the map. NULL is allowed. May block. */
 void deferred_free(struct deferred *d);
-/* Whether a record can follow the last one in the map. */
+/* Returns whether a record at these positions can be added to the map: it must directly follow the last record in the new file, and
+ * must not precede it in the old one. */
 bool deferred_can_add(const struct deferred *d, uint64_t new_pos, uint64_t old_pos);
 /* Adds a record that deferred_can_add() allows. DFS_ENOMEM. */
 int deferred_add(struct deferred *d, uint64_t new_pos, uint64_t old_pos, uint64_t bytes);
@@ -66,20 +67,21 @@ int deferred_read_superblock(int fd, struct superblock *out);
  * flush. Errors of disk_read() and disk_write(). */
 int deferred_repair_version(int dat_fd, int map_fd);
 
-/* Reads n bytes of the new file, which the extents must cover, from the old one. Errors of disk_read(), or with `cached` of
- * disk_read_cached(), in which case a loop may call it. */
+/* Reads n bytes at `pos` of the new file from their places in the old one. The extents must cover the range. Returns the errors of
+ * disk_read(), or with `cached` those of disk_read_cached(), in which case a loop may call it. */
 int deferred_read_old(const struct deferred *d, void *buf, size_t n, uint64_t pos, bool cached);
-/* Reads the new file as it will be when it is complete. d may be NULL. The same errors. Any thread, also while records are being
- * copied. */
+/* Reads the new file as it will be when it is complete, taking the bytes of the hole from the old file. d may be NULL. The errors
+ * are those of deferred_read_old(). Any thread, also while records are being copied. */
 int deferred_read(const struct deferred *d, int new_fd, void *buf, size_t n, uint64_t pos, bool cached);
 
-/* Whether the byte at pos of the new file may not be final, so that it must be read with deferred_read(). d may be NULL. Once
- * false, it stays false. Any thread. */
+/* Returns whether the byte at `pos` of the new file may not be final, so that it must be read with deferred_read(). d may be NULL.
+ * Once the result is false, it stays false. Any thread. */
 static inline bool deferred_covers(const struct deferred *d, uint64_t pos)
 {
     return d != NULL && pos < atomic_load(&d->end);
 }
 
+/* Returns whether an in-place vacuum has yet to finish. d may be NULL. */
 static inline bool deferred_is_unfinished(const struct deferred *d)
 {
     return deferred_covers(d, 0);

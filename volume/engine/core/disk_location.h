@@ -1,5 +1,22 @@
-/* One data folder: its volumes, its writer thread with the append queue, its reader pool, its pacing, its space.
- * Internal to the engine. */
+/* One data directory, which the source calls a *location*: its threads, its queues and its free space.  Internal to the engine.
+ *
+ * Directories are usually on different disks, so each has threads of its own, and a slow disk does not hold up the others:
+ *
+ *   loader        opens the volumes that were found in the directory
+ *   writer        makes all changes to open volumes (append/append_queue.h); other threads reach it through `inbox`
+ *   syncers       flush the files of written batches, several at once
+ *   readers       do the reads that an event loop cannot serve from the page cache
+ *   maintenance   closes old generations of volumes, and rebuilds maps
+ *
+ * A directory is opened, which locks it against other processes, then started, listed and loaded.  It keeps a descriptor of itself,
+ * to notice when its path leads elsewhere, as after an unmount.  A directory that is *released* from a running store keeps its
+ * struct until the store is freed, so a pointer to it stays valid (store_directories.h).
+ *
+ * Two things keep a full disk usable.  Ordinary writes stop early, and leave a *reserve* for the work that frees space
+ * (location/location_reserve.c).  The *ballast* is a file of allocated blocks, which are released when even a tombstone finds no
+ * room.  A *slot* is the permission to hold one volume.
+ *
+ * This header also declares the functions that higher layers define for a directory, under the names of their files. */
 #ifndef DFS_VOLUME_ENGINE_CORE_DISK_LOCATION_H
 #define DFS_VOLUME_ENGINE_CORE_DISK_LOCATION_H
 
@@ -21,8 +38,9 @@
 #include "volume/engine/store_directories.h"
 #include "volume/engine/store_health.h"
 
+/* The reader threads that a directory starts with, as far as LOCATION_READERS_ALL allows. */
 #define LOCATION_READERS 4
-/* Readers of all locations together. */
+/* The reader threads that all directories together start with. */
 #define LOCATION_READERS_ALL 32
 /* Reads of gateways, and all reads of a disk with slow reads, start more readers on demand, up to this many per location. */
 #define LOCATION_READERS_MAX 32
@@ -32,35 +50,38 @@
 
 #define LOCATION_CLUSTER_NAME "dfs.cluster"
 #define LOCATION_JOURNALS_NAME "dfs.collections"
-/* Blocks held back so that deletes and a small vacuum still go through on a full disk: 262,144 tombstones at most. */
+/* The ballast: blocks held back so that deletes and a small vacuum still succeed on a full disk.  It holds at most 262,144
+ * tombstones. */
 #define LOCATION_BALLAST_NAME "dfs.ballast"
 #define LOCATION_BALLAST_BYTES (8u << 20)
-/* The part of it that deletes leave. It holds one step of an in-place vacuum and its small files. */
+/* The part of the ballast that deletes must leave.  It holds one step of an in-place vacuum and its small files. */
 #define LOCATION_BALLAST_VACUUM_BYTES (5u << 19)
-/* How old figures of the file system may be. */
+/* How long the file system's figures of free space are cached. */
 #define LOCATION_SPACE_AGE_MS 1000u
-/* With -max 0 there are as many slots as whole volumes fit into the room.  For collections to come, most of which stay small, there
- * are always so many in all, and so many free ones while the disk has no more volumes than GiB of room.  However little is free,
- * that holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most LOCATION_SMALL_SLOTS_MAX. */
+/* With -max 0, a directory has as many slots as whole volumes fit into its free space.  Most new collections stay small, so it gets
+ * further slots for them.  It always has LOCATION_SLOTS_MIN in all, and that many free ones while it has no more volumes than GiB
+ * of room.  However little is free, that holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most
+ * LOCATION_SMALL_SLOTS_MAX. */
 #define LOCATION_SLOTS_MIN 8u
 #define LOCATION_SLOT_BYTES (1ull << 30)
 #define LOCATION_SMALL_SLOT_BYTES (16u << 20)
 #define LOCATION_SMALL_SLOTS_MAX 64u
-/* There, up to this many volumes whose files are all deleted take no slot. */
+/* With -max 0, up to this many volumes whose blobs are all deleted take no slot. */
 #define LOCATION_EMPTIED_MAX 1024u
 
 /* How much free space a write must leave: see the table in location_reserve.c. */
 enum reserve_level { RESERVE_BLOB, RESERVE_CODED, RESERVE_NONE, RESERVE_LARGE, RESERVE_COPY, RESERVE_SMALL, RESERVE_LEVELS };
 
-/* The state of location_ballast.c. */
+/* The state of a directory's ballast, which location_ballast.c manages. */
 struct ballast {
     pthread_mutex_t lock; /* guards the other fields and the file, so it is held over file calls and never taken on a loop */
-    uint64_t bytes;       /* held back; 0 = there is no reserve */
-    bool is_for_vacuum;   /* deletes have had their part */
+    uint64_t bytes;       /* allocated to the file; 0 = there is no ballast */
+    bool is_for_vacuum;   /* deletes have had their part, and only the part for vacuum remains */
     uint32_t loans;       /* location_ballast_lend() */
 };
 
-/* The state of location_space.c.  The first four are set before the directory joins the store. */
+/* The free space that a directory shares with others, as location_space.c tracks it.  The first four fields are set before the
+ * directory joins the store. */
 struct space_share {
     char pool[256];    /* mount_pool_of() */
     bool is_dataset;   /* of ZFS, whose size leaves out the other datasets of its pool */
@@ -84,7 +105,7 @@ struct disk_location {
     uint32_t disk;                  /* store_disk_of() */
     _Atomic(enum dir_state) state;
     atomic_bool awaited;
-    struct disk_location *former;   /* had this slot before; freed with the store */
+    struct disk_location *former;   /* the directory that had this slot before; freed with the store */
     struct volume **unlisted;       /* these four: store_directories.c */
     uint32_t unlisted_count;
     pthread_t closer;
@@ -93,26 +114,26 @@ struct disk_location {
     int dir_fd;                     /* O_PATH; identity: device and inode at opening */
     dev_t dev;
     ino_t ino;
-    int lock_fd;                    /* one process per folder */
+    int lock_fd;                    /* holds the lock that keeps other processes out */
     bool read_only;                 /* nothing can be written here; as found at opening */
     bool is_in_memory;              /* on tmpfs or ramfs */
-    uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
+    uint32_t max_volumes;           /* the option -max; disk_location_max_volumes() has the effective number */
     bool max_volumes_auto;
     atomic_uint volume_count;
-    atomic_uint coded_count;        /* of those, as of the last maintenance; they take no slot */
+    atomic_uint coded_count;        /* the coded volumes among them, as of the last maintenance; they take no slot */
     atomic_uint emptied_count;      /* likewise, those of volume_is_emptied() */
     atomic_uint moves;              /* running moves from or to this directory: store_move.h */
     atomic_uint switches;           /* moves to it that can no longer be cancelled, and whose volume is not in the table yet */
     atomic_bool low_space, offline;
     atomic_bool draining;           /* store_set_draining() */
     atomic_bool has_abandoned;      /* store_quarantine() has given up a volume here that it could not rename */
-    _Atomic uint64_t full_below_bytes; /* free space at which a write has found no room, and a little more; 0 = none did */
+    _Atomic uint64_t full_below_bytes; /* the free space at which a write found no room, and a little more; 0 = none did */
     struct disk_monitor *monitor;
-    atomic_bool monitored;          /* its threads run: only in a server */
+    atomic_bool monitored;          /* the monitor's threads run, which they do only in a server */
     pthread_cond_t call_done;       /* these three: location_guard.c, under lock */
     uint32_t calls, abandoned_calls, abandoned_ordered_calls;
     atomic_bool maintaining;        /* a round of store_maintain() is under way here */
-    uint32_t checkpoint_next;       /* and the one that is the first to get a checkpoint */
+    uint32_t checkpoint_next;       /* the volume at which the next round begins to write checkpoints */
     atomic_bool writing_cluster;
     atomic_bool journal_names_saved;  /* location_journals.c */
     pthread_mutex_t names_lock;       /* held while those names are saved; guards the next two */
@@ -122,9 +143,9 @@ struct disk_location {
 
     struct work_pool *readers;      /* cold reads, staging files, gzip */
     struct work_pool *syncers;      /* fdatasync of a batch's files side by side */
-    struct work_pool *maintenance;  /* closes generations, builds maps anew: one thread */
+    struct work_pool *maintenance;  /* one thread that closes generations and rebuilds maps */
     struct append_queue *appends;   /* the writer thread */
-    struct writer_inbox *inbox;     /* and the way to it */
+    struct writer_inbox *inbox;     /* the commands that are posted to the writer */
     struct writeback *writeback;
     struct disk_queue read_queue, upload_queues[WRITEBACK_LANES];
     struct tenant_load *tenants;
@@ -132,8 +153,8 @@ struct disk_location {
     struct journal_serial *serial;  /* journal_serial.h; NULL in a data directory */
     pthread_t loader;
     bool loader_started;
-    pthread_mutex_t lock;           /* space and its age */
-    struct disk_space space;        /* as last asked for */
+    pthread_mutex_t lock;           /* guards `space`, its age, and the fields marked "under lock" */
+    struct disk_space space;        /* the file system's last figures */
     uint64_t space_at_ms;           /* 0 = never */
     struct space_share share;
     struct ballast ballast;
@@ -143,14 +164,14 @@ struct disk_location {
     atomic_bool request_keeps_undo;
     _Atomic uint64_t delete_rejected_ms; /* when a delete last found no space; 0 = never */
     _Atomic uint64_t grown_bytes;   /* appended outside of what was preallocated, since the last check */
-    atomic_bool no_room_told;       /* "no room to preallocate" is said once */
-    uint32_t identity_cursor;       /* next volume whose file is looked at */
+    atomic_bool no_room_told;       /* "no room to preallocate" was logged, which happens only once */
+    uint32_t identity_cursor;       /* the next volume whose file the periodic check examines */
     _Atomic uint64_t loaded, to_load;
     atomic_bool has_load_requests;  /* a volume has become is_requested since the loader last looked */
     _Atomic uint64_t upload_wait_ns; /* in upload_queues, summed since start */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     _Atomic uint64_t zeroed_bytes;  /* written ahead of the data, since start */
-    _Atomic uint64_t lone_flushes;  /* slow ones that the writer did not hand over, since start */
+    _Atomic uint64_t lone_flushes;  /* slow flushes that the writer made itself, since start */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions; /* store_bad_read_count() */
     atomic_bool has_trash;       /* these five: location/trash_dir.h */
@@ -160,37 +181,41 @@ struct disk_location {
     pthread_mutex_t arrival_lock;   /* keeps a second arrival of a volume from starting between the renames of the first */
     pthread_mutex_t deferred_lock;  /* held for each step of vacuum/deferred_copy.c; taken before all other locks */
     atomic_bool has_deferred;       /* an in-place vacuum waits for store_vacuum_resume() */
-    pthread_mutex_t vif_lock;       /* who changes a .vif here, and the mark that stands in it */
+    pthread_mutex_t vif_lock;       /* held while a .vif in this directory, or the read-only mark in one, is changed */
 };
 
 /* ---- disk_location.c ---- */
-/* Slots left for new volumes; 0 when low, offline or draining, or when its disk is not healthy. */
+/* Returns the slots that are left for new volumes; 0 if the directory is low on space, offline or draining, or if its disk is not
+ * healthy. */
 uint32_t disk_location_free_slots(struct disk_location *loc);
+/* Returns the number of slots, which follows from -max or the free space, and from the limit on open files. */
 uint32_t disk_location_max_volumes(struct disk_location *loc);
-/* Whether one emptied volume fewer would be one free slot more. */
+/* Returns whether emptied volumes take slots here, so that removing one would free a slot. */
 bool disk_location_counts_emptied(struct disk_location *loc);
-/* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */
+/* Returns the free and total bytes, which are at most LOCATION_SPACE_AGE_MS old.  A loop never asks the file system, so it gets the
+ * cached figures whatever their age. */
 void disk_location_space(struct disk_location *loc, struct disk_space *out);
-/* The same from the file system itself, and remembered.  Errors of disk_space().  Never on a loop. */
+/* Asks the file system for the free and total bytes, and caches them.  Returns the errors of disk_space().  Never on a loop. */
 int disk_location_ask_space(struct disk_location *loc, struct disk_space *out);
-/* The file system had no room for a write.  Asks it at once, so that the refusal tells how much there was; and whatever
- * -minFreeSpace says, a disk that has so little left counts as low until it has more.  Never on a loop. */
+/* Reports that the file system had no room for a write.  This refreshes the free space at once, so that the error can say how much
+ * there was.  Whatever -minFreeSpace says, a disk with so little left then counts as low until it has more.  Never on a loop. */
 void disk_location_found_full(struct disk_location *loc);
-/* Whether the folder still is the one that was opened: nothing is created when it is not (an unmounted disk leaves an empty
- * folder).  DFS_EUNAVAILABLE. */
+/* Checks that the path still leads to the directory that was opened, and otherwise returns DFS_EUNAVAILABLE.  Nothing may be
+ * created then, because an unmounted disk leaves an empty directory behind. */
 int disk_location_verify(struct disk_location *loc);
-/* "<folder>/<name>"; DFS_ETOOBIG.  Any thread. */
+/* Formats the path of the file `name` in the directory.  DFS_ETOOBIG.  Any thread. */
 int disk_location_path(const struct disk_location *loc, const char *name, char out[VOLUME_PATH_MAX]);
-/* 4 when the location holds volumes and all have 4-byte offsets, else as the store's options say. */
+/* Returns the width of the index offsets for a new volume: 4 if the directory has volumes and all of them have 4-byte offsets, and
+ * otherwise what the store's options say. */
 unsigned disk_location_offset_width(struct disk_location *loc);
 
-/* Whether the store has given the directory up, so that nothing at its path may be touched.  Any thread. */
+/* Returns whether the store has given the directory up, so that nothing at its path may be touched.  Any thread. */
 static inline bool disk_location_is_released(const struct disk_location *loc)
 {
     return loc->state >= DIR_CLOSING;
 }
 
-/* The bit of enum volume_no_write that the state of the disk adds to all its volumes, or 0.  Any thread. */
+/* Returns the bit of enum volume_no_write that the state of the disk adds to all its volumes, or 0.  Any thread. */
 static inline unsigned disk_location_no_write(const struct disk_location *loc)
 {
     enum disk_state state = disk_monitor_state(loc->monitor);
@@ -199,17 +224,17 @@ static inline unsigned disk_location_no_write(const struct disk_location *loc)
 }
 
 /* ---- location_guard.c ---- */
-/* store_run_on_disk(). */
+/* Runs a job in the directory without letting a disk that hangs block the caller; see store_run_on_disk(). */
 bool disk_location_run(struct disk_location *loc, const struct disk_job *job, void *arg);
-/* Waits for all jobs, including those that went on without their callers. */
+/* Waits for all jobs of disk_location_run(), including those that their callers abandoned. */
 void disk_location_join_calls(struct disk_location *loc);
 
 /* ---- location_open.c ---- */
-/* Creates the folder if need be, locks it, reads or makes vol_dir.uuid, checks identity. */
+/* Opens a directory: creates it if necessary, locks it, reads or creates its id in vol_dir.uuid, and checks its identity. */
 int disk_location_open(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX]);
 /* Starts the threads of an open directory that is about to take that slot, and checks its space.  A failure is logged. */
 int disk_location_start(struct disk_location *loc, uint32_t index);
-/* Makes the entry of a directory that was released before the start, and had that id.  Touches no file.  DFS_ENOMEM. */
+/* Creates the placeholder for a directory with that id which was released before the start.  Touches no file.  DFS_ENOMEM. */
 int disk_location_new_released(struct store *store, const struct dir_spec *spec, uint32_t index, const char *uuid,
                                struct disk_location **out);
 /* Waits for the loader, and ends the writer. */
@@ -217,65 +242,73 @@ void disk_location_stop(struct disk_location *loc);
 void disk_location_free(struct disk_location *loc);
 
 /* ---- location_queues.c; any thread ---- */
-/* Makes the queues and the counters of tenants.  DFS_ENOMEM: there is nothing to release. */
+/* Creates the fair queues and the counters of tenants.  After DFS_ENOMEM there is nothing to release. */
 int location_queues_init(struct disk_location *loc);
-/* disk_queue_drain() and disk_queue_release() for all of them. */
+/* Call disk_queue_drain() and disk_queue_release() for each queue of the directory. */
 void location_queues_drain(struct disk_location *loc);
 void location_queues_release(struct disk_location *loc);
-/* The number of uploads that wait for their turns. */
+/* Returns the number of uploads that wait for their turns. */
 uint32_t location_queued_uploads(struct disk_location *loc);
-/* Identifies the volume's collection, which is the tenant of requests that name none. */
+/* Returns the tenant id of the volume's collection, which is the tenant of requests that name none. */
 uint64_t volume_tenant_id(const struct volume *v);
 
 /* ---- location_list.c ---- */
-/* Adds a VOLUME_LOADING volume to the store for each .dat found (and cleans what a crash left of vacuums: see vacuum.h). */
+/* Adds a volume in the state VOLUME_LOADING to the store for each .dat in the directory.  Also cleans up the vacuums that a crash
+ * interrupted (vacuum/vacuum.h). */
 int disk_location_list(struct disk_location *loc);
-/* Adds the volume with that id, if there is a .dat of it here.  *out with a reference; DFS_ENOTFOUND, DFS_EEXIST. */
+/* Adds the volume with that id to the store, if the directory has its .dat.  *out gets a reference.  DFS_ENOTFOUND, DFS_EEXIST. */
 int disk_location_add(struct disk_location *loc, uint32_t id, struct volume **out);
 
 /* ---- location_check.c ---- */
-/* Identity and free space; sets low_space / offline and the volumes' bits, with hysteresis.  Maintenance, every few seconds. */
+/* Checks the directory's identity and free space.  Sets `offline`, `low_space` and the matching bits of its volumes, with
+ * hysteresis.  Maintenance calls it every few seconds. */
 void disk_location_check(struct disk_location *loc);
 /* Declares the directory low on space, until a check finds at least until_bytes free. `space` is logged. Never on a loop. */
 void disk_location_set_low(struct disk_location *loc, const struct disk_space *space, uint64_t until_bytes);
 
 /* ---- location_cluster.c ---- */
-/* At opening: what dfs.cluster says. */
+/* Reads dfs.cluster into loc->cluster when the directory is opened.  After an error, which is logged, the directory counts as
+ * belonging to no cluster. */
 void location_cluster_read(struct disk_location *loc);
-/* `uuid` has the bytes of that directory's vol_dir.uuid.  If they differ in one byte from the verified copy in dfs.cluster, this
- * corrects them and returns true.  An id that was replaced on purpose differs in many.  Blocks. */
+/* Corrects a damaged directory id.  `uuid` has the bytes of the directory's vol_dir.uuid.  If they differ in one byte from the
+ * verified copy in dfs.cluster, this fixes them and returns true.  An id that was replaced on purpose differs in many bytes.
+ * Blocks. */
 bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES]);
 
 /* ---- location_reserve.c ---- */
-/* -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now. Any thread; no I/O. */
+/* Returns the directory's -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now.  Any thread; no
+ * I/O. */
 struct min_free disk_location_min_free(const struct disk_location *loc);
 /* Decides whether a record of `bytes` may be appended to a volume with that role, after unwritten_bytes that were admitted before.
  * Evicts trash if necessary. Returns 0 or DFS_ENOSPC. Writer thread. */
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
                            struct reserve_claim claim);
-/* The same for bytes that are added to a staging file. Never on a loop. */
+/* Decides likewise whether `bytes` may be added to a staging file.  Never on a loop. */
 int location_reserve_admit_staging(struct disk_location *loc, uint64_t bytes);
 
 /* ---- location_ballast.c ---- */
-/* Gives the reserve back to the file system, for tombstones on a full disk.  True: there was one, try again.  It is set up again
- * by disk_location_check() once there is room.  Writer or maintenance thread. */
+/* Gives the ballast back to the file system, for tombstones on a full disk.  Returns true if there was any, so that the write is
+ * worth repeating.  disk_location_check() allocates it again once there is room.  Writer or maintenance thread. */
 bool location_ballast_release(struct disk_location *loc);
-/* At opening: a reserve that is there already is ours, however little is free. */
+/* Takes over the ballast file of an earlier run when the directory is opened, however little space is free. */
 void location_ballast_adopt(struct disk_location *loc);
-/* Makes one of LOCATION_BALLAST_BYTES, less where less is free, none where there is one.  Maintenance, and at opening. */
+/* Allocates LOCATION_BALLAST_BYTES of ballast, or less if little is free.  Does nothing if the directory has ballast beyond the
+ * part for vacuum.  Called by maintenance, and when the directory is opened. */
 void location_ballast_setup(struct disk_location *loc, uint64_t free_bytes);
 /* Releases all but the part that is kept for vacuum, after a delete has found the disk full. Never on a loop. */
 void location_ballast_release_for_deletes(struct disk_location *loc);
-/* Releases missing_bytes or more for a vacuum, as far as there are any. Returns true if that includes the part for vacuum: deletes
- * of files are then rejected while they could take it, until location_ballast_take_back(). Never on a loop. */
+/* Releases missing_bytes or more of the ballast for a vacuum, as far as there is any.  Returns true if that includes the part for
+ * vacuum.  Until location_ballast_take_back(), deletes of blobs are then rejected while they could take that space.  Never on a
+ * loop. */
 bool location_ballast_lend(struct disk_location *loc, uint64_t missing_bytes);
-/* Ends that, and allocates the part again if there is room. Never on a loop. */
+/* Ends a loan of location_ballast_lend(), and allocates the part for vacuum again if there is room.  Never on a loop. */
 void location_ballast_take_back(struct disk_location *loc);
-/* Allocates that part again in a directory that is low on space, if it is gone and no vacuum needs the space. Maintenance. */
+/* Allocates the part for vacuum again in a directory that is low on space, if that part is gone and no vacuum needs the space.
+ * Maintenance. */
 void location_ballast_review(struct disk_location *loc);
 /* Returns DFS_ENOSPC if a tombstone could take the space that a vacuum was lent, or else 0. Writer thread. */
 int location_ballast_admit_delete(struct disk_location *loc);
-/* What location_ballast_release() would give.  Never on a loop. */
+/* Returns the bytes that location_ballast_release() would free.  Never on a loop. */
 uint64_t location_ballast_bytes(struct disk_location *loc);
 
 #endif

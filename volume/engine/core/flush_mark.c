@@ -1,4 +1,5 @@
-/* Writes, reads and removes the marker file that records a failed flush. */
+/* Writes, reads and removes B.unflushed, the marker file that records a failed flush of a volume (flush_mark.h). The file has one
+ * line of text: the length of the .dat that the last checkpoint covered, and the reason. */
 #include "volume/engine/core/flush_mark.h"
 
 #include <errno.h>
@@ -16,7 +17,8 @@
 
 #define MARK_MAX 4096u
 
-/* Each step helps even if the next one fails: the file's existence survives a process exit, and its sync a power failure. */
+/* Creates the marker, and flushes it and its directory. Each step helps even if the next one fails: the file's existence survives a
+ * process exit, and its flush a power failure. */
 static void write_mark(const struct volume *v, const char *reason)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX], text[sizeof v->reason + 32];

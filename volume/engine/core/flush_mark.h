@@ -13,10 +13,12 @@ struct volume;
 
 #define VOLUME_UNFLUSHED_SUFFIX ".unflushed"
 
-/* Written bytes may be lost: sets VOLUME_FLUSH_FAILED and writes the marker, if the disk allows. May block; not on a loop. */
+/* Reports that written bytes of the volume may be lost: sets VOLUME_FLUSH_FAILED, and writes the marker if the disk allows. May
+ * block; not on a loop. */
 void volume_flush_failed(struct volume *v, const char *reason_fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Returns whether the marker exists. *from: the length of the .dat that a checkpoint covered before the failure. Loader thread. */
+/* Returns whether the marker exists, and sets *from to the length of the .dat that a checkpoint covered before the failure. Loader
+ * thread. */
 bool flush_mark_is_there(const struct volume *v, uint64_t *from);
 /* Removes the marker, after the whole volume has been verified to be on disk. */
 [[nodiscard]] int flush_mark_remove(const struct volume *v);

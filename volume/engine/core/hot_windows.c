@@ -1,5 +1,8 @@
-/* A set-associative table of windows.  A mapped window keeps its place while it is used, so a working set that exceeds the table
- * causes no stream of mmap() and munmap().  Loops only try the locks. */
+/* Tracks and maps the often-read windows of .dat files (hot_windows.h), in one set-associative table for the whole process.
+ *
+ * An entry first only counts the bytes that were copied from its window, and gets a mapping when they reach HOT_BYTES.  A mapped
+ * window keeps its entry while it is used, so a working set that exceeds the table causes no stream of mmap() and munmap().  Each
+ * set has a lock.  Event loops only try it, and do without the window if it is taken. */
 #include "volume/engine/core/hot_windows.h"
 
 #include <pthread.h>
@@ -13,9 +16,10 @@
 
 #define SETS          64u
 #define WAYS          4u
-/* Consecutive windows of a file are in consecutive sets, and those of the next descriptor begin this far away. */
+/* Consecutive windows of a file are in consecutive sets, and those of the file with the next descriptor begin this many sets
+ * away. */
 #define FILE_STRIDE   39u
-/* A range that begins in a window may end after it. */
+/* A mapping is longer than its window, because a range that begins in the window may end after it. */
 #define MAPPING_BYTES (HOT_WINDOW_BYTES + HOT_RANGE_BYTES_MAX)
 #define HOT_BYTES     (2 * HOT_WINDOW_BYTES)
 #define LINE_BYTES    64
@@ -54,7 +58,8 @@ static struct window *find_locked(struct window_set *s, const struct volume_gen 
     return NULL;
 }
 
-/* Replaces the unmapped window from which the least was copied.  Returns NULL if all are mapped. */
+/* Gives the window at `pos` an entry, in place of the unmapped window from which the least was copied.  Returns NULL if all windows
+ * of the set are mapped. */
 static struct window *add_locked(struct window_set *s, const struct volume_gen *g, uint64_t pos)
 {
     struct window *coldest = NULL;
@@ -67,6 +72,7 @@ static struct window *add_locked(struct window_set *s, const struct volume_gen *
     return coldest;
 }
 
+/* Maps the window, unless that fails or would exceed limit_bytes.  The count of copied bytes starts over in either case. */
 static void map_locked(struct window *w, uint64_t limit_bytes)
 {
     uint64_t others_bytes = atomic_fetch_add(&covered_bytes, HOT_WINDOW_BYTES);

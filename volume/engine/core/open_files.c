@@ -1,4 +1,7 @@
-/* Derives from RLIMIT_NOFILE which volumes keep their files open, and how many can have a leveldb. */
+/* Derives from RLIMIT_NOFILE which volumes keep their files open, and how many can have a leveldb map (open_files.h).
+ *
+ * Nothing here counts the open descriptors.  The kernel always returns the lowest free one, so the number of a new descriptor shows
+ * how many are in use. */
 #include "volume/engine/core/open_files.h"
 
 #include <fcntl.h>
@@ -10,21 +13,22 @@
 #include "net/sys/process.h"
 #include "volume/engine/core/store_internal.h"
 
-/* The .dat and the .idx. */
+/* The files that a volume keeps open: its .dat and its .idx. */
 #define FILES_PER_VOLUME  2u
-/* Its lock, log, manifest and info log. */
+/* The files that a leveldb keeps open: its lock, log, manifest and info log. */
 #define FILES_PER_LEVELDB 4u
 /* New volumes leave this many descriptors for connections, direct writes, the tables of leveldb and background work. */
 #define CLIENT_FILES_MIN  128u
-/* A server whose volumes leave less than this part of a high limit is at risk too. */
+/* A server is also at risk if its volumes leave less than this fraction (1/n) of a high limit. */
 #define CLIENT_DIVISOR    16u
 /* A start leaves this many descriptors, so that the server can report the problem and serve its other volumes. */
 #define SPARE_FILES       32u
-/* The file cache gets this part of the limit.  Volumes do not use it while they need less than that. */
+/* The file cache gets this fraction (1/n) of the limit.  Volumes do not use the cache while they need fewer descriptors than
+ * that. */
 #define CACHE_DIVISOR     8u
 #define ADVISED_LIMIT     1048576u
 
-/* A limit that is lowered later does not close the files that are open, so the highest one counts. */
+/* Returns the highest RLIMIT_NOFILE seen so far, because lowering the limit does not close the files that are open. */
 static uint64_t highest_limit(void)
 {
     static _Atomic uint64_t highest;
@@ -33,7 +37,8 @@ static uint64_t highest_limit(void)
     return atomic_load(&highest);
 }
 
-/* It keeps its own files open, so the file cache would not lift the limit on volumes. */
+/* Returns whether the maps are in leveldb.  Leveldb keeps its own files open, so the file cache would not lift the limit on
+ * volumes. */
 static bool uses_leveldb(const struct store *s)
 {
     return s->shared.options.index_kind != NEEDLE_MAP_MEMORY;
@@ -62,13 +67,14 @@ struct open_files open_files_of(struct store *s)
     return f;
 }
 
-/* The kernel returns the lowest free descriptor, so one in the upper half shows that the lower half is taken. */
+/* Returns whether a new descriptor is in the upper half of the limit.  The kernel returns the lowest free descriptor, so that shows
+ * that the lower half is taken. */
 static bool is_in_upper_half(int fd)
 {
     return fd >= 0 && (uint64_t)fd >= highest_limit() / 2;
 }
 
-/* A file that the cache rejects keeps its descriptor. */
+/* Replaces *fd by a handle of the file cache.  Returns false if the cache rejects the file, which then keeps its descriptor. */
 static bool add_to_cache(const char *path, int *fd)
 {
     file_cache_set_capacity((uint32_t)(highest_limit() / CACHE_DIVISOR));
@@ -111,7 +117,8 @@ bool open_files_are_cached(struct store *s, uint32_t volume_id)
     return is_cached;
 }
 
-/* The kernel returns the lowest free descriptor, which shows how many are left without a walk over all. */
+/* Returns whether enough descriptors are left to open another volume.  The kernel returns the lowest free descriptor, so opening
+ * two shows how many are left without a walk over all. */
 bool open_files_admit_volume(struct store *s, const char *dir)
 {
     struct open_files f = open_files_of(s);

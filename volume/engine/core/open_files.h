@@ -1,4 +1,8 @@
-/* Shares the process's limit on open files between its volumes and its clients.  Any thread. */
+/* Shares the process's limit on open files between its volumes and its clients.  Any thread.
+ *
+ * A volume normally keeps its .dat and .idx open.  When descriptors are short, further volumes get *handles* of the file cache
+ * instead (net/sys/file_cache.h), which closes and reopens their files as needed.  A leveldb map keeps files open that the cache
+ * cannot close, so with that index the limit on open files also limits the number of volumes. */
 #ifndef DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 #define DFS_VOLUME_ENGINE_CORE_OPEN_FILES_H
 
@@ -16,18 +20,19 @@ struct open_files {
     uint64_t advised;     /* a limit that leaves room for growth */
 };
 
-/* Does not block. */
+/* Returns how the store's volumes stand against the limit.  Does not block. */
 struct open_files open_files_of(struct store *s);
 /* If descriptors are short, hands the .dat of a generation that is about to be published, and its volume's .idx, to the file
  * cache (net/sys/file_cache.h).  Loader or writer thread. */
 void open_files_cache_if_short(struct volume_gen *g);
-/* Whether that has happened to the volume's present files.  Does not block. */
+/* Returns whether the volume's present files are handles of the file cache.  Does not block. */
 bool open_files_are_cached(struct store *s, uint32_t volume_id);
-/* If descriptors are short, replaces that of a shard file, which no other thread uses yet, by a handle.  It may block. */
+/* If descriptors are short, replaces *fd by a handle of the file cache.  *fd is a shard file that no other thread uses yet.  May
+ * block. */
 void open_files_cache_shard_if_short(const char *path, int *fd);
-/* Whether a start may open another volume and still serve requests.  It may block. */
+/* Returns whether a starting server may open another volume and still have descriptors for requests.  May block. */
 bool open_files_admit_volume(struct store *s, const char *dir);
-/* Whether the volume is unreadable because that has said no.  Does not block. */
+/* Returns whether the volume is unreadable because open_files_admit_volume() rejected it.  Does not block. */
 bool open_files_kept_closed(struct store *s, uint32_t volume_id);
 
 #endif

@@ -1,4 +1,10 @@
-/* What the parts of the store tell each other.  Internal to the engine. */
+/* The store, which is the root of the engine's state in one volume server.  Internal to the engine: the server uses store.h.
+ *
+ * The store has the data directories, a table that finds a volume by its id, and the pools that all directories share.  Event loops
+ * read the directories and the table without a lock.  `lock` serializes the changes, and an old table or a removed volume is freed
+ * only after all loops have ended their current steps (base/epoch.h).
+ *
+ * This header also declares the functions that higher layers define for the store, under the names of their files. */
 #ifndef DFS_VOLUME_ENGINE_CORE_STORE_INTERNAL_H
 #define DFS_VOLUME_ENGINE_CORE_STORE_INTERNAL_H
 
@@ -15,12 +21,13 @@
 #include "volume/engine/store.h"
 
 #define STORE_ADMIN_THREADS 4
-/* Kept for replica writes, repair and the like: they must never wait behind uploads that wait for them. */
+/* This fraction (1/n) of the chunk pool is kept for replica writes, repair and the like.  They must never wait behind uploads that
+ * wait for them. */
 #define STORE_CHUNKS_RESERVED_DIV 4
 
 struct volume_table; /* store_table.c */
 
-/* Of one step of a vacuum, whoever has asked for it. */
+/* The metrics of one step of a vacuum (compaction or commit), whoever asked for it. */
 struct vacuum_metrics {
     struct metric_counter succeeded, failed;
     struct metric_histogram seconds;
@@ -35,9 +42,9 @@ struct store {
     _Atomic(struct volume_table *) table; /* read without a lock; changed under the lock */
 
     pthread_mutex_t lock;
-    pthread_cond_t loaded; /* a location has finished loading */
+    pthread_cond_t loaded; /* signalled when a directory has finished loading */
     uint32_t loading_locations;
-    uint32_t rebuilds; /* maps that are being built anew */
+    uint32_t rebuilds; /* maps that are being rebuilt */
     bool load_started, stopped;
     atomic_bool lacks_journal_dir; /* store_journal_dir_error() */
     char journal_dir_error[DIR_WHY_MAX];
@@ -56,21 +63,23 @@ struct store {
     const void *may_vacuum_arg;
 };
 
-/* Like disk_location_open(), after the data directories.  NULL: it is unusable, and store_journal_dir_error() says why. */
+/* Opens the journal directory like disk_location_open(), after the data directories.  Returns NULL if it is unusable, and
+ * store_journal_dir_error() then says why. */
 struct disk_location *store_open_journal_dir(struct store *s, const struct dir_spec *spec);
 
 /* ---- store_table.c: volume id to volume ---- */
 int store_table_init(struct store *s);
-void store_table_release(struct store *s); /* nobody reads any more; drops the references */
-/* Takes over the caller's reference.  DFS_EEXIST, DFS_ENOMEM, DFS_EUNAVAILABLE for a fenced or released
- * directory (the reference stays the caller's). */
+void store_table_release(struct store *s); /* drops the table's references; no reader may be left */
+/* Adds v to the table, which takes over the caller's reference.  After an error the reference stays the caller's: DFS_EEXIST,
+ * DFS_ENOMEM, or DFS_EUNAVAILABLE for a fenced or released directory. */
 int store_table_add(struct store *s, struct volume *v);
-/* Drops the table's reference once no thread can be looking.  False when another (or no) volume has the id. */
+/* Removes v from the table, and drops the table's reference once no thread can still be using it.  Returns false if another volume,
+ * or none, has v's id. */
 bool store_table_remove(struct store *s, struct volume *v);
-/* Puts `next`, whose directory has counted it already, in the place of v, with a reference of its own.  False if v is not
- * in the table. */
+/* Puts `next` in the place of v, with a new reference.  The directory of `next` must have counted it already.  Returns false if v
+ * is not in the table. */
 bool store_table_replace(struct store *s, struct volume *v, struct volume *next);
-/* All volumes, each with a reference; *out is malloc'd.  Any thread. */
+/* Lists all volumes, each with a reference.  The caller frees the list with store_volumes_free().  Any thread. */
 int store_volumes(struct store *s, struct volume ***out, uint32_t *count);
 void store_volumes_free(struct volume **list, uint32_t count);
 /* Gives every volume the role of its collection.  The caller holds the store's lock. */
@@ -79,30 +88,34 @@ void store_table_assign_roles_locked(struct store *s);
 /* ---- store_load.c ---- */
 /* Starts the loader of a directory that was added.  DFS_ENOTHREAD. */
 int store_load_directory(struct disk_location *loc);
-/* Whether store_load_wait() would wait.  Any thread. */
+/* Returns whether volumes are loading or maps are being rebuilt, so that store_load_wait() would wait.  Any thread. */
 bool store_is_opening(struct store *s);
 
 /* ---- location_journals.c ---- */
-/* Reads the names that the data directories have saved.  Call it before the volumes are loaded.  Blocks. */
+/* Reads the names of the gateways' collections, which the data directories have saved.  Call it before the volumes are loaded.
+ * Blocks. */
 void store_load_gateway_collections(struct store *s);
-/* Writes the names to that directory, unless it has them.  A failure is logged, and the next call tries again.  Maintenance. */
+/* Saves the names of the gateways' collections in the directory, unless it has them.  A failure is logged, and the next call tries
+ * again.  Maintenance. */
 void store_save_gateway_collections(struct disk_location *loc);
 
 /* ---- store_admin.c ---- */
-/* Writes down what read errors have made of the volume, so that a restart does not forget it; again with the next call, where the
- * disk does not let us now.  Maintenance, and whoever closes the volume, before it does. */
+/* Saves a read-only mark in the .vif of a volume that has VOLUME_READ_FAILED, so that a restart does not forget the read errors.
+ * If that is not possible now, the next call tries again.  Called by maintenance, and before a volume is closed. */
 void store_keep_read_failed(struct volume *v);
-/* Gives the volume's .vif a checksum and a copy of the superblock, if it lacks them.  It does nothing if that is not possible now.
+/* Gives the volume's .vif a checksum and a copy of the superblock, if it lacks them.  Does nothing if that is not possible now.
  * Blocks. */
 void store_protect_vif(struct volume *v);
-/* Closes it; the caller takes it out of the table.  DFS_ELOADING; DFS_EBUSY: somebody else closes it. */
+/* Closes the volume permanently, and keeps its files.  The caller takes it out of the table.  DFS_ELOADING; DFS_EBUSY: another
+ * thread is closing it. */
 int store_close_for_good(struct volume *v);
-/* store_delete_volume(), if may(v, arg) says so on the writer thread when nothing is under way to the volume any more; else
- * DFS_EBUSY, and it goes on as it was.  One that is not open stays.  may NULL: whatever it holds. */
+/* Deletes a volume like store_delete_volume(), but only if may(v, arg) returns true.  may() runs on the writer thread, once no
+ * write to the volume is in flight.  Otherwise the result is DFS_EBUSY, and the volume goes on as before.  A volume that is not
+ * open is kept.  With a NULL may(), the volume is deleted whatever it holds. */
 int store_delete_if(struct store *s, uint32_t volume_id, bool (*may)(struct volume *v, void *arg), void *arg);
 
 /* ---- size_limit.c ---- */
-/* Tells the writer of the location the store's size limit; it seals and unseals by it.  Any thread. */
+/* Posts the store's size limit to the directory's writer, which seals and unseals its volumes by that limit.  Any thread. */
 void store_post_size_limit(struct disk_location *loc);
 
 #endif

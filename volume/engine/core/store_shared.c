@@ -1,4 +1,7 @@
-/* Sets up the state that a store shares with its directories, and delivers change notifications to loops. */
+/* Sets up the state that a store shares with its directories, and delivers change notifications to loops.
+ *
+ * Both a nudge and a notification are a message that is embedded in its receiver. A flag says whether the message is in the loop's
+ * queue, so it is posted at most once at a time, and posting never allocates or fails. */
 #include "volume/engine/core/store_shared.h"
 
 #include <stdlib.h>
@@ -31,11 +34,13 @@ void shared_release(struct store_shared *s)
 
 /* ---- loops ---- */
 
+/* Reports to the epoch, at each step of a loop, that the loop no longer holds pointers from its earlier steps. */
 static void on_loop_step(void *arg)
 {
     epoch_quiescent(((struct store_loop *)arg)->slot);
 }
 
+/* Allows the next nudge. The message needs no other effect, because its purpose is to make the loop take a step. */
 static void on_nudge(struct loop_msg *msg)
 {
     struct store_loop *l = CONTAINER_OF(msg, struct store_loop, nudge);
@@ -78,7 +83,7 @@ void shared_nudge_loops(struct store_shared *s)
     unsigned n = atomic_load_explicit(&s->loop_count, memory_order_acquire);
 
     if (atomic_load(&s->stopping))
-        return; /* the loops have ended, or end without us */
+        return; /* the loops have ended, or will end without a nudge */
     for (unsigned i = 0; i < n; i++)
         if (!atomic_exchange_explicit(&s->loops[i]->nudged, true, memory_order_acq_rel))
             loop_post(s->loops[i]->loop, &s->loops[i]->nudge);

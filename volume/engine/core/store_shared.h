@@ -1,5 +1,8 @@
-/* State that a store shares with its directories and volumes: its options, its epoch, and change notifications for loops. It
- * does not depend on directories or volumes, so every part of the engine may use it. Internal to the engine. */
+/* The state that a store shares with its directories and volumes. Internal to the engine.
+ *
+ * The options travel down through this struct, and notifications travel up: any layer calls shared_changed(), and the server's
+ * watchers then run on their event loops. The struct also has the store's epoch (base/epoch.h), which frees the memory that loops
+ * read without a lock. It does not depend on directories or volumes, so every part of the engine may use it. */
 #ifndef DFS_VOLUME_ENGINE_CORE_STORE_SHARED_H
 #define DFS_VOLUME_ENGINE_CORE_STORE_SHARED_H
 
@@ -16,7 +19,7 @@
 #define STORE_LOOPS_MAX (EPOCH_THREADS_MAX)
 #define STORE_WATCHERS_MAX 4
 
-/* A loop that reads and writes. */
+/* An event loop that reads and writes needles, and therefore takes part in the epoch. */
 struct store_loop {
     struct loop *loop;
     struct epoch_slot *slot;
@@ -24,12 +27,13 @@ struct store_loop {
     atomic_bool nudged;
 };
 
+/* A callback that shared_watch() has registered. */
 struct store_watcher {
     struct loop_msg msg;
     struct loop *loop;
     void (*fn)(void *arg);
     void *arg;
-    atomic_bool posted;
+    atomic_bool posted; /* `msg` is in the loop's queue */
 };
 
 struct store_shared {
@@ -39,34 +43,36 @@ struct store_shared {
     _Atomic uint64_t size_limit_bytes;
     atomic_bool preallocates;
     atomic_bool stopping;
-    pthread_mutex_t preallocating; /* taken alone: see preallocate.c */
+    pthread_mutex_t preallocating; /* never held together with another lock: see preallocate.c */
     struct write_cache write_cache;
 
     /* Private. These arrays only grow, and are read without the lock. */
-    pthread_mutex_t lock; /* taken alone */
+    pthread_mutex_t lock; /* never held together with another lock */
     atomic_uint loop_count;
     struct store_loop *loops[STORE_LOOPS_MAX];
     atomic_uint watcher_count;
     struct store_watcher watchers[STORE_WATCHERS_MAX];
 };
 
-/* s must be zeroed; o is copied. Call shared_release() even after DFS_ENOMEM. */
+/* Initializes s, which must be zeroed, with a copy of *o. Call shared_release() even after DFS_ENOMEM. */
 int shared_init(struct store_shared *s, const struct store_options *o);
-/* Frees the objects still retired in the epoch, so the directories must outlive this call. All reads and writes must have ended. */
+/* Releases s. This frees the objects that are still retired in the epoch, so the directories must outlive the call. All reads and
+ * writes must have ended. */
 void shared_release(struct store_shared *s);
 
-/* Any thread. */
+/* Returns the current size limit of volumes. Any thread. */
 static inline uint64_t shared_size_limit(const struct store_shared *s)
 {
     return atomic_load_explicit(&s->size_limit_bytes, memory_order_relaxed);
 }
 
-/* Registers the loop with the epoch, on the loop's own thread.  DFS_ENOMEM; DFS_ENOSPC: too many. */
+/* Registers the loop with the epoch. Call it on the loop's own thread. DFS_ENOMEM; DFS_ENOSPC: there are too many loops. */
 int shared_attach_loop(struct store_shared *s, struct loop *loop);
-/* Makes every attached loop take a step soon.  Any thread. */
+/* Makes every attached loop take a step soon, so that an idle loop does not keep retired objects from being freed. Any thread. */
 void shared_nudge_loops(struct store_shared *s);
 
-/* fn(arg) runs on `loop` after shared_changed(), once for any number of calls.  At most STORE_WATCHERS_MAX; any thread. */
+/* Registers fn(arg) to run on `loop` after shared_changed(). Changes that come before it runs share one call. A store has at most
+ * STORE_WATCHERS_MAX watchers. Any thread. */
 void shared_watch(struct store_shared *s, struct loop *loop, void (*fn)(void *arg), void *arg);
 /* Signals that something reported in heartbeats has changed. Any thread; never blocks. */
 void shared_changed(struct store_shared *s);

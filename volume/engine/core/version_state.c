@@ -1,3 +1,4 @@
+/* Allocates and frees the memory that a generation keeps for its version table (version_state.h). */
 #include "volume/engine/core/version_state.h"
 
 #include <stdlib.h>

@@ -1,4 +1,7 @@
-/* What a generation keeps in memory for its version table (version_table.h), which alone uses the fields.  Any thread. */
+/* The memory that one generation of a volume keeps for its version table.
+ *
+ * That table is a side file which caches the cookie, checksum and time of each record.  Only files/version_table.c uses these
+ * fields.  They are defined in this lower layer because the generation allocates and frees them.  Any thread. */
 #ifndef DFS_VOLUME_ENGINE_CORE_VERSION_STATE_H
 #define DFS_VOLUME_ENGINE_CORE_VERSION_STATE_H
 
@@ -6,18 +9,19 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
+/* Whether the file has been checked against this generation's .dat, and with which result. */
 enum trust { TRUST_UNKNOWN, TRUST_GIVEN, TRUST_DENIED };
 
 struct version_table {
     _Atomic(enum trust) trust; /* only the writer changes the file, and only after it has settled this */
     pthread_mutex_t lock;      /* for the next two, which only the writer changes; never held over a file call */
-    uint8_t *pending;          /* a page, or NULL */
+    uint8_t *pending;          /* a page of entries that are not in the file yet, or NULL */
     uint32_t pending_count;
 };
 
-/* Returns the state of a table that has not been looked at, or NULL if there is no memory. */
+/* Returns the state of a table whose file has not been checked yet, or NULL if there is no memory. */
 struct version_table *version_table_new(void);
-/* Entries that are only in memory are lost. */
+/* Frees the state.  Entries that are only in memory are lost. */
 void version_table_free(struct version_table *t);
 
 #endif

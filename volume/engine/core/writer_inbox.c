@@ -1,4 +1,8 @@
-/* A lock-free stack that senders push onto. The writer takes the whole stack and reverses it. */
+/* Carries commands from any thread to the writer thread of a data directory (writer_inbox.h).
+ *
+ * The inbox is a lock-free stack. Senders push onto it, and the writer takes the whole stack at once and reverses it into the order
+ * of arrival. The mutex serves only for sleeping, so a sender takes no lock while the writer is busy. A sender that waits for its
+ * command wraps it in another one, which signals the sender after it has run. */
 #include "volume/engine/core/writer_inbox.h"
 
 #include <pthread.h>
@@ -18,7 +22,7 @@
 /* This many loops wake the writer once per step for their small writes; further loops wake it for each write. */
 #define WAKERS_MAX 64u
 
-/* A message from a loop to itself, which runs at the end of the loop's step. */
+/* A message from a loop to itself, which wakes the writer at the end of the loop's step. */
 struct waker {
     struct loop_msg msg;
     struct writer_inbox *inbox;
@@ -36,6 +40,7 @@ struct writer_inbox {
     struct waker wakers[WAKERS_MAX];
 };
 
+/* The inbox whose writer the calling thread is, or NULL. */
 static thread_local const struct writer_inbox *claimed;
 
 int writer_inbox_new(struct writer_inbox **out)
@@ -72,7 +77,8 @@ static void push(struct writer_inbox *in, struct writer_cmd *cmd)
     while (!atomic_compare_exchange_weak(&in->newest, &head, cmd));
 }
 
-/* Called after a push. Either the writer sees the command before it sleeps, or this sees that it is about to sleep. */
+/* Wakes the writer if it sleeps. Call it after a push: either the writer sees the command before it sleeps, or this function sees
+ * that the writer is about to sleep. */
 static void wake(struct writer_inbox *in)
 {
     if (!atomic_load(&in->sleeping))
@@ -97,8 +103,9 @@ static void run_waker(struct loop_msg *msg)
     wake(waker->inbox);
 }
 
-/* A loop submits the writes of all readable requests in one step. If the first one woke the writer, it would handle that write
- * alone and often preempt the loop, causing more system calls, more context switches and smaller batches. */
+/* Wakes the writer at the end of the calling loop's step, or at once if the caller is not such a loop. A loop submits the writes of
+ * all readable requests in one step. If the first one woke the writer, the writer would handle that write alone and often preempt
+ * the loop, causing more system calls, more context switches and smaller batches. */
 static void wake_after_step(struct writer_inbox *in)
 {
     struct loop *loop = loop_current();
@@ -120,6 +127,7 @@ void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd)
     wake_after_step(in);
 }
 
+/* Wraps the command of a sender that waits in writer_run(). It lives on that sender's stack. */
 struct waiting_cmd {
     struct writer_cmd cmd;
     struct writer_cmd *inner;
@@ -185,7 +193,8 @@ int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), v
     return c.rc;
 }
 
-/* A call that its sender may cancel until the writer begins it.  The writer frees one that was cancelled. */
+/* A call that its sender may cancel until the writer begins it. The sender frees a call that has run, and the writer frees one that
+ * was cancelled. */
 struct cancellable_call {
     struct writer_call call;
     pthread_mutex_t lock;
@@ -221,7 +230,7 @@ static void run_cancellable(struct writer_cmd *cmd)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Returns false if the call was cancelled. */
+/* Waits until the call has run, or cancels it if the disk hangs while it is still queued. Returns false if it was cancelled. */
 static bool wait_or_cancel(struct cancellable_call *c, const struct disk_monitor *monitor)
 {
     pthread_mutex_lock(&c->lock);
@@ -274,6 +283,8 @@ void writer_inbox_claim(const struct writer_inbox *in)
     claimed = in;
 }
 
+/* Tells the roll call whether a writer that takes no commands is excused, because it is awake and its disk is slow or
+ * unmonitored. */
 static bool waits_for_disk(struct roll_member *m)
 {
     struct writer_inbox *in = CONTAINER_OF(m, struct writer_inbox, roll);
@@ -327,7 +338,7 @@ bool writer_inbox_empty(const struct writer_inbox *in)
     return atomic_load_explicit(&in->newest, memory_order_relaxed) == NULL;
 }
 
-/* Returns 0 or DFS_ETIMEOUT. */
+/* Waits for a signal, at most until clock_mono_ns() reaches end_ns. Returns 0 or DFS_ETIMEOUT. */
 static int wait_locked(struct writer_inbox *in, uint64_t end_ns)
 {
     if (end_ns == UINT64_MAX) {

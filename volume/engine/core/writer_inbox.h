@@ -1,5 +1,15 @@
-/* The command queue of a data directory's writer thread. Senders need no other interface to the writer; append_queue.h says when
- * a command runs. Commands from one sender keep their order. Internal to the engine. */
+/* The command queue of a data directory's writer thread. Internal to the engine.
+ *
+ * Only the writer changes an open volume, so that state needs no lock. Every other thread sends it a command (writer_cmd.h) in one
+ * of three ways:
+ *
+ *   writer_post()                      returns at once; event loops use only this and writer_post_after_step()
+ *   writer_run(), volume_on_writer()   wait until the command has run
+ *   volume_try_on_writer()             waits too, but gives up if the disk hangs before the command has begun
+ *
+ * Commands from one sender keep their order, and append/append_queue.h says when each runs. Senders need no other interface to the
+ * writer, which is why layers below append/ can use it. After the writer has ended, the inbox is *closed*, and the calls that wait
+ * run their commands on the calling thread. */
 #ifndef DFS_VOLUME_ENGINE_CORE_WRITER_INBOX_H
 #define DFS_VOLUME_ENGINE_CORE_WRITER_INBOX_H
 
@@ -10,39 +20,41 @@
 struct disk_location;
 struct writer_inbox;
 
-/* DFS_ENOMEM. */
+/* Creates an empty inbox. DFS_ENOMEM. */
 int writer_inbox_new(struct writer_inbox **out);
 void writer_inbox_free(struct writer_inbox *in); /* NULL is fine */
 
 /* ---- senders ---- */
 /* Passes ownership of cmd to the writer, which may free it before the call returns. Any thread; never blocks. */
 void writer_post(struct writer_inbox *in, struct writer_cmd *cmd);
-/* The same, but a loop wakes the writer only at the end of its step. */
+/* Like writer_post(), but a loop wakes the writer only at the end of its step, so that the writes of one step can share a batch. */
 void writer_post_after_step(struct writer_inbox *in, struct writer_cmd *cmd);
-/* Runs cmd->run on the writer thread and waits for it.  Not from a loop or the writer itself.  Once the inbox is closed, it is run
- * on the calling thread. */
+/* Runs cmd->run on the writer thread, and waits for it. A loop or the writer itself must not call this. Once the inbox is closed,
+ * the command runs on the calling thread. */
 void writer_run(struct writer_inbox *in, struct writer_cmd *cmd);
-/* Runs fn(v, arg) in the same way, after the commands queued for v, and returns its result. */
+/* Runs fn(v, arg) like writer_run(), after the commands that are queued for v, and returns its result. */
 int volume_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
-/* The same for a thread that also serves other disks. DFS_EUNAVAILABLE: the disk hangs, and fn was not called. DFS_ENOMEM. */
+/* Like volume_on_writer(), for a thread that also serves other disks and so must not wait for one that hangs. DFS_EUNAVAILABLE: the
+ * disk hangs, and fn was not called. DFS_ENOMEM. */
 int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg), void *arg);
 
 /* ---- the writer ---- */
 /* Declares the calling thread to be the writer. */
 void writer_inbox_claim(const struct writer_inbox *in);
-/* Between these two, the writer counts as stopped if it takes no commands although its disk keeps up (net/sys/roll_call.h). */
+/* Begin and end the watch for a stuck writer (net/sys/roll_call.h). Between these two calls, the writer counts as stopped if it
+ * takes no commands although its disk keeps up. */
 void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *loc, const char *name);
 void writer_inbox_leave_roll_call(struct writer_inbox *in);
 /* For CHECKs: returns whether the calling thread is the writer or the writer has ended, so that it may use the writer's state. */
 bool writer_is_current(const struct writer_inbox *in);
-/* Whether the calling thread is the writer of another data directory. */
+/* Returns whether the calling thread is the writer of another data directory. */
 bool writer_is_foreign(const struct writer_inbox *in);
 /* Takes all posted commands, oldest first, linked by `next`. Returns NULL if there are none. */
 struct writer_cmd *writer_inbox_take(struct writer_inbox *in);
 bool writer_inbox_empty(const struct writer_inbox *in);
 /* Waits until the inbox is not empty, or until clock_mono_ns() reaches end_ns.  UINT64_MAX is no limit. */
 void writer_inbox_sleep(struct writer_inbox *in, uint64_t end_ns);
-/* Called by the thread that joined the writer, after the writer has ended. */
+/* Closes the inbox. The thread that joined the writer calls this after the writer has ended. */
 void writer_inbox_close(struct writer_inbox *in);
 
 #endif
