@@ -1,4 +1,5 @@
-/* Fetches records and catalog entries from the shards. */
+/* Fetches records and catalog entries of a coded volume from its shards (content.h). The shards are on several servers, so each
+ * call may wait for the network. */
 #include "volume/engine/records/content.h"
 
 #include "needle/err.h"
@@ -39,7 +40,8 @@ int content_locate_catalog(const struct volume *v, uint64_t shard_set, struct ca
     return rc == 0 && out->volume_id != v->id ? DFS_ECORRUPT : rc;
 }
 
-/* The table is a subsequence of the catalog, which leaves only as many places for a stub as the table has fewer stubs. */
+/* Finds a stub in the catalog by a binary search over a short range. The volume's table of stubs is a subsequence of the catalog,
+ * so a stub is in the catalog at its position in the table, or later by at most the number of stubs that the table lacks. */
 int content_find_stub(const struct volume_gen *g, const struct idx_row *row, uint8_t out[STUB_BYTES])
 {
     uint64_t table_count = g->table_bytes / STUB_BYTES;

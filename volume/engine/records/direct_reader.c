@@ -1,4 +1,5 @@
-/* Reads a file with O_DIRECT through a sliding window, and retries page by page after an error. */
+/* Reads a file with O_DIRECT (direct_reader.h) through a *window*: a buffer of whole pages that slides along the file. If the
+ * window cannot be read at once, it is read again page by page, so that a bad sector costs only its own page. */
 #include "volume/engine/records/direct_reader.h"
 
 #include <fcntl.h>
@@ -32,7 +33,7 @@ void direct_reader_close(struct direct_reader *p)
     p->window = NULL;
 }
 
-/* Reads whole pages into the window, starting at byte `at`. */
+/* Reads n bytes of whole pages into the window, starting at its byte `at`. Returns whether that succeeded. */
 static bool read_pages(const struct direct_reader *p, size_t at, size_t n)
 {
     uint64_t pos = p->window_pos + at;
@@ -45,6 +46,7 @@ static bool read_pages(const struct direct_reader *p, size_t at, size_t n)
     return disk_read(p->fd, p->window + at, needed, pos, NULL) == 0;
 }
 
+/* Fills the first n bytes of the window one page at a time. An unreadable page is zeroed and marked as lost. */
 static int read_page_by_page(struct direct_reader *p, size_t n)
 {
     int rc = 0;
@@ -59,7 +61,7 @@ static int read_page_by_page(struct direct_reader *p, size_t n)
     return rc;
 }
 
-/* The window doubles as long as reads are sequential. */
+/* Moves the window so that it covers n bytes at pos, and reads it. The window doubles as long as reads are sequential. */
 static int move_window(struct direct_reader *p, uint64_t pos, size_t n)
 {
     uint64_t from = pos - pos % memory_page_bytes(), bytes = pos + n - from, before = p->window_end - p->window_pos;

@@ -1,4 +1,7 @@
-/* Checks the files of an open volume for changes by other processes. */
+/* Checks the files of an open volume for changes by other processes (file_check.h).
+ *
+ * A .dat is intact if its path still leads to the inode that was opened, it is at least as long as its data, and it begins with the
+ * right version byte. Otherwise the volume goes offline, and a later review brings it back if the file has been restored. */
 #include "volume/engine/records/file_check.h"
 
 #include <inttypes.h>
@@ -25,15 +28,18 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
     return rc == 0 && version != right[0];
 }
 
+/* Takes the volume offline because its .dat was truncated or overwritten: it should have `end` bytes, and has `bytes`. Returns
+ * DFS_EUNAVAILABLE. */
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
-    atomic_store(&v->was_shortened, bytes < end && bytes >= superblock_end(&v->sb)); /* else it could not be reopened */
+    atomic_store(&v->was_shortened, bytes < end && bytes >= superblock_end(&v->sb)); /* reopening needs the superblock */
     volume_set_no_write(v, VOLUME_OFFLINE,
                         "'%s.dat' was truncated or overwritten externally: it had %" PRIu64 " bytes, now %" PRIu64, v->base, end,
                         bytes);
     return DFS_EUNAVAILABLE;
 }
 
+/* Takes the volume offline because its path no longer names the open .dat. Returns DFS_EUNAVAILABLE. */
 static int mark_replaced(struct volume *v)
 {
     atomic_store(&v->was_shortened, false);
@@ -41,7 +47,8 @@ static int mark_replaced(struct volume *v)
     return DFS_EUNAVAILABLE;
 }
 
-/* An operator may seal a volume by chmod while it is served. */
+/* Marks the volume as write-protected if the file has no write permission. An operator may do that with chmod while the volume is
+ * served. */
 static void note_mode(struct volume *v, const struct stat *st, const char *suffix)
 {
     if (!disk_mode_writable(st) && (atomic_load_explicit(&v->no_write, memory_order_relaxed) & VOLUME_PROTECTED) == 0)
@@ -80,7 +87,8 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     return mark_replaced(v);
 }
 
-/* The periodic review does not open a closed file without cause.  The file cache checks its name. */
+/* Checks the .dat for the periodic review. A file that the file cache has closed is not opened without cause, and the cache itself
+ * checks its name. */
 static int review_dat(struct volume *v, const struct volume_gen *g)
 {
     uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);
@@ -90,6 +98,7 @@ static int review_dat(struct volume *v, const struct volume_gen *g)
     return volume_file_check_open(v, g, end, (atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0);
 }
 
+/* Sets or clears VOLUME_PROTECTED according to the permissions of the .dat and the .idx. */
 static void check_modes(struct volume *v)
 {
     static const char *const suffixes[] = {".dat", ".idx"};

@@ -1,4 +1,5 @@
-/* Reads a .dat, and counts read errors. */
+/* Reads the .dat of an open volume, and counts consecutive read errors, too many of which make the volume read-only (gen_read.h).
+ * The count is one atomic word in the volume, because any thread may read. */
 #include "volume/engine/records/gen_read.h"
 
 #include <errno.h>
@@ -10,11 +11,12 @@
 
 /* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
-/* The sums may use this part of -poolMB.  By default they then cover about 50 GB of records. */
+/* The cache of block sums may use this fraction (1/n) of -poolMB. By default it then covers about 50 GB of records. */
 #define SUMS_POOL_DIVISOR 8u
 
 /* ---- consecutive errors ---- */
 
+/* Counts one read error, and sets VOLUME_READ_FAILED if that makes VOLUME_READ_ERRORS_MAX in a row. err is the errno. */
 static void count_error(struct volume *v, int err, bool cached)
 {
     unsigned before = atomic_load_explicit(&v->read_errors, memory_order_relaxed), number;
@@ -30,7 +32,8 @@ static void count_error(struct volume *v, int err, bool cached)
                             v->base, number, strerror(err));
 }
 
-/* Counts read errors of the disk (DFS_EIO) alone: a fault of the file itself, such as a short one, is reported elsewhere. */
+/* Counts rc if it is a read error of the disk (DFS_EIO), and returns it with errno unchanged. A fault of the file itself, such as
+ * being too short, is reported elsewhere. */
 static int count_result(const struct volume_gen *g, int rc, bool cached)
 {
     int err = errno;
@@ -59,7 +62,8 @@ void volume_gen_read_good(const struct volume_gen *g, bool cached)
 
 void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums)
 {
-    /* A journal's reader must learn of damage from the status, and verifies its ranges itself. */
+    /* The sums of journals are not kept. A journal's reader must learn of damage from the status of the response, so the whole
+     * record is verified first, and the reader verifies its ranges itself. */
     if (!collection_holds_journals(volume_role(g->volume)))
         file_sums_put(&g->sums, pos, sums, g->volume->shared->options.pool_bytes / SUMS_POOL_DIVISOR);
 }
@@ -97,6 +101,7 @@ int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint
     return read_dat(g, buf, n, pos, true);
 }
 
+/* Reads and decodes the header and the trailer of a record, and checks that they belong to the index entry. */
 static int read_record_ends(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
                             struct needle *n)
 {

@@ -1,9 +1,12 @@
 /* Reads the .dat of an open volume, and counts read errors. Internal to the engine.
  *
- * READ ERRORS. After VOLUME_READ_ERRORS_MAX consecutive errors, from any readers, the disk is not trusted with new data: the
- * volume is VOLUME_READ_FAILED until an operator marks it writable. A successful read resets the count, but does not end that
- * state. Cached data says nothing about the disk, so a successful cached read resets the count only if the last error was from a
- * cached read too. */
+ * A read names a *generation* of the volume (core/volume.h), because offsets are valid only in the file that they were looked up
+ * for. While an in-place vacuum has not yet copied some records, these calls take them from the old file (core/deferred.h).
+ *
+ * READ ERRORS. After VOLUME_READ_ERRORS_MAX consecutive errors, from any readers, the disk is not trusted with new data: the volume
+ * is VOLUME_READ_FAILED until an operator marks it writable. A successful read resets the count, but does not end that state.
+ * Cached data says nothing about the disk, so a successful cached read resets the count only if the last error was from a cached
+ * read too. */
 #ifndef DFS_VOLUME_ENGINE_RECORDS_GEN_READ_H
 #define DFS_VOLUME_ENGINE_RECORDS_GEN_READ_H
 
@@ -11,30 +14,31 @@
 
 #define VOLUME_READ_ERRORS_MAX 5u
 
-/* Like disk_read() of the whole range; may block. */
+/* Reads n bytes at pos, all or nothing, with the errors of disk_read(). May block. */
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
-/* Where reads are slow, asks for a long range at once, before it is read in parts.  The kernel's readahead would fetch it in
- * several steps with a seek each, and go on into other records.  May block. */
+/* Asks a disk with slow reads for a long range at once, before it is read in parts. The kernel's readahead would fetch the range in
+ * several steps with a seek each, and go on into other records. Does nothing on other disks. May block. */
 void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n);
-/* Like volume_gen_read(), but fills an unreadable page with bytes of value 1. Zeros would verify as an empty file. These bytes
- * do not, and as a time they are older than any version. */
+/* Like volume_gen_read(), but fills an unreadable page with bytes of value 1. Zeros would verify as an empty blob. These bytes do
+ * not, and as a timestamp they are older than any version. */
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
-/* Like disk_read_cached(), so a loop may call it. */
+/* Reads only from the page cache, like disk_read_cached(), so a loop may call it. DFS_EAGAIN: the read would have to wait. */
 int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
 /* Calls volume_gen_read_cached() or volume_gen_read(). */
 static inline int volume_gen_read_either(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
 {
     return cached ? volume_gen_read_cached(g, buf, n, pos) : volume_gen_read(g, buf, n, pos);
 }
-/* Reads the needle of an index entry, without its data. Its views point into `trail`. DFS_ECORRUPT if the needle is not there.
- * A stub has no name, type or pairs. */
+/* Reads the header and the metadata of the record of an index entry, without its data. The strings of *n point into `trail`.
+ * DFS_ECORRUPT if the record is not there. A stub has no name, type or pairs. */
 int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
                            struct needle *n);
 /* Caches the block sums of the large record at pos, which has no known damage. The caller keeps its reference. Any thread. */
 void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums);
 /* Counts a read error from a call made elsewhere (sendfile). err is its errno. Any thread. */
 void volume_gen_read_error(const struct volume_gen *g, int err);
-/* Reports that a needle was read completely. cached: all of it came from memory. Any thread. */
+/* Reports that a needle was read completely, which may reset the count of errors. cached: all of it came from memory. Any
+ * thread. */
 void volume_gen_read_good(const struct volume_gen *g, bool cached);
 
 #endif

@@ -1,4 +1,5 @@
-/* Splits a read at the boundaries of pages. */
+/* Salvages a range with bad sectors (salvage.h). The read is split at the boundaries of pages, so an error costs only its own
+ * page. */
 #include "volume/engine/records/salvage.h"
 
 #include <string.h>

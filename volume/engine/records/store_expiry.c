@@ -1,4 +1,8 @@
-/* Tracks when the files of a volume with a TTL expire. */
+/* Tracks when the blobs of a volume with a TTL expire (store_expiry.h).
+ *
+ * The volume has two fields for this. alive_until_s is the latest expiry that is known, and only rises. ages_unknown is the length
+ * of the first part of the .idx, whose records have not been looked at. The scan shortens that part from its end, and stops as soon
+ * as it finds a blob that is still alive. */
 #include "volume/engine/records/store_expiry.h"
 
 #include <fcntl.h>
@@ -12,7 +16,7 @@
 
 #define GRACE_MAX_MINUTES 10u
 #define MINUTE_S 60u
-/* Index entries to read between two checks of the clock. */
+/* How many index entries are read between two checks of the clock. */
 #define SCAN_ENTRIES      64u
 
 /* ---- has the volume expired? ---- */
@@ -39,7 +43,8 @@ bool volume_outlived(const struct volume_info *v, uint64_t size_limit_bytes, uin
 
 /* ---- known expiry times ---- */
 
-/* Returns when both the file's TTL and the volume's have expired; 0 if the file has no time, and lives as long as the others. */
+/* Returns the time at which both the blob's TTL and the volume's have expired. Returns 0 if the record has no time, so that it
+ * lives as long as the others. */
 static uint64_t end_of_life(uint8_t version, const struct needle *n, struct ttl of_volume)
 {
     uint64_t born_s = version == NEEDLE_V3 ? n->append_at_ns / NS_PER_S : 0, minutes = ttl_minutes(of_volume);
@@ -72,6 +77,7 @@ void expiry_moved(struct volume *v, uint64_t idx_bytes)
 
 /* ---- scanning the index ---- */
 
+/* One call's share of the scan: the files that it reads. */
 struct look {
     struct volume *v;
     struct volume_gen *gen;
@@ -80,7 +86,7 @@ struct look {
     uint8_t trail[NEEDLE_TRAILER_MAX];
 };
 
-/* False only if the record of that entry is known to be deleted or replaced. */
+/* Returns false only if the record of that index entry is known to be deleted or replaced. */
 static bool may_be_live(const struct look *l, const struct idx_row *row)
 {
     struct needle_value now;
@@ -89,8 +95,9 @@ static bool may_be_live(const struct look *l, const struct idx_row *row)
     return rc == 0 ? !now.deleted && now.offset.units8 == row->offset.units8 : rc != DFS_ENOTFOUND;
 }
 
-/* Reads up to SCAN_ENTRIES entries that end at *left. A corrupt record is ignored, because no GET can read it. An I/O error stops
- * the scan, so the volume is kept. So does a live record with a doubtful date, until a later round finds it repaired or deleted. */
+/* Scans up to SCAN_ENTRIES index entries that end at *left, raises alive_until_s by their records, and lowers *left. A corrupt
+ * record is ignored, because no GET can read it. An I/O error stops the scan, so the volume is kept. So does a live record with a
+ * doubtful date, until a later round finds it repaired or deleted. */
 static int scan_entries(struct look *l, uint64_t *left)
 {
     uint8_t raw[SCAN_ENTRIES * IDX_ROW_BYTES_MAX];
@@ -118,12 +125,14 @@ static int scan_entries(struct look *l, uint64_t *left)
     return rc;
 }
 
-/* A vacuum swaps the .idx and the generation in two steps. */
+/* Returns whether the open .idx is that of l->gen. A vacuum swaps the .idx and the generation in two steps. */
 static bool belong_together(const struct look *l)
 {
     return !atomic_load(&l->v->swapping) && volume_gen_peek(l->v) == l->gen;
 }
 
+/* Scans until all times are known, a blob is found alive, or the time is up. The progress is saved only if neither a vacuum nor the
+ * writer has changed what must be scanned. */
 static void look_on(struct look *l, uint64_t now_s, uint64_t until_ms)
 {
     uint64_t left = atomic_load(&l->v->ages_unknown), before = left;
@@ -139,7 +148,7 @@ void expiry_look(struct volume *v, uint64_t now_s, uint64_t until_ms)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct look *l;
 
-    /* While one file is known to be unexpired, a scan cannot change the result. */
+    /* While one blob is known to be unexpired, a scan cannot change the result. */
     if (atomic_load(&v->ages_unknown) == 0 || ttl_is_none(v->sb.ttl) || atomic_load(&v->alive_until_s) > now_s ||
         (atomic_load(&v->no_write) & (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING)) != 0)
         return;

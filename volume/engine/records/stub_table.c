@@ -1,4 +1,4 @@
-/* Reads single stubs, and the superblock that says where they are. */
+/* Reads single stubs from the .dat of an erasure-coded volume, and the superblock that says where they are (stub_table.h). */
 #include "volume/engine/records/stub_table.h"
 
 #include "needle/err.h"
@@ -36,7 +36,8 @@ int volume_gen_read_stub(const struct volume_gen *g, const struct idx_row *row, 
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
-/* The longer form is always read, so that a coded superblock with a damaged version is not taken for a plain one. */
+/* Reads and decodes the superblock. The length of a coded superblock is always read, so that one with a damaged version byte is not
+ * taken for a plain one. */
 int superblock_read(int fd, struct superblock *out)
 {
     uint8_t head[SUPERBLOCK_CODED_BYTES];

@@ -1,4 +1,7 @@
-/* Reads the identifying fields of records from a .dat. */
+/* Reads the fields that identify the version of a record from a .dat (version_id.h).
+ *
+ * The cookie is in front of the data, and the checksum and the time are behind it, so a record costs two short reads. When small
+ * records are visited in order, a *window* of the file is read instead, which serves many of them. */
 #include "volume/engine/records/version_id.h"
 
 #include <stdlib.h>
@@ -12,10 +15,11 @@
 #define WINDOW_BYTES (64u << 10)
 /* A record that ends this close to the previous one is likely to be followed by more. */
 #define NEAR_BYTES (8u << 10)
-/* The least that the disk reads. */
+/* The least that the disk reads, which is what a short read adds to read_bytes. */
 #define PAGE_BYTES 4096u
 
-/* A failure to read the window is not an error: the bad sector may belong to another record. */
+/* Reads the window from pos on. A failure only leaves the reader without a window, because the bad sector may belong to another
+ * record. */
 static void move_window(struct version_reader *r, uint64_t pos, uint64_t file_end)
 {
     size_t n = file_end - pos < WINDOW_BYTES ? (size_t)(file_end - pos) : WINDOW_BYTES;
@@ -29,6 +33,7 @@ static void move_window(struct version_reader *r, uint64_t pos, uint64_t file_en
     r->read_bytes += n;
 }
 
+/* Reads n bytes at pos, from the window if it has them, and otherwise from the file. */
 static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
 {
     if (r->window != NULL && pos >= r->window_pos && pos + n <= r->window_end) {
@@ -39,7 +44,8 @@ static int read_at(struct version_reader *r, void *out, size_t n, uint64_t pos)
     return r->salvages ? volume_gen_salvage(r->gen, out, n, pos) : volume_gen_read(r->gen, out, n, pos);
 }
 
-/* A stub that fails its CRC says nothing, like one that cannot be read. */
+/* Reads the version from a stub. A stub that fails its CRC counts as unreadable: it is reported to the scrub, and gives DFS_EIO
+ * unless the reader salvages. */
 static int read_stub_version(struct version_reader *r, const struct idx_row *row, struct version_id *out)
 {
     uint8_t raw[STUB_BYTES];

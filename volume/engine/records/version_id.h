@@ -1,4 +1,7 @@
-/* The fields that identify a version of a needle, and their hash (needle/FORMAT.md). Internal to the engine; any thread. */
+/* The fields that identify a version of a needle, and their hash (needle/FORMAT.md). Internal to the engine; any thread.
+ *
+ * A *version* is one record or tombstone of a key. Replicas compare versions by these fields, without reading the data, and a
+ * replica's digest is the sum of the hashes of its live versions (store_replica.h). */
 #ifndef DFS_VOLUME_ENGINE_RECORDS_VERSION_ID_H
 #define DFS_VOLUME_ENGINE_RECORDS_VERSION_ID_H
 
@@ -16,7 +19,8 @@ struct version_id {
     uint32_t cookie, size, checksum;
 };
 
-/* inherited_ns is that of the digest to which the hash is added. */
+/* Returns what the version contributes to a digest with that inherited_ns. An earlier record was written by SeaweedFS, whose
+ * replicas differ slightly in time and may differ in Size, so its hash rounds the time and omits the Size. */
 static inline uint64_t version_hash(const struct version_id *id, uint64_t inherited_ns)
 {
     bool inherited = id->time_ns < inherited_ns;
@@ -42,8 +46,9 @@ struct version_reader {
     uint8_t *window;
     uint64_t window_pos, window_end, last_end;
 };
-/* Takes key and size from the index entry, and the other fields from the record, unverified. A tombstone has size 0, and time 0
- * if its entry has no offset. Blocks. DFS_EIO, also for a corrupt stub; DFS_ECORRUPT: the record lies outside the file. */
+/* Reads the version of an index entry: key and size come from the entry, and the other fields from the record, unverified. A
+ * tombstone has size 0, and time 0 if its entry has no offset. Blocks. DFS_EIO, also for a corrupt stub; DFS_ECORRUPT: the record
+ * lies outside the file. */
 int version_read(struct version_reader *r, const struct idx_row *row, struct version_id *out);
 void version_reader_release(struct version_reader *r);
 
