@@ -1,4 +1,5 @@
-/* Rounds a range to blocks, fetches exactly those, and compares them with the sums that the chunk stores. */
+/* Reads a range of a large S3 chunk (chunk_range.h): rounds the range to blocks, fetches exactly those, and compares them with the
+ * sums that the chunk stores. */
 #include "volume/engine/read/chunk_range.h"
 
 #include <stdlib.h>
@@ -15,6 +16,7 @@ struct extent {
     uint64_t first, end; /* in the data */
 };
 
+/* Returns the whole blocks that cover r->wanted, cut off at data_bytes. */
 static struct extent blocks_of_range(const struct needle_read *r, uint64_t data_bytes)
 {
     uint64_t first = r->wanted.first / S3_SUM_BLOCK_BYTES;
@@ -23,7 +25,8 @@ static struct extent blocks_of_range(const struct needle_read *r, uint64_t data_
     return (struct extent){min_u64(first * S3_SUM_BLOCK_BYTES, data_bytes), min_u64(end * S3_SUM_BLOCK_BYTES, data_bytes)};
 }
 
-/* The length of the data is not known before the header is read, so the end of the record stands in for it. */
+/* Like blocks_of_range(), before the header is read. The length of the data is not known yet, so the end of the record stands in
+ * for it. */
 static struct extent blocks_in_record(const struct needle_read *r, const struct volume_gen *g)
 {
     return blocks_of_range(r, r->record_bytes - needle_data_offset(g->version));
@@ -51,7 +54,7 @@ void chunk_range_prefetch(const struct needle_read *r, const struct volume_gen *
     disk_prefetch(g->fd, r->pos + trail_at, r->record_bytes - trail_at);
 }
 
-/* The buffer has CHUNK_BYTES. */
+/* Reads the blocks of the range, and sets *do_match to whether they match the sums. The buffer has CHUNK_BYTES. */
 static int compare_blocks(const struct needle_read *r, const struct volume_gen *g, const struct block_sums *sums, char *buffer,
                           bool *do_match)
 {

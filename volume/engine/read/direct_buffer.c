@@ -1,4 +1,5 @@
-/* One region that is never freed.  A buffer is the lowest free run of its slots, so a light load touches few pages. */
+/* Allocates the buffers for direct reads (direct_buffer.h) from one region of huge pages, which is never freed.  The region is
+ * divided into slots.  A buffer is the lowest free run of slots, so a light load touches few pages. */
 #include "volume/engine/read/direct_buffer.h"
 
 #include <pthread.h>
@@ -38,6 +39,7 @@ static void allocate_region(void)
     region = memory;
 }
 
+/* Takes the first free run of that length among the first usable_slots.  If there is none, counts a shortage and returns NULL. */
 static void *place_locked(struct run run, size_t usable_slots)
 {
     size_t first = 0, end = 0; /* of the free slots that were passed last */

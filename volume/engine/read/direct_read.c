@@ -1,4 +1,5 @@
-/* Chooses the reads that bypass the page cache, makes them, and takes buffers back from slow clients. */
+/* Chooses the reads of a .dat that bypass the page cache, makes them, and takes their buffers back from slow clients
+ * (direct_read.h). */
 #include "volume/engine/read/direct_read.h"
 
 #include <fcntl.h>
@@ -8,11 +9,11 @@
 #include "net/sys/rand.h"
 #include "volume/engine/read/direct_buffer.h"
 
-/* A longer record would leave room for too few others. */
+/* The longest record that is read directly.  A longer one would leave buffer space for too few others. */
 #define RECORD_BYTES_MAX (9u << 20)
 
-/* A direct read holds the inode's lock until the disk has answered.  An append waits for that lock, and with it all writes of the
- * directory. */
+/* Returns whether the volume was written a moment ago, so that another append is likely.  A direct read holds the inode's lock
+ * until the disk has answered.  An append would wait for that lock, and with it all writes of the directory. */
 static bool is_being_written(const struct volume *v)
 {
     int64_t now_ms = (int64_t)clock_mono_ms();
@@ -21,6 +22,9 @@ static bool is_being_written(const struct volume *v)
     return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < idle_ms;
 }
 
+/* Decides whether to read n bytes at pos directly.  Nothing is read directly with `-writeCache on`, from the hole of an in-place
+ * vacuum, or if it is cached.  Otherwise a journal's data always is.  Other data is if its volume is not being written and the
+ * write cache declines it, which also remembers this read. */
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
     if (g->volume->shared->options.write_cache == WRITE_CACHE_ON || deferred_covers(g->deferred, pos))
@@ -43,7 +47,8 @@ static size_t bytes_of_pages(uint64_t pos, size_t n)
     return ((size_t)(pos % page_bytes) + n + page_bytes - 1) / page_bytes * page_bytes;
 }
 
-/* Reads the pages around the range, and returns where it begins in the buffer, or NULL. */
+/* Reads the pages around the range into `buffer` with direct I/O.  Returns where the range begins in the buffer, or NULL if the
+ * read fails or `buffer` is NULL. */
 static const char *read_pages(const struct volume_gen *g, char *buffer, uint64_t pos, size_t n)
 {
     size_t skip = (size_t)(pos % memory_page_bytes()), got = 0;
@@ -83,6 +88,7 @@ bool direct_record_load(struct direct_record *d, const struct volume_gen *g, uin
     return d->bytes != NULL;
 }
 
+/* Gives the buffer up if another read has found no room since the record was attached, and otherwise checks again later. */
 static void on_held(void *arg)
 {
     struct direct_record *d = arg;

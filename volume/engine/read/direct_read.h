@@ -1,19 +1,23 @@
-/* Reads of a .dat that bypass the page cache (volume/read/DESIGN.md).  They report no error.  After any failure the caller reads
- * through the cache, which works on every file system, and counts and reports errors.  Internal to the engine. */
+/* Reads from a .dat with direct I/O, bypassing the page cache (volume/read/DESIGN.md).  Internal to the engine.
+ *
+ * Much large data is read only once, and loading it into the cache would cost CPU time and evict other data.  These calls decide
+ * whether a read bypasses the cache, and make it if so.  They report no error.  After any failure the caller reads through the
+ * cache, which works on every file system, and counts and reports errors. */
 #ifndef DFS_VOLUME_ENGINE_READ_DIRECT_READ_H
 #define DFS_VOLUME_ENGINE_READ_DIRECT_READ_H
 
 #include "net/sys/loop.h"
 #include "volume/engine/core/volume.h"
 
-/* A record is looked at this often, and gives its buffer up if another read has found no room meanwhile. */
+/* A loaded record is checked this often, and gives its buffer up if another read has found no room meanwhile. */
 #define DIRECT_RECORD_HOLD_MS    1000u
-/* A volume is read through the cache for this long after a write, unless it holds a journal's data.  The shorter time is for disks
- * with fast reads, where an append that does meet a direct read loses little. */
+/* A volume is read through the cache for this long after a write, unless it holds a journal's data, because a direct read would
+ * make the next append wait.  The shorter time is for disks with fast reads, where an append that does meet a direct read loses
+ * little. */
 #define DIRECT_READ_IDLE_MS      250
 #define DIRECT_READ_FAST_IDLE_MS 20
 
-/* A whole record in a borrowed buffer.  Zeroed, it has none. */
+/* A whole record in a borrowed buffer (direct_buffer.h).  A zeroed struct has none. */
 struct direct_record {
     const char *bytes; /* not verified; NULL without a buffer */
 
@@ -27,11 +31,12 @@ struct direct_record {
  * direct_buffer_free().  May block. */
 const char *direct_read_range(const struct volume_gen *g, uint64_t pos, size_t n, void **buffer);
 
-/* Reads the record of n bytes at pos.  False: it is to be read through the cache.  May block. */
+/* Reads the record of n bytes at pos into a borrowed buffer.  Returns false if it is to be read through the cache.  May block. */
 bool direct_record_load(struct direct_record *d, const struct volume_gen *g, uint64_t pos, uint64_t n);
-/* From now on the loaded record may lose its buffer between any two callbacks of the loop, on whose thread this is called. */
+/* Hands the loaded record to an event loop, on whose thread this is called.  From now on the record may lose its buffer between any
+ * two callbacks of that loop, so that a slow client cannot keep the buffer from others. */
 void direct_record_attach(struct direct_record *d, struct loop *loop);
-/* Frees the buffer, if there is one.  On the loop, once the record is attached. */
+/* Frees the buffer, if there is one.  Once the record is attached, only its loop may call this. */
 void direct_record_release(struct direct_record *d);
 
 #endif

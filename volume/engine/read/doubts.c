@@ -1,4 +1,7 @@
-/* Decides which records are doubted, and keeps a set-associative table of fingerprints of those that need no further look. */
+/* Decides which records are doubted, because the checksum of their header and metadata (the *field sum*) differs: doubts.h.
+ *
+ * A lock-free, set-associative table holds fingerprints of two kinds.  One stands for a record that the scrub has confirmed.  The
+ * other also depends on the current period of time, and says that the record was reported to the scrub in that period. */
 #include "volume/engine/read/doubts.h"
 
 #include <inttypes.h>
@@ -13,10 +16,11 @@
 #include "net/sys/rand.h"
 #include "volume/engine/core/volume.h"
 
-/* The 512 KB are touched only by a server that meets such records. */
+/* The table takes 512 KB, which only a server that meets such records touches. */
 #define SETS             8192u
 #define WAYS             8u
-/* While a peer is offline the scrub cannot decide, and each read would otherwise start another pass. */
+/* A record is reported at most once in this time.  While a peer is offline the scrub cannot decide, and each read would otherwise
+ * start another pass. */
 #define REPORT_PERIOD_MS 10000u
 #define LOG_INTERVAL_MS  1000u
 
@@ -38,7 +42,7 @@ static bool table_has(uint64_t fingerprint)
     return false;
 }
 
-/* Returns false if it is there already. */
+/* Adds a fingerprint, in place of another if its set is full.  Returns false if it is there already. */
 static bool table_add(uint64_t fingerprint)
 {
     _Atomic uint64_t *set = table[fingerprint % SETS];
@@ -61,7 +65,9 @@ bool doubts_has(uint32_t volume_id, const struct needle *n)
     return is_suspect && !table_has(fingerprint_of(volume_id, n));
 }
 
-/* A record with the padding f1 has no room for a sum.  There, a flipped bit shows in the cookie itself. */
+/* Returns whether the stored cookie may be a damaged form of `cookie`.  That is so if the stored field sum is the one that `cookie`
+ * would give.  A record that is padded with the byte f1 (`surely_file`) has no room for a sum, so there the two cookies must differ
+ * in exactly one bit. */
 bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie)
 {
     if (n->surely_file)
@@ -71,6 +77,7 @@ bool doubts_cookie(uint8_t version, const struct needle *n, uint32_t cookie)
     return n->sum_differs && field_variant_sum(version, n, meant) == n->stored_sum;
 }
 
+/* Returns whether the stored field sum would match if that flag were inverted. */
 static bool sum_blames_flag(uint8_t version, const struct needle *n, enum needle_flag flag)
 {
     struct field_variant variant = field_variant_of(n);

@@ -1,4 +1,7 @@
-/* The first uncached range of each data directory leads: it takes the turn, in which the others of that directory are read too. */
+/* Reads the ranges of a range list (listed_reads.h) with one turn in the disk queue of each data directory.
+ *
+ * The first uncached range of a directory is its *leader*. The leader goes to the reader pool like a single read, and the other
+ * ranges of that directory are chained to it and read in its turn. The list is done when the turns of all leaders have ended. */
 #include "volume/engine/read/listed_reads.h"
 
 #include "needle/check.h"
@@ -25,6 +28,8 @@ uint64_t needle_read_list_cost(const struct needle_read *leader)
     return cost;
 }
 
+/* Reads all ranges of a leader's turn, on the reader pool. The first loop makes the kernel fetch the other ranges without waiting,
+ * and the second waits for each range. */
 int needle_read_list(struct needle_read *leader)
 {
     struct listed_read *first = CONTAINER_OF(leader, struct listed_read, read);
@@ -49,6 +54,7 @@ static void end_turn(struct listed_reads *l)
         l->done(l);
 }
 
+/* Ends the turn of a leader on the loop, and releases all ranges that were read in it. */
 static void on_turn_done(struct needle_read *leader, int rc)
 {
     struct listed_read *first = CONTAINER_OF(leader, struct listed_read, read);
@@ -67,6 +73,7 @@ static bool is_leading(const struct listed_read *r)
     return r->read.done != NULL;
 }
 
+/* Chains r to the leader of its data directory, or makes r that leader if there is none yet. */
 static void join_turn(struct listed_reads *l, struct listed_read *r)
 {
     for (struct listed_read *leader = l->v; leader < r; leader++) {
@@ -82,7 +89,9 @@ static void join_turn(struct listed_reads *l, struct listed_read *r)
     l->turn_count++;
 }
 
-/* A read that misses the cache makes the kernel start a request, which is too slow for a loop to do for a whole list. */
+/* Starts a list: copies the cached ranges, and submits a turn for the others. The loop copies only up to the first range that
+ * misses the cache. Even a read that does not wait makes the kernel start a request when it misses, which is too slow for a loop to
+ * do for a whole list. */
 int listed_reads_start(struct listed_reads *l)
 {
     for (struct listed_read *r = l->v; r < l->v + l->count; r++) {

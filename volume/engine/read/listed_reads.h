@@ -1,23 +1,26 @@
-/* Reads the ranges of a list (net/range_list.h).  Those that are not cached take one turn at each data directory, at the cost of
- * as many single reads.  Its reader thread asks the kernel for all of them before it waits for one, so the disk has them at once.
- * Loop thread. */
+/* Reads the ranges of a *range list*: one request for several short ranges of journal records (net/range_list.h).
+ *
+ * Ranges that are not cached take one turn in the queue of each data directory (base/disk_queue.h), for which their tenant pays as
+ * for single reads.  The reader thread asks the kernel for all ranges of the turn before it waits for one, so the disk has them at
+ * once.  Loop thread. */
 #ifndef DFS_VOLUME_ENGINE_READ_LISTED_READS_H
 #define DFS_VOLUME_ENGINE_READ_LISTED_READS_H
 
 #include "net/range_list.h"
 #include "volume/engine/needle_io.h"
 
+/* One range of a list. */
 struct listed_read {
     struct needle_read read; /* the caller sets store, loop, fid, tenant and range, and may take the waits afterwards */
     char *out;               /* receives the range */
-    int rc;                  /* the result, as of needle_read_start().  A range for which the caller sets an error is not read */
+    int rc;                  /* as from needle_read_start(); a range for which the caller sets an error is not read */
 
     /* private */
     struct listed_reads *list;
     struct listed_read *next; /* in the same turn */
 };
 
-/* The caller zeroes it, and sets all but the private fields. */
+/* A list.  The caller zeroes it, and sets all but the private fields. */
 struct listed_reads {
     void (*done)(struct listed_reads *l); /* only after DFS_EAGAIN */
     uint32_t count;
@@ -26,14 +29,16 @@ struct listed_reads {
     uint32_t turn_count; /* private */
 };
 
-/* Whether ranges in the volume of this finished read can be listed: it holds journals, its index is in memory, and its disk does
- * not seek, which would make each range wait for all the others. */
+/* Returns whether ranges in the volume of this finished read can be listed.  The volume must hold journals, its index must be in
+ * memory, and its disk must not seek, which would make each range wait for all the others. */
 bool listed_reads_suit(const struct needle_read *r);
-/* Returns 0 if each range has its result, or DFS_EAGAIN.  Nothing is held after the end. */
+/* Starts to read the ranges.  Returns 0 if each has its result already, or DFS_EAGAIN if done() will be called.  Nothing needs to
+ * be released afterwards. */
 int listed_reads_start(struct listed_reads *l);
-/* Between DFS_EAGAIN and done(): as needle_read_is_moving(), for all directories that the list still waits for. */
+/* Like needle_read_is_moving(), for all directories that the list still waits for.  Call it only between DFS_EAGAIN and done(). */
 bool listed_reads_are_moving(const struct listed_reads *l, uint64_t since_ms);
-/* At the same time: ends the ranges that wait for their turns with DFS_ECANCELLED.  It may call done(). */
+/* Ends the ranges that still wait for their turns with DFS_ECANCELLED, and may call done().  Call it only between DFS_EAGAIN and
+ * done(). */
 void listed_reads_cancel(struct listed_reads *l);
 
 #endif

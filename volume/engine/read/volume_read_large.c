@@ -1,14 +1,23 @@
-/* Large records, which are read in pieces: what their ends say, their verification, and the pieces.
+/* Reads large records, those over NEEDLE_READ_SMALL_MAX, which are verified and sent in pieces instead of being held in memory.
  *
- * Every piece is compared with the record's block sums (block_sums.h) just before it is sent, either as a copy or in the page cache
- * (hot_windows.h).  So it does not matter where its pages have been.  A record without sums is first read through by the reader
- * pool and compared with its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage
- * on the disk is then found before the status of the response is chosen.  If that read bypasses the cache (direct_read.h), the
- * pieces come from its buffer for as long as it has one.  A range of an S3 chunk needs no such check if the sums that the chunk
- * stores confirm it (chunk_range.h).
+ * A read takes up to three steps.  They run on its event loop as far as the page cache allows, and otherwise on the reader pool:
+ *   1. The *ends*: needle_read_ends() reads the header and the trailer, which have all metadata.
+ *   2. The *check*, always on the pool: the data is read through and compared with the record's CRC.  That also yields its *block
+ *      sums* (cache/block_sums.h), which are cached, so most later reads skip this step.
+ *   3. The *pieces*: the server asks for one at a time, as a copy (needle_read_piece()) or as a range of the file for sendfile()
+ *      (needle_read_file_piece()).
  *
- * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
- * file would have it read a hundred times. */
+ * Every piece is compared with the block sums just before it is sent, either as a copy or in a mapping of the page cache
+ * (core/hot_windows.h).  So a page that changed in the cache, or was evicted and loaded again, is noticed.  The exception is a
+ * cached range that the client verifies itself (`is_checked_by_reader`).
+ *
+ * A record is checked if it has no sums.  It is also checked if it is wanted whole and is not in the page cache, because damage on
+ * the disk is then found before the status of the response is chosen.  If that read bypasses the cache (direct_read.h), the pieces
+ * come from its buffer for as long as the record has one.  A range of an S3 chunk needs no check if the sums that the chunk stores
+ * confirm it (chunk_range.h).
+ *
+ * Reads that arrive while their record is being checked become *followers* of the read that *leads* the check, and take its result.
+ * Otherwise a hundred clients of one large blob would have it read a hundred times. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -31,22 +40,23 @@
 #include "volume/engine/read/volume_read.h"
 #include "volume/engine/records/gen_read.h"
 
-/* A piece stays in the CPU's cache between its copy, its CRC and its send. */
+/* The length of a copied piece.  It is small enough to stay in the CPU's cache between its copy, its CRC and its send. */
 #define PIECE_BYTES        (128u << 10)
-/* Up to this, sending the verified copy costs less than sendfile(). */
+/* Up to this length, sending the verified copy costs less than sendfile(). */
 #define COPIED_BYTES_MAX   (64u << 10)
-/* A copy has the page offset of its source.  On some AMD processors it takes four times as long if it is 1 to 31 bytes ahead. */
+/* A copy gets the same offset within a page as its source.  On some AMD processors, copying takes four times as long if the target
+ * is 1 to 31 bytes ahead. */
 #define COPY_ALIGNMENT     4096u
 #define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
 /* A copy from a mapping prefetches each line into the second-level cache. */
 #define LINE_BYTES         64u
 #define COPY_AHEAD_BYTES   4096u
 #define COPY_LOCALITY      2
-/* What one work item reads: others have their turn in between. */
+/* How much one work item of a check reads, so that other reads have their turn in between. */
 #define CHECK_PART_BYTES   (16u << 20)
-/* More pages than this are not asked about on a loop. */
+/* A loop does not probe the page cache for a whole record that is longer than this. */
 #define PROBE_LOOP_MAX     (16u << 20)
-/* The kernel's readahead fetches the rest of a longer record. */
+/* The most that is requested from the disk at once.  The kernel's readahead fetches the rest of a longer record. */
 #define PREFETCH_BYTES_MAX (9u << 20)
 /* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
 #define REPLACED_GRACE_MS  10000u
@@ -63,25 +73,26 @@ enum piece_source {
     FROM_DISK,          /* a read that may block */
 };
 
+/* The state of one read of a large record. */
 struct needle_large {
     uint64_t data_pos;        /* in the file */
     struct block_sums *sums;  /* a reference; NULL until the record is ready */
-    struct running_crc check; /* while the pool reads it through */
-    bool sent;                /* cached pieces were taken, and nobody has complained */
-    struct local_piece piece; /* that the pool reads, into a buffer of its own; it is there if `data` is not empty */
+    struct running_crc check; /* the CRC so far, during the check */
+    bool sent;                /* cached pieces were handed out, and no error has been reported for them */
+    struct local_piece piece; /* a piece that the pool reads into its own buffer; ready if `data` is not empty */
     enum piece_source source; /* of the next piece on the loop; only needle_read_file_piece() changes it */
     bool was_resident;        /* all of the record was in the page cache when its ends were read on the loop */
 
     struct direct_record direct;
-    bool has_bypassed_cache; /* and the rest has not been requested from the disk again */
+    bool has_bypassed_cache; /* the record was read directly, and its rest has not been prefetched since */
 
     struct needle_read *read;
-    bool leads;                     /* it is among the checks of its generation */
-    LIST_ENTRY(needle_large) entry; /* there, or among the followers of one of them */
+    bool leads;                     /* it leads a check, and is in its generation's list `checks` */
+    LIST_ENTRY(needle_large) entry; /* in that list, or among the followers of a leader */
     LIST_HEAD(, needle_large) followers;
 };
 
-static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of those lists; taken before that of a disk's queue */
+static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of the checks and followers; taken before a disk queue's lock */
 
 void needle_read_large_release(struct needle_read *r)
 {
@@ -113,6 +124,7 @@ static int add_large(struct needle_read *r, const struct volume_gen *g)
 
 /* ---- header and trailer ---- */
 
+/* Reads n bytes at `off` in the record, from its direct buffer if it has one, and otherwise from the file. */
 static int read_in_record(const struct needle_read *r, const struct volume_gen *g, void *buf, size_t n, uint64_t off, bool cached)
 {
     if (r->large == NULL || r->large->direct.bytes == NULL)
@@ -121,6 +133,7 @@ static int read_in_record(const struct needle_read *r, const struct volume_gen *
     return 0;
 }
 
+/* Reads the fields behind the data into r->buf, and decodes them with the header `head` into *n. */
 static int read_trailer(struct needle_read *r, const struct volume_gen *g, struct bytes head, bool cached, struct needle *n)
 {
     uint32_t data_bytes;
@@ -128,7 +141,7 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     size_t trail_bytes;
     int rc = needle_data_bytes(g->version, head, &data_bytes);
 
-    /* The index has said how long the body is: without its word for it no length is believed. */
+    /* The header's Size must agree with the index, or none of its lengths can be trusted. */
     if (rc != 0 || be32_get(head.p + 12) != r->value.size)
         return needle_read_corrupt(r, g, "its lengths contradict each other");
     trail_at = needle_trail_offset(g->version, r->value.size, data_bytes);
@@ -144,6 +157,8 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     return rc != 0 ? needle_read_corrupt(r, g, "the fields after its data") : 0;
 }
 
+/* Reads and decodes both ends of the record into r->needle, and checks that it is the needle that was asked for and is alive.  With
+ * `cached`, returns DFS_EAGAIN rather than wait for the disk. */
 static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
     char head[NEEDLE_HEADER_BYTES + 4 + DOUBTS_START_BYTES];
@@ -159,23 +174,26 @@ static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
     if (rc != 0)
         return rc;
     r->is_misleading = r->is_doubted && doubts_flags(g->version, &n, start);
-    if (n.sum_differs && !gzip_looks_like(bytes_of(start, DOUBTS_START_BYTES))) /* the reader does not see the data in time */
+    if (n.sum_differs && !gzip_looks_like(bytes_of(start, DOUBTS_START_BYTES))) /* the caller sees the data too late */
         n.flags &= (uint8_t)~NEEDLE_COMPRESSED;
     r->version = g->version;
     r->needle = n;
-    /* The form that records of this version are written in; a check finds the other one. */
+    /* Assume the form of the checksum that this format version writes.  If the record has the other form, set_sums() corrects
+     * this. */
     r->data_crc = g->version == NEEDLE_V3 ? n.checksum : crc32c_unmask(n.checksum);
     return 0;
 }
 
 /* ---- the check ---- */
 
+/* Gives the read its block sums, and takes over the caller's reference. */
 static void set_sums(struct needle_read *r, struct block_sums *sums)
 {
     r->large->sums = sums;
     r->data_crc = block_sums_crc_before(sums, r->needle.data_bytes);
 }
 
+/* Ends a check that has seen all data: compares the CRC, and on a match keeps the block sums for this read and in the cache. */
 static int check_end(struct needle_read *r)
 {
     struct needle_large *l = r->large;
@@ -193,6 +211,8 @@ static int check_end(struct needle_read *r)
     return 0;
 }
 
+/* Reads the next CHECK_PART_BYTES of the data into the running CRC, and ends the check after the last part.  buf has
+ * CHUNK_BYTES. */
 static int check_some(struct needle_read *r, char *buf)
 {
     struct needle_large *l = r->large;
@@ -212,6 +232,7 @@ static int check_some(struct needle_read *r, char *buf)
     return check_end(r);
 }
 
+/* Returns a reference to the record's cached sums, or NULL.  With `-readCheck always` there are none, so every read is checked. */
 static struct block_sums *find_sums(const struct needle_read *r, const struct volume_gen *g)
 {
     if (r->volume->shared->options.read_check_always)
@@ -228,7 +249,8 @@ static bool has_cached_sums(const struct needle_read *r, const struct volume_gen
     return has_sums;
 }
 
-/* The ends of the record are read again each time, and may have changed. */
+/* Returns whether the sums fit the length and the checksum in n.  The ends of a record are read again by each read, and may have
+ * changed since the sums were computed. */
 static bool describes(const struct block_sums *sums, const struct needle *n)
 {
     if (block_sums_data_bytes(sums) != n->data_bytes)
@@ -236,7 +258,8 @@ static bool describes(const struct block_sums *sums, const struct needle *n)
     return crc32c_matches(n->checksum, block_sums_crc_before(sums, n->data_bytes));
 }
 
-/* Returns whether the read needs no check of the whole record. */
+/* Gives the read the cached sums of its record, if they spare it the check, and returns whether they do.  A record that is wanted
+ * whole must also be in the page cache. */
 static bool take_cached_sums(struct needle_read *r)
 {
     struct block_sums *sums = find_sums(r, r->gen);
@@ -253,12 +276,14 @@ static bool take_cached_sums(struct needle_read *r)
     return false;
 }
 
+/* Returns whether take_cached_sums() is cheap enough for a loop, because it probes no pages, or not too many. */
 static bool may_decide_on_loop(const struct needle_read *r)
 {
     return r->is_partial || r->record_bytes <= PROBE_LOOP_MAX;
 }
 
-/* Even a read that does not wait would start to load an absent page, which may then not be needed. */
+/* Returns whether the first and the last page of the record seem to be cached.  A read would tell too, but even one that does not
+ * wait starts to load an absent page, which may then not be needed. */
 static bool has_cached_ends(const struct needle_read *r, const struct volume_gen *g)
 {
     return disk_said_resident(g->residency, r->pos, 1) && disk_said_resident(g->residency, r->pos + r->record_bytes - 1, 1);
@@ -275,6 +300,7 @@ bool needle_read_can_send_at_once(const struct needle_read *r, const struct volu
     return disk_resident(g->residency, r->pos + r->range.first + bytes / 2, 1) && has_cached_ends(r, g);
 }
 
+/* Does one work item of a check on the pool.  The first one looks for cached sums if that was too expensive for the loop. */
 void needle_read_check_part(struct needle_read *r)
 {
     if (!may_decide_on_loop(r) && r->large->check.bytes == 0 && take_cached_sums(r)) {
@@ -291,7 +317,8 @@ void needle_read_check_part(struct needle_read *r)
 
 /* ---- the first step ---- */
 
-/* Absent ends are left to the pool, which fetches them together with the data. */
+/* Reads the ends on the loop, if the pages that the read will need are cached.  Otherwise returns DFS_EAGAIN and leaves the ends to
+ * the pool, which fetches them together with the data. */
 static int read_ends_on_loop(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
 {
     bool needs_all_pages = !r->is_partial && may_decide_on_loop(r);
@@ -314,6 +341,7 @@ static const char *direct_data(const struct needle_read *r)
     return r->large->direct.bytes + needle_data_offset(r->version);
 }
 
+/* Decodes and checks a record that direct_record_load() has read whole.  The buffer is released if that fails. */
 static int check_direct(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
 {
     struct needle_large *l = r->large;
@@ -329,7 +357,8 @@ static int check_direct(struct needle_read *r, const struct volume_gen *g, uint6
     return rc;
 }
 
-/* Leaves the read without sums if the whole record must be checked. */
+/* Reads the ends and the wanted range of an S3 chunk, and gives the read cached sums, or stored ones that confirm the range.
+ * Leaves the read without sums if the whole record must be checked. */
 static int read_wanted_range(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
 {
     struct block_sums *stored;
@@ -348,6 +377,8 @@ static int read_wanted_range(struct needle_read *r, const struct volume_gen *g, 
     return 0;
 }
 
+/* Takes the first step of a read: gets the ends of the record, on the loop if `cached` is set, and otherwise on the pool.  The pool
+ * requests the data together with the ends, and may verify it at once. */
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
     if (r->meta_only)
@@ -388,14 +419,16 @@ bool needle_read_has_paid_for_check(const struct needle_read *r)
 
 /* ---- one check for many reads ---- */
 
-/* A follower gives up its turn at the disk, because the leader may be waiting for one. */
+/* Makes l a follower of the leader's check.  A follower gives up its turn at the disk, because the leader may be waiting for
+ * one. */
 static void follow_locked(struct needle_large *l, struct needle_large *leader)
 {
     needle_read_end_turn(l->read);
     LIST_INSERT_HEAD(&leader->followers, l, entry);
 }
 
-/* True: r belongs to another read's check until that is over. */
+/* Makes r follow a running check of its record, or else lead a new one.  Returns true if r follows, and so belongs to the leader
+ * until that check is over. */
 static bool follow_or_lead(struct needle_read *r)
 {
     struct needle_large *l = r->large, *leader;
@@ -414,13 +447,15 @@ static bool follow_or_lead(struct needle_read *r)
     return leader != NULL;
 }
 
+/* Submits the check of r's record to the pool, unless r can follow one that is running. */
 static void begin_check(struct needle_read *r)
 {
     if (r->volume->shared->options.read_check_always || !follow_or_lead(r))
         needle_read_submit(r, NEEDLE_READ_CHECK);
 }
 
-/* False when there is none, because the leader has failed.  Each read sees that for itself. */
+/* Gives a follower the sums that its leader computed.  Returns false if the leader failed or its sums do not fit.  The follower
+ * then makes a check of its own, and so finds the error itself. */
 static bool take_result(struct needle_large *l, const struct needle_large *leader)
 {
     if (leader->sums == NULL || !describes(leader->sums, &l->read->needle))
@@ -429,6 +464,7 @@ static bool take_result(struct needle_large *l, const struct needle_large *leade
     return true;
 }
 
+/* Ends the check that r led, if any, and lets its followers go on.  If r was cancelled, the followers begin the check again. */
 void needle_read_check_over(struct needle_read *r)
 {
     struct needle_large *leader = r->large, *next;
@@ -450,6 +486,8 @@ void needle_read_check_over(struct needle_read *r)
     LIST_INIT(&leader->followers);
 }
 
+/* Decides on the loop what follows the ends.  Returns 0 if pieces can be taken now, or DFS_EAGAIN after it has begun or joined a
+ * check. */
 int needle_read_large_ready(struct needle_read *r)
 {
     if (r->meta_only)
@@ -467,6 +505,7 @@ int needle_read_large_ready(struct needle_read *r)
 
 /* ---- pieces ---- */
 
+/* Rounds an offset in the data down to the start of its block. */
 static uint64_t block_start(const struct block_sums *sums, uint64_t off)
 {
     return off & ~((uint64_t)block_sums_block_bytes(sums) - 1);
@@ -478,6 +517,7 @@ struct blocks {
     uint64_t first, end; /* in the data */
 };
 
+/* Returns the whole blocks that cover the piece p, or as many of the first ones as fit into bytes_max. */
 static struct blocks blocks_for(const struct needle_read *r, const struct local_piece *p, uint64_t bytes_max)
 {
     const struct block_sums *sums = r->large->sums;
@@ -488,14 +528,17 @@ static struct blocks blocks_for(const struct needle_read *r, const struct local_
     return (struct blocks){.sums = sums, .first = first, .end = min_u64(end, first + block_start(sums, bytes_max))};
 }
 
+/* Completes p after its blocks were verified.  `data` points at the piece's first byte, or is NULL if it will be sent from the
+ * file. */
 static void set_verified(struct local_piece *p, const struct blocks *b, const char *data)
 {
     p->data = bytes_of(data, (size_t)min_u64(b->end - p->offset, p->wanted_bytes));
     p->crc = block_sums_crc_before(b->sums, b->end);
 }
 
-/* sendfile() would send the zeros of a hole that an in-place vacuum has yet to fill.  A hole that is punched later in a journal's
- * data would change pages that it has left in a socket.  It also needs a descriptor that stays open. */
+/* Returns whether the record may be sent with sendfile().  That would send the zeros of a hole that an in-place vacuum has yet to
+ * fill.  A hole that is punched later in a journal's data would change pages that sendfile() has left in a socket.  The call also
+ * needs a descriptor that stays open. */
 static bool may_send_file(const struct needle_read *r)
 {
     return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA &&
@@ -507,7 +550,8 @@ struct piece_copy {
     char *to;
 };
 
-/* The prefetches make this about a quarter faster than one memcpy(), because the pages are rarely in the CPU's cache. */
+/* Copies blocks from a mapping, and returns whether the copy matches their sums.  The prefetches make this about a quarter faster
+ * than one memcpy(), because the pages are rarely in the CPU's cache. */
 static bool copy_and_match(struct bytes mapped, const void *arg)
 {
     const struct piece_copy *c = arg;
@@ -521,7 +565,8 @@ static bool copy_and_match(struct bytes mapped, const void *arg)
     return block_sums_match(c->blocks->sums, c->blocks->first, bytes_of(c->to, mapped.n));
 }
 
-/* Reads as many blocks as the buffer holds, and verifies them. */
+/* Reads as many blocks of the piece p as its buffer holds, verifies them, and sets p->data.  Unless the source is FROM_DISK,
+ * returns DFS_EAGAIN rather than wait for the disk. */
 static int read_piece(const struct needle_read *r, struct local_piece *p, enum piece_source source)
 {
     CHECK(p->buffer_bytes >= block_sums_block_bytes(r->large->sums) + COPY_ALIGNMENT);
@@ -547,7 +592,8 @@ static int read_piece(const struct needle_read *r, struct local_piece *p, enum p
     return 0;
 }
 
-/* The sums give the CRC before each block, so runs of blocks can be verified side by side. */
+/* Returns whether mapped blocks match their sums.  The sums give the CRC before each block, so several runs of blocks can be
+ * verified side by side. */
 static bool blocks_match(struct bytes mapped, const void *arg)
 {
     const struct blocks *b = arg;
@@ -564,6 +610,8 @@ static bool blocks_match(struct bytes mapped, const void *arg)
     return block_sums_match(b->sums, b->first + done, bytes_of(mapped.p + done, mapped.n - done));
 }
 
+/* Verifies the piece p in the page cache, without a copy.  Returns false if its pages are not mapped and cached, or do not
+ * match. */
 static bool verify_in_place(const struct needle_read *r, struct local_piece *p)
 {
     struct blocks b = blocks_for(r, p, HOT_RANGE_BYTES_MAX);
@@ -575,12 +623,15 @@ static bool verify_in_place(const struct needle_read *r, struct local_piece *p)
     return true;
 }
 
-/* Verifies a cached piece that will be sent from the file.  If that fails in place, the copy tells why. */
+/* Verifies a cached piece that will be sent from the file.  If that fails in place, a copy is read, which tells whether the piece
+ * is corrupt, absent, or just not mapped. */
 static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
 {
     return verify_in_place(r, p) ? 0 : read_piece(r, p, FROM_CACHE_COUNTED);
 }
 
+/* Reads and verifies, on the pool, the piece that needle_read_piece() did not find in the page cache.  If the record has lost its
+ * direct buffer, the rest of it is prefetched first. */
 void needle_read_fetch_piece(struct needle_read *r)
 {
     struct needle_large *l = r->large;
@@ -603,11 +654,13 @@ static void drop_piece(struct needle_large *l)
     l->piece = (struct local_piece){0};
 }
 
+/* Returns whether the piece that the pool has read contains the byte at `off`. */
 static bool has_piece(const struct needle_large *l, uint64_t off)
 {
     return off >= l->piece.offset && off < l->piece.offset + l->piece.data.n;
 }
 
+/* Returns an empty piece that will be read into the loop's scratch buffer. */
 static struct local_piece scratch_piece(const struct needle_read *r, uint64_t off, uint64_t want)
 {
     return (struct local_piece){.offset = (uint32_t)off,
@@ -628,6 +681,8 @@ bool needle_read_withholds_space(const struct needle_read *r)
     return replaced_ms != 0 && atomic_load(&r->volume->location->low_space) && clock_mono_ms() > replaced_ms + REPLACED_GRACE_MS;
 }
 
+/* Returns the next piece as memory.  It comes from the first source that has it: the record in memory, its direct buffer, the piece
+ * that the pool read last, or the page cache.  If none has it, the pool reads it. */
 int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out)
 {
     struct needle_large *l = r->large;
@@ -664,12 +719,13 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
     return rc;
 }
 
-/* Returns how many of the bytes are in the page cache and need no further verification. */
+/* Prepares a piece for sendfile().  Returns how many bytes from `off` on are in the page cache and need no further verification, or
+ * 0 if the caller must fall back to a copy. */
 static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t want)
 {
     struct local_piece piece = scratch_piece(r, off, want);
 
-    if (want <= COPIED_BYTES_MAX) /* if it needs a copy, that is sent */
+    if (want <= COPIED_BYTES_MAX) /* a short piece that needs a copy to be verified is sent from that copy */
         return verify_in_place(r, &piece) ? piece.data.n : 0;
     if (r->is_checked_by_reader) {
         uint64_t bytes = min_u64(want, CHUNK_BYTES);
@@ -683,6 +739,8 @@ static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t
     return piece.data.n;
 }
 
+/* Returns the next piece as a range of the file, for sendfile().  After false the caller uses needle_read_piece(), and l->source
+ * tells that call where to copy from. */
 bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out)
 {
     struct needle_large *l = r->large;
@@ -734,7 +792,7 @@ void needle_read_unsent(struct needle_read *r, int err)
         return;
     r->large->sent = false;
     if (err != EIO)
-        return; /* of the socket */
+        return; /* an error of the socket, not of the disk */
     volume_gen_read_error(r->gen, err);
     errno = err;
     (void)needle_read_failed(r, r->gen, DFS_EIO);

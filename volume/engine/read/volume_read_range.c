@@ -1,6 +1,7 @@
 /* Reads a range of a record's data without verifying it, for journals and file systems, whose readers check their own checksums.
  *
- * Only the header and the range are read. The metadata after the data is not, so the bytes are returned as they are stored. */
+ * Only the header and the range are read, and the header often comes from a cache (cache/header_cache.h), so a cold read can cost a
+ * single request to the disk. The metadata after the data is not read, so the bytes are returned as they are stored. */
 #include <stdlib.h>
 
 #include "needle/err.h"
@@ -13,7 +14,8 @@ static int read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t 
     return effort == RANGE_ASK ? volume_gen_read_cached(g, buf, n, pos) : needle_read_bytes(g, buf, n, pos, effort == RANGE_CACHED);
 }
 
-/* Only a header that has passed all checks is cached, so a corrupt one is read again after scrub has repaired it. */
+/* Gets the record's header from the header cache or the file, checks it, and sets r->needle. Only a header that has passed all
+ * checks is cached, so a corrupt one is read again after scrub has repaired it. */
 static int read_header(struct needle_read *r, struct volume_gen *g, enum range_effort effort)
 {
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
@@ -41,6 +43,8 @@ static int read_header(struct needle_read *r, struct volume_gen *g, enum range_e
     return 0;
 }
 
+/* Reads n bytes at pos through the page cache into r->data. With `cached` they go into the loop's scratch buffer, and otherwise
+ * into a buffer that r owns. */
 static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n, bool cached)
 {
     void *buf = cached ? loop_scratch(r->loop) : (r->buf = malloc(n + 1));
@@ -80,7 +84,8 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
     return 0;
 }
 
-/* If the header is not cached, RANGE_ASK asks for the range too, so that the disk reads both at once. */
+/* Reads r->range into `out`, for a range list. If the header is not cached, RANGE_ASK asks for the range too, so that the disk
+ * reads both at once. */
 int needle_read_range_into(struct needle_read *r, char *out, enum range_effort effort)
 {
     struct volume_gen *g = r->gen;
