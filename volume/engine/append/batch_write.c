@@ -1,7 +1,20 @@
-/* Writes the bytes of a batch in time slices (turns), through the page cache or with direct I/O.
+/* Writes the records of a batch to the end of the .dat, through the page cache or with direct I/O. Writer thread.
  *
- * A direct batch has three parts: the bytes up to the first block boundary go through the cache, the whole blocks form a run
- * (direct.h), and the rest goes through the cache after the run has completed. */
+ * A batch is a group of writes to one volume whose offsets are assigned already (append_queue.h). This file treats it as one stream
+ * of bytes: the head, the staged body and the trailer of each record in order. The writer calls append_batch_write() repeatedly.
+ * Each call writes for one *turn* of a megabyte or two, so that a large batch does not hold up the other volumes.
+ *
+ * The first turn checks the file, and chooses the batch's route. Most batches go through the page cache. One that consists mostly
+ * of large records may bypass the cache, and then has three parts:
+ *
+ *   start_pos           run.start_pos                         run.end_pos             end_pos
+ *       |  through the cache  |  whole blocks: a *run* (direct.h)  |  through the cache  |
+ *
+ * The last part is written only after the run has completed, because a cached write must never overlap in time with a direct write
+ * to the same file. If direct I/O turns out not to work, the whole batch is written again through the cache.
+ *
+ * Nothing here flushes the file or makes a record visible to readers. A batch leaves this file as APPEND_WRITTEN if it needs a
+ * flush, as APPEND_DONE if it does not, or as APPEND_FAILED, after which append_batch_fail() truncates the .dat. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -21,7 +34,7 @@ static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a wh
 
 /* ---- the batch as a byte stream ---- */
 
-/* Returns the record that contains the next byte, which must exist. */
+/* Returns the record that contains the next byte of the batch. That byte must exist. */
 static const struct append_record *next_record(struct append_batch *b)
 {
     while (b->at_off == b->records[b->at].record_bytes) {
@@ -32,6 +45,8 @@ static const struct append_record *next_record(struct append_batch *b)
     return &b->records[b->at];
 }
 
+/* Returns the next bytes of the record's staged body: in place if the body is in memory, and otherwise read from its staging file
+ * into `spare`. If that read fails, b->spoiled names the write, so that the others in the batch are not blamed. */
 static int next_of_body(struct append_batch *b, const struct append_record *r, size_t most, char *spare, struct bytes *out)
 {
     const struct stage *stage = r->w->stage;
@@ -51,7 +66,8 @@ static int next_of_body(struct append_batch *b, const struct append_record *r, s
     return rc;
 }
 
-/* Returns the next 1 to `most` bytes in place. Bytes of a staging file are read into `spare`, at most one chunk at a time. */
+/* Returns the next 1 to `most` bytes of the batch, and advances past them. They are not copied, except that bytes of a staging file
+ * are read into `spare`, at most one chunk at a time. */
 static int next_bytes(struct append_batch *b, size_t most, char *spare, struct bytes *out)
 {
     const struct append_record *r = next_record(b);
@@ -69,6 +85,7 @@ static int next_bytes(struct append_batch *b, size_t most, char *spare, struct b
     return rc;
 }
 
+/* Copies the next n bytes of the batch to `to`. This fills the pieces of a direct write. */
 static int copy_next(void *batch, char *to, size_t n)
 {
     struct bytes part;
@@ -85,7 +102,8 @@ static int copy_next(void *batch, char *to, size_t n)
 
 /* ---- through the cache ---- */
 
-/* Makes one system call, which writes no further than `end`. */
+/* Writes the next bytes with one system call, up to `end` or the next multiple of APPEND_CALL_BYTES in the file. There is only one
+ * bounce buffer, so the call also ends after a part that was read from a staging file. */
 static int write_call(struct append_batch *b, uint64_t end)
 {
     char *bounce = append_queue_bounce(b->queue);
@@ -114,7 +132,9 @@ static int write_call(struct append_batch *b, uint64_t end)
     return rc;
 }
 
-/* With `paced` durability a flush window may close after any turn, so a turn must end at the end of a record: see promise(). */
+/* Writes one turn of the batch through the page cache, no further than `end`, and reports the dirty bytes to writeback. With
+ * `paced` durability a flush window may close after any turn. The turn is then extended to the end of the current record, so that
+ * the flush does not cover only a part of it: see promise() in append_batch.c. */
 static int write_cached(struct append_batch *b, uint64_t end)
 {
     uint64_t turn_end = min_u64(end, b->written_pos + APPEND_TURN_BYTES);
@@ -133,12 +153,14 @@ static int write_cached(struct append_batch *b, uint64_t end)
 
 /* ---- direct I/O ---- */
 
-/* Small records take the same path as the large ones around them. */
+/* Returns whether large records make up more than half of the batch. A batch has only one route, so small records take the same one
+ * as the large records around them. */
 static bool is_mostly_large(const struct append_batch *b)
 {
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
+/* Returns the kind of record whose credit in the write cache (cache/write_cache.h) pays for the batch. */
 static enum write_cache_kind cache_kind(const struct append_batch *b)
 {
     enum collection_role role = volume_role(b->volume);
@@ -150,6 +172,7 @@ static enum write_cache_kind cache_kind(const struct append_batch *b)
     return role == COLLECTION_S3 ? CACHE_S3 : CACHE_FS;
 }
 
+/* Decides whether the batch bypasses the page cache. With -writeCache auto, asking the write cache also spends its credit. */
 static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind)
 {
     struct store_shared *s = b->volume->shared;
@@ -173,8 +196,9 @@ void append_batch_end_run(struct append_batch *b)
     b->route = APPEND_REST;
 }
 
-/* An I/O error counts as a failed flush, as it would in write-back from the cache. If only direct I/O has failed, the whole
- * batch is written again through the cache. */
+/* Ends a run that has no piece in flight, and returns its result. An I/O error counts as a failed flush, as it would in write-back
+ * from the cache. If only direct I/O has failed, and not the disk or its space, this rewinds the batch and returns 0, so that all
+ * of it is written again through the cache. */
 static int settle_run(struct append_batch *b)
 {
     int rc = b->run.rc;
@@ -191,6 +215,8 @@ static int settle_run(struct append_batch *b)
     return 0;
 }
 
+/* Takes the next step of a direct batch: writes the bytes in front of the run, submits one piece, or ends the run. Sets *waits if
+ * the batch cannot go on until a piece completes. */
 static int write_direct(struct append_batch *b, bool *waits)
 {
     struct direct_run *run = &b->run;
@@ -212,8 +238,11 @@ static int write_direct(struct append_batch *b, bool *waits)
 
 /* ---- turns ---- */
 
-/* Another process may have truncated the file, and a write past its end would extend it again and hide the loss. An overwritten
- * superblock is detected by the check after the sync, or here if there will be no sync. */
+/* Prepares the first turn of a batch: checks the .dat, reserves memory and disk space, and chooses the route.
+ *
+ * The check is needed because another process may have truncated the file, and a write past its end would extend it again and hide
+ * the loss. An overwritten superblock is detected by the check after the flush, or here if there will be no flush. Memory for the
+ * index entries is reserved now, because a record without its entry would be lost at the next start. */
 static int begin_writing(struct append_batch *b)
 {
     int rc;
@@ -222,7 +251,7 @@ static int begin_writing(struct append_batch *b)
         return DFS_EUNAVAILABLE;
     if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
         return DFS_EREADONLY;
-    /* A closed file is opened now, while a failure leaves nothing to take back. */
+    /* If the file cache has closed the .dat, reopen it now, while a failure leaves nothing to roll back. */
     rc = file_cache_reopen(b->gen->fd);
     if (rc == 0)
         rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
@@ -238,11 +267,12 @@ static int begin_writing(struct append_batch *b)
     b->route = APPEND_CACHED;
     if (goes_direct(b, kind) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;
-        b->sync |= b->paced; /* pieces end in the middle of records: see promise() */
+        b->sync |= b->paced; /* a piece may end in the middle of a record: see write_cached() */
     }
     return 0;
 }
 
+/* Writes one turn of large records through the page cache, and charges its CPU time to the budget for filling the cache. */
 static int fill_cache(struct append_batch *b)
 {
     uint64_t began_pos = b->written_pos, began_ns = clock_thread_cpu_ns();
@@ -265,9 +295,11 @@ static int write_turn(struct append_batch *b, bool *waits)
     return b->route == APPEND_CACHED && is_mostly_large(b) ? fill_cache(b) : write_cached(b, b->end_pos);
 }
 
+/* Writes the next turn of the batch, and moves its state on after the last turn or a failure. Returns false if the batch must wait
+ * for a direct write. */
 bool append_batch_write(struct append_batch *b)
 {
-    /* Between the turns of a run the disk is writing. */
+    /* The disk keeps writing between the turns of a run, so that time counts too. */
     uint64_t began_ns = b->route == APPEND_DIRECT ? b->turn_end_ns : clock_mono_ns();
     bool waits = false;
 

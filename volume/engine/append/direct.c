@@ -1,4 +1,8 @@
-/* Splits runs of whole blocks into pieces, and writes them with O_DIRECT on a thread pool. */
+/* Splits runs of whole blocks into pieces, and writes them with O_DIRECT on a thread pool (direct.h).
+ *
+ * A data directory has a fixed set of pieces, each with a buffer of 1 MiB. The writer thread fills a free piece, and submits it to
+ * the pool. The pool's thread writes it, and posts it back to the writer as a command. So only the writer changes the lists and the
+ * runs, and they need no lock. A run of several pieces begins with an empty one, which extends the file. */
 #include "volume/engine/append/direct.h"
 
 #include <fcntl.h>
@@ -12,7 +16,7 @@
 #include "volume/engine/core/deferred.h"
 #include "volume/engine/core/disk_location.h"
 
-/* Pieces in flight per directory. */
+/* The most pieces that a directory has in flight. */
 #define PIECES_MAX 8u
 #define PIECE_BYTES ((size_t)1 << 20)
 #define HUGE_PAGE_BYTES ((size_t)2 << 20)
@@ -26,7 +30,7 @@ struct direct_piece {
     uint64_t pos;
     size_t bytes; /* 0 = this piece only extends the file to the end of the run */
     int rc;
-    bool landed;
+    bool landed; /* its write has ended, but an earlier piece of the run may still be in flight */
     struct work work;
     struct writer_cmd cmd;
 };
@@ -36,9 +40,9 @@ struct direct {
     void (*on_landed)(struct direct_run *run);
     struct work_pool *threads;
     char *memory; /* of all pieces */
-    uint32_t depth;
+    uint32_t depth; /* the number of pieces in use */
     uint32_t block_bytes; /* 0 = not queried yet */
-    bool unsupported;     /* not tried again */
+    bool unsupported;     /* direct I/O is not possible here, and is not tried again */
     uint64_t bytes_under_way;
     struct direct_piece *free, pieces[PIECES_MAX];
 };
@@ -88,6 +92,7 @@ uint64_t direct_bytes_under_way(const struct direct *d)
 
 /* ---- runs ---- */
 
+/* Gives up direct I/O in this directory if rc says that the file system lacks it. */
 static void note_unsupported(struct direct *d, int rc)
 {
     if (d->unsupported || (rc != DFS_EINVAL && rc != DFS_EUNSUPPORTED))
@@ -96,7 +101,8 @@ static void note_unsupported(struct direct *d, int rc)
     log_info("'%s' does not support direct I/O: large files go through the page cache", d->loc->dir_as_given);
 }
 
-/* With huge pages a piece is one segment of one request. With small pages it is 256, more than many devices accept per request. */
+/* Allocates the buffers, in huge pages if possible, and starts the threads. With huge pages a piece is one segment of one request.
+ * With small pages it is 256 segments, more than many devices accept per request. */
 static int start_threads(struct direct *d)
 {
     if (d->memory == NULL) {
@@ -122,7 +128,7 @@ bool direct_begin(struct direct *d, struct direct_run *run, struct volume_gen *g
     /* An in-place vacuum writes through the cache until it has finished. */
     if (d->unsupported || atomic_load(&g->volume->appends.direct_pauses) > 0 || deferred_is_unfinished(g->deferred))
         return false;
-    if (file_cache_is_handle(g->fd)) /* there is no descriptor to spare, and the cache must see every write */
+    if (file_cache_is_handle(g->fd)) /* there is no descriptor to spare, and the file cache must see every write */
         return false;
     if (d->block_bytes == 0)
         rc = disk_direct_block(g->fd, &d->block_bytes);
@@ -154,6 +160,8 @@ static char *memory_of(const struct direct_piece *p)
     return p->direct->memory + (size_t)(p - p->direct->pieces) * PIECE_BYTES;
 }
 
+/* Handles a completed piece on the writer thread. Only the pieces at the front of the run are freed, so landed_pos never passes a
+ * piece that is still in flight. */
 static void on_piece_back(struct writer_cmd *cmd)
 {
     struct direct_piece *p = CONTAINER_OF(cmd, struct direct_piece, cmd);
@@ -176,8 +184,9 @@ static void on_piece_back(struct writer_cmd *cmd)
     d->on_landed(run);
 }
 
-/* ext4 and XFS serialize writes that extend a file, so a failure to extend it here costs only speed. XFS would wait for the
- * dirty tail of the file while holding a lock that sendfile() needs on the loops, so this waits for the tail first. */
+/* Extends the file to the end of the run, because ext4 and XFS serialize writes that extend a file. A failure to extend it
+ * therefore costs only speed. The dirty tail of the file is written back first, because XFS would otherwise wait for it while
+ * holding a lock that sendfile() needs on the loops. */
 static int grow_file(const struct direct_run *run)
 {
     int rc = disk_writeback_wait(run->fd, run->start_pos - 1, 1);
@@ -187,7 +196,8 @@ static int grow_file(const struct direct_run *run)
     return rc;
 }
 
-/* Pool thread, or the writer. */
+/* Writes one piece, or extends the file for an empty one, and posts the piece back to the writer. It runs on a thread of the pool,
+ * or on the writer itself. */
 static void write_piece(struct work *work)
 {
     struct direct_piece *p = CONTAINER_OF(work, struct direct_piece, work);
@@ -200,6 +210,8 @@ static void write_piece(struct work *work)
     writer_post(p->direct->loc->inbox, &p->cmd);
 }
 
+/* Returns whether the run's next piece can go now: it needs a free buffer, and must not overtake the empty piece that extends the
+ * file. */
 bool direct_may_send(const struct direct *d, const struct direct_run *run)
 {
     return d->free != NULL && (run->first == NULL || run->first->bytes > 0);
@@ -233,7 +245,7 @@ int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*
 
 /* ---- other writers of the file ---- */
 
-/* This is a command for the volume, so it runs when no batch is in flight. */
+/* Counts one more pause of the volume's direct writes. This runs as a command for the volume, so no batch is in flight. */
 static int count_pause(struct volume *v, void *)
 {
     atomic_fetch_add(&v->appends.direct_pauses, 1);

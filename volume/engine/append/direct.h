@@ -1,14 +1,15 @@
 /* Concurrent writes that bypass the page cache (O_DIRECT).
  *
- * A device needs memory that is aligned like the file offset, and a record's offset is unknown while its body arrives. The
- * writer therefore copies a run of whole blocks, piece by piece, into its own buffers, and threads write the pieces. They
- * complete (land) in any order, and are accounted for in file order.
+ * A device needs memory that is aligned like the file offset, and a record's offset is unknown while its body arrives. The writer
+ * therefore copies a *run* of whole blocks, *piece* by piece, into its own buffers, and a pool of threads writes the pieces. The
+ * pieces complete (*land*) in any order, and are accounted for in file order. The writer calls direct_begin(), then direct_send()
+ * whenever direct_may_send() allows, and direct_end() when no piece is in flight any more.
  *
- * While pieces of a file are in flight, NOTHING may be written to it through the cache. A reader may have loaded a large folio
- * that overlaps the run. The kernel drops the folio when the piece completes, unless it is dirty: then its old bytes would
- * overwrite the new ones.
+ * While pieces of a file are in flight, NOTHING may be written to that file through the cache. A reader may have loaded a large
+ * folio (a group of cached pages) that overlaps the run. The kernel drops the folio when the piece completes, unless it is dirty:
+ * then its old bytes would overwrite the new ones.
  *
- * There is one per data directory. Writer thread, unless noted otherwise. Internal to the engine. */
+ * Each data directory has one struct direct. Writer thread, unless noted otherwise. Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 #define DFS_VOLUME_ENGINE_APPEND_DIRECT_H
 
@@ -34,30 +35,34 @@ struct direct_run {
 
 /* Returns the part of -poolMB that each directory uses for pieces; 0 if it does no direct writes. */
 uint64_t direct_memory_bytes(const struct store_options *o);
-/* on_landed is called when a run's landed_pos advances. Threads and buffers are allocated for the first run. DFS_ENOMEM. */
+/* Creates the state of a directory's direct writes. on_landed() is called when a run's landed_pos advances. The threads and buffers
+ * are allocated only for the first run. DFS_ENOMEM. */
 int direct_new(struct disk_location *loc, void (*on_landed)(struct direct_run *run), struct direct **out);
-/* No piece may be in flight. NULL is allowed. */
+/* Frees d, which must have no piece in flight. NULL is allowed. */
 void direct_free(struct direct *d);
 
-/* Starts a run for the whole blocks in [from, to) of the .dat, which is at least a chunk. False: use the cache instead. */
+/* Starts a run for the whole blocks in [from, to) of the .dat, a range of at least CHUNK_BYTES. Returns false if direct I/O is not
+ * possible now, and the caller then writes through the cache. */
 bool direct_begin(struct direct *d, struct direct_run *run, struct volume_gen *g, uint64_t from, uint64_t to);
 /* Ends a run, which need not be complete. None of its pieces may be in flight. */
 void direct_end(struct direct *d, struct direct_run *run);
-/* If this returns false, wait until a piece of any run completes. */
+/* Returns whether the run's next piece can be submitted now. If not, ask again when a piece of any run has completed. */
 bool direct_may_send(const struct direct *d, const struct direct_run *run);
-/* Submits the run's next piece, whose bytes `fill` supplies. Fails only if `fill` does.
- * may_block: nobody else waits for the writer, so it writes a run of one piece itself, which saves two changes of threads. */
+/* Submits the run's next piece, whose bytes `fill` supplies. Fails only if `fill` does. Set may_block if nobody else waits for the
+ * writer: it then writes a run of one piece itself, which saves two thread switches. */
 [[nodiscard]] int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*fill)(void *arg, char *to, size_t n),
                               void *arg);
 /* Returns the bytes in flight in all runs. */
 uint64_t direct_bytes_under_way(const struct direct *d);
 
+/* Returns whether the run has pieces in flight. */
 static inline bool direct_under_way(const struct direct_run *run)
 {
     return run->first != NULL;
 }
 
-/* Bracket in-place writes to v's .dat. direct_pause() waits for its pieces and blocks new runs. Not on a loop or the writer. */
+/* Bracket writes that change v's .dat in place, such as a scrub's repairs. direct_pause() waits for the volume's pieces in flight,
+ * and no new run starts until direct_resume(). Not on a loop or the writer. */
 void direct_pause(struct volume *v);
 void direct_resume(struct volume *v);
 

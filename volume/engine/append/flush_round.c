@@ -1,4 +1,8 @@
-/* Decides when rounds end.  A round has no state of its own: it consists of the members of its kind that wait for a flush. */
+/* Decides when flush rounds end.  On a disk whose flushes seek, written batches wait for the end of a round, and are then flushed
+ * together; flush_round.h has the rules.  A *writer* here is a client that sends its next write once the last one is answered.
+ *
+ * A round has no state of its own: it consists of the batches of its kind that wait for a flush.  round_of() sums them up whenever
+ * the question arises, and round_end_ns() applies the rules to that sum. */
 #include "volume/engine/append/flush_round.h"
 
 #include "net/sys/clock.h"
@@ -8,10 +12,10 @@
 /* A round waits for the next writer for this fraction (1/n) of the time of a flush, which is all that it loses if none comes. */
 #define PAUSE_PART       4u
 #define PAUSE_MAX_NS     (10 * NS_PER_MS)
-/* The disk is taken to write 250 MB/s, as a small array does. */
+/* The disk is assumed to write 250 MB/s, as a small array does. */
 #define DISK_NS_PER_BYTE 4u
-/* Replicas end their flushes at different times, so a writer may need much longer than a pause to return.  After this time,
- * however, a write has nothing to do with those before it. */
+/* How long the writers of a flush are expected back.  Replicas end their flushes at different times, so a writer may need much
+ * longer than a pause to return.  After this time, however, a write has nothing to do with those before it. */
 #define EXPECTED_FOR_NS  NS_PER_S
 
 /* How long a written batch may wait.  A small write is promised a delay of at most 10 ms, which includes waking the writer thread.
@@ -25,7 +29,7 @@ static enum round_kind kind_of(const struct needle_write *w)
 
 /* ---- writers ---- */
 
-/* Nobody waits for the next records of a repair. */
+/* Returns whether the write came from a client.  The records of a repair did not, and no round waits for the next ones. */
 static bool has_writer(const struct needle_write *w)
 {
     return w->merged == NULL;
@@ -59,6 +63,7 @@ void flush_round_add(struct flush_rounds *r, struct append_batch *b)
             b->round.kind = ROUND_SMALL;
 }
 
+/* Returns whether the volume's queue has nothing but large writes, or is empty. */
 static bool only_large_writes_wait(const struct volume *v)
 {
     for (struct writer_cmd *cmd = v->appends.head; cmd != NULL; cmd = cmd->next)
@@ -74,7 +79,8 @@ bool flush_round_pauses(const struct flush_rounds *r, const struct append_batch 
     return b->round.kind == ROUND_LARGE && only_large_writes_wait(b->volume);
 }
 
-/* What is written behind a small write makes its flush longer, so that counts as part of its wait. */
+/* Returns the member's deadline if further_bytes are written behind it.  What is written behind a small write makes its flush
+ * longer, so that counts as part of its wait. */
 static uint64_t deadline_with(const struct round_member *m, uint64_t further_bytes)
 {
     uint64_t longer_ns = m->kind == ROUND_SMALL ? further_bytes * DISK_NS_PER_BYTE : 0;
@@ -96,6 +102,7 @@ void flush_round_written(struct append_batch *b, struct append_batch *ahead, uin
         m->kind = ROUND_SMALL;
 }
 
+/* Returns whether b is written and is the first batch of its volume, so that only the round keeps it from being flushed. */
 static bool is_waiting(const struct append_batch *b)
 {
     return b->state == APPEND_WRITTEN && b == b->volume->appends.flights[0];
@@ -138,7 +145,8 @@ void flush_round_remove(struct flush_rounds *r, struct append_batch *b)
 
 /* ---- the end of a round ---- */
 
-/* Whether the volume of a waiting batch has more to do, and cannot do it before the flush. */
+/* Returns whether the volume of a waiting batch has more to do, and cannot do it before the flush.  Such a batch is flushed at
+ * once. */
 static bool is_in_the_way(const struct append_batch *b)
 {
     const struct volume_appends *a = &b->volume->appends;
@@ -149,7 +157,8 @@ static bool is_in_the_way(const struct append_batch *b)
     return last == APPEND_WRITTEN && a->head != NULL && !a->listed;
 }
 
-/* Whether b will soon bring further writes.  A flush does so if it began together with one that has ended. */
+/* Returns whether b will soon bring further writes into the round.  A batch that is being flushed does so if its flush began
+ * together with one that has ended, because its writers are about to return too. */
 static bool makes_round_grow(const struct append_batch *b, const struct round_writers *writers)
 {
     if (b->state == APPEND_WRITING)
@@ -159,8 +168,8 @@ static bool makes_round_grow(const struct append_batch *b, const struct round_wr
     return is_waiting(b) && b->volume->appends.head != NULL && !is_in_the_way(b);
 }
 
-/* A batch with a small write also joins a large one that waits ahead of it, because it would otherwise wait for that flush first.
- */
+/* Returns whether b counts in the round of that kind.  A batch with a small write also joins the round of a large batch that waits
+ * ahead of it, because it would otherwise wait for that flush first. */
 static bool joins(const struct append_batch *b, enum round_kind kind)
 {
     const struct append_batch *first = b->volume->appends.flights[0];
@@ -168,13 +177,13 @@ static bool joins(const struct append_batch *b, enum round_kind kind)
     return b->round.kind == kind || (kind == ROUND_LARGE && is_waiting(first) && first->round.kind == kind);
 }
 
-/* The members of one kind that wait for a flush. */
+/* The sum of the members of one kind that wait for a flush. */
 struct round {
     uint32_t writes;
     uint64_t bytes;
     uint64_t queued_ns; /* of the first write that has a writer */
     uint64_t began_ns, wrote_ns, deadline_ns;
-    bool grows;
+    bool grows; /* further writes are about to join */
 };
 
 static struct round round_of(const struct flush_rounds *r, enum round_kind kind)
@@ -198,6 +207,7 @@ static struct round round_of(const struct flush_rounds *r, enum round_kind kind)
     return round;
 }
 
+/* Returns when the round of that kind ends if nothing else happens: 0 for at once, or FLUSH_ROUND_NEVER if no batch waits. */
 static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
 {
     const struct round_writers *writers = &r->writers[kind];

@@ -1,13 +1,15 @@
-/* When the batches of a data directory are flushed, if its flushes seek (volume_flushes_seek()).
+/* Decides when the batches of a data directory are flushed, if its disk is one whose flushes seek (volume_flushes_seek()).
  *
- * There a flush takes as long as writing some megabytes, so all writes in flight should share one.  That does not happen by itself.
- * Of the clients that one flush has answered, the first to return would get a flush of its own, and the others would wait for it.
+ * On such a disk a flush takes as long as writing some megabytes, so all writes in flight should share one.  That does not happen
+ * by itself.  Of the clients that one flush has answered, the first to return would get a flush of its own, and the others would
+ * wait for it.  In this file a *writer* is such a client, which sends its next write once the last one is answered.
  *
- * So a batch is written at once, but then waits for the end of a round, at which all volumes of the directory are flushed together.
- * A round ends when nothing more is being written, and
- *   - as many writes have arrived as the last flushes have answered, so that a lone writer never waits; or
+ * So a batch is written at once, but then waits for the end of a *round*, at which all volumes of the directory are flushed
+ * together.  A round ends when nothing more is being written, and
+ *   - as many writes have arrived as the last flushes answered, so that a lone writer never waits; or
  *   - none has been written for a quarter of the time of a flush; or
  *   - the writes come so slowly that the disk has been idle for that long.
+ *
  * Large writes then pause during those flushes, because they would move the heads between the data and the file system's log.
  *
  * A writer returns only when its slowest replica has flushed.  The first few large writes therefore wait for most of the writers of
@@ -19,7 +21,8 @@
  * write takes part in the small round, which is short and pauses nobody.  While that write is still being written, the large writes
  * ahead of it wait.  A volume that cannot take its next write or command before its flush waits for no round.
  *
- * Times are those of clock_mono_ns().  Writer thread.  Internal to the engine. */
+ * Times are those of clock_mono_ns().  The calls are for the directory's writer thread (append_queue.h).  Internal to the
+ * engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
 #define DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
 
@@ -37,56 +40,57 @@ enum round_kind {
     ROUND_KINDS,
 };
 
-/* Part of a batch; zero at first.  Either all batches of a volume are members, or none. */
+/* A batch's part in the rounds; initially zero.  Either all batches of a volume are members, or none. */
 struct round_member {
     bool is_member;
     enum round_kind kind;
     bool pauses_writes;          /* its flush is one of those that end a large round */
-    uint64_t began_ns, wrote_ns; /* when its first and its last part had been written */
+    uint64_t began_ns, wrote_ns; /* when its first and its last part were written */
     uint64_t deadline_ns;        /* when its flush begins at the latest; 0 = it takes no further writes */
-    uint64_t flush_ns;           /* when it did begin */
+    uint64_t flush_ns;           /* when its flush began */
     struct append_batch *next;
 };
 
-/* The writers of one kind that the last flushes have answered. */
+/* The writers of one kind that the last flushes answered. */
 struct round_writers {
     uint32_t expected;              /* those that have not returned yet */
     uint64_t flush_ns, answered_ns; /* when the last flush began and ended */
 };
 
-/* One for each data directory; zero at first. */
+/* The rounds of one data directory; initially zero. */
 struct flush_rounds {
     struct append_batch *members;
     struct round_writers writers[ROUND_KINDS];
-    uint32_t pausing_flushes;
+    uint32_t pausing_flushes; /* running flushes during which large writes pause */
 };
 
 /* ---- writers ---- */
-/* w has reached the queue of its volume. */
+/* Reports that w has reached the queue of its volume, so that one writer fewer is expected. */
 void flush_round_arrived(struct flush_rounds *r, const struct needle_write *w);
-/* No write can arrive before all batches have ended. */
+/* Stops waiting for writers.  Call it when no write can arrive before all batches have ended. */
 void flush_round_expect_nobody(struct flush_rounds *r);
 
 /* ---- batches, in the order of their lives ---- */
-/* b has been filled.  It is borrowed until flush_round_remove(). */
+/* Makes a batch that has just been filled a member.  b is borrowed until flush_round_remove(). */
 void flush_round_add(struct flush_rounds *r, struct append_batch *b);
-/* Whether b, which need not be a member, must not be written now.  Ask again when a flush has ended, or a write has arrived for b's
- * volume. */
+/* Returns whether b must not be written now, because the flushes of a large round are running.  b need not be a member.  Ask again
+ * when a flush has ended, or a write has arrived for b's volume. */
 bool flush_round_pauses(const struct flush_rounds *r, const struct append_batch *b);
-/* All of b is written.  `ahead` is the written batch that is about to absorb it, or NULL. */
+/* Reports that all of b is written, which starts its wait.  `ahead` is the written batch that is about to absorb b, or NULL. */
 void flush_round_written(struct append_batch *b, struct append_batch *ahead, uint64_t now_ns);
-/* Whether the writes that wait for the volume may be written before its flush.  `first` is the volume's first batch. */
+/* Returns whether the writes that wait for a volume may be written before its flush.  `first` is the volume's first batch. */
 bool flush_round_admits(const struct append_batch *first, uint64_t now_ns);
-/* They could not be put into a batch, so the flush of `first` is due. */
+/* Makes the flush of `first` due, because the writes that wait for its volume could not be put into a batch. */
 void flush_round_close(struct append_batch *first);
-/* The flush of b has ended, successfully or not. */
+/* Reports that the flush of b has ended, successfully or not.  The writers of b are expected back from now on. */
 void flush_round_flushed(struct flush_rounds *r, const struct append_batch *b, uint64_t now_ns);
+/* Ends the membership of b. */
 void flush_round_remove(struct flush_rounds *r, struct append_batch *b);
 
 /* ---- the end of a round ---- */
-/* Stores the volumes whose flushes must begin now, and returns their number.  `due` has room for one volume per member.
- * *next_ns is when to ask again if nothing else happens, or FLUSH_ROUND_NEVER.  Every volume that can go on must stand in the
- * queue's list. */
+/* Stores the volumes whose flushes must begin now in `due`, and returns their number.  `due` has room for one volume per member.
+ * *next_ns is when to ask again if nothing else happens, or FLUSH_ROUND_NEVER.  At the call, every volume that can go on must be in
+ * the writer thread's list of volumes with work. */
 uint32_t flush_round_take_due(struct flush_rounds *r, uint64_t now_ns, struct volume **due, uint64_t *next_ns);
 
 #endif

@@ -1,5 +1,14 @@
-/* Merges versions from a peer replica. They go through the writer's batches like any other write, and share their scheduling,
- * flushes and failures. The calling thread verifies them first, and does the reads that would block the writer. */
+/* Merges versions from a peer replica into a volume: store_replica_merge().
+ *
+ * A *version* is a record or a tombstone. The versions go through the writer's batches like any other write, and share their
+ * scheduling, flushes and failures. The writer decides whether each wins against the local version (replica_rules.h). The calling
+ * thread verifies the records first, and does the reads that would block the writer. It handles one *part* of the versions at a
+ * time, in rounds:
+ *   1. The caller queues the undecided versions, and waits until the writer has completed them all.
+ *   2. The writer stores or rejects each version, or returns DFS_EAGAIN if it needs a lookup on the disk.
+ *   3. The caller does those lookups: it verifies the local record, or searches the index for a tombstone. Then it goes back to 1.
+ *
+ * So DFS_EAGAIN in a write's rc means throughout this file that its version is undecided. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
@@ -13,11 +22,13 @@
 #include "volume/engine/records/stub_table.h"
 #include "volume/engine/replica/replica_view.h"
 
-/* Versions passed to the writer at once. Clients' writes queue behind them. */
+/* The most versions that are passed to the writer at once. Clients' writes queue behind them. */
 #define PART_VERSIONS APPEND_BATCH_RECORDS_MAX
-/* The second round handles versions that needed a lookup; further rounds handle concurrent changes. */
+/* The most rounds for one part. The second round handles versions that needed a lookup; further rounds handle concurrent
+ * changes. */
 #define ROUNDS_MAX 5u
 
+/* One call of store_replica_merge(), with the part that it is working on. */
 struct merge {
     struct merge_call call;
     struct store *store;
@@ -30,6 +41,8 @@ struct merge {
 
 /* ---- from versions to writes ---- */
 
+/* Decodes a peer's record into m->write, and notes whether it is intact. Returns DFS_ECORRUPT if the header does not fit the key
+ * and the length, or if the rest is corrupt and the version lacks `as_it_is`. */
 static int decode_record(uint8_t version, struct merged *m)
 {
     const struct replica_version *v = m->version;
@@ -54,7 +67,8 @@ static int decode_record(uint8_t version, struct merged *m)
     return m->intact || v->as_it_is ? 0 : DFS_ECORRUPT;
 }
 
-/* Sets rc to DFS_EAGAIN in a write that must go to the writer. */
+/* Turns a version into a write. The write's rc stays DFS_EAGAIN if it must go to the writer. A time that is implausibly far ahead
+ * counts as the earliest possible one, so that corruption cannot make a version win. */
 static void prepare(struct merge *g, struct merged *m, struct replica_version *v)
 {
     *m = (struct merged){.call = &g->call, .version = v};
@@ -92,6 +106,7 @@ static int pick_last_versions(struct replica_version *v, uint32_t count)
 
 /* ---- lookups for the writer ---- */
 
+/* Returns whether the data of the local record at `pos` can be read, and matches its checksum. buf has CHUNK_BYTES. */
 static bool data_verify(const struct volume_gen *gen, uint64_t pos, const struct needle *n, char *buf)
 {
     uint32_t crc = 0;
@@ -105,6 +120,8 @@ static bool data_verify(const struct volume_gen *gen, uint64_t pos, const struct
     return n->body_bytes == 0 || crc32c_matches(n->checksum, crc);
 }
 
+/* Verifies the local record that the writer asked about, and notes the result in m. The result names the record's offset and the
+ * revision of the .dat, so the writer can tell whether it still applies. */
 static int look_at_old(const struct replica_view *view, struct merged *m)
 {
     const struct needle_old *old = &m->write.old;
@@ -133,6 +150,7 @@ static bool asks_for_tombstone(const struct merged *m)
     return m->write.rc == DFS_EAGAIN && !m->write.old.live;
 }
 
+/* Finds the times of the local tombstones that the writer asked about, with one scan of the index for the whole part. */
 static int look_for_tombstones(struct merge *g, struct replica_view *view)
 {
     struct key_time keys[PART_VERSIONS];
@@ -157,6 +175,7 @@ static int look_for_tombstones(struct merge *g, struct replica_view *view)
     return rc;
 }
 
+/* Does all lookups that the writer requested in the last round. */
 static int look_up(struct merge *g)
 {
     struct replica_view view;
@@ -174,6 +193,8 @@ static int look_up(struct merge *g)
 
 /* ---- through the writer ---- */
 
+/* Checks on the writer thread that the merge may begin. A backfilling replica also closes its watermark at yields_ns, the time up
+ * to which its own versions lose. */
 static int begin_on_writer(struct volume *v, void *arg)
 {
     struct merge *g = arg;
@@ -190,7 +211,8 @@ static int begin_on_writer(struct volume *v, void *arg)
     return 0;
 }
 
-/* Runs as one command, so that the writes form one batch. */
+/* Puts the undecided writes of the part at the front of the volume's queue. This runs as one command, so that they form one
+ * batch. */
 static int queue_on_writer(struct volume *v, void *arg)
 {
     struct merge *g = arg;
@@ -208,7 +230,8 @@ static int queue_on_writer(struct volume *v, void *arg)
     return rc;
 }
 
-/* Returns the error that ends the call; otherwise DFS_EAGAIN while some versions are undecided. */
+/* Copies the results of the writes to their versions. Returns the error that ends the call, or else DFS_EAGAIN while some versions
+ * are undecided, and 0 when none is. */
 static int state_of_part(const struct merge *g)
 {
     int state = 0;
@@ -222,6 +245,7 @@ static int state_of_part(const struct merge *g)
     return state == DFS_EFULL ? DFS_ENOSPC : state;
 }
 
+/* Takes the part through the writer until all its versions are decided. Returns DFS_EBUSY if ROUNDS_MAX are not enough. */
 static int merge_part(struct merge *g)
 {
     int rc = state_of_part(g);

@@ -1,4 +1,15 @@
-/* Orders writes, rollbacks and versions from peers against the local version of their key. */
+/* Orders writes, rollbacks and versions from peers against the local version of their key (replica_rules.h). Writer thread.
+ *
+ * A *version* is a record or a tombstone, and the one with the later timestamp wins. There are three kinds of newcomer:
+ *   - A *write* must be later than the local version and than the closed watermark, up to which the replica accepts no more writes.
+ *   - A *rollback* is a write that undoes one which failed on another replica. It applies only while the failed write is still the
+ *     current version, and only if it restores what that write replaced here (rollback_log.h).
+ *   - A *peer's version* comes from repair. It ignores the closed watermark, and may also replace a corrupt record with the same
+ *     time.
+ *
+ * The time of a live record is in w->old. That of a recent tombstone is in the digest state's table `recent`, which is complete
+ * after recent_from_ns. Volumes of format versions 1 and 2 store no times, so that table also has their recent writes, and a peer's
+ * version wins there only under the terms of a backfill, or against a corrupt record. */
 #include "volume/engine/append/replica_rules.h"
 
 #include "needle/err.h"
@@ -9,6 +20,7 @@
 
 /* ---- the local version ---- */
 
+/* Returns whether the records of w's volume store their append times. */
 static bool has_times(const struct needle_write *w)
 {
     return w->volume->sb.version == NEEDLE_V3;
@@ -43,7 +55,9 @@ bool needle_undo_names(const struct needle_undo *u, uint64_t time_ns)
     return false;
 }
 
-/* A write that was sent in several rounds may have replaced itself. What matters is the version that its first round replaced. */
+/* Returns whether the rollback w applies to the local version, whose time is time_ns. That version must be the write that w undoes,
+ * and w must restore what that write replaced. A write that was sent in several rounds may have replaced itself, so the log is
+ * followed back to the version that its first round replaced. */
 static bool rollback_applies(const struct needle_write *w, const struct rollback_log *rollbacks, uint64_t time_ns)
 {
     const struct digest_state *state = w->volume->digest_state;
@@ -64,6 +78,8 @@ static bool rollback_applies(const struct needle_write *w, const struct rollback
     return has_times(w) ? e->old_ns == w->undo.before_ns : e->old_checksum == w->meta.checksum;
 }
 
+/* Decides on a write or a rollback; see replica_rules_decide(). A write without a time is stamped by this replica, so it is never
+ * too old. A write with the time of the local version is a repetition if it is alike, and stale otherwise. */
 static int decide_write(struct needle_write *w, const struct rollback_log *rollbacks)
 {
     const struct digest_state *state = w->volume->digest_state;
@@ -83,6 +99,7 @@ static int decide_write(struct needle_write *w, const struct rollback_log *rollb
 
 /* ---- versions from a peer ---- */
 
+/* Returns whether the local version, whose time is here_ns, loses to any version from the peer (merge_terms.yields_ns). */
 static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
 {
     uint64_t yields_ns = w->merged->call->terms.yields_ns;
@@ -90,7 +107,8 @@ static bool is_superseded(const struct needle_write *w, uint64_t here_ns)
     return here_ns <= yields_ns && (has_times(w) || yields_ns != 0);
 }
 
-/* The local record is kept if it is intact. */
+/* Decides between a local record and a peer's copy of the same version. The peer's copy is stored only if it is intact and the
+ * local record is not. Returns DFS_EAGAIN if the merging thread must verify the local record first. */
 static int decide_same_version(struct needle_write *w)
 {
     const struct merged *m = w->merged;
@@ -107,6 +125,9 @@ static int decide_same_version(struct needle_write *w)
     return 0;
 }
 
+/* Decides on a peer's version of a key that is live here. The later time wins. A *rival* is a record with the same time, or with
+ * the same Size in a volume without times. An intact rival with a time wins by the greater checksum, so that all replicas choose
+ * alike. */
 static int decide_against_record(struct needle_write *w)
 {
     uint64_t at_ns = w->append_at_ns, here_ns = time_here(w);
@@ -122,6 +143,8 @@ static int decide_against_record(struct needle_write *w)
     return has_times(w) && w->merged->intact && w->meta.checksum > w->old.checksum ? 0 : decide_same_version(w);
 }
 
+/* Decides on a peer's version of a key that is not live here. The version is stored unless a local tombstone is later than
+ * m->after_ns. If `recent` does not reach back that far, this returns DFS_EAGAIN, and the merging thread searches the index. */
 static int decide_against_tombstone(const struct needle_write *w)
 {
     const struct digest_state *state = w->volume->digest_state;
@@ -178,6 +201,7 @@ uint64_t replica_rules_time_to_pass(const struct volume *v)
     return max_u64(v->digest_state->kept.newest_ns, atomic_load(&v->digest_state->closed_ns));
 }
 
+/* Returns what storing w as `n` adds to the digest: the hash of the new record, minus that of the live record that it replaces. */
 static uint64_t change_of_digest(const struct needle_write *w, const struct needle *n)
 {
     struct version_id new = version_id_of(w->volume->sb.version, n);
@@ -197,7 +221,8 @@ void replica_rules_stored(const struct needle_write *w, const struct needle *n, 
     if ((w->generation != 0 || w->merged != NULL) && w->undo.count == 0 && !digest_state_guard(state).backfilling)
         rollback_log_add(rollbacks, &(struct rollback_entry){atomic_load(&state->era), n->key, w->stamped_ns, old_ns,
                                                              w->old.checksum, w->old.live, w->merged != NULL});
-    /* Once an older version has replaced a later one, the ring can no longer give digests from before the later one. */
+    /* Once an older version has replaced a later one, the digest state can no longer give the digest as of a watermark before the
+     * later one. */
     if (old_max_ns > w->stamped_ns)
         state->steps_from_ns = max_u64(state->steps_from_ns, old_max_ns);
     if (w->old.live)

@@ -1,4 +1,5 @@
-/* A ring buffer of recent writes, used to decide whether a rollback applies. */
+/* A ring buffer of recent writes and the versions that they replaced, used to decide whether a rollback applies (rollback_log.h).
+ * The buffer is allocated for the first entry, so a directory without replicated volumes needs none. */
 #include "volume/engine/append/rollback_log.h"
 
 #include <stdlib.h>

@@ -1,6 +1,9 @@
-/* Records what the latest writes to managed replicas replaced, for all volumes of a data directory. It is a ring buffer that is
- * searched from its end, because writes are frequent and rollbacks rare. A rollback that finds no entry is not applied, and
- * reconciliation resolves the difference. Writer thread. */
+/* Lets a replica decide whether a rollback applies. When a replicated write fails, its primary asks the other replicas to restore
+ * the previous version, and each must check that this is the version which the write replaced there.
+ *
+ * The log therefore records what the latest writes to managed replicas replaced, for all volumes of a data directory. It is a ring
+ * buffer that is searched from its end, because writes are frequent and rollbacks rare. A rollback that finds no entry is not
+ * applied, and reconciliation resolves the difference. Writer thread. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 #define DFS_VOLUME_ENGINE_APPEND_ROLLBACK_LOG_H
 
@@ -8,8 +11,9 @@
 
 #define ROLLBACK_LOG_ENTRIES 32768u
 
+/* One stored write, and the version that it replaced. */
 struct rollback_entry {
-    uint64_t era; /* of the volume's digest state */
+    uint64_t era; /* of the volume's digest state; entries from before a reopening or a backfill no longer match */
     uint64_t key, time_ns;
     uint64_t old_ns; /* time of the previous version, live or not; 0 = unknown */
     uint32_t old_checksum;
@@ -23,9 +27,10 @@ struct rollback_log {
     uint64_t count; /* ever added */
 };
 
-/* Drops the entry if memory runs out. */
+/* Adds an entry, in place of the oldest if the log is full. Drops the entry if memory runs out. */
 void rollback_log_add(struct rollback_log *log, const struct rollback_entry *e);
-/* The result is valid until the next entry is added; NULL if the entry is no longer in the log. */
+/* Returns the latest entry for the write of that key and time, or NULL if it is no longer in the log. The result is valid until the
+ * next entry is added. */
 const struct rollback_entry *rollback_log_find(const struct rollback_log *log, uint64_t era, uint64_t key, uint64_t time_ns);
 void rollback_log_release(struct rollback_log *log);
 
