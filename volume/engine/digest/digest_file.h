@@ -1,4 +1,7 @@
-/* Encodes the persistent part of the digest state (digest_state.h), which follows its checkpoint in B.ckp. Pure. */
+/* Encodes the persistent part of a replica's digest state (digest_state.h). Pure.
+ *
+ * That part follows the checkpoint in the volume's file B.ckp, and describes the index entries that the checkpoint covers. It
+ * spares a start from reading every record to compute the digest again. */
 #ifndef DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 #define DFS_VOLUME_ENGINE_DIGEST_DIGEST_FILE_H
 
@@ -10,12 +13,13 @@
 
 #define DIGEST_FILE_BYTES (80u + 16u * TIME_MARKS_MAX + 8u * DIGEST_BUCKETS + 16u + 2u * DIGEST_BUCKETS + 8u + 4u)
 
+/* The fields of the digest state that survive a restart. */
 struct digest_persistent {
     uint64_t newest_ns, agreed_ns, forgot_ns; /* as in replica_facts */
     uint64_t inherited_ns;                    /* as in replica_facts */
     uint64_t awaited_ns;                      /* the agreed watermark when `awaiting` was set */
-    bool awaiting;
-    bool summed; /* if false, the buckets hold only the changes */
+    bool awaiting; /* a peer is offline: replica_guard.awaits */
+    bool summed; /* the digest is known; if false, the buckets hold only the changes */
     bool in_order;  /* no entry has ever arrived after one with a later time; false if that is unknown */
     bool converted; /* a conversion has reordered the entries before the first mark */
     struct time_marks marks;
@@ -30,6 +34,7 @@ struct digest_successor {
     uint64_t idx_bytes;
 };
 
+/* All that is stored: the persistent state, and what opening needs to decide whether it still fits the files. */
 struct digest_file {
     struct digest_persistent kept;
     uint64_t closed_ns, live_count;
@@ -37,9 +42,9 @@ struct digest_file {
     struct digest_successor successor;
 };
 
-/* The encoding has its own CRC, so the checkpoint before it is valid without it. */
+/* Encodes f. The encoding has its own CRC, so the checkpoint before it is valid without it. */
 void digest_file_encode(const struct digest_file *f, uint8_t out[DIGEST_FILE_BYTES]);
-/* The checkpoint covers entry_count index entries. After DFS_ECORRUPT, *out must not be used. */
+/* Decodes the state of a checkpoint that covers entry_count index entries. After DFS_ECORRUPT, *out must not be used. */
 int digest_file_decode(struct bytes in, uint64_t entry_count, struct digest_file *out);
 
 #endif

@@ -1,5 +1,12 @@
-/* The digest state of a replica (store_replica.h): its digest, its watermarks, and the times of recent tombstones. It does no
- * I/O. Internal to the engine. The loader owns it and then the writer, unless noted otherwise.
+/* The digest state of a replica: its digest, its watermarks, and the times of recent tombstones. It does no I/O. Internal to the
+ * engine. The loader owns it and then the writer, unless noted otherwise.
+ *
+ * The digest is the sum of a hash of each live needle, and replicas compare it as of a *watermark*, a timestamp (store_replica.h).
+ * The writer adds the change of each stored version to the digest, to the key's bucket, and to the *step* of a ring buffer that
+ * covers the version's time. The digest as of a recent watermark is then the current one minus the later steps.
+ *
+ * The table `recent` has the times of recent tombstones, which the map lacks. With it, the writer can order a late write against a
+ * delete without reading the disk. Other threads see a copy of the figures, which digest_state_publish() refreshes.
  *
  * INVARIANTS
  * 1. digest is the sum of the buckets. If `summed` is set, it is also the sum over the live needles.
@@ -17,9 +24,10 @@
 #include "volume/engine/digest/digest_file.h"
 
 #define DIGEST_STEPS           (WATERMARK_STEPS + 1u)
-/* 2 MB. An agreed watermark removes the entries up to its time. */
+/* The most entries in `recent`, which then takes 2 MB. An agreed watermark removes the entries up to its time. */
 #define DIGEST_RECENT_MAX      65536u
-/* The agreed watermark on an offline replica's disk may be one checkpoint older than the local one. */
+/* While a peer is offline, vacuum keeps tombstones from so much before the agreed watermark, because the one on that peer's disk
+ * may be one checkpoint older than the local one. */
 #define DIGEST_AWAIT_MARGIN_NS (300ull * 1000000000u)
 
 /* Tracks changes for a computation of the digest, which must know what was live when it started. */
@@ -56,13 +64,14 @@ struct digest_state {
     struct replica_facts shown;
 };
 
-/* No checksum covers a record's time. A time over a year ahead is corruption, and must not advance the replica set's clocks. */
+/* Returns whether a record can have this time. No checksum covers a record's time. A time over a year ahead is corruption, and must
+ * not advance the replica set's clocks. */
 static inline bool append_time_is_plausible(uint64_t time_ns, uint64_t now_ns)
 {
     return time_ns <= now_ns || (time_ns - now_ns) / 1000000000u <= 365ull * 86400;
 }
 
-/* Returns NULL if out of memory. */
+/* Returns an empty state, or NULL if memory is exhausted. */
 struct digest_state *digest_state_new(void);
 void digest_state_free(struct digest_state *state);
 /* Initializes the state from `kept`, which covers entry_count index entries, when the volume is opened. */
@@ -73,11 +82,13 @@ void digest_state_check(const struct digest_state *state);
 void digest_state_publish(struct digest_state *state);
 
 /* ---- any thread ---- */
+/* Copies the figures as of the last digest_state_publish(), with the current closed watermark. */
 void digest_state_facts(struct digest_state *state, struct replica_facts *out);
 /* Packs a guard into one word, which is never 0. */
 uint64_t digest_state_guard_pack(struct replica_guard guard);
 void digest_state_set_guard(struct digest_state *state, uint64_t packed);
 struct replica_guard digest_state_guard(const struct digest_state *state);
+/* Raises the closed watermark to time_ns. */
 void digest_state_close(struct digest_state *state, uint64_t time_ns);
 /* Blocks vacuum for the next hold_ms. */
 void digest_state_hold(struct digest_state *state, uint32_t hold_ms);
@@ -89,11 +100,13 @@ bool digest_state_is_being_read(const struct digest_state *state);
 void digest_state_add(struct digest_state *state, uint64_t key, uint64_t time_ns, uint64_t delta);
 /* Changes the digest without an index entry or a time. */
 void digest_state_adjust(struct digest_state *state, uint32_t bucket, uint64_t delta);
-/* Versions up to time_ns have arrived otherwise than by digest_state_add(), so no earlier digest can be given any more. */
+/* Reports that versions up to time_ns have arrived otherwise than by digest_state_add(), so that the digest as of an earlier
+ * watermark can no longer be given. */
 void digest_state_skip_to(struct digest_state *state, uint64_t time_ns);
-/* Call this before a live record leaves the map. known: its hash was subtracted; otherwise the digest becomes unknown. */
+/* Reports that a live record is about to leave the map. `known` says that its hash was subtracted; otherwise the digest becomes
+ * unknown. */
 void digest_state_replace(struct digest_state *state, uint64_t key, const struct needle_value *old, bool known);
-/* See store_replica_inherit(). */
+/* Raises inherited_ns; see store_replica_inherit(). */
 void digest_state_inherit(struct digest_state *state, uint64_t time_ns);
 /* Maintains invariant 3 for a new version. wanted: its time may be looked up later. */
 void digest_state_remember(struct digest_state *state, uint64_t key, uint64_t time_ns, bool wanted);
@@ -105,8 +118,9 @@ void digest_state_marks(const struct digest_state *state, struct time_marks *out
 /* ---- watermarks ---- */
 /* Returns the digest as of a watermark, with the errors of store_replica_close(). */
 int digest_state_at(const struct digest_state *state, uint64_t watermark_ns, uint64_t *out);
+/* Raises the agreed watermark and with it the closed one, and drops the entries of `recent` up to that time. */
 void digest_state_agree(struct digest_state *state, uint64_t watermark_ns);
-/* Vacuum keeps the tombstones that are later than this. */
+/* Returns the time after which vacuum must keep tombstones, or UINT64_MAX if the replica is in no managed set. */
 uint64_t digest_state_keep_after(struct digest_state *state);
 
 #endif

@@ -16,13 +16,14 @@ struct meta_sums {
     uint16_t sums[DIGEST_BUCKETS];
 };
 
-/* Returns 0 for a record without metadata. */
+/* Returns what the metadata of a record adds to the sum of its bucket; 0 for a record without metadata. */
 uint16_t meta_hash(uint8_t version, const struct needle *n);
 /* Adds the record of the next index entry. */
 void meta_sums_add(struct meta_sums *l, uint8_t version, const struct needle *n);
 /* Advances to an .idx of entry_count entries, where the metadata of the new ones is unknown. */
 void meta_sums_skip_to(struct meta_sums *l, uint64_t entry_count);
 
+/* Returns whether the sums include the index entry with that number. */
 static inline bool meta_sums_cover(const struct meta_sums *l, uint64_t row)
 {
     return row < l->gap_from || row >= l->gap_to;

@@ -1,5 +1,8 @@
-/* A sparse index from append times to entries of an .idx, which are in order of arrival and so allow no binary search by time.
- * Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those it needs. Pure. */
+/* A sparse index from append times to entries of an .idx, which finds where a scan for the versions after some time must begin.
+ *
+ * The entries are in order of arrival and not of time, so they allow no binary search. A *mark* says that no version before some
+ * entry is later than some time. Marks are dense near the end and sparse near the start, so a scan reads few entries beyond those
+ * it needs. Pure. */
 #ifndef DFS_VOLUME_ENGINE_DIGEST_TIME_MARKS_H
 #define DFS_VOLUME_ENGINE_DIGEST_TIME_MARKS_H
 
@@ -19,7 +22,7 @@ struct time_marks {
 
 /* Appends a mark. If the table is full it drops another mark, but never one that is needed to look up a pinned time. */
 void time_marks_add(struct time_marks *m, struct time_mark mark, const uint64_t *pinned_ns, size_t pinned_count);
-/* All versions later than time_ns are at or after the returned entry. */
+/* Returns an entry such that all versions later than time_ns are at or after it. */
 uint64_t time_marks_entry_after(const struct time_marks *m, uint64_t time_ns);
 
 #endif

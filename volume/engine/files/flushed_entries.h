@@ -1,11 +1,11 @@
-/* How much of a volume's .idx names only records that had been flushed.  Beyond the checkpoint, only such an entry proves that a
- * missing record was acknowledged as durable (open/load_loss.c).
+/* Records how much of a volume's .idx names only records that were flushed.  Beyond the checkpoint, only such an entry proves that
+ * a missing record was acknowledged as durable (open/load_loss.c).
  *
  * The checkpoint cannot say this in advance.  After a crash, SeaweedFS or an earlier release may append to the volume without
  * flushing, and a power cut then leaves the same .dat and .idx as a loss does.  So the writer notes the length after each flush.
  *
- * The notes are kept in dfs.lock, which is open anyway, and whose content every other program ignores.  A volume's note is at
- * (id mod 16384) * 16, big-endian:
+ * The notes are kept in dfs.lock, which is open anyway, and whose content every other program ignores.  A volume's note is at (id
+ * mod 16384) * 16, big-endian:
  *
  *   OFFSET SIZE MEANING
  *        0    8 the length of the .idx

@@ -8,9 +8,9 @@
 
 #include "volume/engine/core/disk_location.h"
 
-/* Sets loc->serial if this is a journal directory.  If it was rolled back, its replicas are quarantined and it gets a new id, so
- * that the masters treat it like an empty one.  Call it after all checks of the directory, and before its volumes are listed.  It
- * must not be used after an error, which is DFS_ENOMEM or that of the quarantine.  Blocks. */
+/* Sets loc->serial if this is a journal directory.  If the directory was rolled back, its replicas are quarantined and it gets a
+ * new id, so that the masters treat it like an empty one.  Call this after all checks of the directory, and before its volumes are
+ * listed.  The directory must not be used after an error, which is DFS_ENOMEM or that of the quarantine.  Blocks. */
 int journal_serial_open(struct disk_location *loc);
 
 typedef void recorded_dir_fn(struct store *s, const char *path, const char *uuid);
@@ -19,13 +19,13 @@ void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn);
 
 /* The next four accept NULL, which is the serial of a data directory. */
 
-/* Starts the thread.  DFS_ENOTHREAD. */
+/* Starts the thread that stores the serial number.  DFS_ENOTHREAD. */
 int journal_serial_start(struct journal_serial *js);
-/* Reports that the directory has been written.  Any thread; it does not block. */
+/* Reports that the directory has been written, so that its number must rise.  Any thread; does not block. */
 void journal_serial_touch(struct journal_serial *js);
 /* Stores the last number, and ends the thread.  The data directories must still exist.  Blocks. */
 void journal_serial_stop(struct journal_serial *js);
-/* Stops it if necessary, and frees it. */
+/* Stops the thread if necessary, and frees js. */
 void journal_serial_free(struct journal_serial *js);
 
 #endif

@@ -19,13 +19,13 @@
 #define JSON_TRAILER_BYTES(payload_bytes) (8u * ((payload_bytes) + 4u) + 2u)
 
 enum json_integrity {
-    JSON_UNVERIFIED, /* it has no trailer */
-    JSON_EDITED,     /* it has one that does not match, and not because of a single bit */
+    JSON_UNVERIFIED, /* the file has no trailer */
+    JSON_EDITED,     /* the trailer does not match, and not because of a single bit */
     JSON_CORRECTED,  /* one bit was flipped */
     JSON_INTACT,
 };
 
-/* Returns `json` with its trailer, malloc'd, and sets *n to that length.  NULL if out of memory. */
+/* Returns a malloc'd copy of `json` with its trailer, and sets *n to its length.  Returns NULL if memory is exhausted. */
 char *json_trailer_append(struct bytes json, struct bytes payload, size_t *n);
 /* Verifies the n bytes of a file, and corrects a flipped bit in place.  The payload is set with JSON_CORRECTED and JSON_INTACT. */
 enum json_integrity json_trailer_verify(char *file, size_t n, void *payload, size_t payload_bytes);

@@ -1,6 +1,8 @@
-/* -dir.idx: SeaweedFS can keep indexes in a directory of their own, and dfs keeps each beside its .dat.  So it moves them there
- * when it starts.  An index may hold deletes that its .dat lacks, so it is not simply rebuilt; and none is left behind to become
- * stale.  SeaweedFS prefers an index beside the .dat, so the way back needs no step.  Blocks. */
+/* Imports the indexes that SeaweedFS kept in a separate directory (-dir.idx).
+ *
+ * dfs keeps each index beside its .dat, so it moves them there when it starts.  An index may hold deletes that its .dat lacks, so
+ * it is not simply rebuilt; and none is left behind to become stale.  SeaweedFS prefers an index beside the .dat, so going back to
+ * SeaweedFS needs no step.  Calls block. */
 #ifndef DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
 #define DFS_VOLUME_ENGINE_FILES_LOCATION_IMPORT_H
 
@@ -9,10 +11,11 @@
 struct disk_location;
 
 /* Moves the index of the volume with that base name ("pictures_7") into its data directory, unless one is there: SeaweedFS would
- * use that one too.  After a crash the next call finishes the work.  False, after a line in the log: the index is still in
- * -dir.idx, and the volume must not be opened without it. */
+ * use that one too.  After a crash the next call finishes the work.  Returns false, and logs why, if the index is still in
+ * -dir.idx.  The volume must then not be opened without it. */
 bool location_import_index(const struct disk_location *loc, struct bytes base);
-/* The same if a vacuum of that volume was interrupted in its commit.  False: the commit must not be recovered yet. */
+/* Like location_import_index(), but only if a vacuum of that volume was interrupted in its commit.  After false, the commit must
+ * not be recovered yet. */
 bool location_import_vacuum(const struct disk_location *loc, struct bytes base);
 
 #endif

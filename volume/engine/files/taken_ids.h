@@ -12,7 +12,8 @@
 void taken_ids_look(struct store *s, uint32_t id);
 /* Forgets the results for a directory that is released. Any thread. */
 void taken_ids_forget(struct store *s, uint32_t location_index);
-/* Nothing is written beside unserved files of that id, in whatever folder: they are somebody's.  DFS_EEXIST, with the reason. */
+/* Checks that no directory has unserved files with that id. Such files hold somebody's data, so nothing is written beside them.
+ * DFS_EEXIST, with the reason. */
 int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 
 #endif

@@ -1,6 +1,8 @@
-/* What one run of a vacuum holds: its files, maps and buffers, and the calls that allocate and free them.  vacuum/vacuum_run.h has
- * the steps of a run.  This part is in a lower layer, because closing a volume cancels its run and removes a finished copy.
- * Internal to the engine. */
+/* What one run of a vacuum holds: its files, maps and buffers, and the calls that allocate and free them.  Internal to the engine.
+ *
+ * A *run* copies the live records of a volume into new files, the *copy*, which then replace the old ones (vacuum/vacuum.h).
+ * vacuum/vacuum_run.h has the steps of a run.  This part is in a lower layer, because closing a volume cancels its run and removes
+ * a finished copy. */
 #ifndef DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
 #define DFS_VOLUME_ENGINE_FILES_VACUUM_RESOURCES_H
 
@@ -14,10 +16,10 @@
 #include "volume/engine/store_coded.h"
 #include "volume/engine/store_replica.h"
 
-/* A run goes through these in order, and may be given up in any of them. */
+/* A run goes through these states in order, and may be given up in any of them. */
 enum vacuum_state { VACUUM_NEW, VACUUM_COPYING, VACUUM_READY, VACUUM_COMMITTING };
 
-/* The index of a run that has no room for it until the swap: late_index.c. */
+/* The new index of a run that has no disk space for it until the swap, and keeps it in memory: vacuum/late_index.c. */
 struct late_index {
     bool is_used;
     uint8_t *entries; /* the contents of the new .idx */
@@ -28,30 +30,30 @@ struct late_index {
 
 struct vacuum {
     struct volume *volume;   /* a reference */
-    struct volume_gen *gen;  /* the one that is copied; a reference */
+    struct volume_gen *gen;  /* the generation that is copied; a reference */
     enum vacuum_state state; /* writer thread */
     uint64_t token;          /* chosen by the caller that started it; 0 = none was given */
     atomic_bool cancel;
     struct epoch_slot *epoch;
     struct superblock sb; /* of the copy */
-    bool ldb_other;       /* the volume's, at the start */
+    bool ldb_other;       /* the volume's ldb_other at the start: which of its two directories a leveldb map is in */
 
-    /* as of the last look at the volume on its writer */
+    /* The volume as the run last saw it on the writer thread.  dat_end_before is from the time before that. */
     uint64_t idx_end, dat_end, dat_end_before;
     uint64_t newest_ns;
 
-    /* the volume's files, read */
+    /* For reading the volume's files. */
     int idx_in;
-    uint64_t idx_done; /* rows before are dealt with */
+    uint64_t idx_done; /* the length of the old .idx whose entries are dealt with */
     uint8_t *rows_raw;
     struct idx_row *rows;
     char *window; /* of the .dat */
     uint64_t window_pos;
     size_t window_n;
 
-    /* the copy */
+    /* For writing the copy. */
     int dat_fd, idx_fd;
-    uint64_t dat_bytes, idx_bytes; /* buffered ones included */
+    uint64_t dat_bytes, idx_bytes; /* including the bytes that are still in the buffers */
     uint64_t started_pos;          /* write-back was started up to here */
     uint32_t idx_crc;
     char *dat_buf;
@@ -59,8 +61,8 @@ struct vacuum {
     uint8_t *idx_buf;
     size_t idx_buf_n;
     struct needle_map *map;
-    bool map_in_folder;               /* leveldb, in the folder that the volume does not use */
-    struct needle_map *dropped;       /* expired ones that the old map still has, with their old places */
+    bool map_in_folder;               /* the map is a leveldb, in the directory that the volume does not use */
+    struct needle_map *dropped;       /* expired needles that the old map still has, with their old offsets */
     struct version_builder *versions; /* may be NULL */
     uint64_t corrupt;
 
@@ -76,9 +78,9 @@ struct vacuum {
     bool frees_space;                 /* it is no conversion, and began while the directory was low on space */
     uint64_t inherited_ns;            /* of the hashes in `expired` */
     uint64_t keep_after_ns;           /* later tombstones and expired needles stay */
-    uint64_t forgot_ns;               /* none that was left out is later */
-    struct time_marks marks;          /* the volume's at the start; each becomes the copy's when its rows are copied */
-    uint64_t rows_ns;                 /* none of the rows that are being copied is later */
+    uint64_t forgot_ns;               /* no version that was left out is later */
+    struct time_marks marks;          /* the volume's at the start; each becomes the copy's when its entries are copied */
+    uint64_t rows_ns;                 /* none of the entries that are being copied is later */
     uint64_t expired[DIGEST_BUCKETS]; /* the digest of `dropped` */
 
     /* for a conversion */
@@ -95,23 +97,23 @@ struct vacuum {
     bool hurry; /* writes are held: no pacing, no progress */
 };
 
-/* Takes a reference of v.  DFS_ENOMEM, or the error of epoch_register(). */
+/* Allocates a run, which takes a reference to v.  DFS_ENOMEM, or the error of epoch_register(). */
 int vacuum_run_new(struct volume *v, struct vacuum **out);
-/* Closes the copy's files and leaves them where they are. */
+/* Frees the run.  The files of the copy are closed, and left where they are. */
 void vacuum_run_free(struct vacuum *r);
 /* Makes r, or NULL, the volume's run.  Writer thread. */
 void vacuum_attach(struct volume *v, struct vacuum *r);
-/* Waits a moment for the readers of generations before the present one. */
+/* Waits a moment for the readers of v's earlier generations, because an old .dat keeps its blocks until they are done. */
 void vacuum_wait_for_old(struct volume *v);
-/* Removes the files of this run, which are open still: what has their names by now may be another run's, begun after the volume was
- * closed and opened again. */
+/* Removes the files of this run's copy, which must still be open.  They are identified by their descriptors, because their names
+ * may by now belong to another run, begun after the volume was closed and opened again. */
 void vacuum_remove_copy(const struct vacuum *r);
-/* The suffix of the folder, of the two for a leveldb map, that the volume's map is not in. */
+/* Returns the suffix of the directory for the copy's leveldb map: the one of the two that the volume's own map is not in. */
 const char *vacuum_map_suffix(const struct vacuum *r);
-/* The volume is closing: a run that copies is told to give up, a finished copy is removed.  Before volume->idx_fd is closed.
- * Writer thread. */
+/* Ends the vacuum of a volume that is closing: a run that is copying is told to give up, and a finished copy is removed.  Call it
+ * before volume->idx_fd is closed.  Writer thread. */
 void vacuum_drop(struct volume *v);
-/* Whether the name still is that of the open file: somebody may have moved, removed or replaced it since. */
+/* Returns whether `path` still names the open file, which somebody may have moved, removed or replaced since. */
 bool fd_has_name(int fd, const char *path);
 
 #endif

@@ -1,11 +1,11 @@
-/* The version table, B.ver, repeats the cookie, checksum and time of each record, in the order of the .dat.
+/* The version table, the side file B.ver, repeats the cookie, checksum and time of each record, in the order of the .dat.
  *
- * A delete compares the cookie, and subtracts all three from the digest.  In the record they are at both ends of the data, so
- * reading them there takes two seeks.  The table has those of 128 records in a page.  Only the collections that gateways free in
- * bulk have one.
+ * A delete compares the cookie, and subtracts a hash of all three from the replica's digest.  In the record they are at both ends
+ * of the data, so reading them there takes two seeks.  The table has those of 128 records in a page.  Only the collections that
+ * gateways free in bulk have a table.
  *
- * It is a cache.  It is never flushed, it may lack any record, and no failure of it is an error: the caller then reads the record.
- * The writer appends to it, and vacuum and scrub build a new one from the records that they read anyway.  Internal to the
+ * The table is a cache.  It is never flushed, it may lack any record, and no failure of it is an error: the caller then reads the
+ * record.  The writer appends to it, and vacuum and scrub build a new one from the records that they read anyway.  Internal to the
  * engine. */
 #ifndef DFS_VOLUME_ENGINE_FILES_VERSION_TABLE_H
 #define DFS_VOLUME_ENGINE_FILES_VERSION_TABLE_H
@@ -15,7 +15,7 @@
 #include "volume/engine/records/version_id.h"
 
 #define VERSION_TABLE_SUFFIX  ".ver"
-/* A table that is being built has this after the volume's name, and then its compaction revision. */
+/* The name of a table that is being built consists of the volume's name, this infix, and the compaction revision. */
 #define VERSION_BUILDER_INFIX ".ver-"
 
 #define VERSION_TABLE_ENTRY_BYTES 32u
@@ -31,12 +31,12 @@ struct version_entry {
     uint32_t data_bytes;
 };
 
-/* Whether the generation may have a table.  Any thread. */
+/* Returns whether the generation may have a table.  Any thread. */
 bool version_table_applies(const struct volume_gen *g);
 
 /* ---- reading; the calls block ---- */
 
-/* For many lookups.  The caller zeroes it and sets `gen`.  One thread at a time. */
+/* A reader for many lookups, which keeps the file open.  The caller zeroes it and sets `gen`.  One thread at a time. */
 struct version_table_reader {
     const struct volume_gen *gen;
 
@@ -51,25 +51,27 @@ struct version_table_reader {
 /* Finds the record of an index entry.  Returns false if the table lacks it. */
 bool version_table_read(struct version_table_reader *r, const struct idx_row *row, struct version_entry *out);
 void version_table_reader_release(struct version_table_reader *r);
-/* The same for a single lookup.  Any thread that may block. */
+/* Like version_table_read(), for a single lookup without a reader.  Any thread that may block. */
 bool version_table_find(const struct volume_gen *g, const struct idx_row *row, struct version_entry *out);
 
 /* ---- writing; writer thread ---- */
 
-/* Adds a record that has been published.  Readers find it at once, but it may reach the file only with a later one. */
+/* Adds a record that has been published.  Readers find its entry at once, but the entry may reach the file only with a later
+ * one. */
 void version_table_append(const struct volume_gen *g, uint64_t pos, const struct needle *n);
 /* Writes the entries that are only in memory. */
 void version_table_write_pending(const struct volume_gen *g);
 
 /* ---- building; the calls block, and accept NULL ---- */
 
-/* Begins a table for that revision of g's volume.  NULL: it needs none, or there is no space or permission. */
+/* Begins to build a table for that revision of g's volume.  Returns NULL if the volume needs none, or there is no space or
+ * permission. */
 struct version_builder *version_builder_new(const struct volume_gen *g, uint16_t revision);
-/* Entries must come in the order of their records; others are left out. */
+/* Adds an entry to the new table.  Entries must come in the order of their records; others are left out. */
 void version_builder_add(struct version_builder *b, const struct version_entry *entry);
-/* Makes it the table of g, with the entries that the writer has appended beyond its end.  Writer thread. */
+/* Makes the new table that of g, with the entries that the writer has appended beyond its end.  Writer thread. */
 void version_builder_install(struct version_builder *b, const struct volume_gen *g);
-/* Removes its file, unless that is installed. */
+/* Frees the builder, and removes its file unless that was installed. */
 void version_builder_free(struct version_builder *b);
 
 /* Removes the table of a volume.  Any thread that may block. */

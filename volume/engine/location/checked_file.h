@@ -1,5 +1,5 @@
-/* A small file whose format has no room for a checksum, because SeaweedFS or an earlier release has defined it.  NAME.crc32c beside
- * it has its CRC-32C, in 4 bytes, big-endian.
+/* Protects a small file whose format has no room for a checksum, because SeaweedFS or an earlier release defined it.  A second
+ * file, NAME.crc32c, has the CRC-32C of the file NAME, in 4 bytes, big-endian.
  *
  * Those programs rewrite the file and leave the checksum, so a mismatch alone is no damage.  One flipped bit is corrected, because
  * it could give another valid value.  Any other content is returned unverified, and the caller's parser rejects zeros and junk.
@@ -13,14 +13,15 @@
 
 struct store;
 
-/* disk_read_file(), with its errors.  Sets *is_intact, which may be NULL, to whether the file matches its checksum as it is. */
+/* Reads the file like disk_read_file(), with its errors, and corrects one flipped bit.  Sets *is_intact, which may be NULL, to
+ * whether the file matches its checksum as it is. */
 int checked_file_read(const char *path, size_t max, char **content, size_t *n, bool *is_intact);
 
 /* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the
  * result for the file, which is usable without its checksum. */
 [[nodiscard]] int checked_file_write(const char *path, struct bytes content,
                                      int (*replace)(const char *path, const void *buf, size_t n));
-/* The same with store_replace_file(), for the directory at that index.  Empty content removes both files. */
+/* Like checked_file_write(), but with store_replace_file() for the directory at that index.  Empty content removes both files. */
 [[nodiscard]] int checked_file_store(struct store *s, uint32_t index, const char *path, struct bytes content);
 /* Removes both files, not durably. */
 void checked_file_remove(const char *path);

@@ -1,4 +1,4 @@
-/* Which data directories draw on the same free space, and how much of that space is dfs's.  Internal to the engine.
+/* Works out which data directories draw on the same free space, and how much of that space belongs to dfs.  Internal to the engine.
  *
  * A *disk* is what serves the I/O: a device, or a pool of btrfs or ZFS.  A *space* is what one figure of statvfs() describes.  The
  * directories of a disk have one space, unless quotas divide it.  The *capacity* of a space is what dfs stores there plus what is
@@ -11,7 +11,7 @@
 /* Finds the directory's disk and space among those of the store, which it is about to join.  Blocks. */
 void location_space_identify(struct disk_location *loc);
 
-/* These two compare directories that have been identified.  Any thread. */
+/* Return whether two directories share a disk, or a space.  Both must have passed location_space_identify().  Any thread. */
 bool location_shares_disk(const struct disk_location *a, const struct disk_location *b);
 bool location_shares_space(const struct disk_location *a, const struct disk_location *b);
 
@@ -20,15 +20,18 @@ void location_space_measure(struct disk_location *loc, struct volume *const *vol
 /* Counts the preallocated space again if the free space has changed so much that a volume may have got or released its blocks.
  * Call it with each new figure of the file system.  Never on a loop. */
 void location_space_follow(struct disk_location *loc, const struct disk_space *space);
-/* Releases preallocated space until the file system has free_bytes free, or none is left.  Work that needs the space outside those
- * volumes calls this first.  It waits for the writers, so it does nothing on one.  Never on a loop. */
+/* Releases preallocated space until the file system has free_bytes free, or none is left.  Work that needs the space outside the
+ * volumes that hold it calls this first.  The call waits for the writer threads, so it does nothing on one of them.  Never on a
+ * loop. */
 void location_release_preallocated(struct disk_location *loc, uint64_t free_bytes);
-/* The free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Any thread. */
+/* Returns the free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Any
+ * thread. */
 uint64_t location_unallocated_bytes(const struct disk_location *loc, const struct disk_space *space);
-/* The same plus preallocated space that is still unwritten, because writes either use it or have it released. */
+/* Returns location_unallocated_bytes() plus the preallocated space that is still unwritten, because writes either use that space or
+ * have it released. */
 uint64_t location_free_bytes(const struct disk_location *loc, const struct disk_space *space);
-/* The capacity as of the last maintenance, given the present `space`; 0 if that is unknown.  It errs on the low side, for instance
- * while volumes are loading, because a high figure makes space seem short.  Any thread. */
+/* Returns the capacity as of the last maintenance, given the present `space`; 0 if that is unknown.  The result errs on the low
+ * side, for instance while volumes are loading, because a high figure makes space seem short.  Any thread. */
 uint64_t location_capacity_bytes(const struct disk_location *loc, const struct disk_space *space);
 
 #endif

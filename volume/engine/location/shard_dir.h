@@ -1,4 +1,8 @@
-/* The shards of one data directory.  Internal to the engine.
+/* The erasure-coding shards of one data directory, behind the interface of store_shards.h.  Internal to the engine.
+ *
+ * The directory has a sorted *table* of the shard files in dfs.shards, and a list of *intakes*, the new files that are still being
+ * written.  A shard that leaves the table is *retired*.  It stays open until nobody needs it, and may *linger*, which means that it
+ * is still served for a short time.  This header also declares the functions of shards/, under the names of their files.
  *
  * `names_lock` is held across each change of the directory and the matching change of the table, so a scan never sees half of one.
  * `lock` is taken after it, and is never held during a file call, so loops may take it. */
@@ -16,6 +20,7 @@
 #define SHARD_CRC_BYTES   4u
 #define SHARD_PATH_MAX    (VOLUME_PATH_MAX + 64)
 
+/* One shard file, whole or damaged. */
 struct stored_shard {
     struct shard_dir *dir;
     uint64_t set_id; /* these two are its name, which the manifest of a damaged file may contradict */
@@ -24,7 +29,7 @@ struct stored_shard {
     ino_t ino;
     uint64_t file_bytes;
     bool has_manifest;
-    bool unreadable; /* an error that may pass has kept the footer from being read */
+    bool unreadable; /* a possibly transient error kept the footer from being read */
     struct shard_manifest manifest;
     uint32_t footer_crc;      /* the last four bytes of the file */
     atomic_uint refs;         /* not counting the directory's own */
@@ -44,8 +49,8 @@ struct stored_shard {
     LIST_ENTRY(stored_shard) link;
 };
 
-/* The part of the reserve that a re-encode has taken.  It returns when either the new shard or the one that it replaces is removed,
- * so it need not be kept free a second time.  A directory tracks one at a time. */
+/* The part of the directory's reserve of free space that a re-encode has taken.  That space returns when either the new shard or
+ * the one that it replaces is removed, so it need not be kept free a second time.  A directory tracks one loan at a time. */
 struct reserve_loan {
     uint64_t new_set_id, old_set_id; /* 0 = none */
     uint64_t limit_bytes;            /* the length of the old shard */
@@ -62,37 +67,39 @@ struct shard_dir {
     uint32_t count, cap;
     _Atomic uint64_t largest_shard_bytes; /* of the files in the table; changed under names_lock */
     _Atomic uint64_t reencode_bytes;      /* the most that a coded replica needs beside that, as of the last maintenance */
-    LIST_HEAD(, stored_shard) retired; /* the same; shard_dir_sweep() closes them */
-    LIST_HEAD(, shard_intake) intakes; /* the same */
+    LIST_HEAD(, stored_shard) retired; /* shard_dir_sweep() closes them; changed under both locks */
+    LIST_HEAD(, shard_intake) intakes; /* changed under both locks */
     struct reserve_loan loan;          /* changed under `lock` */
 };
 
 /* ---- shard_dir.c ---- */
-/* Returns NULL for an index that names no directory, or a released one. */
+/* Returns the shards of the directory with that index, or NULL if the index names no directory, or a released one. */
 struct shard_dir *shard_dir_at(struct store *s, uint32_t dir_index);
-/* Both return `out`. */
+/* Format the path of dfs.shards, or of one shard's file with a suffix.  Both return `out`. */
 const char *shard_dir_path(const struct shard_dir *d, char out[SHARD_PATH_MAX]);
 const char *shard_path(const struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, char out[SHARD_PATH_MAX]);
 /* Creates dfs.shards durably, unless it exists.  Blocks. */
 [[nodiscard]] int shard_dir_create(struct shard_dir *d);
-/* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
+/* Checks that file calls may be made in the directory now.  DFS_EUNAVAILABLE: it is released, or its disk hangs. */
 int shard_dir_check(const struct shard_dir *d);
+/* Announces a change of the shards through store_shards_version() and store_on_change(). */
 void shard_dir_changed(struct shard_dir *d);
-/* The lengths of the files in the table, added up.  Any thread; no I/O. */
+/* Returns the total length of the files in the table.  Any thread; no I/O. */
 uint64_t shard_dir_stored_bytes(struct shard_dir *d);
-/* The free space that the directories on this one's disk need so that any of their coded volumes can be encoded again.  Any thread;
- * no I/O. */
+/* Returns the free space that the directories on loc's disk need so that any of their coded volumes can be encoded again.  Any
+ * thread; no I/O. */
 uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);
-/* Records that so many bytes were written to a shard of that volume's new set.  Any thread; no I/O. */
+/* Adds to the directory's loan that `bytes` were written to a shard of that volume's new set.  Any thread; no I/O. */
 void shard_dir_borrow(struct shard_dir *d, uint64_t set_id, uint32_t volume_id, uint64_t bytes);
-/* Records that a file of that set is gone.  The caller holds `lock`. */
+/* Records for the loan that a file of that set is gone.  The caller holds `lock`. */
 void shard_dir_repay_locked(struct shard_dir *d, uint64_t set_id);
 
-/* The caller of these four holds names_lock. */
-/* The result is valid until that lock is released. */
+/* The caller of the next four functions holds names_lock. */
+/* Returns the shard with that name from the table, or NULL.  The result is valid until names_lock is released. */
 struct stored_shard *shard_dir_find(struct shard_dir *d, uint64_t set_id, uint32_t index);
-/* Takes ownership of f, also after DFS_ENOMEM.  It replaces a shard of the same name. */
+/* Adds a shard to the table, in place of one with the same name.  The call takes ownership of the shard, also after DFS_ENOMEM. */
 int shard_dir_add(struct shard_dir *d, struct stored_shard *shard);
+/* Retires a shard from the table.  With `lingers`, it is still served for a short time. */
 void shard_dir_remove(struct shard_dir *d, struct stored_shard *shard, bool lingers);
 /* Closes the retired files that nobody needs any more, and lowers largest_shard_bytes if their shards were the largest. */
 void shard_dir_sweep(struct shard_dir *d);
@@ -106,13 +113,14 @@ void stored_shard_set_fault(struct stored_shard *shard, enum shard_file_state st
 int stored_shard_open(struct shard_dir *d, uint64_t set_id, uint32_t index, const char *suffix, struct stored_shard **out);
 /* Records a change of the file that this server has made.  Blocks. */
 void stored_shard_note_change(struct stored_shard *shard);
-/* Makes the table agree with the file of that name.  The caller holds names_lock.  DFS_ENOMEM. */
+/* Makes the table agree with the file of that name, which may have appeared, changed or vanished.  The caller holds names_lock.
+ * DFS_ENOMEM. */
 int shard_dir_review(struct shard_dir *d, uint64_t set_id, uint32_t index);
 
 /* ---- shard_scan.c ---- */
-/* Returns NULL if memory is exhausted. */
+/* Returns an empty table for the directory, or NULL if memory is exhausted. */
 struct shard_dir *shard_dir_new(struct disk_location *loc);
-/* Closes the files of a released directory.  It waits for their readers, unless the store stops. */
+/* Closes the files of a released directory.  The call waits for their readers, unless the store stops. */
 void shard_dir_close(struct shard_dir *d);
 void shard_dir_free(struct shard_dir *d);
 /* Reviews all files, and removes what crashes and abandoned transfers have left.  Loader and maintenance; blocks. */
@@ -121,7 +129,7 @@ void shard_dir_scan(struct shard_dir *d);
 /* ---- shard_verify.c ---- */
 /* Records whether a block is bad. */
 void stored_shard_mark_block(struct stored_shard *shard, uint64_t block, bool bad);
-/* stored_shard_scrub() for the file with that suffix. */
+/* Does the work of stored_shard_scrub() on the shard's file with that suffix. */
 int stored_shard_verify(struct stored_shard *shard, const char *suffix, struct shard_pace pace);
 
 /* ---- shard_intake.c; the caller holds names_lock ---- */

@@ -26,24 +26,25 @@ struct trash_file {
 };
 typedef int trash_file_fn(void *arg, const struct trash_file *file);
 
-/* While a directory is attached, a write of this process that finds the disk full evicts trash files and is retried. */
+/* Attach and detach the trash of a directory. While it is attached, a write of this process that finds the disk full evicts trash
+ * files and is retried. */
 void trash_dir_attach(struct disk_location *loc);
 void trash_dir_detach(struct disk_location *loc);
 
-/* Versions that died before the returned time have expired. */
+/* Returns the time before which the dead versions of the volume have expired. */
 uint64_t trash_dir_horizon_ns(const struct volume *v);
 /* Formats the path of a trash file into out, and returns out. */
 const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char *suffix, char out[TRASH_PATH_MAX]);
-/* The same for a volume with that base name, which need not be on this server. */
+/* Like trash_dir_path(), for a volume with that base name, which need not be on this server. */
 const char *trash_dir_path_of(const struct disk_location *loc, const char *base, uint64_t time_ns, const char *suffix,
                               char out[TRASH_PATH_MAX]);
-/* Creates the directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
+/* Creates the trash directory if necessary. Also returns DFS_EREADONLY if something else has its name. */
 int trash_dir_create(struct disk_location *loc);
-/* Makes renames and removals durable. */
+/* Makes renames and removals in the trash directory and its data directory durable. */
 [[nodiscard]] int trash_dir_sync(const struct disk_location *loc);
 /* Describes the file of the trash directory that has this name, except for its path.  Returns false for any other name. */
 bool trash_file_parse(struct disk_location *loc, const char *name, struct trash_file *out);
-/* The Unix time at which the file expires. */
+/* Returns the Unix time at which the file expires. */
 uint64_t trash_file_expiry_s(const struct trash_file *f);
 /* Calls fn for the files of a volume (0 = all); each is valid during the call. A nonzero result of fn stops the iteration. */
 int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn *fn, void *arg);
@@ -51,7 +52,8 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
 /* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without
  * approaching -minFreeSpace, no file is left, or evicting frees nothing (trash_guard.h). */
 void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
-/* Only evicts, until the disk has free_bytes free. Returns whether a file was removed. Never on a loop. */
+/* Evicts trash files until the disk has free_bytes free, without the other steps of trash_dir_evict(). Returns whether a file was
+ * removed. Never on a loop. */
 bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
 /* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);

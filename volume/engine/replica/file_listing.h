@@ -13,7 +13,7 @@
 
 struct store;
 
-/* The caller zeroes it, and sets the fields up to next_key. */
+/* The state of a listing. The caller zeroes it, and sets the fields up to next_key. */
 struct file_listing {
     struct store *store;
     uint32_t volume_id;
@@ -30,7 +30,8 @@ struct file_listing {
     bool has_later_keys;
 };
 
-/* Receives a file and the time of its write, which is 0 if it is unknown. The views of the needle are valid until it returns. */
+/* Receives a file and the time of its write, which is 0 if it is unknown. The strings of the needle are valid until the callback
+ * returns. */
 typedef void file_listing_fn(void *arg, const struct needle *n, uint64_t written_ns);
 
 /* Looks at the next `limit` keys at most, and calls fn for each one that is live, has not expired and matches the times. A vacuum

@@ -1,6 +1,10 @@
-/* A view reads a volume's index entries and records while writes continue. While a view is open, no vacuum starts or commits
- * (DFS_EBUSY), so entries keep their numbers, and no record that it has found live is punched. Internal to the engine. Calls block,
- * so loops and the writer must not make them. A view is used by one thread at a time. */
+/* A *view* lets a background thread read a volume's index entries and records while writes continue. Internal to the engine.
+ *
+ * Repair, raw copies, moves and the trash all read through one. A view covers the entries that existed when it was opened, and
+ * addresses them by their numbers in the .idx. While a view is open, no vacuum starts or commits (DFS_EBUSY), so entries keep their
+ * numbers, and no record that the view has found live is punched.
+ *
+ * Calls block, so loops and the writer must not make them. A view is used by one thread at a time. */
 #ifndef DFS_VOLUME_ENGINE_REPLICA_REPLICA_VIEW_H
 #define DFS_VOLUME_ENGINE_REPLICA_REPLICA_VIEW_H
 
@@ -26,7 +30,8 @@ struct replica_view {
 /* Returns 0 if the volume can be read, or else an error of store_replica.h. Any thread; does not block. */
 int replica_access_error(struct volume *v);
 
-/* Returns the errors of store_replica.h, or DFS_EBUSY while entries wait to be written to the .idx. Do not close after an error. */
+/* Opens a view of the volume. Returns the errors of store_replica.h, or DFS_EBUSY while entries wait to be written to the .idx. Do
+ * not close the view after an error. */
 int replica_view_open(struct store *s, uint32_t volume_id, struct replica_view *view);
 void replica_view_close(struct replica_view *view);
 /* Extends the view to the entries added since. Unlike the other calls, this one runs on the writer thread. */
@@ -35,7 +40,7 @@ int replica_view_advance(struct replica_view *view);
  * long as gen->revision and replica_facts.opening are unchanged. */
 void replica_view_hold(struct replica_view *view, uint32_t hold_ms);
 
-/* All versions later than time_ns are at or after the returned entry. */
+/* Returns an entry such that all versions later than time_ns are at or after it. */
 static inline uint64_t replica_view_entry_after(const struct replica_view *view, uint64_t time_ns)
 {
     return time_marks_entry_after(&view->marks, time_ns);
@@ -48,7 +53,8 @@ int replica_view_find(struct replica_view *view, uint64_t key, struct idx_row *o
 /* Like version_read(), but an impossible time becomes 0, and a tombstone without a time gets replica_earliest_delete_ns(). */
 int replica_view_version(struct replica_view *view, const struct idx_row *row, struct version_id *out);
 /* Returns the earliest time that the tombstone of a deleted key can have had, which wins against the deleted record and against no
- * later one. 0 if the key is live, or if that record or its time is gone. `epoch` is the caller's, and is offline. Blocks. */
+ * later one. Returns 0 if the key is live, or if that record or its time is gone. `epoch` is the caller's slot, and must be
+ * offline. Blocks. */
 uint64_t replica_earliest_delete_ns(const struct volume_gen *g, struct epoch_slot *epoch, uint64_t key);
 
 struct key_time {
