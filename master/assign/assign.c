@@ -1,4 +1,22 @@
-/* Assign, waiting for growth, and refusing with reasons. */
+/* Serves an assign: the request with which a client gets a file id, and the volume server to upload that file to.
+ *
+ * A file id consists of a volume id, a key and a random cookie.  The volume comes from a *layout*, which is the list of all volumes
+ * that have the same collection, replication, TTL and disk type.  Creating volumes for a layout is called *growth*.
+ *
+ *   1. assign_layout() finds the layout from the request's parameters and the collection's policy.
+ *   2. attempt() checks the quota, and takes the keys from the sequencer.
+ *   3. attempt() picks a volume with room: on the preferred server, else in the client's data center, else anywhere. A nearly full
+ *      volume is taken only if growth cannot help.
+ *   4. grow_ahead() starts a growth in the background if the layout will soon need one.
+ *   5. pick_replica() names the server that the client writes to. That server becomes the primary of the write.
+ *
+ * Most assigns pass all steps in one call, from memory.  An assign that lacks keys, a volume or servers joins assigner.waiting, and
+ * `needs` says what it waits for.  A growth or the sequencer then calls back, or assign_retry() polls, and try_again() repeats the
+ * steps.  assign_sweep() fails an assign that has waited for ASSIGN_WAIT_MS.
+ *
+ * Everything runs on the master's loop without locks, and an assign succeeds only on the leader.  No single assign is recorded.
+ * Even so, no key is repeated after a crash, because the sequencer hands out only keys below a high-water mark that the Raft log
+ * has committed, and the next leader starts at that mark.  DESIGN.md explains how volumes are picked and created. */
 #include "master/assign/assign.h"
 
 #include <stdarg.h>
@@ -29,10 +47,11 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
-#define ONE_PRIMARY_MS 15000u /* names_one_primary() */
-#define HEAVY_ID_BYTES 4096u /* a grant that announces so much for each of its ids is in heavy use */
+#define ONE_PRIMARY_MS 15000u /* see names_one_primary() */
+#define HEAVY_ID_BYTES 4096u /* a gateway that announces this many bytes for each id counts as a heavy writer */
 #define FRESH_SURVEY_NODES_MAX 32u /* in a larger cluster, a plan uses the last periodic survey */
 
+/* Records the HTTP status and the reason of a failed assign, and returns rc. */
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...)
 {
@@ -52,7 +71,8 @@ static int refuse_to_serve(struct assign *a)
     return refuse(a, DFS_ESTALE, 503, "this master is no longer the leader");
 }
 
-/* A cluster that never had a volume is exempt, so that the first upload to a new cluster succeeds. */
+/* Whether the assign may cause growth only in a layout that has a writable volume.  That limits the uploads without an id or a
+ * token.  A cluster that never had a volume is exempt, so that the first upload to a new cluster succeeds. */
 static bool needs_writable(const struct assign *a)
 {
     return a->needs_writable && sequencer_max_volume_id(a->assigner->sequencer) != 0;
@@ -64,7 +84,8 @@ static int refuse_without_writable(struct assign *a)
                   "no writable volume matches, and an upload without an id or a token creates none: get an id from /dir/assign");
 }
 
-/* Names of new collections are plain or derived.  One that was taken over from SeaweedFS may have any. */
+/* Validates the collection's name, and copies it to `text`.  A new collection needs a plain or a derived name.  An existing one may
+ * have any name, because it may come from SeaweedFS. */
 static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
 {
     int rc = collection_name_text(a->collection, text);
@@ -152,7 +173,8 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     return rc == 0 ? 0 : refuse(a, rc, 500, "%s", dfs_err_text(rc));
 }
 
-/* Names that exist, for the answer to one that does not. */
+/* Whether a server that is up has this name in the text field at offset `field` of its struct data_node.  If not, `known` lists the
+ * names that exist, for the error message. */
 static bool location_known(const struct topology *t, struct bytes name, size_t field, char known[SITE_LIST_MAX])
 {
     known[0] = '\0';
@@ -168,6 +190,7 @@ static bool location_known(const struct topology *t, struct bytes name, size_t f
     return false;
 }
 
+/* Rejects an assign whose filter names a data center, rack or server that is not known. */
 static int check_locations(struct assign *a)
 {
     static const struct {
@@ -213,7 +236,8 @@ static void unlink_waiting(struct assign *a)
 
 static int attempt(struct assign *a);
 
-/* While the assign waited, the policy may have changed, or servers have come or gone and another disk type is the default now. */
+/* Finds the layout of a waiting assign again.  The policy may have changed meanwhile, or servers may have joined or left so that
+ * another disk type is the default. */
 static void update_layout(struct assign *a)
 {
     struct volume_layout *l = a->layout;
@@ -226,6 +250,8 @@ static void update_layout(struct assign *a)
     a->rounds = 0;
 }
 
+/* Repeats a waiting assign, and calls done() unless it must wait on.  Its keys are replaced if a volume server has meanwhile
+ * reported a key that is as high, because they may then be in use. */
 static void try_again(struct assign *a)
 {
     int rc;
@@ -263,8 +289,9 @@ static void on_keys(struct sequencer_waiter *w, int rc)
 
 /* ---- one attempt ---- */
 
-/* Whether there may be volumes of the layout that no server has named yet: one made now would stay beside them.  Only a server that
- * can have such is waited for, and only for a while: others make one then.  The same goes for the default replication. */
+/* Whether growth should wait because the layout may have volumes that no server has reported yet.  A volume created now would be
+ * surplus.  Only a server that can have such volumes is waited for, and only for MASTER_LOADING_MS; then the others create one.
+ * Growth also waits while the default replication is about to change. */
 static bool volumes_may_come(const struct assigner *assigner, const struct volume_layout *l)
 {
     uint64_t now_ms = loop_now_ms(assigner->loop);
@@ -275,7 +302,7 @@ static bool volumes_may_come(const struct assigner *assigner, const struct volum
     return lookup_starting(assigner->lookups) || default_replication_is_imminent(assigner->policies);
 }
 
-/* Whether a server has just come whose name is being looked up: it may have the room that others lack. */
+/* Whether a server has just joined whose host name is still being resolved.  That server may have the room that others lack. */
 static bool room_may_come(const struct assigner *assigner)
 {
     uint64_t now_ms = loop_now_ms(assigner->loop);
@@ -286,7 +313,7 @@ static bool room_may_come(const struct assigner *assigner)
     return false;
 }
 
-/* What attempt() returns for an assign that goes on waiting. */
+/* Records what the assign waits for, and returns DFS_EAGAIN for attempt() to pass on. */
 static int wait_for(struct assign *a, enum assign_need needs)
 {
     CHECK((a->growth_wait.in != NULL) == (needs == ASSIGN_NEEDS_VOLUMES || needs == ASSIGN_NEEDS_ROOM));
@@ -294,6 +321,8 @@ static int wait_for(struct assign *a, enum assign_need needs)
     return DFS_EAGAIN;
 }
 
+/* Handles an assign that found no writable volume: starts or joins a growth, or waits for what blocks one.  The assign fails if
+ * growth is impossible, or if three growths left it without a volume. */
 static int wait_for_growth(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter, .count = a->growth_count,
@@ -336,6 +365,7 @@ static int wait_for_keys(struct assign *a)
     return wait_for(a, ASSIGN_NEEDS_KEYS);
 }
 
+/* Updates the layout's survey of the disks (spread.h) and, under demand, the number of writable volumes that it should have. */
 static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
 {
     struct volume_layout *l = a->layout;
@@ -343,10 +373,11 @@ static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
     spread_survey(l, now_ms);
     if (is_in_demand)
         l->spread = volume_growth_spread(a->assigner->grower, l);
-    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->assigner->topology->node_count; /* that has walked them all */
+    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->assigner->topology->node_count; /* a survey walks all servers */
 }
 
-/* Gateways take hundreds of ids at once however little they write, so their layouts always seem busy. */
+/* Whether the assign stands for a heavy load of writes.  Gateways take hundreds of ids at once however little they write, so their
+ * layouts always seem busy, and the size that they announce decides instead. */
 static bool is_heavy(const struct assign *a, uint64_t now_ms)
 {
     if (a->wants_plan)
@@ -356,7 +387,7 @@ static bool is_heavy(const struct assign *a, uint64_t now_ms)
     return a->expected_bytes >= HEAVY_ID_BYTES;
 }
 
-/* Whether to create a volume so that more disks share the writes, and where. */
+/* Whether to create a volume so that more disks share the writes.  May narrow *where to the place that needs one. */
 static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement_filter *where)
 {
     struct volume_layout *l = a->layout;
@@ -378,13 +409,14 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
     return (is_due && spread_wants_volume(a->assigner->grower, l, load, where)) || has_too_few;
 }
 
-/* Whether the client will write under these ids for long, so that they should not be of a volume on a slow server. */
+/* Whether the ids should not belong to a volume on a slow server, because the client takes several and will use them for long. */
 static bool must_avoid_slow_server(const struct assign *a)
 {
     return a->count > 1 && a->assigner->topology->nodes_slow > 0;
 }
 
-/* Whether the assign now waits for a volume that widens the stripe, or that is on quicker servers. */
+/* Starts a growth if a new volume would widen a stream's stripe (net/stripe.h), or be on faster servers.  Returns whether the
+ * assign now waits for that growth. */
 static bool awaits_more_disks(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter, .can_wait = true};
@@ -401,7 +433,7 @@ static bool awaits_more_disks(struct assign *a)
     return volume_growth_start(a->assigner->grower, &r, &a->growth_wait, reason, sizeof reason) == 0;
 }
 
-/* Growing begins before the last volume is full, or for more disks; its outcome shows in the next assigns. */
+/* Starts a growth before the last volume is full, or so that more disks share the writes.  This assign does not wait for it. */
 static void grow_ahead(struct assign *a)
 {
     struct growth_request r = {.layout = a->layout, .filter = a->filter};
@@ -422,7 +454,8 @@ static void grow_ahead(struct assign *a)
         volume_growth_start(a->assigner->grower, &r, NULL, reason, sizeof reason);
 }
 
-/* No volume that matches f has room: whether the assign now waits for others. */
+/* Starts or joins a growth when no volume that matches f has room, if that is likely to help.  Returns whether the assign now
+ * waits.  Otherwise the caller may fall back on a nearly full volume. */
 static bool hold_back(struct assign *a, const struct placement_filter *f, enum layout_need need)
 {
     struct growth_request r = {.layout = a->layout, .filter = *f, .count = a->growth_count,
@@ -441,6 +474,7 @@ static bool hold_back(struct assign *a, const struct placement_filter *f, enum l
     return true;
 }
 
+/* Returns a volume that matches f and has room for all the ids, or NULL. */
 static struct topo_volume *pick_roomy(struct assign *a, const struct placement_filter *f, uint64_t count)
 {
     uint64_t now_ms = loop_now_ms(a->assigner->loop);
@@ -455,7 +489,7 @@ static bool has_name(const struct data_node *n, struct bytes name)
     return bytes_eq(name, bytes_str(n->url)) || bytes_eq(name, bytes_str(n->addr.host));
 }
 
-/* The server with that address, or a random one on that host, or NULL. */
+/* Returns the server with that address, or a random one on that host, or NULL. */
 static struct data_node *find_node(struct topology *t, struct bytes name)
 {
     uint32_t seen = 0;
@@ -471,7 +505,8 @@ static struct data_node *find_node(struct topology *t, struct bytes name)
     return found;
 }
 
-/* A preference, unlike a filter, does not influence growth: where volumes are created stays the master's decision. */
+/* Returns a volume with room on the server that the client prefers, or NULL to let the usual rules choose.  A preference, unlike a
+ * filter, does not influence growth: where volumes are created stays the master's decision. */
 static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 {
     const struct data_node *n = find_node(a->assigner->topology, a->preferred_node);
@@ -497,7 +532,7 @@ static void plan_stripe(struct assign *a)
     a->plan = spread_plan_stripe(a->layout, own, stays, loop_now_ms(a->assigner->loop));
 }
 
-/* Whether the assign should prefer its client's data center: it has servers, and is not the only one. */
+/* Whether the assign should prefer its client's data center, which requires servers both there and elsewhere. */
 static bool has_near_servers(const struct assign *a)
 {
     bool has_near = false, has_far = false;
@@ -513,7 +548,8 @@ static bool has_near_servers(const struct assign *a)
     return has_near && has_far;
 }
 
-/* No volume with room is near: whether the assign now waits for one.  It does so once, and then takes any. */
+/* Starts a growth in the client's data center, where no volume has room.  Returns whether the assign now waits.  An assign waits
+ * for this only once, and then takes any volume. */
 static bool awaits_near_volume(struct assign *a, const struct placement_filter *near)
 {
     struct volume_layout *l = a->layout;
@@ -524,7 +560,8 @@ static bool awaits_near_volume(struct assign *a, const struct placement_filter *
     return hold_back(a, near, volume_layout_reaches(l, near) ? volume_layout_need(l, near) : LAYOUT_NEEDS_SOON);
 }
 
-/* A new volume on a disk with space is better than the reserve of a full one. */
+/* Whether a gateway's assign should get a volume on a full disk, and write to that disk's reserve.  A new volume on a disk with
+ * space is better, so this holds only if growth was tried or is impossible. */
 static bool needs_reserve(struct assign *a)
 {
     struct volume_layout *l = a->layout;
@@ -572,7 +609,7 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
     return keep_quick(a, out, count);
 }
 
-/* Keeps the targets that have not had their turn, or all if that begins a new round.  Returns their number. */
+/* Keeps the targets that have not been the primary in this round.  If all have, begins a new round.  Returns their number. */
 static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     uint32_t due = 0;
@@ -587,8 +624,9 @@ static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t cou
     return count;
 }
 
-/* When the network has dropped all connections, each server to which a client keeps one costs it a timeout.  So for as long as a
- * few timeouts take, all masters name the same server, and a client that retries has a new connection to it. */
+/* Whether all masters should name the same replica of a volume, because the network recently dropped all connections.  Each server
+ * to which a client keeps a connection then costs it a timeout.  With one server, a client that retries already has a new
+ * connection.  This lasts for as long as a few timeouts take. */
 static bool names_one_primary(const struct assign *a)
 {
     uint64_t lost_ms = ack_watch_wide_loss_ms();
@@ -606,8 +644,8 @@ static uint32_t first_by_url(const struct assign *a, const uint32_t *targets, ui
     return first;
 }
 
-/* The servers take turns, because a primary sends each byte to all its peers.  Each round has a random order, or periodic clients
- * would always get the same server. */
+/* Picks the next primary among the targets.  The servers take turns, because a primary sends each byte to all its peers.  Each
+ * round has a random order, or periodic clients would always get the same server. */
 static uint32_t next_primary(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     uint32_t picked = targets[rand_below(keep_due(a, targets, count))];
@@ -616,7 +654,8 @@ static uint32_t next_primary(const struct assign *a, uint32_t *targets, uint32_t
     return picked;
 }
 
-/* The target that has already been named in this turn of small writes (write_turn.h), or else the next. */
+/* Returns the target that is already the primary in this turn of small writes (write_turn.h), or else picks one.  Small writes that
+ * have the same primary share their messages and flushes. */
 static uint32_t primary_of_turn(const struct assign *a, uint32_t *targets, uint32_t count)
 {
     const struct replica *replicas = a->volume->replicas;
@@ -631,7 +670,7 @@ static uint32_t primary_of_turn(const struct assign *a, uint32_t *targets, uint3
     return picked;
 }
 
-/* The index of the replica whose server the client should write to. */
+/* Returns the index of the replica whose server the client should write to. */
 static uint32_t pick_replica(const struct assign *a)
 {
     uint32_t targets[LAYOUT_TARGETS_MAX], count = assign_primaries(a, targets);
@@ -657,6 +696,7 @@ static int check_quota(struct assign *a)
     return DFS_EDENIED;
 }
 
+/* Tries to complete the assign.  Returns 0 with the results filled in, DFS_EAGAIN if the assign must wait, or an error. */
 static int attempt(struct assign *a)
 {
     struct assigner *assigner = a->assigner;
@@ -672,7 +712,7 @@ static int attempt(struct assign *a)
     rc = check_quota(a);
     if (rc != 0)
         return rc;
-    /* Taken once, however often a parked assign tries again. */
+    /* The keys are taken once, however often a waiting assign tries again. */
     rc = a->keyed ? 0 : sequencer_keys(assigner->sequencer, count, &a->fid.key);
     if (rc == DFS_EAGAIN)
         return wait_for_keys(a);
@@ -700,7 +740,7 @@ static int attempt(struct assign *a)
         if (a->volume == NULL)
             return wait_for_growth(a);
         rc = plans_admit_id(&assigner->grower->plans, a->volume);
-    } while (rc == DFS_EBUSY);
+    } while (rc == DFS_EBUSY); /* that volume is being rolled back, and is no longer writable */
     if (rc != 0)
         return refuse(a, rc, 503, "%s", dfs_err_text(rc));
     grow_ahead(a);
@@ -741,7 +781,7 @@ int assign_start(struct assign *a)
     return rc;
 }
 
-/* Nobody holds a waiter of it any more. */
+/* Removes the assign from the list of waiting ones, and from the growth or the sequencer that would call it back. */
 static void stop_waiting(struct assign *a)
 {
     unlink_waiting(a);
@@ -792,7 +832,7 @@ void assign_sweep(struct assigner *assigner)
         next = LIST_NEXT(a, link);
         if (a->needs == ASSIGN_NEEDS_ROOM && !volume_growth_hopeful(a->layout, &a->filter, now_ms)) {
             job_unwait(&a->growth_wait);
-            try_again(a); /* with what there is */
+            try_again(a); /* growth is unlikely to help, so a nearly full volume will do */
             continue;
         }
         if (a->until_ms > now_ms)
