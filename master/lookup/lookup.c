@@ -1,4 +1,17 @@
-/* Lookups. */
+/* Serves a lookup: the request with which a client learns which volume servers have a volume.
+ *
+ * lookup_volume() responds from the topology, which is the master's record in memory of what the servers' heartbeats have reported.
+ * If no server offers the volume, the holders of SeaweedFS's erasure-coded shards are tried next.
+ *
+ * Most of the file deals with a volume that nobody offers.  A client takes "not found" as proof that its file is gone, so that
+ * result needs certainty.  why_not_served() distinguishes three cases:
+ *
+ *   DFS_EAGAIN        This master may not have heard of the volume: it is not the leader, has just started, or servers are loading.
+ *   DFS_EUNAVAILABLE  The Raft log has the volume's replica set, or an offline directory may hold the volume.
+ *   DFS_ENOTFOUND     The volume never existed, was deleted, has expired, or belongs to another collection.
+ *
+ * Followers get heartbeats too, and serve the lookups of volumes whose replicas they all know.  lookup_handled_by() sends the other
+ * lookups to the leader.  Everything runs on the master's loop, without locks or I/O waits. */
 #include "master/lookup/lookup.h"
 
 #include "master/base/registration_queue.h"
@@ -13,7 +26,7 @@
 #include "net/grpc/grpc.h"
 #include "net/pb/master.pb-c.h"
 
-#define LOAD_REQUESTS_PER_S 500u /* to one server */
+#define LOAD_REQUESTS_PER_S 500u /* the most hints that request_volume() sends to one server */
 
 struct bytes lookup_volume_part(struct bytes text)
 {
@@ -21,7 +34,7 @@ struct bytes lookup_volume_part(struct bytes text)
 
     while (text.n != 0 && text.p[0] == '/')
         text = bytes_of(text.p + 1, text.n - 1);
-    /* '%': some encode the comma twice. */
+    /* '%' also ends the volume id, because some clients encode the comma twice. */
     while (n < text.n && text.p[n] != ',' && text.p[n] != '/' && text.p[n] != '%')
         n++;
     return bytes_of(text.p, n);
@@ -57,7 +70,7 @@ bool lookup_lacks_directory(const struct lookups *lookups)
 
     if (unseen_volumes_next_location(lookups, NULL) != NULL || unseen_volumes_count_unknown(lookups) > 0)
         return true;
-    /* The ids come from the state file, which names no directories. */
+    /* Volume ids were assigned, but no directory is known: the ids come from the state file, which names none. */
     return fsm->may_lack_sets && sequencer_max_volume_id(lookups->sequencer) > 0 && fsm->location_count == 0 &&
            lookups->topology->nodes_up == 0;
 }
@@ -70,7 +83,7 @@ bool lookup_may_exist_without_set(const struct lookups *lookups, uint32_t volume
     return volume_id <= sequencer_max_volume_id(lookups->sequencer) && lookup_lacks_directory(lookups);
 }
 
-/* Only the leader can tell that from a loss. */
+/* Whether the volume's TTL has run out.  Only the leader can tell an expired volume from a lost one. */
 static bool has_expired(struct controller *controller, uint32_t volume_id)
 {
     struct set_view s;
@@ -78,7 +91,7 @@ static bool has_expired(struct controller *controller, uint32_t volume_id)
     return controller_is_active(controller) && set_view_get(controller, volume_id, &s) && set_view_has_expired(&s);
 }
 
-/* Of a volume that nobody serves. */
+/* Returns the error for a volume that no server offers.  The top of this file lists the cases. */
 static int why_not_served(const struct lookups *lookups, uint32_t volume_id, struct bytes collection)
 {
     char name[COLLECTION_NAME_MAX + 1];
@@ -95,6 +108,7 @@ static int why_not_served(const struct lookups *lookups, uint32_t volume_id, str
     return has_expired(lookups->controller, volume_id) ? DFS_ENOTFOUND : DFS_EUNAVAILABLE;
 }
 
+/* Returns the volume if clients can be sent to at least one of its replicas, or else NULL. */
 static struct topo_volume *find_served(struct topology *t, uint32_t volume_id)
 {
     struct topo_volume *v = topology_find(t, volume_id);
@@ -108,7 +122,8 @@ bool lookup_is_gone(struct lookups *lookups, uint32_t volume_id)
            why_not_served(lookups, volume_id, BYTES_NONE) == DFS_ENOTFOUND;
 }
 
-/* 0, or DFS_EUNAVAILABLE if none of the holders serves the shards now, or DFS_ENOTFOUND. */
+/* Lists the servers that have SeaweedFS's shards of the volume.  Returns 0, DFS_EUNAVAILABLE if none of those servers serves the
+ * shards now, or DFS_ENOTFOUND if there are none. */
 static int find_holders(struct lookups *lookups, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
 {
     int rc = DFS_ENOTFOUND;

@@ -1,4 +1,5 @@
-/* Where a volume is, and whether the master can know that yet.  From memory; belongs to the master's loop. */
+/* Tells clients which servers have a volume, and decides whether this master knows enough to say that none has.  Lookups are served
+ * from memory, on the master's loop. */
 #ifndef DFS_MASTER_LOOKUP_LOOKUP_H
 #define DFS_MASTER_LOOKUP_LOOKUP_H
 
@@ -29,8 +30,8 @@ struct lookups {
     struct unseen_volumes unseen;
 };
 
-/* The volume's part of an id as clients spell it: "3" of "3", "3,01637037d6.jpg", "/3/01637037d6/name.jpg", "3%2C01637037d6".
- * Points into the text. */
+/* Returns the volume's part of an id in any spelling that clients use: "3" of "3", "3,01637037d6.jpg", "/3/01637037d6/name.jpg" or
+ * "3%2C01637037d6".  The result points into the text. */
 struct bytes lookup_volume_part(struct bytes text);
 
 #define LOOKUP_SERVERS_MAX 32u
@@ -39,30 +40,36 @@ struct bytes lookup_volume_part(struct bytes text);
 struct lookup_servers {
     uint32_t count;
     const struct data_node *v[LOOKUP_SERVERS_MAX];
-    const struct topo_volume *volume; /* whose first replicas they have; NULL: they hold SeaweedFS's shards of it */
+    const struct topo_volume *volume; /* v[i] has its replica i; NULL: the servers hold SeaweedFS's shards */
 };
 
-/* text: a volume id, or a whole file id in any of these spellings.  0 and *out; DFS_EINVAL: no id; DFS_ENOTFOUND: no such volume,
- * or none in that collection (when one is named); DFS_EAGAIN instead, with *volume_id, while lookup_may_miss();
- * DFS_EUNAVAILABLE: the log has it, and no full member is up; or it cannot be opened, or may be in a directory that is offline. */
+/* Finds the servers of a volume.  `text` is a volume id, or a whole file id in any of the spellings above.
+ *
+ *   0                 *out is filled.
+ *   DFS_EINVAL        The text has no volume id.
+ *   DFS_ENOTFOUND     There is no such volume, or none in `collection` if that is given.
+ *   DFS_EAGAIN        The volume is unknown, but lookup_may_miss() holds.  *volume_id is set.
+ *   DFS_EUNAVAILABLE  The Raft log has the volume, and no in-sync member is up.  Or the volume cannot be opened, or may be in a
+ *                     directory that is offline. */
 int lookup_volume(struct lookups *lookups, struct bytes text, struct bytes collection, uint32_t *volume_id,
                   struct lookup_servers *out);
 
-/* token_issue() for a client of this master, which gets none for the needles of journals.  Gateways and tools sign their own. */
+/* Calls token_issue() for a client of this master.  A client gets no token for the volumes of gateways, such as those of journals,
+ * and the result is then 0.  Gateways and tools sign their own tokens. */
 size_t lookup_issue_token(struct topology *t, const struct token_grant *grant, char out[JWT_TEXT_MAX]);
 
-/* Who is to answer a lookup of that text: BY_ANY on the leader, and for a volume of which this master knows all copies.  Of several
- * ids the greatest value counts. */
+/* Returns which master should serve a lookup of that text.  The result is BY_ANY on the leader, and for a volume of which this
+ * master knows all replicas.  For a request with several ids, the greatest value counts. */
 enum handled_by lookup_handled_by(struct lookups *lookups, struct bytes text);
-/* What to say with DFS_EAGAIN: LOOKUP_STARTING, or why the leader could not be asked.  Static, or in `out`. */
+/* Returns the message for DFS_EAGAIN: LOOKUP_STARTING, or why the leader could not be asked.  The text is static, or in `out`. */
 const char *lookup_why_unsure(const struct lookups *lookups, char out[RELAY_WHY_MAX]);
 
-/* The master has just started, and servers that were there before have not come yet: all that it says of the whole cluster may be
- * incomplete. */
+/* Whether the master has just started, and still expects servers to register.  Anything that it says about the whole cluster may
+ * then be incomplete. */
 bool lookup_starting(const struct lookups *lookups);
-/* Whether there may be volumes that no server has reported yet, because the master has just started or a server is opening its
- * volumes, or it does not lead: SeaweedFS's volume servers report to the leader alone.  One that is not known must not be answered
- * with "not found" then. */
+/* Whether there may be volumes that no server has reported to this master, so that an unknown volume must not get "not found".
+ * That holds while the master has just started or a server is opening its volumes.  It always holds on a follower, because
+ * SeaweedFS's volume servers report to the leader alone. */
 bool lookup_may_miss(const struct lookups *lookups);
 /* Whether a data directory with unknown volumes is offline or missing (master/lookup/unseen_volumes.h).  Only for the leader. */
 bool lookup_lacks_directory(const struct lookups *lookups);
@@ -72,9 +79,9 @@ bool lookup_may_exist_without_set(const struct lookups *lookups, uint32_t volume
 /* Whether the cluster has assigned this id, and has since deleted the volume or given it up.  Only for the leader. */
 bool lookup_is_gone(struct lookups *lookups, uint32_t volume_id);
 
-/* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */
+/* The message for DFS_EAGAIN on the leader.  Its words make clients of SeaweedFS ask again. */
 #define LOOKUP_STARTING "the master has just started and may not know it yet: it is unavailable, try again"
-/* And with DFS_EUNAVAILABLE. */
+/* The message for DFS_EUNAVAILABLE. */
 #define LOOKUP_AWAY     "no server with an up-to-date replica of it is up: it is unavailable, try again"
 
 #endif
