@@ -1,4 +1,12 @@
-/* Feeds early requests from a growing stage, and passes the responses to the adopted ones on to their callers. */
+/* Sends a large upload to the peers while it is still arriving, so that the two transfers overlap.
+ *
+ * The client's body grows in a stage, the engine's buffer for an upload. Each early request announces the full length, and more()
+ * feeds it from the stage but withholds the end. When the upload is complete and verified, the real call to the peer *adopts* an
+ * early request with the same address, target and headers. The rest of the body is then sent, and the response goes to the real
+ * call. Early requests that nobody adopts are reset, and their peers store nothing.
+ *
+ * A timer cancels the early requests of a client that is too slow. Everything runs on the upload's loop, except that a staging file
+ * is read on the work pool. The struct outlives its owner until the last such read has ended. */
 #include "volume/replica/early_send.h"
 
 #include <stdlib.h>
@@ -45,6 +53,7 @@ static bool is_intact(const struct early_send *e)
     return stage_resets(e->stage) == e->stage_resets && (e->from_file || stage_in_memory(e->stage));
 }
 
+/* Frees e, unless a read of the staging file is still running. on_piece() then calls this again. */
 static void free_when_quiet(struct early_send *e)
 {
     for (uint32_t i = 0; i < e->count; i++)
@@ -61,7 +70,8 @@ static void free_when_quiet(struct early_send *e)
 
 /* ---- one request ---- */
 
-/* Before the adoption, bytes are sent only while the stage has fewer than the request announces, so it cannot be completed. */
+/* Supplies the body from `off` on. Before the adoption, bytes are sent only while the stage has fewer than the request announces,
+ * so the request cannot be completed. */
 static int more(void *arg, struct http_call *, uint64_t off, struct bytes *out)
 {
     struct early_call *c = arg;
@@ -91,7 +101,8 @@ static void on_piece(struct stage_send *feed, int rc)
         http_call_send_on(c->call);
 }
 
-/* A response before the adoption is a rejection. The real request will get its own. */
+/* Passes the response's headers on to the adopting call. A response before the adoption is a rejection, and only ends the early
+ * request, because the real request will get a response of its own. */
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     struct early_call *c = arg;
@@ -228,6 +239,7 @@ void early_send_progress(struct early_send *e)
         early_send_cancel(e);
         return;
     }
+    /* The new bytes postpone the cancel by the time that they take at the minimum rate, up to EARLY_SEND_STALL_MS from now. */
     uint64_t earned_ms = (stage_bytes(e->stage) - e->credited_bytes) / e->bytes_per_ms;
     e->credited_bytes += earned_ms * e->bytes_per_ms;
     e->due_ms = min_u64(e->due_ms + earned_ms, loop_now_ms(e->l->loop) + EARLY_SEND_STALL_MS);

@@ -1,4 +1,9 @@
-/* Chooses the heads of a put at its primary, and passes the put on at a head. */
+/* Sends a large put to another data center only once.  The member that receives it there is the *head*, and the members to which
+ * the head passes it on are its *recipients*.
+ *
+ * The first half runs on the primary: it plans the heads, and reads each recipient's result from the head's response.  The second
+ * half runs on a head: it calls the recipients while its own write runs, and notes one letter for each.  A head neither rolls back
+ * nor starts another round.  The primary calls an unconfirmed recipient itself.  Everything runs on the write's loop. */
 #include "volume/replica/fan_out.h"
 
 #include <stdlib.h>
@@ -23,7 +28,7 @@ static bool is_far(const struct peer *peer)
     return peer->at.data_center[0] != '\0' && !site_is_near(peer->at.data_center);
 }
 
-/* The write that probes a suspected peer goes there directly. */
+/* Whether a write to one of the peers timed out recently.  The put that probes such a peer must go there directly. */
 static bool has_suspect(const struct vs_loop *l, const struct peer *const *peers, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
@@ -32,7 +37,8 @@ static bool has_suspect(const struct vs_loop *l, const struct peer *const *peers
     return false;
 }
 
-/* Otherwise a head could take the confirmation of one member for that of another. */
+/* Whether replica_recipient(), which is a hash of the address, differs for all members.  Otherwise a head could take the
+ * confirmation of one member for that of another. */
 static bool have_distinct_names(const struct vs_loop *l, const struct peer *const *peers, uint32_t count)
 {
     uint32_t names[SET_MEMBERS_MAX + 1] = {replica_recipient(l->data->node->self_url)};
@@ -46,8 +52,8 @@ static bool have_distinct_names(const struct vs_loop *l, const struct peer *cons
     return true;
 }
 
-/* The head of a site is its member with the lowest address.  A head keeps the put's memory while it waits for the others, and with
- * this order two servers never wait for each other. */
+/* Returns the head of the member's data center, which is its dfs server with the lowest address.  A head keeps the put's memory
+ * while it waits for the recipients, and with this order two servers never wait for each other. */
 static uint32_t choose_head(const struct peer *const *peers, uint32_t count, uint32_t member)
 {
     uint32_t head = member;
@@ -87,8 +93,8 @@ struct fan_out_list fan_out_recipients(const struct fan_out_plan *plan, const st
     return list;
 }
 
-/* The head has compared the member's size and checksum with its own, and a successful call has compared those with the primary's.
- */
+/* A recipient's confirmation is as good as a direct one.  The head compared the recipient's size and checksum with its own, and the
+ * primary's successful call compared the head's with the primary's. */
 bool fan_out_take_result(const struct replica_call *head, uint32_t position, struct replica_call *call)
 {
     bool has_results = head->rc == 0 && position < strlen(head->fanned_out);
@@ -141,8 +147,8 @@ static void on_call(struct replica_call *call)
     f->done(f);
 }
 
-/* The address comes from the replica set, never from the request.  A member that this server cannot reach is left to the primary.
- */
+/* Returns the member that the primary has named, or NULL to leave a member that this server cannot reach to the primary.  The
+ * address comes from the replica set, never from the request. */
 static const struct peer *find_recipient(struct sets *sets, const struct set_view *set, uint32_t recipient)
 {
     for (uint32_t i = 0; i < set->count; i++)
@@ -176,6 +182,7 @@ static void start_calls(struct fan_out *f, const struct set_view *set)
     }
 }
 
+/* Sends the primary an interim response, and schedules the next. */
 static void report(void *arg)
 {
     struct fan_out *f = arg;

@@ -1,4 +1,9 @@
-/* Pings peers whose responses are overdue. One timer checks all calls, so a timely write costs only two list operations. */
+/* Pings the peers whose responses to writes are overdue, to tell a slow disk from a stopped server.
+ *
+ * Each loop keeps a list of its calls in flight. One timer checks them all, so a timely write costs only two list operations. A
+ * call without progress for PEER_QUIET_MS causes a ping to its peer's gRPC port, and all calls to that peer share the ping. If the
+ * peer responds, its calls wait on, unless it has left the set and is no longer needed. If nothing at all is heard from the peer,
+ * its stalled calls time out at once, and the leader is told. */
 #include "volume/replica/peer_watch.h"
 
 #include <stdlib.h>
@@ -37,6 +42,7 @@ static void ping_end(struct ping *p)
     grpc_channel_free(channel);
 }
 
+/* Returns when the call, or the call that carries its write, last made progress; 0 if unknown. */
 static uint64_t progress_ms(const struct watched_call *c)
 {
     const struct watched_call *sent = c->carrier != NULL ? c->carrier : c;
@@ -49,7 +55,7 @@ static uint64_t heard_ms(const struct watched_call *c)
     return max_u64(c->heard_ms, progress_ms(c));
 }
 
-/* Whether a call has been without progress since before the ping. */
+/* Whether a call to the ping's peer has been without progress since before the ping. */
 static bool is_waited_for(const struct ping *p)
 {
     const struct watched_call *c;
@@ -60,6 +66,7 @@ static bool is_waited_for(const struct ping *p)
     return false;
 }
 
+/* Applies a ping's result to all calls to its peer. Only a ping that timed out counts as lost. */
 static void on_pong(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *)
 {
     struct ping *p = arg;
@@ -90,7 +97,7 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes, const Prot
         ping_end(p);
 }
 
-/* Returns the peer's slot, else a free one, else one that only keeps a connection, else NULL. */
+/* Returns the peer's slot in `pings`, else a free one, else one that only keeps a connection open, else NULL. */
 static struct ping *find_slot(struct peer_watch *w, const struct peer *peer)
 {
     struct ping *spare = NULL;
@@ -104,6 +111,7 @@ static struct ping *find_slot(struct peer_watch *w, const struct peer *peer)
     return spare;
 }
 
+/* Pings the peer, unless a ping to it is in flight or no slot is available. */
 static void ping(struct peer_watch *w, const struct peer *peer)
 {
     static const struct grpc_channel_ops no_ops;
@@ -127,7 +135,7 @@ static void ping(struct peer_watch *w, const struct peer *peer)
         ping_end(p);
 }
 
-/* Returns whether a connection remains. */
+/* Closes the connections that no ping has used for KEEP_MS. Returns whether any connection remains. */
 static bool close_unused(struct peer_watch *w)
 {
     bool remains = false;
@@ -147,7 +155,7 @@ static void on_tick(void *arg)
     bool has_connections = close_unused(w);
 
     LIST_FOREACH(c, &w->calls, link) {
-        c->heard_ms = heard_ms(c); /* it outlasts a carrier */
+        c->heard_ms = heard_ms(c); /* kept, because the carrier may end first */
         if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS + cpu_shortage_grace_ms())
             ping(w, c->peer);
     }

@@ -1,4 +1,9 @@
-/* Collects calls in open groups, sends those at the end of the loop's step, and gives each call its part of the response. */
+/* Sends several small puts to a peer in one request, which is called a group.  This is the primary's side, and
+ * volume/write/group_write.c is the peer's.
+ *
+ * put_groups_add() puts each call into an open group for the same peer, volume and parameters.  send_all() sends all open groups at
+ * the end of the loop's step, so grouping adds no wait.  The response has one result for each put.  on_done() hands each call its
+ * result, and replica_call.c judges it like the response to a request of its own.  Everything runs on the loop's thread. */
 #include "volume/replica/put_group.h"
 
 #include <event2/event.h>
@@ -74,7 +79,8 @@ static void free_group(struct put_group *g)
     free(g);
 }
 
-/* Only a result confirms a put.  A success without one leaves it in doubt. */
+/* Ends each call of the group with its own result, or with the failure of the whole request.  Only a result confirms a put, so a
+ * successful response without results leaves all the puts in doubt. */
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct put_group *g = arg;
@@ -98,12 +104,14 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 
 /* ---- the request ---- */
 
-/* The puts of a group have one peer and one generation. */
+/* Whether the group's peer has left the set and is not needed.  The first put tells, because all have one peer and one
+ * generation. */
 static bool is_needless(struct watched_call *c)
 {
     return replica_call_is_needless(CONTAINER_OF(c, struct put_group, watched)->calls[0]);
 }
 
+/* Fills the request's body with the table and the data of the puts (group_format.h), and computes the table's digest. */
 static void encode(struct put_group *g, char digest[GROUP_DIGEST_TEXT])
 {
     struct group_put puts[GROUP_PUTS_MAX];
@@ -130,7 +138,8 @@ static void encode(struct put_group *g, char digest[GROUP_DIGEST_TEXT])
     CHECK(end == g->body + g->bytes);
 }
 
-/* The request has no Content-Type, so a server that knows no groups looks for a form, finds none, and stores nothing. */
+/* Sends a group.  The request has no Content-Type, so a server that knows no groups looks for a form, finds none, and stores
+ * nothing. */
 static int start_request(struct put_group *g)
 {
     static const struct http_call_ops ops = {on_head, on_body, on_done};
@@ -190,7 +199,8 @@ static size_t bytes_in_group(const struct replica_call *call)
     return group_entry_bytes(call->body->meta) + call->body->data_bytes;
 }
 
-/* Only a server of the cluster may send a group, so this one needs a key of either kind. */
+/* Whether the call is a small put to a managed set that a group can carry.  Only a server of the cluster may send a group, so this
+ * server also needs a cluster key of either kind. */
 static bool may_join(const struct replica_call *call)
 {
     const struct replicated_write *w = call->owner;
@@ -201,6 +211,7 @@ static bool may_join(const struct replica_call *call)
            w->asked.reserve.kind == CLAIM_NONE && (w->key_line[0] != '\0' || keyring_count() != 0);
 }
 
+/* Whether the call can join this group: it agrees in all that the request says only once, and the group has room. */
 static bool fits(const struct put_group *g, const struct replica_call *call, bool fresh)
 {
     const struct replica_call *first = g->calls[0];

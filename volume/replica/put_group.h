@@ -12,7 +12,7 @@ struct replica_call;
 struct vs_loop;
 
 int put_groups_new(struct vs_loop *l, struct put_groups **out); /* DFS_ENOMEM */
-/* Both after the loop has ended; NULL is allowed.  The first must precede the stop of the loop's HTTP client. */
+/* Call these two after the loop has ended; NULL is allowed.  The first must precede the stop of the loop's HTTP client. */
 void put_groups_stop(struct put_groups *groups);
 void put_groups_free(struct put_groups *groups);
 

@@ -1,4 +1,12 @@
-/* Keeps a queue for each busy volume on each loop.  data_path.gathering is only a hint: a put is correct on any loop. */
+/* Delays the small puts to a busy volume for a moment, so that they start together and share a request and a flush.
+ *
+ * Each HTTP loop has a fixed table of queues, indexed by volume id.  A put whose slot is in use for another volume starts at once.
+ * Any other put joins the queue, and look() decides at the end of the loop's step whether the waiting puts start.  They wait while
+ * BUSY_PUTS others are under way, the peers are near and puts arrive quickly, but at most WAIT_MS after the last start.
+ *
+ * Puts can start together only on one loop.  A loop with near peers therefore names itself in data_path.gathering, and the other
+ * loops send it their puts for that volume.  Such a put returns to its home loop for the response.  data_path.gathering is only a
+ * hint: a put is correct on any loop.  Each queue is used only by the thread of its loop. */
 #include "volume/replica/put_queue.h"
 
 #include <event2/event.h>
@@ -18,7 +26,8 @@
  * taken less than WAIT_MS, because on a slower disk the puts share flushes anyway, and a wait would only add to them. */
 #define NEAR_MS     1u
 #define NEAR_FOR_MS 1000u
-/* A leaky bucket measures the arrivals.  Each put adds PUT_NS to it, up to FULL_NS, and they are heavy while it has HEAVY_NS. */
+/* A leaky bucket measures the rate of arrivals.  Each put adds PUT_NS to the bucket, up to FULL_NS, and the bucket drains in real
+ * time.  Arrivals count as heavy while it holds at least HEAVY_NS. */
 #define PUT_NS      (NS_PER_MS / 2)
 #define HEAVY_NS    (4 * PUT_NS)
 #define FULL_NS     (32 * PUT_NS)
@@ -51,7 +60,8 @@ static _Atomic(struct vs_loop *) *hint_of(struct data_path *s, uint32_t volume_i
     return &s->gathering[volume_id % GATHERING_SLOTS];
 }
 
-/* Those loops neither run the puts of others, nor have theirs run at a higher priority. */
+/* Whether the loop serves the clients that are over their connection limit.  Such a loop neither runs the puts of other loops, nor
+ * has its own run at a higher priority. */
 static bool has_low_priority(const struct vs_loop *l)
 {
     return (uint32_t)loop_index(l->loop) >= l->data->node->o.loops;
@@ -71,13 +81,14 @@ static void count_arrival(struct put_queue *q)
     q->drained_ns = min_u64(max_u64(q->drained_ns, now_ns) + PUT_NS, now_ns + FULL_NS);
 }
 
-/* A wait saves CPU time, which only heavy arrivals lack.  A few puts under way are no sign of those, because a slow flush is
- * enough for that. */
+/* Whether the queued puts should go on waiting.  A wait saves CPU time, which is short only under heavy arrivals.  A few puts under
+ * way are no sign of those, because a slow flush has the same effect. */
 static bool is_worth_waiting(const struct put_queue *q, uint64_t now_ms)
 {
     return q->running >= BUSY_PUTS && now_ms < q->near_until_ms && q->drained_ns >= clock_mono_ns() + HEAVY_NS;
 }
 
+/* Starts all puts that are waiting in the queue. */
 static void start_waiting(struct put_queue *q)
 {
     struct queued_put *next = STAILQ_FIRST(&q->waiting);
@@ -93,6 +104,7 @@ static void start_waiting(struct put_queue *q)
     }
 }
 
+/* Stops waiting for the running puts, and starts the queued ones.  The running ones belong to the old era, and no longer count. */
 static void stop_waiting(void *arg)
 {
     struct put_queue *q = arg;
@@ -117,6 +129,7 @@ static void look(evutil_socket_t, short, void *arg)
         loop_timer_set(&q->timer, q->started_ms + WAIT_MS - now_ms);
 }
 
+/* Adds a put to its volume's queue on the current loop, or starts it if the slot is taken. */
 static void join(struct replicated_write *w)
 {
     struct vs_loop *l = w->l, *nobody = NULL;
@@ -138,6 +151,7 @@ static void join(struct replicated_write *w)
     event_active(&q->look_event, EV_WRITE, 0);
 }
 
+/* Accounts for a put that has ended.  Its timing shows whether the peers are near, and its end may let the waiting puts start. */
 static void count_end(struct put_queue *q, const struct replicated_write *w)
 {
     struct vs_loop *l = w->l;
@@ -171,12 +185,13 @@ static void on_arrival(struct loop_msg *msg)
     join(w);
 }
 
+/* Moves a put to the loop that gathers its volume's puts.  The home loop keeps sending the client its interim responses. */
 static void send_away(struct replicated_write *w, struct vs_loop *to)
 {
     static const struct disk_wait_ops watch_ops = {.is_moving = is_moving};
     struct queued_put *p = &w->queued;
 
-    if (w->stage != NULL) /* it could not do that from there */
+    if (w->stage != NULL) /* the other loop may only read the stage */
         stage_end_turn(w->stage);
     disk_wait_start(&p->watch, w->request, &watch_ops);
     p->home = w->l;
@@ -197,7 +212,8 @@ static void on_return(struct loop_msg *msg)
 
 /* ---- the interface ---- */
 
-/* Gateways collect their small writes themselves. */
+/* Whether the write is a small put of a blob to an in-sync member with peers.  The puts of gateways never wait, because gateways
+ * collect their small writes themselves. */
 static bool may_wait(const struct replicated_write *w)
 {
     struct data_path *s = w->l->data;

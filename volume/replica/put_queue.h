@@ -19,14 +19,14 @@ struct replicated_write;
 
 /* Embedded in its write, zeroed before use. */
 struct queued_put {
-    struct vs_loop *home; /* the loop of its request while it is away, or else NULL */
+    struct vs_loop *home; /* the loop of its request while the put is away, or else NULL */
     /* The write sets these, so that its client gets interim responses while it is away. */
     atomic_bool is_storing;   /* the local write is under way */
     atomic_bool has_progress; /* a peer has reported some */
 
     /* private */
-    struct put_queue *queue; /* that counts it, or NULL */
-    uint64_t era;            /* of the queue, when it started */
+    struct put_queue *queue; /* the queue that counts the put, or NULL */
+    uint64_t era;            /* the queue's era when the put started */
     STAILQ_ENTRY(queued_put) link;
     struct loop_msg msg;
     void (*go_on)(struct replicated_write *w);
@@ -34,13 +34,14 @@ struct queued_put {
 };
 
 int put_queues_new(struct vs_loop *l, struct put_queues **out); /* DFS_ENOMEM */
-/* Both after all loops have ended; NULL is allowed.  The first starts the puts that wait, and later ones do not wait. */
+/* Call these two after all loops have ended; NULL is allowed.  The first starts the waiting puts, and later puts do not wait. */
 void put_queues_stop(struct put_queues *queues);
 void put_queues_free(struct put_queues *queues);
 
-/* For any write or delete that has its turn.  Calls start() on w->l, which may be another loop by then, at once or later. */
+/* Calls start() on w->l, at once or later; w->l may be another loop by then.  Every write or delete passes through here once it has
+ * its turn. */
 void put_queue_enter(struct replicated_write *w, void (*start)(struct replicated_write *w));
-/* When it has ended with w->rc.  Calls done() on the loop on which it has entered, at once or later. */
+/* Reports that the write has ended with w->rc.  Calls done() on the loop on which the write entered, at once or later. */
 void put_queue_leave(struct replicated_write *w, void (*done)(struct replicated_write *w));
 
 #endif

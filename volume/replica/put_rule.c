@@ -1,4 +1,8 @@
-/* Counts the members of a replica set that a put can reach, and compares them with -minReplicas. */
+/* Counts the members of a replica set that a put can reach, and compares them with -minReplicas.
+ *
+ * `wanted` is the number of replicas that the volume should have, and `required` is the least number that -minReplicas accepts. If
+ * both are equal, a put needs the complete set and fails without it. Otherwise a put may wait for the leader to remove an
+ * unreachable member (OUT), or to admit one whose backfill has ended (IN). In a set view, the first `full` peers are in sync. */
 #include "volume/replica/put_rule.h"
 
 #include <string.h>
@@ -31,7 +35,8 @@ enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, u
         members += reachable;
         in_sync += reachable && i < set->full;
     }
-    /* A backfilling member counts toward a complete set, but not toward `required`: it cannot serve if its source is lost. */
+    /* A backfilling member counts toward a complete set. It does not count toward `required`, because it cannot serve reads if its
+     * source is lost. */
     if (required >= wanted)
         return members >= wanted ? PUT_SEND : PUT_REJECT;
     if (members >= wanted || in_sync >= required)

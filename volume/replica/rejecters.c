@@ -1,4 +1,7 @@
-/* A table without chaining: a volume replaces the entry of another one that has the same slot. */
+/* Remembers, for each volume, the member that rejected its last put or delete, so that this member gets the next one first.
+ *
+ * Each loop has one table for puts and one for deletes. An entry with a NULL peer means the local replica. The tables have no
+ * chaining: a volume replaces the entry of another that has the same slot. */
 #include "volume/replica/rejecters.h"
 
 #include "needle/check.h"
@@ -22,7 +25,8 @@ uint32_t rejecter_find(const struct replicated_write *w, bool space_decides)
     return NO_MEMBER;
 }
 
-/* A gateway's delete is never rolled back, so it frees space on the other members even if it fails. */
+/* A gateway's delete (before.meta_only) is not noted. It is never rolled back, so it frees space on the other members even if it
+ * fails. */
 void rejecter_note(const struct replicated_write *w, uint32_t member)
 {
     if (member != NO_MEMBER && w->generation != 0 && w->replica_count > 0 && !w->before.meta_only)

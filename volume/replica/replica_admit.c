@@ -1,4 +1,8 @@
-/* Admits or rejects replicated writes, and holds those that name a generation which this server does not know yet. */
+/* The first check of a replicated write on the peer that receives it, before the body is read.
+ *
+ * The primary names the generation of the replica set that it wrote to. If this server has a newer one, the write is rejected, and
+ * the primary repeats it with the right members. If this server has an older one, the request is held for up to REPLICA_SET_WAIT_MS
+ * while the set is fetched. The code runs on the request's loop. */
 #include "volume/replica/replica_admit.h"
 
 #include "needle/check.h"
@@ -7,6 +11,7 @@
 #include "volume/engine/injected_bugs.h"
 #include "volume/sets/sets.h"
 
+/* A request that waits for a generation. */
 struct entry {
     struct set_wait wait;
     struct http_req *r;
@@ -24,7 +29,9 @@ bool replica_is_alone(struct data_path *s, uint32_t volume_id)
     return set.role == SET_UNMANAGED && v.copies == 1;
 }
 
-/* The writer checks the generation again. This check avoids receiving the body, and covers sets that have become unmanaged. */
+/* Compares the write's generation with the local set. Returns 0, DFS_EVERSION to reject the write, or DFS_EAGAIN if this server is
+ * behind. The engine's writer checks the generation again. This check avoids receiving the body, and covers sets that have become
+ * unmanaged. */
 static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
 {
     struct set_view set;
@@ -74,7 +81,8 @@ static bool is_in_sync_member(struct http_req *r, uint32_t volume_id)
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
     http_req_allow_mux(r);
-    /* A keyless sender could set the clock of all volumes ahead, or date a delete back so that it misses the trash. */
+    /* Ignore the timestamp of a sender without the cluster key. Such a sender could set the clock of all volumes ahead, or date a
+     * delete back so that it misses the trash. */
     if (t->generation == 0 && !t->relayed && t->undo.count == 0 && gate_admits_keyless() && gate_lacks_key(r))
         t->stamp_ns = 0;
     if (!stamp_is_credible(t->stamp_ns)) {

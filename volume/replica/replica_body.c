@@ -1,4 +1,8 @@
-/* Builds the headers and the multipart framing of a replicated write, and decodes the headers on the receiving side. */
+/* Builds the request that carries a file to a peer replica, and decodes its headers on the receiving side.
+ *
+ * The request has one of two formats: a multipart form, which SeaweedFS understands too, or the raw ("bare") bytes with the name
+ * and media type in headers. Both share one array of pieces, in which the form's head and tail surround the data, so the data is
+ * never copied. Each format is built on first use, and then serves all peers and rounds of the write. */
 #include "volume/replica/replica_body.h"
 
 #include <jansson.h>
@@ -35,6 +39,7 @@ static bool is_line(struct bytes text)
     return true;
 }
 
+/* Builds the text that precedes the data in a form, and the text that follows it. */
 static int make_envelope(struct replica_body *b, const char *boundary)
 {
     const struct needle *meta = b->meta;
@@ -54,7 +59,8 @@ static int make_envelope(struct replica_body *b, const char *boundary)
     return 0;
 }
 
-/* "Seaweed-Key: value" for each pair. */
+/* Writes a header "Seaweed-Key: value" for each of the needle's pairs, and returns their length. Pairs that cannot be headers are
+ * skipped. */
 static size_t put_pairs(struct bytes pairs, char *out, size_t cap)
 {
     json_t *doc = pairs.n > 0 ? json_loadb(pairs.p, pairs.n, 0, NULL) : NULL;
@@ -86,6 +92,7 @@ bool replica_body_can_carry(struct bytes pairs)
     return bytes <= HTTP_FORWARDED_BYTES_MAX && count <= HTTP_FORWARDED_HEADERS_MAX;
 }
 
+/* Allocates the request's header lines: `first`, and then those that both formats have. */
 static int make_headers(const struct replica_body *b, const char *first, char **out)
 {
     const struct needle *meta = b->meta;
@@ -99,6 +106,7 @@ static int make_headers(const struct replica_body *b, const char *first, char **
     return 0;
 }
 
+/* Percent-encodes a name or media type for a header. */
 static const char *escape(struct bytes in, char out[ESCAPED_MAX])
 {
     char *w = out;
@@ -126,7 +134,8 @@ static int make_form(struct replica_body *b)
     return make_headers(b, first, &b->form_headers);
 }
 
-/* There is no Content-Type, so a server that does not support raw bytes looks for a form, finds none, and stores nothing. */
+/* Builds the headers for raw bytes. There is no Content-Type, so a server that does not support raw bytes looks for a form, finds
+ * none, and stores nothing. */
 static int make_bare(struct replica_body *b)
 {
     char name[ESCAPED_MAX], type[ESCAPED_MAX], first[2 * ESCAPED_MAX + 128];

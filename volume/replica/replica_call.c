@@ -1,4 +1,13 @@
-/* Sends writes, deletes and rollbacks to a peer replica over HTTP, and evaluates the responses. */
+/* Sends one write, delete or rollback to one peer replica over HTTP, and turns the response into a result.
+ *
+ * call_now() chooses the best format that the peer is known to accept: a place in a group of small puts (put_group.h), raw bytes,
+ * or a multipart form (replica_body.h).  The headers of the response set the flags of struct replica_call.  call_ended() then
+ * judges the call.  A write needs the size and checksum that were sent.  SeaweedFS's responses can be ambiguous, so a second
+ * request may have to read the file back or ask for the volume (replica_query.h).  A call is retried only for a closed connection
+ * or a wrong format.  All other retries of a write are the rounds of replicate.c.
+ *
+ * The last section is the queue that delivers rollbacks after their write has ended.  The queue is only in memory, so a rollback is
+ * lost if the server stops first.  Everything here runs on the call's event loop. */
 #include "volume/replica/replica_call.h"
 
 #include <inttypes.h>
@@ -52,6 +61,7 @@ static void note_software(const struct replica_call *call)
 /* ---- a call ---- */
 static int call_now(struct replica_call *call, bool fresh);
 
+/* Sets the flags that follow from the response's status and its X-Dfs-Reason. */
 static void note_status(struct replica_call *call, int status, struct bytes reason)
 {
     call->gone = status == 404 && bytes_eq(reason, BYTES_LIT("needle"));
@@ -130,7 +140,8 @@ static void end(struct replica_call *call, int rc)
     call->done(call);
 }
 
-/* The peer has responded that it did nothing. */
+/* Ends a call whose peer responded that it did nothing.  A rejected timestamp or generation keeps its own code, because another
+ * round can succeed.  Any other rejection becomes DFS_EIO. */
 static void end_rejected(struct replica_call *call, int status)
 {
     if (call->rc == DFS_ESTALE && !stamp_is_credible(call->last_ns)) { /* no retry could exceed that timestamp */
@@ -181,6 +192,8 @@ static struct bytes path_of(const struct replica_call *call)
     return bytes_of(call->target, query != NULL ? (size_t)(query - call->target) : call->target_len);
 }
 
+/* Confirms a write by the size and checksum in the response.  SeaweedFS may have compressed the file and reported the result, so
+ * after a mismatch on such a server the file is read back and compared. */
 static void judge_write(struct replica_call *call, int status)
 {
     const struct replica_body *b = call->body;
@@ -202,7 +215,8 @@ static void judge_write(struct replica_call *call, int status)
         end(call, rc);
 }
 
-/* Handles a 404 without a reason, from a server that may not have the volume at all. */
+/* Judges a 404 without a reason to a delete.  SeaweedFS responds alike for a missing file and a missing volume, and only the first
+ * counts as deleted, so the server is asked whether it has the volume. */
 static void judge_missing(struct replica_call *call, int status)
 {
     struct fid fid;
@@ -241,7 +255,8 @@ static bool try_again(struct replica_call *call, int rc)
     return call_now(call, true) == 0;
 }
 
-/* A backfilling peer that refuses connections blocks the volume's writes, although the leader may still hear from it. */
+/* Tells the leader if the peer that refused the connection is being backfilled.  Such a peer blocks the volume's writes, although
+ * the leader may still hear from it. */
 static void report_refusal(const struct replica_call *call)
 {
     struct set_view set;
@@ -252,6 +267,7 @@ static void report_refusal(const struct replica_call *call)
             sets_report_silent(call->l->data->sets, call->url);
 }
 
+/* Judges a finished request.  rc is the result of the transport, and status is valid if rc is 0. */
 static void call_ended(struct replica_call *call, int rc, int status)
 {
     if (try_again(call, rc))
@@ -302,6 +318,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 }
 
 /* ---- the body, from its staging file ---- */
+/* Continues after a read of the staging file.  If the request ended during that read, the call is judged only now, because its
+ * owner may then free the buffer. */
 static void on_piece(struct stage_send *feed, int rc)
 {
     struct replica_call *call = CONTAINER_OF(feed, struct replica_call, feed);
@@ -321,8 +339,9 @@ static int more(void *arg, struct http_call *, uint64_t off, struct bytes *out)
     return stage_send_next(&replica_call->feed, off, out);
 }
 
-/* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
- * rounds, and calls that run side by side account for it only once.  Nor does it hold up the uploads that wait for the disk. */
+/* Handles a slow call that is making progress, and tells the write's client to go on waiting.  The transfer does not count against
+ * the time that the write has for further rounds, and parallel calls account for that time only once.  Once the local write is
+ * done, the body no longer holds up the uploads that wait for the disk. */
 void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms)
 {
     struct replicated_write *w = call->owner;
@@ -358,6 +377,8 @@ struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
 };
 
+/* Whether the request is exempt from encryption between the servers: blobs are, and so is the data of an exempt tenant, except in
+ * the log of a journal. */
 static bool may_be_plain(const struct replica_call *call)
 {
     struct volume_facts v;
@@ -421,6 +442,8 @@ static bool is_needless(struct watched_call *c)
     return replica_call_is_needless(CONTAINER_OF(c, struct replica_call, watched));
 }
 
+/* Clears the previous response and sends the request: in a group, by completing an early request (early_send.h), or by itself.
+ * fresh: a pooled connection must not be used. */
 static int call_now(struct replica_call *call, bool fresh)
 {
     struct request_texts texts;
@@ -582,6 +605,7 @@ static void rollback_done(struct replica_call *call)
     rollback_again(u);
 }
 
+/* Sends a queued rollback, unless the peer turned out to be SeaweedFS, which could remove another write with it. */
 static void rollback_try(void *arg)
 {
     struct queued_rollback *u = arg;
@@ -600,6 +624,8 @@ static int before_cookie(struct bytes target)
     return (int)(n - min_u64(n, 2 * sizeof(uint32_t)));
 }
 
+/* Schedules the next try of a rollback with exponential backoff, or gives up.  In a managed set that happens sooner and silently,
+ * because repair makes the replicas equal. */
 static void rollback_again(struct queued_rollback *u)
 {
     struct data_path *s = u->queue->l->data;

@@ -1,7 +1,7 @@
-/* One call to one peer replica, the evaluation of its response, and the queue of undelivered rollbacks.
+/* One call from the primary of a write to one peer replica, and the queue of undelivered rollbacks.
  *
- * A write succeeds if the peer's size and checksum equal the local ones. A delete succeeds if the peer has the volume and no
- * longer has the file. Internal to replicate.c. Loop thread. */
+ * A write succeeds if the peer's size and checksum equal the local ones. A delete succeeds if the peer has the volume and no longer
+ * has the file. The result is in `rc`, and the flags below say why a call failed. Internal to volume/replica. Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_REPLICA_CALL_H
 #define DFS_VOLUME_REPLICA_REPLICA_CALL_H
 
@@ -17,7 +17,7 @@
 struct fan_out;
 
 struct replica_call {
-    struct replicated_write *owner;
+    struct replicated_write *owner; /* NULL for a queued rollback, and at a head (fan_out.h) */
     uint32_t volume_id; /* 0 for a queued rollback, which is therefore never exempt from encryption */
     const char *tenant; /* or NULL */
     struct addr addr;
@@ -44,8 +44,8 @@ struct replica_call {
     bool takes_groups;       /* put_group.h */
     bool bare, grouped;      /* the body was sent as raw bytes; in a group */
     bool gone, has_crc;      /* the file does not exist; the response had a checksum */
-    bool absent;             /* it cannot serve the volume at present */
-    bool lags;               /* it has not stored the named generation yet */
+    bool absent;             /* the peer cannot serve the volume at present */
+    bool lags;               /* the peer has not stored the named generation yet */
     bool wrong_cookie, no_space;
     bool rejects_key;
     bool deletes_runs;   /* net/delete_run.h */
@@ -77,25 +77,26 @@ struct replica_call {
 /* Prepares a call to the server at that location, for the request's tenant. The request outlives the call, or is NULL. */
 void replica_call_init(struct replica_call *call, const struct http_req *request, uint32_t volume_id,
                        const struct volume_location *at);
-/* The body, which is NULL for a delete, must stay valid until done(). That is called once, asynchronously. */
+/* Sends the request. If this returns 0, done() is called once, asynchronously. The body, which is NULL for a delete, must stay
+ * valid until then. deadline_ms limits the time without progress. */
 int replica_call_start(struct replica_call *call, struct vs_loop *l, enum http_method method, struct bytes target,
                        struct replica_body *body, uint32_t deadline_ms, void (*done)(struct replica_call *call));
 /* Adds to `early` the request that replica_call_start() would send for that write, if the peer is known to accept raw bytes. The
  * target has at most REPLICA_TARGET_MAX bytes, and nothing is borrowed. */
 void replica_call_start_early(struct early_send *early, struct http_req *request, uint32_t volume_id, const struct peer *peer,
                               struct bytes target, struct replica_body *body);
-/* After done. */
+/* Frees the call's buffer, after done(). */
 void replica_call_release(struct replica_call *call);
 
-/* For a group, which makes the request for several calls.  Returns the parts of it that do not depend on the body.  The recipient
- * is appended to the target at `end`, where REPLICA_RECIPIENT_MAX bytes must be free. */
+/* Returns the parts of the call's request that do not depend on the body. A group (put_group.h) uses this to make one request for
+ * several calls. The recipient is appended to the target at `end`, where REPLICA_RECIPIENT_MAX bytes must be free. */
 struct http_call_request replica_call_request(const struct replica_call *call, const char *target, char *end);
-/* The events of that request.  A result replaces what the head has said. */
+/* These pass the events of a group's request on to one of its calls. The call's own result overrides the response's headers. */
 void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms);
 void replica_call_note_head(struct replica_call *call, const struct http_head *head);
 void replica_call_note_body(struct replica_call *call, struct bytes in);
 void replica_call_note_result(struct replica_call *call, const struct group_result *result);
-/* One of these is the last.  was_heard: the peer has begun to receive the request, and responds to pings. */
+/* One of these two ends the call. was_heard: the peer has begun to receive the request, and responds to pings. */
 void replica_call_end(struct replica_call *call, int rc, int status, bool was_heard);
 void replica_call_end_unsent(struct replica_call *call, int rc);
 
@@ -103,7 +104,7 @@ void replica_call_end_unsent(struct replica_call *call, int rc);
 bool replica_call_did_nothing(const struct replica_call *call);
 /* Whether the peer has left the set since a put was sent to it, and the next round can succeed without it. */
 bool replica_call_is_needless(const struct replica_call *call);
-/* Whether it has responded as other software, or the set lists it as legacy and it has not responded as dfs. */
+/* Whether the peer has responded as other software, or the set lists it as legacy and it has not responded as dfs. */
 bool replica_call_may_be_seaweedfs(const struct replica_call *call);
 
 #define ROLLBACK_CONFIRMS   2u

@@ -31,7 +31,8 @@ struct replica_params {
     struct reserve_claim reserve; /* reserve=true and remaining=N, which a client may also send */
 };
 
-/* "/3,01637037d6?type=replicate&ts_ns=...": returns its length.  meta is NULL for a delete. */
+/* Formats the request's target, such as "/3,01637037d6?type=replicate&ts_ns=...", and returns its length. meta is NULL for a
+ * delete. */
 size_t replica_target(const struct fid *fid, const struct needle *meta, const struct replica_params *t,
                       char out[REPLICA_TARGET_MAX]);
 /* Identifies the server with that "host:port" in the parameter `to`; never 0.  A stale DNS record can lead a write to another
@@ -40,7 +41,8 @@ uint32_t replica_recipient(const char *url);
 #define REPLICA_RECIPIENT_MAX (sizeof "&to=4294967295" - 1)
 /* Appends that parameter at `end`, without a closing zero; returns the new end. */
 char *replica_put_recipient(char *end, const char *url);
-/* Without `replicate`, parses only the durability and the reserve. Returns NULL, or a constant text that describes the error. */
+/* Parses a request's query. Without `replicate`, only the durability and the reserve are read. Returns NULL, or a constant text
+ * that describes the error. */
 const char *replica_params_parse(const struct http_params *p, bool replicate, struct replica_params *out);
 /* Copies the parameters into a write to the local store. */
 void replica_params_apply(const struct replica_params *t, struct needle_write *w);

@@ -1,7 +1,28 @@
-/* Runs a replicated write: chooses the replicas, writes to all in parallel, evaluates the responses, and then succeeds, retries
- * or rolls back.
+/* Runs a write or delete on all replicas of a volume.  This server is the primary: it got the request from the client.  The other
+ * replicas are its peers.  replicate.h has the contract, and DESIGN.md the protocol.
  *
- * All rounds of a write run on one loop.  They never overlap, and it neither ends nor rolls back while a part of one is running. */
+ * A write proceeds in rounds.  A round sends the write with one timestamp to every peer, and stores it locally at the same time.
+ * The steps are these, and the file reads best from start_later() upward:
+ *
+ *   1. start_later() waits for this server's earlier writes to the same key (fid_turns.h).
+ *   2. put_queue_enter() may delay a small put so that it shares a flush with others, and may move the put to another loop.
+ *   3. choose() picks the peers: the members of a managed replica set, or else the servers that the master lists. If the local
+ *      replica is not in sync, the only peer is a member that is, and the write is forwarded to that member ("relayed").
+ *   4. rollback_prepare() reads the version that the write will replace. This happens once, not for each round.
+ *   5. round_start() takes a timestamp, and round_send() starts the calls to the peers and the local write.
+ *   6. judge() runs when all these parts have ended. It finishes the write, returns to step 3 for another round, or fails.
+ *
+ * Every change of a replica set raises its generation, and members reject a write that names another one.  A write therefore cannot
+ * simply skip a member that is unreachable.  The write waits until the leader has removed that member ("marked it OUT"), and is
+ * repeated in the new generation.  The invariants are:
+ *
+ *   - A write succeeds only if every replica of its last round has confirmed it. The one exception is a backfilling member that
+ *     has no space, and fetches the put later.
+ *   - All rounds of a write run on one event loop, and never overlap. No write ends or rolls back while a part of it is running.
+ *   - A write that fails after a round has begun is handed to rollback(), unless it was forwarded.
+ *
+ * The primary keeps no log of its writes.  If it crashes in a round, the client gets no acknowledgement, and some replicas may have
+ * the write.  In a managed set, repair (volume/repair) later makes the replicas equal. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -25,8 +46,8 @@
 #include "volume/sets/near_peers.h"
 #include "volume/sets/write_evidence.h"
 
-/* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first.  The first
- * retry comes sooner, for short outages.  The others must not use up REPLICA_ROUNDS_MAX before the OUT. */
+/* A write that waits for a peer to be marked OUT retries that peer at this interval, because the peer may return first.  The first
+ * retry comes sooner, for short outages.  The later ones must not use up REPLICA_ROUNDS_MAX before the OUT. */
 #define AWAY_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);
@@ -55,15 +76,15 @@ static uint64_t age_ms(const struct replicated_write *w)
     return loop_now_ms(w->l->loop) - w->begun_ms;
 }
 
-/* Only a client that gets interim responses is known to wait.  A server that has forwarded the write does not pass them on to every
- * client. */
+/* Whether the client may have timed out without this server's knowledge.  Only a client that gets interim responses is known to
+ * wait, and a server that forwarded the write does not pass those on to every client. */
 static bool may_give_up_unnoticed(const struct replicated_write *w)
 {
     return w->request == NULL || !w->request->head.wants_progress || w->asked.relayed;
 }
 
-/* The time since the client has sent its request, at least 1.  The way through a server that has forwarded it counts only when the
- * write needs a new timestamp, because the one that it has brought cannot replace a later write. */
+/* Returns the time since the client sent its request, at least 1 ms.  The time spent on a forwarding server counts only once the
+ * write needs a new timestamp, because the timestamp that came with the write cannot replace a later write. */
 static uint64_t client_waited_ms(const struct replicated_write *w)
 {
     uint64_t now_ms = loop_now_ms(w->l->loop);
@@ -107,6 +128,7 @@ static void tell_owner(struct replicated_write *w)
     w->done(w, w->rc);
 }
 
+/* Ends the write with rc: frees its resources, lets the next write to the key begin, and calls done() on the request's loop. */
 static void finish(struct replicated_write *w, int rc)
 {
     rollback_release(w);
@@ -118,6 +140,7 @@ static void finish(struct replicated_write *w, int rc)
     put_queue_leave(w, tell_owner);
 }
 
+/* Ends the write with an error, after rolling back what its rounds may have stored. */
 static void fail(struct replicated_write *w, int rc)
 {
     CHECK(rc != 0 && w->running == 0);
@@ -130,7 +153,8 @@ static void fail(struct replicated_write *w, int rc)
         rollback(w, finish);
 }
 
-/* A gateway must hear that there is no space, whichever replica has none: a journal then turns to the reserve. */
+/* Like fail(), but reports DFS_ENOSPC in a gateway's volume if any replica has no space.  The gateway needs that code, because a
+ * journal then turns to the disk's reserve. */
 static void fail_rejected(struct replicated_write *w, int rc)
 {
     struct volume_facts v;
@@ -156,6 +180,7 @@ static uint32_t wait_limit_ms(const struct replicated_write *w)
     return w->awaits_members ? REPLICA_PUT_WAIT_MS : REPLICA_OUT_WAIT_MS;
 }
 
+/* Continues a write when its wait for the set has ended.  After a timeout, a write that waits for a member tries again. */
 static void on_set(struct set_wait *wait, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(wait, struct replicated_write, set_wait);
@@ -168,7 +193,8 @@ static void on_set(struct set_wait *wait, int rc)
         fail_because(w, "its replica set is changing, and no master has sent the new one yet");
 }
 
-/* A new volume is assigned before it has a set, which needs a flush of the Raft log and several local flushes. */
+/* Returns the timeout of the next wait for the set.  A volume without a set gets all the remaining time: ids of a new volume are
+ * assigned before it has a set, which needs a flush of the Raft log and several local flushes. */
 static uint32_t patience_ms(const struct replicated_write *w)
 {
     uint32_t left_ms = wait_limit_ms(w) - (uint32_t)min_u64(age_ms(w), wait_limit_ms(w) - 1);
@@ -205,6 +231,7 @@ static void await_members(struct replicated_write *w, enum put_decision decision
     await_set(w, w->known_generation + 1);
 }
 
+/* Whether -minReplicas lets a put succeed on fewer replicas than the volume should have.  Also fills *set. */
 static bool may_degrade(struct replicated_write *w, struct set_view *set)
 {
     uint32_t wanted = replicas_wanted(w);
@@ -212,7 +239,8 @@ static bool may_degrade(struct replicated_write *w, struct set_view *set)
     return min_replicas_required(set->min_replicas, wanted) < wanted;
 }
 
-/* A peer that has stepped down rejects the generation before its OUT is committed, so a put may be waiting for that OUT. */
+/* Waits for a newer set after a replica rejected the write's generation.  A peer that has stepped down rejects the generation
+ * before its OUT is committed, so a put gets the longer wait for members if it could do without that peer. */
 static void await_next_generation(struct replicated_write *w)
 {
     struct set_view set;
@@ -220,7 +248,8 @@ static void await_next_generation(struct replicated_write *w)
     await_set(w, w->known_generation + 1);
 }
 
-/* `away` has a bit for each of w->replicas that could not be reached. Their order is that of the set's peers. */
+/* Decides what a put does about the peers that it could not reach.  `away` has a bit for each such entry of w->replicas, which are
+ * in the order of the set's peers. */
 static enum put_decision decide_without(struct replicated_write *w, uint32_t away)
 {
     struct set_view set;
@@ -231,7 +260,8 @@ static enum put_decision decide_without(struct replicated_write *w, uint32_t awa
     return put_rule_decide(&set, replicas_wanted(w), away | set.stopped);
 }
 
-/* A write needs all current members, so it waits until the offline one has left the set. A delete can always do without it. */
+/* Handles peers that could not be reached.  A write needs all current members, so it waits until the offline ones have left the
+ * set.  A delete can always do without them, and a put only if enough remain.  In an unmanaged set, the write fails. */
 static void replica_is_away(struct replicated_write *w, uint32_t away)
 {
     if (w->generation == 0 && !w->relaying) {
@@ -247,13 +277,15 @@ static void replica_is_away(struct replicated_write *w, uint32_t away)
 
 /* ---- one round ---- */
 
-/* Whether this server is the primary of a run of deletes.  It executes that before its peers, and sends them only the keys that it
- * has deleted.  A peer that lacks a needle cannot check its cookie, and would store a tombstone for another writer's needle. */
+/* Whether this server is the primary of a run, which is one request that deletes several keys (net/delete_run.h).  The primary
+ * deletes first, and sends its peers only the keys that it has deleted.  A peer that lacks a needle cannot check its cookie, and
+ * would store a tombstone for another writer's needle. */
 static bool leads_run(const struct replicated_write *w)
 {
     return w->asked.further_keys != 0 && w->generation != 0;
 }
 
+/* Counts the end of one part of a round: a call to a peer, the local write, or round_send().  The last part takes the next step. */
 static void part_done(struct replicated_write *w)
 {
     CHECK(w->running > 0);
@@ -267,6 +299,8 @@ static void part_done(struct replicated_write *w)
         judge(w);
 }
 
+/* Records the result of the local write.  What the write replaced is kept from the first round that succeeded here, because later
+ * rounds only replace that round's version. */
 static void on_local(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
@@ -311,13 +345,15 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     atomic_store(&w->queued.is_storing, w->local_rc == 0);
 }
 
-/* The replicas of a volume are on the same kind of disk. */
+/* Returns the kind of directory that a timeout casts suspicion on.  The local replica tells, because all replicas of a volume are
+ * on the same kind of disk. */
 static enum suspect_scope scope_of(struct replicated_write *w)
 {
     return store_is_in_journal_dir(data_of(w)->store, w->fid.volume_id) ? SUSPECT_JOURNAL : SUSPECT_DATA;
 }
 
-/* A forwarded write also fails for the faults of other servers, and the delete of a missing file stores nothing. */
+/* Whether the call's result says something about the peer's health.  A forwarded write does not, because it also fails for the
+ * faults of other servers.  Nor does the delete of a missing file, which stores nothing. */
 static bool is_evidence(const struct replica_call *call)
 {
     if (call->peer == NULL || call->relays || call->gone)
@@ -327,6 +363,7 @@ static bool is_evidence(const struct replica_call *call)
     return call->rc != DFS_ESTALE && call->rc != DFS_EVERSION && call->rc != DFS_ECANCELLED;
 }
 
+/* Reports a call's result to this loop's list of suspected peers and, if it is evidence, to the leader. */
 static void note_outcome(struct replicated_write *w, const struct replica_call *call)
 {
     enum suspect_scope scope = scope_of(w);
@@ -354,7 +391,8 @@ static void note_result(struct replicated_write *w, struct replica_call *call)
         call->touched = !replica_call_did_nothing(call);
     }
     stamps_seen(data_of(w)->stamps, call->last_ns);
-    /* A needless call is ended early.  Its peer may be alive, and the writes to other volumes may need it. */
+    /* A call to a peer that has left the set is ended early.  That timeout must not count against the peer, which may be alive and
+     * needed for other volumes. */
     if (call->rc != DFS_ETIMEOUT || !replica_call_is_needless(call))
         note_outcome(w, call);
     if (call->rc != 0 && call->rc != DFS_ESTALE)
@@ -373,7 +411,9 @@ static void on_replica(struct replica_call *call)
     part_done(w);
 }
 
-/* Timestamps never go back, so the writes of gateways, which have dates of their own, do not follow a doubtful time. */
+/* Before a write of a blob, advances the timestamp clock to the latest possible time, because the blob's TTL runs from its
+ * timestamp (lifetime_stamp.h).  That time may be wrong, and timestamps never go back, so the writes of gateways do not follow it.
+ * Gateways keep dates of their own. */
 static void advance_stamps(struct data_path *s, uint32_t volume_id)
 {
     uint64_t least_ns = lifetime_stamp_ns();
@@ -383,6 +423,8 @@ static void advance_stamps(struct data_path *s, uint32_t volume_id)
         stamps_seen(s->stamps, least_ns);
 }
 
+/* Chooses the round's timestamp: the one that came with a forwarded write, the one that early requests already named
+ * (early_send.h), or else a new one.  w->tried keeps the latest timestamps for a rollback. */
 static void take_stamp(struct replicated_write *w)
 {
     struct needle_undo *tried = &w->tried;
@@ -412,6 +454,7 @@ static enum durability durability_of(const struct data_path *s, const struct rep
     return asked->durability > own ? asked->durability : own;
 }
 
+/* Returns the parameters of the current round, which are the same for the peers and for the local write. */
 static struct replica_params round_terms(struct replicated_write *w)
 {
     return (struct replica_params){
@@ -429,7 +472,7 @@ static struct replica_params round_terms(struct replicated_write *w)
     };
 }
 
-/* Returns false if the call has failed at once. */
+/* Starts the call to one peer, which passes the write on to `recipients`.  Returns false if the call failed at once. */
 static bool send_to(struct replicated_write *w, struct replica_call *t, struct fan_out_list recipients)
 {
     char target[REPLICA_TARGET_MAX];
@@ -448,7 +491,8 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     return true;
 }
 
-/* After a call has ended: calls those of its recipients for which it has brought no result. */
+/* Takes the results of the members to which a finished call was to pass the put on (fan_out.h).  A member without a result is
+ * called directly. */
 static void settle_recipients(struct replicated_write *w, const struct replica_call *head)
 {
     uint32_t position = 0;
@@ -464,7 +508,8 @@ static void settle_recipients(struct replicated_write *w, const struct replica_c
     }
 }
 
-/* Only the first round of a put may use heads, so that nothing about them can keep a write from succeeding. */
+/* Whether the round may reach the members of another data center through one of them, the head (fan_out.h).  Only the first round
+ * of a put may, so that a problem with heads cannot keep a write from succeeding. */
 static bool may_fan_out(const struct replicated_write *w)
 {
     return w->rounds == 1 && w->generation != 0 && w->first == NO_MEMBER && bytes_of_body(w) >= FAN_OUT_BYTES_MIN;
@@ -497,7 +542,8 @@ static void send_directly(struct replicated_write *w, bool to_first)
             send_to(w, &w->replicas[i], (struct fan_out_list){0});
 }
 
-/* Sends the round's write to its first member, or to all the others. */
+/* Starts the round's calls and its local write.  A round can have two phases: with to_first, only the replica w->first gets the
+ * write, and part_done() later calls this function again for all the others. */
 static void round_send(struct replicated_write *w, bool to_first)
 {
     struct replica_params terms = round_terms(w);
@@ -514,6 +560,8 @@ static void round_send(struct replicated_write *w, bool to_first)
     part_done(w);
 }
 
+/* Begins a round.  A run of deletes goes to the local replica first, and any other write goes first to the member that rejected the
+ * previous one (rejecters.h), if there is such a member. */
 static void round_start(struct replicated_write *w)
 {
     CHECK(w->rounds < REPLICA_ROUNDS_MAX);
@@ -535,7 +583,15 @@ static void round_start(struct replicated_write *w)
 
 /* ---- judging ---- */
 
-/* The greatest value in a round decides. OTHER_SET outranks a failure, because the new set may not include the failed replica. */
+/* What one replica's result means for the write.  The greatest value in a round decides.
+ *
+ *   STORED     The replica has the write.
+ *   TOO_OLD    The replica rejected the timestamp, so the next round takes a newer one.
+ *   LAGS       The peer has not stored the set's generation yet.
+ *   NO_SPACE   The replica has no space, and the put can succeed once that member is marked OUT.
+ *   AWAY       The peer did not confirm the write, or cannot serve the volume at present.
+ *   REJECTED   The write fails.
+ *   OTHER_SET  The replica rejected the generation. This outranks a failure, because the new set may lack the failed replica. */
 enum verdict { STORED, TOO_OLD, LAGS, NO_SPACE, AWAY, REJECTED, OTHER_SET };
 
 static enum verdict verdict_of(int rc)
@@ -551,7 +607,7 @@ static enum replication_failure failure_kind(int rc)
                                   : REPLICATION_SERVER_ERROR;
 }
 
-/* Failures are counted, and the first is described. */
+/* Returns the verdict on one peer.  Counts the result in the metrics, and describes the round's first failure in w->error. */
 static enum verdict replica_verdict(struct replicated_write *w, const struct replica_call *t)
 {
     struct server_metrics *m = &data_of(w)->metrics;
@@ -572,9 +628,10 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REJECTED;
 }
 
-/* The verdict on the members that have no space for a put, or STORED if there are none.  If the others are enough, the put waits
- * until the leader has taken such a member OUT.  It is then backfilled, and skips puts until it has space.  The leader
- * does not do that in a volume with a shard set. */
+/* Returns the verdict on the members that have no space for a put, or STORED if there are none or all may skip it.  If the other
+ * members are enough, the put waits until the leader has marked a member without space OUT.  That member is then backfilled, and
+ * skips puts until it has space; *skipped gets a bit for each such peer.  The leader does not do this in a volume with a shard
+ * set. */
 static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
 {
     bool is_full_here = w->local_rc == DFS_ENOSPC;
@@ -599,7 +656,7 @@ static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
     return may_wait && !set.is_coded ? NO_SPACE : REJECTED;
 }
 
-/* The response of the in-sync member becomes the client's. */
+/* Finishes a forwarded write.  The response of the in-sync member becomes the client's. */
 static void finish_relayed(struct replicated_write *w, const struct replica_call *t)
 {
     w->unchanged = false;
@@ -610,6 +667,8 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
     finish(w, t->wrong_cookie ? DFS_ECOOKIE : t->gone ? DFS_ENOTFOUND : 0);
 }
 
+/* Ends the first phase of a round.  The write fails if the member that rejected the previous write has rejected this one too, and
+ * otherwise goes to the other replicas. */
 static void judge_first(struct replicated_write *w)
 {
     uint32_t skipped = 0;
@@ -639,6 +698,8 @@ static bool all_delete_runs(const struct replicated_write *w)
     return w->generation != 0;
 }
 
+/* Combines the results of a round, and acts on the worst: finishes the write, starts another round, waits for a new set, or
+ * fails. */
 static void judge(struct replicated_write *w)
 {
     struct server_metrics *m = &data_of(w)->metrics;
@@ -647,6 +708,7 @@ static void judge(struct replicated_write *w)
     uint32_t away = 0, skipped = 0;
     enum verdict of_full = space_verdict(w, &skipped), all = w->local_rc == DFS_ENOSPC ? of_full : here;
     w->peers_ns += took_ns - w->local_ns;
+    /* A peer is named as the slow one only if it alone caused at least half of the wait. */
     if (2 * w->last_lead_ns < took_ns - w->local_ns)
         w->last_peer[0] = '\0';
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
@@ -665,6 +727,7 @@ static void judge(struct replicated_write *w)
     rejecter_note(w, rejecter_find(w, of_full == REJECTED));
     metric_observe_ns(&m->replica_write_seconds, took_ns);
     server_metrics_replicated(m, w->is_delete, w->replica_count, took_ns);
+    /* Only the forwarding server, for which the client still waits, may replace the timestamp that it sent. */
     if (here == TOO_OLD && w->asked.stamp_ns != 0) {
         w->error[0] = '\0';
         fail(w, DFS_ESTALE);
@@ -703,7 +766,8 @@ static void judge(struct replicated_write *w)
 
 /* ---- before a round ---- */
 
-/* A write that would fail locally is rejected before any peer executes it and has to roll it back. */
+/* Returns the error with which the local volume would reject the write, or 0.  Checking first spares the peers a write that they
+ * would have to roll back. */
 static int local_rejection(struct replicated_write *w)
 {
     struct volume_facts v;
@@ -727,7 +791,8 @@ static void on_prepared(struct replicated_write *w, int rc)
         round_start(w);
 }
 
-/* Checks, before anything is written, whether a write to one of the peers has just timed out. Returns a bit for each. */
+/* Returns a bit for each peer to which a write timed out recently, unless it is time to probe that peer again (replica_suspects.h).
+ * No round starts while a bit is set. */
 static uint32_t silent_replicas(struct replicated_write *w)
 {
     uint32_t silent = 0;
@@ -744,6 +809,7 @@ static uint32_t silent_replicas(struct replicated_write *w)
     return silent;
 }
 
+/* Continues once w->replicas is filled: reads the previous version if that is still to do, and starts the round. */
 static void replicas_chosen(struct replicated_write *w)
 {
     uint32_t silent = silent_replicas(w);
@@ -799,6 +865,7 @@ static uint32_t count_replicas(struct replicated_write *w, const struct volume_l
     return n;
 }
 
+/* Makes the servers that the master lists the write's peers.  Fails the write if they are too few. */
 static void on_locations(struct volume_lookup_wait *wait, int rc, const struct volume_locations *at)
 {
     struct replicated_write *w = wait->arg;
@@ -821,7 +888,8 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
     replicas_chosen(w);
 }
 
-/* A replaced replica may have returned, and on SeaweedFS it would accept the writes meant for the current member. */
+/* Whether the lookup lists a server that is not in the set.  That may be a replaced replica that has returned, and on SeaweedFS it
+ * would accept the writes meant for the current member. */
 static bool names_a_stranger(struct replicated_write *w, const struct volume_locations *at, const struct set_view *set)
 {
     for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
@@ -853,6 +921,8 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 }
 
 /* ---- a managed set ---- */
+/* Makes all other members the write's peers, including those being backfilled.  A put waits or fails instead if it cannot reach
+ * enough members (put_rule.h). */
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
     uint32_t count = INJECTED(BUG_NO_SPOOL) ? set->full : set->count;
@@ -882,8 +952,12 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     replicas_chosen(w);
 }
 
-/* Returns NULL if no other dfs server is in sync. SeaweedFS would treat a forwarded write as a replicated one, and not pass it on.
- * A member with this server's address is a directory that it has lost; a write sent there would queue behind its own sender. */
+/* Returns the in-sync member to forward the write to, or NULL if there is none.  The first round prefers a nearby member, later
+ * rounds rotate, and suspected or stopped members come last.
+ *
+ * A SeaweedFS server is skipped, because it would treat a forwarded write as a replicated one and not pass it on.  So is a member
+ * with this server's address, which is a directory that this server has lost: a write sent there would queue behind its own
+ * sender. */
 static const struct peer *relay_target(struct replicated_write *w, const struct set_view *set)
 {
     const char *self_url = data_of(w)->node->self_url;
@@ -905,7 +979,8 @@ static const struct peer *relay_target(struct replicated_write *w, const struct 
     return suspect != NULL ? suspect : stopped;
 }
 
-/* It does not matter what this replica has already stored of the write, because it will be backfilled or quarantined. */
+/* Forwards the write to an in-sync member, unless it was forwarded to this server.  What the local replica has already stored of
+ * the write does not matter, because that replica will be backfilled or quarantined. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
     const struct peer *to = relay_target(w, set);
@@ -919,8 +994,9 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
     }
 }
 
-/* A client that has given up may have written the file again through another server. A new timestamp would replace that.
- * A client may also close only its sending side and still wait, so a put that has not been held up is executed. */
+/* Whether the write was held up and its client has closed the connection.  Such a client may have written the file again through
+ * another server, and a new timestamp would replace that version.  A client may also close only its sending side and still wait, so
+ * a put that was not held up is executed. */
 static bool is_abandoned(const struct replicated_write *w)
 {
     uint64_t waited_ms = w->awaits_members ? loop_now_ms(w->l->loop) - w->arrived_ms : w->begun_ms - w->arrived_ms;
@@ -933,12 +1009,15 @@ static uint64_t age_limit_ms(const struct replicated_write *w)
     return REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w);
 }
 
-/* Slow transfers can delay a write for any time. */
+/* Whether the client may have timed out unnoticed by now.  age_ms() cannot tell, because it leaves out slow transfers, which can
+ * delay a write for any time. */
 static bool is_late(const struct replicated_write *w)
 {
     return may_give_up_unnoticed(w) && client_waited_ms(w) > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
 }
 
+/* Chooses the peers of the next round by the local replica's role in the set.  Fails the write instead if it has used up its rounds
+ * or its time. */
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
@@ -956,7 +1035,8 @@ static void choose(struct replicated_write *w)
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);
-    /* A put that has waited counts the members again. The calls of its last round may belong to an earlier generation. */
+    /* In an unchanged generation, the calls of the last round are reused.  A put that has waited for members may have to count them
+     * again, because its last round may belong to an earlier generation, or a member may have stopped. */
     bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation &&
                 (!w->awaits_members || (set.generation == w->generation && set.stopped == 0));
     w->known_generation = set.generation;
@@ -983,7 +1063,7 @@ static void on_turn(struct fid_turn *turn)
     put_queue_enter(CONTAINER_OF(turn, struct replicated_write, turn), begin);
 }
 
-/* done() must be called asynchronously, so the write starts from the mailbox. */
+/* Asks for the key's turn.  This runs from the loop's mailbox, because done() must be called asynchronously. */
 static void start_later(struct loop_msg *msg)
 {
     struct replicated_write *w = CONTAINER_OF(msg, struct replicated_write, msg);

@@ -68,36 +68,36 @@ struct replicated_write {
     /* private */
     struct fid_turn turn;
     struct queued_put queued;
-    uint64_t arrived_ms, begun_ms; /* when it asked for its turn, and when it got it; the latter skips slow transfers */
+    uint64_t arrived_ms, begun_ms; /* when it asked for its turn; when it got it, plus the time of slow transfers */
     uint64_t progress_ms;          /* when a call to a peer last reported progress */
     uint32_t rounds;
     uint32_t known_generation; /* at the time when the replicas were chosen */
     uint32_t generation;       /* named in the write; 0 unless the set is managed */
-    bool relaying;
+    bool relaying; /* the write is being forwarded to an in-sync member */
     bool awaits_members; /* a put has begun to wait for an OUT or an IN */
     atomic_bool client_ended; /* the client of `request` has closed its side of the connection */
     bool unchecked; /* the local replica is not verified yet */
     struct set_wait set_wait;
     struct stamp_hold hold;
-    void (*step_done)(struct replicated_write *w, int rc); /* rollback.h */
+    void (*step_done)(struct replicated_write *w, int rc); /* continues the write after a step of rollback.c */
     struct volume_lookup_wait wait;
     struct needle_read before; /* the previous version, for a rollback */
-    bool before_open, had_before;
+    bool before_open, had_before; /* `before` must be released; it found a previous version */
     bool before_unread; /* a previous version exists, but cannot be read from this disk */
     char *before_copy;
     uint64_t before_bytes; /* charged to REPLICA_SPILL_BYTES_MAX if it had to be read back */
     uint64_t before_pos;   /* bytes read back so far, and later bytes staged so far */
     struct http_piece before_piece;
-    struct replica_call *replicas;
+    struct replica_call *replicas; /* one call for each peer */
     uint32_t replica_count;
-    uint32_t duplicates;      /* a bit for each of those that reaches no further server (put_rule.h) */
+    uint32_t duplicates;      /* a bit for each peer that only repeats another member's address (put_rule.h) */
     uint32_t first;           /* who gets the round before the others: an index of `replicas`, or replica_count for this server */
     bool sends_to_first;      /* the others have not got it yet */
     uint32_t running;         /* local and remote writes that have not finished */
     struct needle_undo tried; /* the timestamps of the latest rounds */
     uint64_t stamp_ns, started_ns, local_ns;
     uint64_t responded_ns, last_lead_ns; /* when the last peer responded, and how long after the one before */
-    bool local_was_done;
+    bool local_was_done; /* the local write succeeded in some round */
     uint64_t replaced_ns; /* timestamp of the version that the local write replaced in its first round */
     struct late_write local;
     struct loop_msg msg;
@@ -110,7 +110,8 @@ struct replicated_write {
     uint32_t before_crc; /* of the part of the previous version that has been read back */
 };
 
-/* done() gets DFS_ESTALE if the timestamp of a forwarded write is too old. */
+/* Starts the write, whose `in` fields must be set. done() gets 0 once all replicas have confirmed it. DFS_ESTALE means that the
+ * timestamp of a forwarded write is too old. */
 void replicated_write_start(struct replicated_write *w);
 
 /* Begins to send a client's upload to the peers while it arrives in the stage, on the assumption that it will have that metadata
@@ -118,10 +119,10 @@ void replicated_write_start(struct replicated_write *w);
 struct early_send *replicated_write_early(struct http_req *request, const struct fid *fid, const struct needle *meta,
                                           const struct replica_params *asked, struct stage *stage, uint64_t bytes);
 
-/* The rollbacks that peers have not acknowledged yet. Each loop has one queue. DFS_ENOMEM. */
+/* Creates a loop's queue of the rollbacks that peers have not acknowledged yet. DFS_ENOMEM. */
 struct rollback_queue;
 int rollback_queue_new(struct vs_loop *l, struct rollback_queue **out);
-/* After the loops have ended and the client has been freed. */
+/* Drops the remaining rollbacks. Call it after the loops have ended and the HTTP client has been freed. */
 void rollback_queue_free(struct rollback_queue *q);
 
 #endif

@@ -1,4 +1,20 @@
-/* Keeps the previous version of a file during a replicated write, and decides whether and how to roll the write back. */
+/* Restores the previous version of a file after a replicated write has failed on one of the replicas.
+ *
+ * Volumes are append-only, so a rollback is another write. It stores the previous version again with a newer timestamp, or a
+ * tombstone if there was none. The rollback names the timestamps of the failed write, and a replica that has another version by
+ * then ignores it.
+ *
+ *   1. rollback_prepare() reads the previous version before the write's first round. A small version is copied to memory. For a
+ *      large one, the read only stays open.
+ *   2. rollback() decides whether restoring is safe. If it is, a large version is read back now, or fetched from the shards.
+ *   3. rollback_all() queues a rollback for each peer that may have the write (replica_call.h), and writes the local one. The
+ *      client's error waits only for the local rollback.
+ *
+ * A rollback must never remove an acknowledged version, or spread a wrong one. In any doubt the failed write therefore stays, which
+ * give_up_before() logs. An error thus does not promise that nothing was stored.
+ *
+ * The state is in struct replicated_write, where "before" means the previous version. The code runs on the write's loop, except for
+ * the functions run_*(), which run on the work pool. */
 #include "volume/replica/rollback.h"
 
 #include <inttypes.h>
@@ -17,6 +33,7 @@
 /* ---- the memory limit for versions that are read back ---- */
 static _Atomic uint64_t spill_bytes;
 
+/* Reserves n bytes of REPLICA_SPILL_BYTES_MAX. A version that exceeds the limit is allowed if it is the only one. */
 static bool spill_take(uint64_t n)
 {
     uint64_t before = atomic_fetch_add(&spill_bytes, n);
@@ -32,6 +49,7 @@ static void spill_give(uint64_t n)
 }
 
 /* ---- the previous version ---- */
+/* Notes that a previous version exists. A small one is copied, because the read's buffer may not outlive this step of the loop. */
 static int keep_before(struct replicated_write *w)
 {
     struct needle *n = &w->before.needle;
@@ -53,6 +71,7 @@ static int keep_before(struct replicated_write *w)
     return 0;
 }
 
+/* Ends rollback_prepare() with the result of its read. A missing or unreadable version does not stop the write. */
 static void before_known(struct replicated_write *w, int rc)
 {
     if (rc == 0)
@@ -71,8 +90,9 @@ static void on_before(struct needle_read *r, int rc)
     before_known(CONTAINER_OF(r, struct replicated_write, before), rc);
 }
 
-/* A gateway deletes only garbage, and repeats a delete that has failed. Restoring the record would gain nothing, and preparing for
- * that would read all the data that is ever deleted. */
+/* Whether the write is a gateway's delete in a managed set, which is never rolled back. A gateway deletes only garbage, and repeats
+ * a delete that failed. Restoring the record would gain nothing, and preparing for that would read all the data that is ever
+ * deleted. */
 static bool is_final_delete(const struct replicated_write *w)
 {
     struct volume_facts v;
@@ -119,6 +139,7 @@ static struct replica_params rollback_terms(const struct replicated_write *w)
     };
 }
 
+/* Queues a rollback for each peer that the write may have changed. */
 static void rollback_replicas(struct replicated_write *w, struct replica_params terms)
 {
     char target[REPLICA_TARGET_MAX];
@@ -161,7 +182,7 @@ static void rollback_local(struct replicated_write *w, int rc)
         on_local_rolled_back(&w->local, rc);
 }
 
-/* Stages the previous version again. */
+/* Copies the previous version into a stage, which is the form in which the engine takes a body, and then writes it locally. */
 static void stage_before(void *arg)
 {
     struct replicated_write *w = arg;
@@ -250,6 +271,7 @@ static void on_read_back(struct needle_read *r, int rc)
     read_back(CONTAINER_OF(r, struct replicated_write, before), rc);
 }
 
+/* Ends the write without a rollback, and logs why. */
 static void give_up_before(struct replicated_write *w, const char *why)
 {
     server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
@@ -258,7 +280,8 @@ static void give_up_before(struct replicated_write *w, const char *why)
     w->step_done(w, w->rc);
 }
 
-/* Reads a large previous version into memory. It is still at its offset in its generation of the volume. */
+/* Reads a large previous version into memory piece by piece, verifies its checksum, and rolls back. The open read still holds the
+ * generation of the volume in which the record lies, so a vacuum cannot have moved the record. */
 static void read_back(struct replicated_write *w, int rc)
 {
     uint64_t all = w->before.needle.data_bytes;
@@ -309,7 +332,8 @@ static void done_fetch_back(struct work *work)
         rollback_all(w);
 }
 
-/* The record of a stub is fetched only now, so that a write that succeeds needs no shard. */
+/* Fetches the previous version of an erasure-coded record from the shards. This happens only now, so that a write that succeeds
+ * needs no shard. */
 static void fetch_back(struct replicated_write *w)
 {
     if (w->l->data->pool == NULL) {
@@ -330,7 +354,8 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
         w->step_done(w, w->rc);
         return;
     }
-    /* The write may still reach a peer and win there, so no older write may be acknowledged after it has failed. */
+    /* Reject all timestamps up to this write's from now on. The write may still reach a peer and win there, so no older write may
+     * be acknowledged after it has failed. */
     if (w->generation != 0 && w->local_rc != 0)
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
     if (w->before.meta_only) { /* see is_final_delete(); repair gives the tombstone to the replicas that lack it */

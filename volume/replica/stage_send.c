@@ -1,4 +1,6 @@
-/* Reads a staging file on the work pool, in pieces of STAGE_SEND_BYTES. */
+/* Feeds an HTTP request from an upload's staging file. The loop must not wait for a disk, so the work pool reads the file, one
+ * piece of STAGE_SEND_BYTES at a time, into a single buffer. The next read begins when the request asks for bytes beyond that
+ * piece. */
 #include "volume/replica/stage_send.h"
 
 #include <stdlib.h>

@@ -32,7 +32,7 @@ struct stage_send {
 /* Returns 0 with the bytes from `off` on in *out, valid until the next call. off must continue the previous piece, or be 0.
  * DFS_EAGAIN: ready() will be called, unless a growing stage has no more bytes in its file yet. DFS_ENOMEM. */
 int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out);
-/* Not while busy. */
+/* Frees the buffer. Must not be called while `busy`. */
 void stage_send_release(struct stage_send *s);
 
 #endif
