@@ -1,4 +1,16 @@
-/* Sends heartbeats with replica reports to the leader, and applies the sets, orders and leases in its responses. */
+/* Keeps the gRPC stream to the masters' leader, from which this server gets its replica sets and the lease for its reads.
+ *
+ * The server sends numbered heartbeats: one at least every second, and another soon after a change. A new stream first reports
+ * every replica, and later heartbeats report only what has changed. The leader sends replica sets, orders such as "step down", and
+ * the number of the heartbeat that it responds to. Each message takes these steps:
+ *
+ *   1. on_message() checks the fencing token, so that a deposed leader is ignored.
+ *   2. set_updates.c stores and installs the message's sets. A message without sets skips this, unless earlier ones are pending.
+ *   3. take_orders_and_respond() applies the orders, and then renews the lease.
+ *
+ * That order is the main invariant: no lease is renewed before all sets and orders that preceded it are in effect. The lease counts
+ * from the moment when the heartbeat was sent, so a delayed response cannot extend it. After any error the stream is closed, and
+ * the next one starts with a full report. Meanwhile the lease runs out by itself. The code runs on the control loop. */
 #include "volume/sets/leader_stream.h"
 
 #include <stdio.h>
@@ -64,7 +76,8 @@ static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport 
     return out;
 }
 
-/* They are read after the generation, so a conversion that begins later sees at least that generation, and is cancelled by it. */
+/* Reports the shard sets that the replica uses. They are read after the generation, so a conversion that begins later sees at least
+ * that generation, and is cancelled by it. */
 static void describe_uses(struct replica_table *t, struct local_replica *replica, uint64_t uses[2], DfsPb__ReplicaReport *r)
 {
     r->compared = local_replica_read_uses(t, replica) && replica->compared;
@@ -77,7 +90,7 @@ static void describe_uses(struct replica_table *t, struct local_replica *replica
         uses[r->n_uses++] = replica->uses.by_conversion;
 }
 
-/* Returns whether tasks remain. */
+/* Adds the changed shards and the reports of shard tasks to the heartbeat. Returns whether more tasks may remain. */
 static bool add_shards_locked(struct leader_stream *stream, struct set_heartbeat *b)
 {
     b->m.shards_listed = stream->shard_reports.complete;
@@ -145,7 +158,8 @@ static void add_faults(const struct leader_stream *stream, struct set_heartbeat 
     }
 }
 
-/* Returns whether reports remain. A replica whose new set is still being written to disk is reported later, with that set. */
+/* Builds the next heartbeat from the unreported entries, and returns whether reports remain. A replica whose new set is still being
+ * written to disk is reported later, with that set. */
 static bool fill_heartbeat_locked(struct leader_stream *stream, struct set_heartbeat *b)
 {
     struct local_replica *replica = NULL;
@@ -203,6 +217,7 @@ static int send_heartbeat(struct leader_stream *stream, const struct set_heartbe
     return b->sets.failed ? DFS_ENOMEM : grpc_call_send(stream->call, &b->m.base);
 }
 
+/* Closes the stream, and schedules a new one. The orders and leases of its pending messages are then ignored. */
 static void hang_up(struct leader_stream *stream)
 {
     if (stream->call != NULL)
@@ -249,6 +264,7 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
     return sum;
 }
 
+/* Sends heartbeats until everything is reported. even_empty: one is sent even without news, as the lease needs. */
 static void send_reports(struct leader_stream *stream, bool even_empty)
 {
     if (stream->call == NULL || grpc_call_pending_bytes(stream->call) > UNSENT_MAX)
@@ -316,7 +332,8 @@ static void on_left(void *arg)
         left(stream->left_arg);
 }
 
-/* Without a lease a member asks its peers before it serves a read, so the leader can mark it OUT without waiting. */
+/* Gives up the lease, and tells the leader that this server is stopping. Without a lease a member asks its peers before it serves a
+ * read, so the leader can mark it OUT without waiting. */
 void leader_stream_leave(struct leader_stream *stream, void (*left)(void *arg), void *arg)
 {
     stream->leaving = true;
@@ -328,6 +345,7 @@ void leader_stream_leave(struct leader_stream *stream, void (*left)(void *arg), 
 }
 
 /* ---- messages from the leader ---- */
+/* Applies one order of the leader. An order for an older generation, or to remove a replica that was since replaced, is ignored. */
 static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *order, uint64_t received_ms)
 {
     struct local_replica *replica = replica_table_find(t, order->volume_id);
@@ -357,6 +375,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
     t->changed(t);
 }
 
+/* Passes the leader's time to the cluster clock, unless the response took too long to be accurate. */
 static void take_time(const struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
     if (stream->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
@@ -392,6 +411,7 @@ static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceO
     take_room_requests(t->store, order);
 }
 
+/* Renews the lease, and takes the settings that come with it. A response counts only if it covers this stream's full report. */
 static void take_response_locked(struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
     if (stream->listed_heartbeat == 0 || m->acked_heartbeat < stream->listed_heartbeat || m->acked_heartbeat > stream->heartbeat)
@@ -417,7 +437,8 @@ static bool passes_fence(struct leader_stream *stream)
     return false;
 }
 
-/* The sets in this message, and in all earlier ones, are already installed. */
+/* Applies a message's orders, and then its response to a heartbeat. The sets in this message, and in all earlier ones, are already
+ * installed. */
 static void take_orders_and_respond(struct leader_stream *stream, const DfsPb__SetUpdate *m, uint64_t received_ms)
 {
     pthread_mutex_lock(&stream->table->lock);
@@ -510,7 +531,8 @@ static void mark_unreported(struct leader_stream *stream, bool all)
     pthread_mutex_unlock(&t->lock);
 }
 
-/* While all disks are busy they may turn out to be slow, and writes then wait until the leader knows that. */
+/* Returns the time until the next heartbeat. It is short while all disks are busy, because they may turn out to be slow, and writes
+ * then wait until the leader knows that. */
 static uint32_t heartbeat_interval_ms(const struct leader_stream *stream)
 {
     struct disks_summary disks = summarize_disks(&stream->deps);

@@ -1,8 +1,23 @@
-/* Maintains the replica table, and derives each replica's role and reported state. Its invariants are:
+/* Maintains the replica table, from which every read and write learns whether the local replica may serve it.
  *
- *  - The generation never decreases while the replica exists.
- *  - The guard has a generation before any view shows it.
- *  - A managed member that asks to be marked OUT first becomes SET_OUTSIDE, and stays so for that generation. */
+ * An entry combines three sources: the volume's replica set as the masters decided it, the state of the volume in the store
+ * (look()), and what repair has reported. After any change, settle() derives three results from the entry, in this order:
+ *
+ *   1. The guard in the engine, which makes the writer thread reject the writes of older generations (set_guard()).
+ *   2. The view, which has the replica's role and its peers (role_of() and show()). Requests read it with replica_table_view().
+ *   3. The state that the next heartbeat reports to the leader (state_of()).
+ *
+ * A replica that the leader has removed from its set ("marked OUT") misses writes, and may not know that. So reads also need a
+ * *lease*, which each response of the leader to a heartbeat renews. The leader marks a member OUT only after its lease has ended,
+ * or after the member has stepped down. The server has one lease. It covers an entry only once the leader has responded to a
+ * heartbeat that reported this entry (confirmed_by_leader).
+ *
+ * Any thread may change an entry while it holds the table's lock. A view is read without the lock, as a seqlock. The table is only
+ * in memory: after a restart the sets come from the set files (set_updates.h), and there is no lease. The invariants are:
+ *
+ *   - The generation never decreases while the replica exists.
+ *   - The guard has a generation before any view shows it.
+ *   - A managed member that asks to be marked OUT first becomes SET_OUTSIDE, and stays so for that generation. */
 #include "volume/sets/replica_table.h"
 
 #include <inttypes.h>
@@ -25,6 +40,7 @@
 static_assert(STORE_LOCATIONS_MAX <= 64, "one bit for each data directory");
 
 /* ---- state derived from an entry ---- */
+/* Whether the local replica is an in-sync member of m. A set lists its m->full in-sync members first. */
 static bool is_full(const struct members *m)
 {
     return m != NULL && members_ours(m) < m->full;
@@ -65,11 +81,13 @@ uint32_t local_replica_dir(const struct local_replica *replica, const struct mem
                                                                                                  : replica->dir_index;
 }
 
+/* Whether the replica's files are in the directory in which the set m expects them, or stand in for that directory. */
 static bool is_at_home(const struct local_replica *replica, const struct members *m)
 {
     return replica->present && (replica->dir_index == local_replica_dir(replica, m) || stands_in(replica, m));
 }
 
+/* Whether the set lists the directory that has the replica now. */
 static bool names_its_dir(const struct local_replica *replica)
 {
     return members_ours(replica->set) != NOT_OURS && replica->set->v[members_ours(replica->set)]->dir_index == replica->dir_index;
@@ -97,7 +115,8 @@ bool local_replica_uses_retired_shards(const struct local_replica *replica)
     return replica->uses.by_superblock != 0 && state != LISTED(CURRENT) && state != LISTED(OLD);
 }
 
-/* A comparison is of use to the leader only once this replica has converted. */
+/* Whether the leader waits for a comparison with the peers, in order to retire a shard set. The comparison is of use only once this
+ * replica has been converted, and no longer uses that shard set. */
 static bool must_compare(const struct local_replica *replica)
 {
     for (uint32_t i = 0; replica->set != NULL && i < ARRAY_LEN(replica->set->shard_sets); i++)
@@ -106,13 +125,14 @@ static bool must_compare(const struct local_replica *replica)
     return false;
 }
 
-/* The last in-sync member keeps serving whatever it can. */
+/* Whether the replica is too damaged to remain a member. The last in-sync member keeps serving whatever it can. */
 static bool is_of_no_use(const struct local_replica *replica)
 {
     bool last = replica->set == NULL || (is_full(replica->set) && replica->set->full == 1);
     return (replica->broken && !replica->open) || ((replica->broken || replica->unsaved) && !last);
 }
 
+/* Returns the state to report to the leader. The first condition that applies decides. */
 static DfsPb__ReplicaState state_of(const struct local_replica *replica)
 {
     if (replica->set_task == SET_TASK_CREATE)
@@ -134,6 +154,8 @@ static DfsPb__ReplicaState state_of(const struct local_replica *replica)
     return replica->reported_state;
 }
 
+/* Returns the role of a replica for which this server has no set. The role is SET_UNKNOWN, which makes requests wait, while the
+ * leader may still send a set. */
 static enum set_role role_without_set(const struct replica_table *t, const struct local_replica *replica)
 {
     bool may_have_had_one = (t->incomplete >> replica->dir_index & 1) != 0 || replica->agreed_ns != 0 ||
@@ -143,7 +165,8 @@ static enum set_role role_without_set(const struct replica_table *t, const struc
     return replica->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
 }
 
-/* An unmanaged set follows files that an operator has put into another directory, but not an outdated target or source. */
+/* Whether the replica is an outdated source or target of a move between directories. An unmanaged set follows files that an
+ * operator has put into another directory, but must not follow such a leftover. */
 static bool is_left_by_move(const struct replica_table *t, const struct local_replica *replica)
 {
     return replica->present && replica->set->unmanaged && !names_its_dir(replica) && !stands_in(replica, replica->set) &&
@@ -168,6 +191,7 @@ static enum set_role role_of(const struct replica_table *t, const struct local_r
     return is_backfilling(replica->set) ? SET_BACKFILLING : replica->set->unmanaged ? SET_UNMANAGED : SET_IN_SYNC;
 }
 
+/* Tells the engine which generation writes must have. If the set could not be saved, the guard rejects all writes. */
 static int set_guard(struct replica_table *t, struct local_replica *replica, enum set_role role)
 {
     struct replica_guard g = {.generation = 0};
@@ -217,6 +241,7 @@ static bool show(const struct replica_table *t, struct local_replica *replica, e
     return true;
 }
 
+/* Completes a move between directories once the set names the new directory. */
 static void settle_move(struct replica_table *t, struct local_replica *replica)
 {
     if (replica->move.state != MOVE(SWITCHED))
@@ -243,7 +268,8 @@ static void note_loss(struct replica_table *t, struct local_replica *replica)
     t->changed(t);
 }
 
-/* No backfill from a truncated replica can end.  So the last in-sync member becomes one with a loss, which its peers can supply. */
+/* Turns the truncation of the last in-sync member into a loss (store_loss.h), which its peers can supply. Otherwise the set could
+ * not recover, because no backfill from a truncated replica can end. */
 static void concede_truncation(struct replica_table *t, struct local_replica *replica)
 {
     bool is_only_source =
@@ -255,8 +281,9 @@ static void concede_truncation(struct replica_table *t, struct local_replica *re
         note_loss(t, replica);
 }
 
-/* A member of a managed set steps down only once, because the leader reinstates it when no peer is any better.  Any other replica
- * has no peer that it could be backfilled from. */
+/* Handles a replica that has lost acknowledged writes. A member of a managed set steps down, but only once, because the leader
+ * reinstates it when no peer is any better. The loss of any other replica is closed, because it has no peer to be backfilled
+ * from. */
 static void settle_loss(struct replica_table *t, struct local_replica *replica)
 {
     if (!loss_is_open(replica->loss))
@@ -274,6 +301,8 @@ static void settle_loss(struct replica_table *t, struct local_replica *replica)
     snprintf(replica->why, sizeof replica->why, "it has lost acknowledged writes");
 }
 
+/* Derives the guard, the view and the reported state from the entry, and announces a change. again: the view is published and the
+ * entry reported even if they seem unchanged. */
 static void settle(struct replica_table *t, struct local_replica *replica, bool again)
 {
     settle_move(t, replica);
@@ -313,6 +342,7 @@ void replica_table_refresh_all(struct replica_table *t)
 }
 
 /* ---- changes to an entry ---- */
+/* Takes the entry out of the lease until the leader has responded to a new report of it. */
 static void needs_confirmation(struct local_replica *replica)
 {
     replica->confirmed_by_leader = false;
@@ -357,6 +387,7 @@ static bool makes_redundant(const struct members *old, const struct members *m)
     return true;
 }
 
+/* Resets what held only for the old generation, before m replaces the current set. */
 static void begin_generation(struct local_replica *replica, const struct members *m)
 {
     if (replica->stepped_down) /* the OUT that it asked for may still be in flight */
@@ -372,7 +403,8 @@ static void begin_generation(struct local_replica *replica, const struct members
     replica->partial = local_replica_is_partial(replica, m);
     replica->brought &= members_ours(m) == NOT_OURS;
     replica->deleted &= !is_backfilling(m);
-    /* An IN that was in flight during a restart does not cover the puts that were skipped since. */
+    /* Step down if the replica was made in sync although it has skipped puts. An IN that was in flight during a restart does not
+     * cover the puts that were skipped since. */
     replica->stepped_down = replica->skipped_ns != 0 && is_full(m) && m->full > 1;
     replica->skipped_ns = 0;
     replica->compared = false;
@@ -464,6 +496,7 @@ static void drop_set(struct replica_table *t, struct local_replica *replica)
     replica->reported_state = STATE(HEALTHY);
 }
 
+/* Notes that a move has switched the volume to the directory dir_index, if the store has such a move pending. */
 static void note_switch(struct replica_table *t, struct local_replica *replica, uint32_t dir_index)
 {
     if (!store_move_pending(t->store, replica->id, &replica->move.switched))
@@ -493,6 +526,8 @@ static void appeared(struct replica_table *t, struct local_replica *replica, uin
     needs_confirmation(replica);
 }
 
+/* Records that the volume was opened. Its files may have been replaced while it was closed, so it must be verified again unless it
+ * is new and empty. */
 static void opened(struct replica_table *t, struct local_replica *replica, const struct volume_info *v,
                    const struct replica_facts *facts)
 {
@@ -509,7 +544,8 @@ static void opened(struct replica_table *t, struct local_replica *replica, const
         replica->reported_state = STATE(BACKFILLING);
 }
 
-/* `faults`: the bits of enum volume_no_write that make it unusable, and VOLUME_DISK_STALLED. */
+/* Records whether the replica's disk has failed or only hangs. `faults` has the bits of enum volume_no_write that make the replica
+ * unusable, and VOLUME_DISK_STALLED. */
 static void note_disk(const struct replica_table *t, struct local_replica *replica, unsigned faults)
 {
     const unsigned of_disk = VOLUME_DISK_STALLED | VOLUME_DISK_FAILED;
@@ -522,7 +558,8 @@ static void note_disk(const struct replica_table *t, struct local_replica *repli
     replica->stalled = stalled;
 }
 
-/* The leader abandons a backfill that is STUCK for any other reason than space, so both must change in one report. */
+/* Records whether the replica is low on space. The leader abandons a backfill that is STUCK for any other reason than space, so
+ * low_space and that state must change in one report. */
 static void note_space(struct replica_table *t, struct local_replica *replica, unsigned no_write)
 {
     bool low_space = replica->partial ? (no_write & VOLUME_DISK_LOW) != 0 : no_write == VOLUME_DISK_LOW;
@@ -549,6 +586,7 @@ bool local_replica_read_uses(struct replica_table *t, struct local_replica *repl
     return true;
 }
 
+/* Updates the entry from the volume's current state in the store. */
 static void look(struct replica_table *t, struct local_replica *replica)
 {
     struct volume_info v;
@@ -580,6 +618,7 @@ static void look(struct replica_table *t, struct local_replica *replica)
 }
 
 /* ---- the table ---- */
+/* Returns the entry with that id in the hash chain of the volume of_id, or NULL. An id of 0 finds a free entry. */
 static struct local_replica *in_chain(struct replica_table *t, uint32_t of_id, uint32_t id)
 {
     struct local_replica *replica = t->chains[of_id % REPLICA_TABLE_CHAINS];
@@ -601,6 +640,7 @@ struct local_replica *replica_table_next(struct replica_table *t, struct local_r
     return replica;
 }
 
+/* Reuses a free entry of the volume's chain, or allocates one. Entries never leave their chain, so readers need no lock. */
 static struct local_replica *add(struct replica_table *t, uint32_t volume_id)
 {
     struct local_replica *replica = in_chain(t, volume_id, 0);
@@ -701,6 +741,8 @@ static void read_shown(struct replica_table *t, struct local_replica *replica, s
     }
 }
 
+/* Reads a view without the lock. Returns false if there is no entry, if the entry changed meanwhile, or if the view is not
+ * `decided` because the store may have opened the volume since. */
 static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     struct local_replica *replica = replica_table_find(t, volume_id);
@@ -711,7 +753,7 @@ static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set
     return serial % 2 == 0 && replica->shown.decided && replica->id == volume_id && replica->shown.serial == serial;
 }
 
-/* The slow path, for an entry that is being changed or a volume that has appeared since the last scan. */
+/* Reads a view after updating the entry from the store. This is the slow path, for the cases that view_at_once() declines. */
 static void view_with_lock(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     struct volume_info v;

@@ -45,6 +45,7 @@ struct local_move {
 struct local_replica {
     struct local_replica *chain, *next; /* the hash chain; the list of all entries */
     _Atomic uint32_t id;       /* 0 = free */
+    /* The published view, which readers copy without the lock. */
     struct {
         _Atomic uint32_t serial; /* odd while it changes */
         _Atomic uint32_t role, generation, rank, full, count, replicas;
@@ -55,11 +56,11 @@ struct local_replica {
     /* All fields from here on are zeroed when the entry is freed. */
     struct members *set;    /* the installed set; NULL = none */
     struct members *coming; /* a newer set that is being written to disk */
-    struct replica_spec *kind;
+    struct replica_spec *kind; /* for creating the replica, or NULL */
     bool partial; /* a backfill has begun, and the replica has not been in sync since */
     bool unsaved; /* its set could not be written, so it rejects writes */
     bool starved; /* with `unsaved`: only descriptors or memory were lacking */
-    uint32_t guard_generation; /* that the store has accepted */
+    uint32_t guard_generation; /* the generation that the store's guard has accepted */
     enum set_task set_task;
     struct local_move move;
     uint32_t advised_source; /* ReplicaSet.source of its newest set */
@@ -81,7 +82,7 @@ struct local_replica {
     uint64_t replaced_ms; /* when it appeared in place of a deleted one, which is what the leader's earlier messages are about */
 
     /* in this generation */
-    bool stepped_down, checked;
+    bool stepped_down, checked; /* it has stopped acting as a member; it was compared with its peers */
     bool compared; /* sets_report_compared() */
     DfsPb__ReplicaState reported_state;
     char why[REPLICA_WHY_MAX];
@@ -130,6 +131,7 @@ void replica_table_init(struct replica_table *t, struct store *store, void (*cha
 void replica_table_release(struct replica_table *t);
 
 /* ---- without the lock ---- */
+/* Implements sets_view(). */
 void replica_table_view(struct replica_table *t, uint32_t volume_id, struct set_view *out);
 /* Updates the table from all volumes of the store. */
 void replica_table_scan(struct replica_table *t);
@@ -157,17 +159,18 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *repl
 void local_replica_end_loss(struct replica_table *t, struct local_replica *replica, bool is_accepted);
 /* Records that its files were deliberately removed or quarantined. */
 void local_replica_deleted(struct replica_table *t, struct local_replica *replica);
+/* Frees the entry for reuse. The volume must not be in the store. */
 void local_replica_forget(struct replica_table *t, struct local_replica *replica);
 
-/* Whether its view shows it as an in-sync or a backfilling member of a managed set. */
+/* Whether the replica's view shows it as an in-sync or a backfilling member of a managed set. */
 bool local_replica_serves(const struct local_replica *replica);
-/* Returns 0 if it has no set. */
+/* Returns the generation of the replica's set, or 0 if it has none. */
 uint32_t local_replica_generation(const struct local_replica *replica);
 /* Reads `uses` from the store again.  Returns false if the store cannot tell. */
 bool local_replica_read_uses(struct replica_table *t, struct local_replica *replica);
-/* Whether its superblock names a shard set that its set lists as neither current nor old. */
+/* Whether the replica's superblock names a shard set that its replica set lists as neither current nor old. */
 bool local_replica_uses_retired_shards(const struct local_replica *replica);
-/* Whether it is served as an in-sync member, from the directory that its set names. */
+/* Whether the replica is served as an in-sync member, from the directory that its set names. */
 bool local_replica_may_move(const struct local_replica *replica);
 /* Given the set m, which may be NULL, these return the directory that stores the set and is reported, whether the replica is
  * `partial`, and whether a volume must be created for its backfill. */

@@ -1,4 +1,14 @@
-/* Keeps the requests that wait for a replica set, polls peers and masters for them, and probes unresponsive peers. */
+/* Serves the reads and writes that wait for news of a replica set. There are two kinds of wait:
+ *
+ *   - set_queries_await() waits for a role or a generation. The leader's update usually ends the wait. Meanwhile on_tick() asks the
+ *     masters and the peers for the set, so that the wait can also end without a leader.
+ *   - set_queries_confirm() lets a replica without a lease serve a read. A *poll* asks all other members whether they know a newer
+ *     generation. If none does, no write can have been acknowledged without this replica.
+ *
+ * A newer set in any response goes to set_updates.h, which stores and installs it. A peer that fails to respond is marked as
+ * silent. Polls then skip it and are inconclusive, so that no request waits for it, until a probe in the background succeeds.
+ *
+ * Everything runs on the control loop. Each result is posted to the loop of its waiter. */
 #include "volume/sets/set_queries.h"
 
 #include <stdlib.h>
@@ -14,15 +24,15 @@
 #define REFRESH_EVERY_MS 1000u
 #define PROBE_FOR_MS     10000u /* counted from when an unresponsive peer was last needed */
 
-/* One query about one volume, to all other members. A waiter that arrives while it is in flight waits for the next one, because
- * a response proves nothing about later times. */
+/* One query about one volume, to all other members. A waiter that arrives while the query is in flight waits for the next one,
+ * because a response proves nothing about later times. */
 struct poll {
     struct poll *next;
     struct set_queries *q;
     uint32_t volume_id, generation;
     uint32_t open; /* calls in flight */
     bool newer, inconclusive;
-    struct set_wait *served, *later;
+    struct set_wait *served, *later; /* the waiters for this query, and for the next */
 };
 
 struct set_query {
@@ -70,7 +80,7 @@ static bool has_newer(struct replica_table *t, const DfsPb__SetUpdate *m)
     return newer;
 }
 
-/* Failures are ignored, because the waiters ask again. */
+/* Submits a copy of a response for installation, if it has a newer set. Failures are ignored, because the waiters ask again. */
 static void pass_on(struct set_queries *q, const DfsPb__SetUpdate *m, enum update_source source)
 {
     uint8_t *packed = !q->stopped && has_newer(q->set_updates->table, m) ? malloc(dfs_pb__set_update__get_packed_size(m)) : NULL;
@@ -85,7 +95,7 @@ static void pass_on(struct set_queries *q, const DfsPb__SetUpdate *m, enum updat
 /* ---- peers ---- */
 static void poll_step(struct poll *p);
 
-/* Another server may have taken over the address. */
+/* Whether the response comes from the server that has the member's directory. Another server may have taken over the address. */
 static bool is_from(const DfsPb__SetUpdate *m, const struct member_location *member_location)
 {
     for (size_t i = 0; i < m->n_dir_uuids; i++)
@@ -94,7 +104,8 @@ static bool is_from(const DfsPb__SetUpdate *m, const struct member_location *mem
     return false;
 }
 
-/* A peer that does not have the set may have forgotten a newer one. */
+/* Records one member's response to a poll. A response without the set is inconclusive, because that peer may have forgotten a newer
+ * one. */
 static void on_peer_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     struct set_query *x = arg;
@@ -163,6 +174,7 @@ static struct poll **find_poll(struct set_queries *q, uint32_t volume_id)
     return at;
 }
 
+/* Ends a poll's waits once all its calls have ended. Then repeats the poll for the later waiters, or frees it. */
 static void poll_step(struct poll *p)
 {
     while (p->open == 0) {
@@ -179,7 +191,7 @@ static void poll_step(struct poll *p)
     }
 }
 
-/* w may be NULL. */
+/* Starts a poll of the volume unless one is running. The waiter w, which may be NULL, gets the result of the next poll to begin. */
 static void poll_peers(struct set_queries *q, uint32_t volume_id, struct set_wait *w)
 {
     struct poll **at = find_poll(q, volume_id), *p = *at != NULL ? *at : calloc(1, sizeof *p);
@@ -211,7 +223,7 @@ static void on_probed(void *arg, enum grpc_status status, struct bytes, const Pr
         c->silent = false;
 }
 
-/* No request waits for an unresponsive peer, which is probed in the background instead. Returns whether there is such a peer. */
+/* Probes the silent peers in the background, so that no request has to wait for them. Returns whether there is such a peer. */
 static bool probe_silent(struct set_queries *q)
 {
     bool any = false;
@@ -226,6 +238,7 @@ static bool probe_silent(struct set_queries *q)
 }
 
 /* ---- waiting for a set ---- */
+/* Whether a wait has ended, because its condition is met or its time is up. *rc is then its result. */
 static bool is_due(struct set_queries *q, const struct set_wait *w, int *rc)
 {
     struct set_view v;
@@ -263,7 +276,8 @@ void set_queries_await(struct set_queries *q, struct set_wait *w)
     q->awaiting = w;
 }
 
-/* Only masters of this cluster are asked. What a master has applied stays true after it is deposed, so no term is checked. */
+/* Takes the sets from any master's response. Only masters of this cluster are asked. What a master has applied stays true after it
+ * is deposed, so no term is checked. */
 static void on_master_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     if (status == GRPC_OK)
@@ -298,7 +312,8 @@ static void on_tick(void *arg)
         tick_in(q, ASK_EVERY_MS);
 }
 
-/* The leader sends no updates for a replica that was moved away, but writes are forwarded by its set until that is forgotten. */
+/* Asks a master for the sets of replicas that were deleted here or moved away. The leader sends no updates for such a replica, but
+ * this server forwards writes by its set until the entry is forgotten. */
 static void on_refresh(void *arg)
 {
     struct set_queries *q = arg;

@@ -1,4 +1,14 @@
-/* Decodes updates of replica sets, writes them to the set files, and installs them in the table. */
+/* Adopts the replica sets that the leader, another master or a peer has sent, and loads the stored ones at startup.
+ *
+ * Updates queue on the control loop.  The thread vs-sets then takes all that wait as one batch (run_batch()):
+ *
+ *   1. stage() decodes each update, and keeps a newer set as its entry's `coming`. Requests still see the old set.
+ *   2. save() rewrites the set file of each directory that is affected, once for the whole batch.
+ *   3. install() makes the new sets current, which updates the engine's guards and the views.
+ *
+ * So a server accepts writes of a generation only after that generation is on its disk, and a crash cannot take it back to an older
+ * one.  If a set file cannot be written, its sets are installed as `unsaved`, and those replicas reject writes until a later save
+ * succeeds.  If a set file is unusable at startup, the volumes of that directory wait for the leader. */
 #include "volume/sets/set_updates.h"
 
 #include <stdlib.h>
@@ -38,7 +48,8 @@ static const struct members *newest(const struct local_replica *replica)
     return replica->coming != NULL ? replica->coming : replica->set;
 }
 
-/* Within a generation only the leader can update a set: `awaits` changes, and a recovered Raft log may reuse a number. */
+/* Whether m should replace the set `had`.  Within a generation only the leader can update a set: `awaits` changes, and a recovered
+ * Raft log may reuse a number. */
 static bool is_newer(const struct members *m, const struct members *had, enum update_source source)
 {
     if (had == NULL || m->generation != had->generation)
@@ -46,7 +57,8 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
     return source == UPDATE_FROM_LEADER && (!members_equal(m, had) || m->awaits != had->awaits);
 }
 
-/* Takes ownership of m. */
+/* Makes m the coming set of its volume, if it is newer, and marks the directories whose files must change.  Takes ownership of
+ * m. */
 static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, const struct set_update *n)
 {
     struct local_replica *replica = replica_table_get(t, told->volume_id);
@@ -103,7 +115,8 @@ static bool is_ours(const struct set_updates *in, const char *uuid)
     return false;
 }
 
-/* The leader's version always counts, because a lost log restarts the generations.  Takes ownership of r. */
+/* Puts a shard set into the table, if it is newer.  The leader's version always counts, because a lost log restarts the
+ * generations.  Takes ownership of `set`. */
 static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *set,
                                   const struct set_update *n)
 {
@@ -277,7 +290,8 @@ static void save(struct set_updates *in, uint64_t dirs)
 }
 
 /* ---- into the table ---- */
-/* Also installs sets that could not be written, so that one bad disk does not cost the other directories their lease. */
+/* Makes all coming sets current.  That includes sets that could not be written, so that one bad disk does not cost the other
+ * directories their lease. */
 static void install(struct set_updates *in)
 {
     struct replica_table *t = in->table;
@@ -298,6 +312,7 @@ static void install(struct set_updates *in)
     pthread_mutex_unlock(&t->lock);
 }
 
+/* Whether an entry can be forgotten: its volume has been gone for FORGET_AFTER_MS, and the leader knows that. */
 static bool is_over(struct replica_table *t, const struct local_replica *replica)
 {
     bool told =
@@ -307,7 +322,8 @@ static bool is_over(struct replica_table *t, const struct local_replica *replica
     return replica->deleted || (members_ours(replica->set) == NOT_OURS && !store_has_unserved(t->store, replica->id));
 }
 
-/* A holder without a file needs the shard set only if the present leader has not left it out. */
+/* Whether this server must still know the shard set.  A holder without a file needs it only if the present leader has not left it
+ * out. */
 static bool is_needed(struct replica_table *t, const struct known_shard_set *set)
 {
     struct shard_file_info file;
@@ -431,7 +447,7 @@ static int add_dir(struct set_updates *in, const struct dir_change *d)
     return 0;
 }
 
-/* Afterwards the table is as if the server had started without the directory. */
+/* Forgets a data directory.  Afterwards the table is as if the server had started without it. */
 static void remove_dir(struct set_updates *in, uint32_t dir_index)
 {
     struct replica_table *t = in->table;
@@ -468,7 +484,8 @@ static void on_dir_change(struct loop_call *call, void *arg)
     set_updates_wake(d->in);
 }
 
-/* The caller reads the file, so that a new disk that hangs cannot hold up the sets of the other directories. */
+/* The set file is read here, on the caller's thread, so that a new disk that hangs cannot hold up the sets of the other
+ * directories. */
 int set_updates_change_dir(struct set_updates *in, uint32_t dir_index, bool added)
 {
     struct dir_change d = {.in = in, .dir_index = dir_index, .added = added};

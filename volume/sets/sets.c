@@ -1,4 +1,11 @@
-/* Connects the parts of volume/sets, and implements sets.h, sets_read.h, sets_lifecycle.h and shard_sets.h. */
+/* Connects the parts of volume/sets, and implements sets.h, sets_read.h, sets_lifecycle.h and shard_sets.h.
+ *
+ * All parts share the replica table (replica_table.h).  leader_stream.c sends its reports to the leader, and receives sets and the
+ * lease.  set_updates.c stores those sets and installs them.  set_queries.c fetches sets for the requests that wait.  The other
+ * parts create, remove and move replicas and shards as the leader orders.
+ *
+ * Most functions here run on the caller's thread: they lock the table, and read or change one entry.  Every change of a view posts
+ * one message to the control loop, where on_wake() lets each part react.  Changes that happen before it runs share that message. */
 #include "volume/sets/sets.h"
 
 #include <stdlib.h>
@@ -48,7 +55,7 @@ struct sets {
 };
 
 /* ---- changes ---- */
-/* With the lock. */
+/* Checks the invariants of the tables, in tests.  The caller holds the lock. */
 static void sets_verify(struct sets *s)
 {
     uint32_t count = 0;
@@ -59,6 +66,7 @@ static void sets_verify(struct sets *s)
     CHECK(count == s->table.shards.count);
 }
 
+/* Lets all parts react to changes of the table, on the control loop. */
 static void on_wake(struct loop_msg *msg)
 {
     struct sets *s = CONTAINER_OF(msg, struct sets, wake);
@@ -80,6 +88,7 @@ static void on_wake(struct loop_msg *msg)
         s->listener(s->listener_arg);
 }
 
+/* Schedules on_wake(), unless that is pending.  Any thread, with or without the lock. */
 static void on_table_change(struct replica_table *t)
 {
     struct sets *s = CONTAINER_OF(t, struct sets, table);
@@ -108,7 +117,7 @@ void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg)
 }
 
 /* ---- views ---- */
-/* Locks the table, also when there is no such entry. */
+/* Locks the table, and returns the volume's entry.  The table is locked even if the result is NULL. */
 static struct local_replica *lock_replica(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);
@@ -199,7 +208,8 @@ static void on_confirm(struct loop_msg *msg)
     set_queries_confirm(&w->sets->set_queries, w);
 }
 
-/* After a stop this runs directly, because the control loop's mailbox is drained later than those of the waiters. */
+/* Hands a wait to the control loop.  After a stop, `run` is called directly, because the control loop's mailbox is drained later
+ * than those of the waiters. */
 static void post_wait(struct sets *s, struct set_wait *w, void (*run)(struct loop_msg *msg))
 {
     w->sets = s;
@@ -366,6 +376,7 @@ void sets_report_loss(struct sets *s, uint32_t volume_id)
     unlock(s);
 }
 
+/* Asks the leader, for the next for_ms, to mark a member OUT.  until_ms is the entry's field for this kind of request. */
 static void need_out_locked(struct sets *s, struct local_replica *replica, uint64_t *until_ms, uint32_t for_ms)
 {
     replica->unreported |= *until_ms == 0;
@@ -410,7 +421,7 @@ void sets_report_silent(struct sets *s, const char *url)
     leader_stream_report_silent(&s->leader_stream, url);
 }
 
-/* Only the peer is immutable, and not the contact around it. */
+/* Returns the contact that contains a peer.  Dropping the const is safe, because only the peer is immutable. */
 static struct contact *contact_of(const struct peer *peer)
 {
     return CONTAINER_OF((uintptr_t)peer, struct contact, peer);
@@ -429,8 +440,8 @@ void sets_report_write(struct sets *s, const struct peer *peer, const struct wri
         sets_report_no_response(s, peer);
 }
 
-/* Small puts are quick on a slow link too, and links between sites are expected to be slow.  If two loops race, either
- * time will do. */
+/* Keeps the peer's quickest put, scaled down to 1 MiB.  Small puts are ignored because they are quick on a slow link too, and other
+ * sites because their links are expected to be slow.  If two loops race, either time will do. */
 void sets_report_put_time(struct sets *s, const struct peer *peer, uint64_t bytes, uint64_t took_ms)
 {
     if (bytes < TIMED_PUT_BYTES_MIN || (site_is_set() && !site_is_near(peer->at.data_center)))
@@ -471,6 +482,8 @@ static void list_with_shard_sets_locked(struct sets *s, const struct local_repli
     }
 }
 
+/* Serves GetSets, with which a peer asks for this server's sets of some volumes.  The response also names this server's
+ * directories, so that the peer can tell whether it reached the member that it meant. */
 static int get_sets(struct rpc *call)
 {
     const DfsPb__GetSetsRequest *q = call->request;

@@ -1,8 +1,16 @@
 /* The replica sets of this server's volumes, as stored on its disks, and this server's role in each.
  *
- * A set is adopted as a whole, from a master or from a peer's response, never from a request. It goes first to the disk, then
- * into the volume's guard (store_replica.h), and only then becomes visible here. A call that names a newer generation waits for
- * that. So when a server rejects older generations, it always knows the members of the current one.
+ * A replica set lists the members that hold a volume. The masters' leader decides it, and raises its *generation* with every
+ * change. In a *managed* set each write names the generation, and goes to all members: those that are in sync, and those that are
+ * being backfilled. An *unmanaged* set has a single replica or one on SeaweedFS, and its writes name no generation.
+ *
+ * Each read and write consults sets_view(). A write takes its peers and its generation from the view (volume/replica). A read
+ * checks that the replica is in sync, and that the leader's *lease* still vouches for that (volume/read/read_eligibility.h). A
+ * request that cannot proceed calls sets_await(), and may ask the leader for a change with one of the reports below.
+ *
+ * A set is adopted as a whole, from a master or from a peer's response, never from a request. It goes first to the disk, then into
+ * the volume's guard (store_replica.h), and only then becomes visible here. A call that names a newer generation waits for that. So
+ * when a server rejects older generations, it always knows the members of the current one.
  *
  * Any thread may call these functions, unless stated otherwise. */
 #ifndef DFS_VOLUME_SETS_SETS_H
@@ -50,7 +58,8 @@ struct set_view {
     uint32_t stopped;                          /* one bit for each peer that the leader reports as stopped; 0 without a lease */
     const struct peer *peers[SET_MEMBERS_MAX]; /* the other members */
 };
-/* Needs no lock, system call or allocation, unless the volume is absent, has just appeared, or its view is changing. */
+/* Copies the current view of a volume's set. This needs no lock, system call or allocation, unless the volume is absent, has just
+ * appeared, or its view is changing. */
 void sets_view(struct sets *s, uint32_t volume_id, struct set_view *out);
 /* Lists the volumes that have a set. *out is malloc'd. DFS_ENOMEM. */
 int sets_list(struct sets *s, uint32_t **out, uint32_t *count);
