@@ -1,4 +1,12 @@
-/* Issues strictly increasing timestamps, and tracks those of large writes in flight. */
+/* Issues the timestamps that order the versions of a file, and tracks those of large writes in flight.
+ *
+ * Replicas keep the version with the later timestamp, so a new write must get a later one than any that this server has seen, even
+ * if a peer's clock is ahead.  This is a hybrid logical clock in two atomics.  `last_ns` is the latest timestamp that was issued or
+ * seen.  `base_ns` plus 15/16 of the monotonic clock is a time that keeps advancing while it is ahead of the wall clock.
+ *
+ * Repair closes a *watermark* on a replica, which then rejects all writes up to that time.  A large write could be overtaken by a
+ * watermark in every round, so it registers a *hold*, and repair stays below stamps_oldest().  Only the list of holds needs the
+ * lock. */
 #include "volume/base/stamps.h"
 
 #include "needle/bytes.h"
@@ -18,6 +26,7 @@ void stamps_release(struct stamps *s)
     pthread_mutex_destroy(&s->lock);
 }
 
+/* Atomically sets *v to the greater of *v + step and `least`, and returns the new value. */
 static uint64_t raise_to(_Atomic uint64_t *v, uint64_t least, uint64_t step)
 {
     uint64_t was = atomic_load_explicit(v, memory_order_relaxed), next;

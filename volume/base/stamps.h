@@ -35,12 +35,14 @@ void stamps_release(struct stamps *s);
 bool stamp_is_credible(uint64_t ns);
 /* Returns a timestamp later than all that were issued, and than all credible ones that were seen. */
 uint64_t stamps_next(struct stamps *s);
+/* Advances the clock to a timestamp of a peer or a record, if that is credible. */
 void stamps_seen(struct stamps *s, uint64_t ns);
 
 /* Registers an incoming or outgoing write of that size until stamps_let_go(), which also accepts an unregistered write. */
 void stamps_hold(struct stamps *s, struct stamp_hold *h, uint32_t volume_id, uint64_t stamp_ns, uint64_t bytes);
 void stamps_let_go(struct stamps *s, struct stamp_hold *h);
-/* Returns the earliest registered timestamp, or UINT64_MAX. A watermark from there on would reject that write at every attempt. */
+/* Returns the volume's earliest registered timestamp, or UINT64_MAX. A watermark from there on would reject that write at every
+ * attempt. */
 uint64_t stamps_oldest(struct stamps *s, uint32_t volume_id);
 
 #endif
