@@ -1,4 +1,5 @@
-/* Each waiting request polls the guard of the clock, because a wait is rare and short. */
+/* Delays a client's write or delete just after this machine's clock has jumped ahead, until the masters' vote shows which time is
+ * right (clock_wait.h). Each waiting request polls the clock's guard with a timer of its own, because a wait is rare and short. */
 #include "volume/write/clock_wait.h"
 
 #include "needle/err.h"
@@ -15,7 +16,8 @@ struct clock_wait {
     uint64_t until_ms;
 };
 
-/* A client that has given up may have written the blob again through another server. */
+/* Lets the request go on, unless the server is stopping or the client has left. A client that gave up may have written the blob
+ * again through another server, and this write would replace that version. */
 static void end_wait(struct clock_wait *w, bool is_stopping)
 {
     if (is_stopping) {
@@ -45,7 +47,7 @@ static void on_poll(void *arg)
     http_req_drop(r);
 }
 
-/* Gateways keep dates of their own, and their journals must not stall. */
+/* Whether the volume holds users' blobs. Only those wait: gateways keep dates of their own, and their journals must not stall. */
 static bool holds_blobs(struct http_req *r, uint32_t volume_id)
 {
     struct volume_facts v;

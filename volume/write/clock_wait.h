@@ -1,6 +1,6 @@
-/* Holds a client's write or delete of a blob while a jump ahead of this machine's clock awaits the masters' vote
- * (net/clock/CLOCKS.md).  By the earlier time it might lose its TTL and undo, and the later time would spread to all
- * volumes even if it is outvoted.  The request's loop. */
+/* Holds a client's write or delete of a blob while a forward jump of this machine's clock awaits the masters' vote
+ * (net/clock/CLOCKS.md).  Neither time is safe until then.  With the earlier time, the blob's TTL or its time for undo might end
+ * too soon.  The later time would spread to all volumes even if it is outvoted.  Runs on the request's loop. */
 #ifndef DFS_VOLUME_WRITE_CLOCK_WAIT_H
 #define DFS_VOLUME_WRITE_CLOCK_WAIT_H
 

@@ -1,6 +1,13 @@
-/* Stores a group of replicated puts.  The request is admitted as one replicated write is.  Each put then has its own stage, write
- * and result, and those that need not wait for admission reach the writer in one step, in their order.  The response follows when
- * the last one has ended. */
+/* Stores a group: several small replicated puts that a primary has sent in one request (volume/replica/put_group.h).
+ *
+ *   1. vs_group_request() admits the request as it would one replicated write. All its puts have the same volume and generation.
+ *   2. on_body() collects the body in memory, and on_end() decodes it and checks it against the digest in the query.
+ *   3. start_put() gives each put its own stage and write. The puts that need not wait for the disk's admission control reach the
+ *      writer thread in one step and in their order, so they can share a flush.
+ *   4. reply() sends 200 with one result for each put, when the last one has ended.
+ *
+ * A group is not atomic: each put succeeds or fails by itself, and the primary retries it or rolls it back.  Everything here runs
+ * on the request's loop. */
 #include "volume/write/group_write.h"
 
 #include <stdio.h>
@@ -21,7 +28,7 @@ struct put {
     struct group_op *op;
     struct needle_write w;
     struct stage *stage; /* NULL once it has ended, or without data */
-    struct bytes rest;   /* of the data, which is not staged yet */
+    struct bytes rest;   /* the part of the data that is not staged yet */
     struct group_result result;
     char text[UINT8_MAX + 1];
 };
@@ -63,6 +70,7 @@ static void reply(struct group_op *op)
     http_reply_bytes(r, bytes_of(results, (size_t)(end - results)));
 }
 
+/* Counts the end of a put, or of a function that has counted itself in `running`.  The last one sends the response. */
 static void part_done(struct group_op *op)
 {
     struct http_req *r = op->u.r;
@@ -75,7 +83,7 @@ static void part_done(struct group_op *op)
     http_req_drop(r);
 }
 
-/* The stage is freed at once, because other puts of the group may wait for its admission. */
+/* Records a put's result.  Its stage is freed at once, because other puts of the group may be waiting for that admission. */
 static void end_put(struct put *put, int status, const char *reason)
 {
     put->result.status = status;
@@ -94,7 +102,7 @@ static void fail_put(struct put *put, int rc)
     end_put(put, status, reason);
 }
 
-/* The primary has abandoned the request. */
+/* Ends a put without storing it, because the primary has abandoned the request. */
 static void drop_put(struct put *put)
 {
     end_put(put, 503, "busy");
@@ -130,7 +138,7 @@ static void write_put(struct put *put)
         on_written(&put->w, rc);
 }
 
-/* The stage calls this again if it had to wait. */
+/* Copies a put's data into its stage, and then starts the write.  If the stage has to wait, it calls this function again. */
 static void stage_put(void *arg)
 {
     struct put *put = arg;
@@ -198,6 +206,7 @@ static bool is_moving(struct disk_wait *wait, uint64_t since_ms)
     return store_writes_are_moving(op->u.l->data->store, op->u.path.fid.volume_id, wait->began_ms, since_ms);
 }
 
+/* Drops the puts that still wait for admission, after the primary has left.  Puts that have reached the writer go on. */
 static void drop_waiting(struct disk_wait *wait)
 {
     struct group_op *op = CONTAINER_OF(wait, struct group_op, wait);
@@ -211,7 +220,7 @@ static void drop_waiting(struct disk_wait *wait)
 
 /* ---- the request ---- */
 
-/* Returns the number of puts, or 0 if the body is malformed or is not the one that the query names. */
+/* Decodes the body into `sent`.  Returns the number of puts, or 0 if the body is malformed or does not match the query's digest. */
 static uint32_t decode(const struct group_op *op, struct group_put sent[GROUP_PUTS_MAX])
 {
     char digest[GROUP_DIGEST_TEXT];
@@ -272,7 +281,7 @@ static void on_close(struct http_req *r)
     free(op->body);
 }
 
-/* Returns false after responding with an error. */
+/* Prepares to receive the body of an admitted request.  Returns false after responding with an error. */
 static bool begin(struct group_op *op)
 {
     if (upload_begin_group(&op->u) != 0)

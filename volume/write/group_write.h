@@ -4,10 +4,10 @@
 
 #include "net/http/http_server.h"
 
-/* The digest in the query of a group, or BYTES_NONE for any other request.  No header counts, because the proof of the key
- * covers none. */
+/* Returns the digest in the query of a group, or BYTES_NONE for any other request.  Only the query identifies a group, because the
+ * proof of the cluster key covers no header. */
 struct bytes request_group_digest(const struct http_req *r);
-/* The request must come from a server of the cluster. */
+/* Stores the puts of a group, and responds.  The caller has checked that the request comes from a server of the cluster. */
 void vs_group_request(struct http_req *r, struct bytes path);
 
 #endif
