@@ -1,5 +1,20 @@
-/* Proxies a read that this server cannot serve to an in-sync member or to a server that the master lists, or redirects the
- * client there. It also redirects when slow readers hold all the memory that proxying needs. */
+/* Serves a read through another server when the local replica cannot: the volume is elsewhere or still loading, the record is
+ * corrupt, the replica may be stale, or this server is over its download limit. enum proxy_reason has these cases.
+ *
+ *   1. ask() takes the request over from its struct read_op.
+ *   2. next_source() finds servers to try: the in-sync peers if the volume is here, then the cached lookup, then a fresh lookup.
+ *   3. try_next() sends the request to one of these servers after the other (relay.h).
+ *   4. on_relay_head() judges each response by its headers. The first usable one is streamed to the client. A response that is
+ *      marked as stale or doubted is put off, and its server is asked again if no other has a better one.
+ *   5. give_up() runs if no server is left. It responds with an error, or hands the request back to the local replica.
+ *
+ * Under -readMode=redirect, the client is redirected instead if the volume is elsewhere or the download limit is reached. It is
+ * also redirected when slow readers hold all the memory that proxying needs.
+ *
+ * Two rules keep the result safe. A forwarded request is marked with proxied=true and is never forwarded again, so there are no
+ * cycles. And this server itself responds 404 only if no server that may have the volume failed to respond; any doubt gives 503.
+ *
+ * Everything runs on the request's loop. Once a response is being streamed, its http_source owns the struct proxy. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -24,7 +39,7 @@
 #define PROXY_STALE STALE_PARAMETER "=true&"
 #define PROXY_NOT_DELETED "readDeleted=false&"
 
-/* Where the servers to try come from, in this order. */
+/* The sources of the servers to try, in the order in which they are used. */
 enum proxy_source { FROM_SET, FROM_CACHE, FROM_MASTER, FROM_NOWHERE };
 
 struct proxy {
@@ -42,8 +57,8 @@ struct proxy {
     uint32_t left_count;
     uint64_t asked_ms; /* when left[left_count] was asked; 0 once it has responded */
     uint32_t in_doubt; /* servers that were tried and did not say that they lack the volume */
-    /* A journal's reader gives up a needle that is reported corrupt, so all these peers must first say that they lack it.  The
-     * same holds before a doubted record decides a response. */
+    /* How many peers must say that they lack an intact record, and how many have. A journal's reader gives up a needle that is
+     * reported as corrupt, so all peers must agree first. The same holds before a doubted local record decides a response. */
     uint32_t peers_needed, peers_lacking;
     enum proxy_source next_source;
     bool has_share;
@@ -62,7 +77,7 @@ static void on_client_ended(struct http_req *r)
     relay_hurry(&((struct proxy *)r->client_ended_arg)->relay);
 }
 
-/* The request must still exist. */
+/* Frees the proxy. Its request must still exist. */
 static void proxy_free(struct proxy *p)
 {
     p->r->client_ended = NULL;
@@ -72,6 +87,7 @@ static void proxy_free(struct proxy *p)
     free(p);
 }
 
+/* Responds to a read of a volume that is not here and that no server has supplied: 404 if that is certain, and otherwise 503. */
 static void reply_nowhere(struct proxy *p)
 {
     struct http_req *r = p->r;
@@ -90,6 +106,7 @@ static void reply_nowhere(struct proxy *p)
     http_reply_bytes(r, BYTES_NONE);
 }
 
+/* Responds with the error that fits the reason for proxying. If a server had the file but may be stale, the read is postponed. */
 static void reply_for(struct proxy *p)
 {
     if (p->has_declined_stale && p->why < PROXY_BUSY) {
@@ -120,6 +137,7 @@ static void reply_for(struct proxy *p)
     }
 }
 
+/* Ends a proxy that found no usable response. For the reasons from PROXY_BUSY on, the local replica gets the request back. */
 static void give_up(struct proxy *p)
 {
     struct http_req *r = p->r;
@@ -174,6 +192,7 @@ static void on_relay_ready(struct relay *y)
         http_req_drop(r);
 }
 
+/* Whether a header of the peer's response is passed on to the client. */
 static bool passes(struct bytes name)
 {
     static const char *const kept_back[] = {"cache-control",
@@ -197,7 +216,8 @@ static bool passes(struct bytes name)
     return true;
 }
 
-/* The peer has applied the blob's TTL.  Whether the response is private depends on this server, which has admitted the client. */
+/* Copies the peer's headers into the response. The peer has already limited caching by the blob's TTL. Whether the response is
+ * private depends on this server, which admitted the client. */
 static void add_peers_headers(const struct proxy *p, const struct http_head *head)
 {
     struct cache_limits limits = cache_limits_of(p->reads_deleted, 0);
@@ -220,6 +240,7 @@ static bool is_of_no_use(const struct proxy *p, const struct http_head *head)
            (head->status == 404 && bytes_eq(reason, BYTES_LIT("volume")));
 }
 
+/* Whether to skip a response that is marked as stale or doubted, because a better one may follow. Remembers its server. */
 static bool puts_off_stale(struct proxy *p, const struct http_head *head)
 {
     bool is_marked = http_header_get(head, STALE_HEADER).n != 0 || http_header_get(head, DOUBTED_HEADER).n != 0;
@@ -232,7 +253,8 @@ static bool puts_off_stale(struct proxy *p, const struct http_head *head)
     return p->left_count > 0 || p->next_source != FROM_NOWHERE;
 }
 
-/* Only the time until the head counts, because the client sets the pace of the body. */
+/* Records how fast the current server responded, for the order of later reads. Only the time until the headers counts, because the
+ * client sets the pace of the body. */
 static void note_read_time(struct proxy *p, bool has_failed)
 {
     const struct addr *asked = &p->left[p->left_count];
@@ -246,6 +268,7 @@ static void note_read_time(struct proxy *p, bool has_failed)
     p->asked_ms = 0;
 }
 
+/* Whether the peer's response says that it has no better record than the local one. */
 static bool lacks_good_record(const struct proxy *p, const struct http_head *head)
 {
     struct bytes reason = http_header_get(head, "X-Dfs-Reason");
@@ -253,6 +276,7 @@ static bool lacks_good_record(const struct proxy *p, const struct http_head *hea
     return http_reason_lacks_copy(reason) || (p->why == PROXY_DOUBTED_RECORD && is_doubted);
 }
 
+/* Rejects a server's response, which leads to the next server, or begins to stream it to the client. */
 static void on_relay_head(struct relay *y, const struct http_head *head)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
@@ -306,7 +330,8 @@ static bool is_forwarded(const struct http_head *h, struct bytes name)
     return false;
 }
 
-/* Forwards all of them or none, because a missing condition would change the request. Returns BYTES_NONE if out of memory. */
+/* Builds the forwarded request's headers: the token, the conditions and the range. It has all of them or fails, because a missing
+ * condition would change the request. Returns BYTES_NONE if out of memory. */
 static struct bytes forward_headers(const struct proxy *p)
 {
     struct http_req *r = p->r;
@@ -328,7 +353,8 @@ static struct bytes forward_headers(const struct proxy *p)
     return bytes_of(out, n);
 }
 
-/* The first parameter of a name counts, so the peer follows this server's decisions and not the client's wishes. */
+/* Builds the forwarded request's path and query. This server's decisions on stale and deleted files precede the client's
+ * parameters, because the peer takes the first parameter of each name. */
 static struct bytes forward_target(const struct proxy *p)
 {
     const struct http_head *h = &p->r->head;
@@ -384,6 +410,8 @@ static void send_away(struct proxy *p, int status, const struct volume_locations
     http_req_drop(r);
 }
 
+/* Makes `at` the list of servers to try, and asks the best one. Silent peers are skipped if the local replica is a fallback for a
+ * stale or doubted read. */
 static void fetch_away(struct proxy *p, const struct volume_locations *at)
 {
     struct data_path *s = p->l->data;
@@ -404,12 +432,14 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
     try_next(p);
 }
 
+/* Reserves the memory for streaming a response (answer_share.h), once. Returns false if none is left. */
 static bool has_share(struct proxy *p)
 {
     p->has_share = p->has_share || answer_share_take(&p->share, p->l, p->r, RELAY_PIECE_BYTES) == 0;
     return p->has_share;
 }
 
+/* Continues with the servers that a source has named: redirects the client to one, or fetches the file from them. */
 static void on_locations(struct volume_lookup_wait *w, int rc, const struct volume_locations *at)
 {
     struct proxy *p = w->arg;
@@ -429,7 +459,8 @@ static void on_locations(struct volume_lookup_wait *w, int rc, const struct volu
         fetch_away(p, at);
 }
 
-/* This needs no master. A master knows better only if this server is not in sync, and may have missed changes of the set. */
+/* Tries the in-sync peers, which needs no master. A lookup follows only if this server is not in sync, because only then may it
+ * have missed changes of the set. */
 static void try_in_sync_members(struct proxy *p)
 {
     struct set_view v;
@@ -446,7 +477,8 @@ static void try_in_sync_members(struct proxy *p)
     free(at);
 }
 
-/* If volumes can move, a cached lookup is neither used for a redirect nor treated as final. */
+/* Gets the volume's servers from the cache of lookups, or from a master. If volumes can move, a cached lookup is neither used for a
+ * redirect nor treated as final. */
 static void look_up(struct proxy *p)
 {
     const struct volume_locations *at = NULL;
@@ -461,6 +493,7 @@ static void look_up(struct proxy *p)
         on_locations(&p->wait, rc, at);
 }
 
+/* Moves on to the next source of servers. After the last, asks the server whose stale response was put off, or gives up. */
 static void next_source(struct proxy *p)
 {
     if (p->next_source == FROM_SET) {
@@ -477,6 +510,7 @@ static void next_source(struct proxy *p)
     }
 }
 
+/* Starts a proxy for the read, and releases op. */
 static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why, bool redirect)
 {
     struct http_req *r = op->r;

@@ -1,4 +1,17 @@
-/* Decides from the set view, and from the responses of peers, whether the local replica may serve a read. */
+/* Decides whether the local replica is current enough to serve a read. read_eligibility.h has the table of results.
+ *
+ * The leader may have removed this replica from its set without this server's knowledge, and the replica would then miss writes. A
+ * member of a managed set may serve a read if it is in sync, was compared with its peers since it was opened, and has one of two
+ * proofs:
+ *
+ *   - A lease from the leader, which removes no member that may still be serving under one. This is the usual case, and costs no
+ *     message.
+ *   - A poll, begun after the read arrived, in which no other member knew a newer generation of the set. So reads go on while
+ *     there is no leader.
+ *
+ * Without a proof, decide() runs again after each step. It may wait once for a new replica's state to settle, and polls again when
+ * the generation has changed, up to POLLS_MAX times. If all that fails, the read is proxied, served as stale or rejected. The code
+ * runs on the request's loop. */
 #include "volume/read/read_eligibility.h"
 
 #include "needle/check.h"
@@ -7,10 +20,11 @@
 #include "volume/sets/sets_read.h"
 
 #define POLLS_MAX 3u
-#define NEWER_SET_MS 1000u
+#define NEWER_SET_MS 1000u /* how long to wait for a newer set that a poll has revealed */
 
 static void decide(struct read_eligibility *x);
 
+/* Whether the view proves the replica current. `confirmed` is the generation that a poll has confirmed, or 0. */
 static bool may_serve(const struct set_view *v, uint32_t confirmed)
 {
     if (v->lacks_writes)
@@ -40,6 +54,7 @@ static void on_waited(struct set_wait *w, int rc)
     decide(CONTAINER_OF(w, struct read_eligibility, wait));
 }
 
+/* Takes a poll's result. If a peer knows a newer generation, waits for that set to be installed before deciding. */
 static void on_polled(struct set_wait *w, int rc)
 {
     struct read_eligibility *x = CONTAINER_OF(w, struct read_eligibility, wait);
@@ -55,7 +70,8 @@ static void on_polled(struct set_wait *w, int rc)
     sets_await(x->sets, w);
 }
 
-/* Also runs before a read is proxied, because it fetches the newest set and reveals unresponsive peers. */
+/* Asks the other members whether they know a newer generation. This also runs before a read is proxied, because it fetches the
+ * newest set and reveals unresponsive peers. */
 static void poll_peers(struct read_eligibility *x, uint32_t generation)
 {
     x->polls++;
@@ -72,7 +88,8 @@ static void let_settle(struct read_eligibility *x)
     sets_await_settled(x->sets, &x->wait);
 }
 
-/* Waits only if no other server can help. A set with one member may come from a backup, which only the leader can detect. */
+/* Whether the read should wait for the replica's role, verification or lease. It waits only once, and only if no other server can
+ * help. A set with one member may come from a backup, which only the leader can detect. */
 static bool should_settle(const struct read_eligibility *x, const struct set_view *v)
 {
     bool is_on_its_own = v->role == SET_IN_SYNC && (v->count == 0 || (x->relayed && !v->checked));

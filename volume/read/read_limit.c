@@ -1,5 +1,9 @@
-/* Handles a download over -concurrentDownloadLimitMB, which is served by another replica or waits in a queue. A waiting read
- * holds no resources, and restarts from the beginning. */
+/* Enforces -concurrentDownloadLimitMB, just before a response begins.
+ *
+ * A download that fits is counted until its struct read_op is released. One that does not fit is offered to another replica
+ * (proxy.c), unless -readMode is local. If none serves it, the request waits in the queue of in_flight.h, and holds no other
+ * resources. When its turn comes, its bytes are counted until the request closes, and the read starts over. A full queue or a
+ * timeout gives 429. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -11,7 +15,7 @@ struct read_waiter {
     struct in_flight_waiter waiter;
     struct http_req *r;
     uint64_t bytes;
-    bool in;
+    bool in; /* the wait is over, and `bytes` are counted */
 };
 
 static void on_close(struct http_req *r)
@@ -21,6 +25,7 @@ static void on_close(struct http_req *r)
         in_flight_give(&vs_of(r)->downloads, t->bytes);
 }
 
+/* Returns the request's waiter, or NULL if the request has never been over the limit. */
 static struct read_waiter *waiter_of(struct http_req *r)
 {
     struct vs_request *q = r->user;

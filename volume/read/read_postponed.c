@@ -1,5 +1,7 @@
-/* Lets a read wait until a leader or a peer shows which replica is current.  A waiting read holds only its request.  Each loop
- * starts all of them over at intervals. */
+/* Lets a read wait while no replica is known to be current, for example during an election.
+ *
+ * A waiting read holds only its request.  Each loop keeps a list of these reads, and starts them all over every PAUSE_MS, so each
+ * repeats the whole decision (read_eligibility.h).  After WAIT_MS, the caller responds with read_reject_stale() instead. */
 #include "net/sys/clock.h"
 #include "volume/read/handlers_read.h"
 #include "volume/read/read_op.h"
@@ -38,7 +40,8 @@ void vs_read_loop_stop(struct vs_loop *l)
     resume_all(l);
 }
 
-/* A peer or a client of dfs's own, which asks for interim responses, would rather try another replica, and does its own waiting. */
+/* Whether the read may wait for another pause.  Peers and dfs's own clients, which ask for interim responses, never do: they would
+ * rather try another replica, and do their own waiting. */
 static bool may_wait(const struct http_req *r)
 {
     uint64_t waited_ms = (clock_mono_ns() - r->start_ns) / 1000000;

@@ -1,4 +1,15 @@
-/* Builds the response to a GET or HEAD once the file is found: its status, its headers, and the ranges to send. */
+/* Builds the response to a GET or HEAD once the file is found: its status, its headers, and the ranges to send.
+ *
+ * read_response() is the entry point, and takes these steps on the request's loop:
+ *
+ *   1. The request's conditions may end it with 304 or 412 (read_settled()).
+ *   2. A request for a scaled image is handed to image_response.c.
+ *   3. The ranges are chosen, or the status is 416.
+ *   4. The body is counted against the download limit, which may make the read wait or go to a peer (read_limit.c).
+ *   5. The headers are added. A file's *pairs* are the headers that were stored with it, as JSON.
+ *   6. A small body is sent from memory at once. read_body.c streams any other.
+ *
+ * Each path releases the struct read_op or passes it on, so the caller must not use it afterwards. */
 #include "volume/read/read_op.h"
 
 #include <inttypes.h>
@@ -30,7 +41,8 @@ static struct bytes pair_get(json_t *pairs, const char *name)
     return BYTES_NONE;
 }
 
-/* Each of these headers is sent once. A query parameter takes precedence over a stored pair, and that over the default. */
+/* The headers that a request or a file can set. Each is sent once: a query parameter takes precedence over a stored pair, and a
+ * pair over the server's default. */
 enum said { SAID_TYPE, SAID_DISPOSITION, SAID_ENCODING, SAID_LANGUAGE, SAID_CACHE, SAID_EXPIRES, SAID_COUNT };
 static const struct {
     const char *name, *param;
@@ -43,6 +55,7 @@ static const struct {
     [SAID_EXPIRES] = {"Expires", "response-expires"},
 };
 
+/* Returns the value that the query or else the stored pairs give a header, or an empty one. */
 static struct bytes say(const struct read_op *op, json_t *pairs, enum said what)
 {
     struct bytes v = read_override(op, said[what].param);
@@ -98,6 +111,7 @@ static void add_pairs(struct http_req *r, json_t *pairs, struct cache_limits lim
 
 /* ---- headers ---- */
 
+/* Returns the stored media type. If that is missing or generic, the extension in the URL or in the name decides. */
 static struct bytes content_type(const struct read_op *op, struct bytes name)
 {
     const struct needle *n = &op->nr.needle;
@@ -162,7 +176,8 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
     add_pairs(r, pairs, limits);
 }
 
-/* The checksums of an S3 chunk are of no use to its reader. */
+/* Parses the file's stored headers; NULL if there are none. The pairs of an S3 chunk are skipped, because they are checksums that
+ * are of no use to its reader. */
 static json_t *load_pairs(const struct read_op *op)
 {
     const struct needle *n = &op->nr.needle;
@@ -173,7 +188,8 @@ static json_t *load_pairs(const struct read_op *op)
 
 /* ---- the representation ---- */
 
-/* For a file whose media type is gzip, "/3,01637037d6.gz" means the file itself, not its decompressed content. */
+/* Whether the client wants a gzip file as it is. For a file whose media type is gzip, "/3,01637037d6.gz" means the file itself, not
+ * its decompressed content. */
 static bool is_asked_as_gzip_file(const struct read_op *op)
 {
     struct bytes mime = op->nr.needle.mime;
@@ -211,6 +227,7 @@ bool read_settled(struct read_op *op, bool gzip)
     return true;
 }
 
+/* Responds with 416 to ranges that all lie outside the content. */
 static void reply_outside(struct read_op *op, bool gzip)
 {
     struct http_req *r = op->r;
@@ -307,7 +324,8 @@ void read_response(struct read_op *op, uint64_t length, bool gzip_encoding)
 
 /* ---- verify=false ---- */
 
-/* Neither the checksum nor the metadata was read, so the response has no validators and no stored headers. */
+/* Responds with a range that was read with verify=false. Neither the checksum nor the metadata was read, so the response has no
+ * validators and no stored headers. */
 void read_unverified_response(struct read_op *op)
 {
     struct http_req *r = op->r;

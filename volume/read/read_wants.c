@@ -24,7 +24,8 @@ struct bytes read_etag(const struct read_op *op, bool gzip, char out[READ_ETAG_M
 
 /* ---- header fields ---- */
 
-/* A list may continue in another line. Any other field that appears twice is unreliable, and is treated as empty. */
+/* Stores a header's value in its slot. A list of entity tags may continue in another line. Any other field that appears twice is
+ * unreliable, and is treated as empty. */
 static void keep_field(struct read_wants *w, struct bytes *slot, struct bytes value)
 {
     if (slot->p == NULL)
@@ -110,7 +111,8 @@ static bool is_named(const struct read_op *op, struct bytes first, const char *f
 
 /* ---- the form ---- */
 
-/* A client that resumes or requires the uncompressed form gets that form, whatever else it accepts. */
+/* Whether If-Range or If-Match names the uncompressed form. A client that resumes or requires that form gets it, whatever else it
+ * accepts. */
 static bool insists_on_plain(const struct read_op *op)
 {
     const struct read_wants *w = &op->wants;
