@@ -1,4 +1,6 @@
-/* Looks at a waiting request a few times a second. */
+/* Watches a request that waits for a disk, with a timer on the request's loop. Every DISK_WAIT_LOOK_MS, the owner is told to drop
+ * the work if the client has left. Otherwise a client that asked for interim responses gets one if the disk has made progress. So a
+ * busy disk does not make the client time out, but a hung disk does. */
 #include "volume/http/disk_wait.h"
 
 #include "needle/check.h"

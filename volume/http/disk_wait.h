@@ -12,7 +12,8 @@ struct disk_wait;
 struct disk_wait_ops {
     /* Whether the request has come closer to its end since that time of the loop. */
     bool (*is_moving)(struct disk_wait *w, uint64_t since_ms);
-    /* The client has left.  It may stop and free the wait, and is otherwise called again.  NULL: the work must go on. */
+    /* Called when the client has left, and then repeatedly until the owner stops the wait, which it may also free here.  NULL: the
+     * work must go on. */
     void (*drop)(struct disk_wait *w);
 };
 
@@ -27,9 +28,9 @@ struct disk_wait {
     struct loop_timer timer;
 };
 
-/* The caller holds the request until disk_wait_stop().  With a NULL request, nothing is watched. */
+/* Starts to watch a request, which the caller holds until disk_wait_stop().  With a NULL request, nothing is watched. */
 void disk_wait_start(struct disk_wait *w, struct http_req *request, const struct disk_wait_ops *ops);
-/* Also allowed if it is not started. */
+/* Ends the watch.  This is also allowed if none was started. */
 void disk_wait_stop(struct disk_wait *w);
 /* Responds to a request whose work was dropped, because its client may only have closed its sending side. */
 void disk_wait_reply_dropped(struct http_req *request);

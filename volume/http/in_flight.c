@@ -1,4 +1,8 @@
-/* A limit on bytes in flight, with a FIFO queue of waiting requests. */
+/* Limits the bytes of the uploads or downloads that are in progress, and queues the requests over the limit in FIFO order.
+ *
+ * All loops share one counter and one queue, under a mutex. Without a limit, only the atomic counter is used. Whichever thread
+ * releases bytes admits the waiters at the head of the queue: it counts their bytes at once, so that no newcomer can take them, and
+ * posts a message to each waiter's loop. A waiter leaves the queue only through send_on(), so its callback runs exactly once. */
 #include "volume/http/in_flight.h"
 
 #include "needle/check.h"
@@ -20,6 +24,7 @@ void in_flight_release(struct in_flight *f)
     pthread_mutex_destroy(&f->lock);
 }
 
+/* Whether the bytes fit under the limit. Any size fits while nothing is in flight, so that a large request can run alone. */
 static bool fits(const struct in_flight *f, uint64_t bytes)
 {
     uint64_t now = atomic_load(&f->bytes);
@@ -28,6 +33,7 @@ static bool fits(const struct in_flight *f, uint64_t bytes)
 
 /* ---- the queue, under the lock ---- */
 
+/* Removes a waiter from the queue, and posts rc to its loop. With 0, the waiter's bytes are counted. */
 static void send_on(struct in_flight_waiter *p, int rc)
 {
     TAILQ_REMOVE(&p->f->line, p, entry);
@@ -39,6 +45,7 @@ static void send_on(struct in_flight_waiter *p, int rc)
     loop_post(p->r->loop, &p->msg);
 }
 
+/* Admits waiters from the head of the queue for as long as they fit. */
 static void serve_first(struct in_flight *f)
 {
     struct in_flight_waiter *p;

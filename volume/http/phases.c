@@ -1,4 +1,7 @@
-/* Times the phases of requests, and counts and logs the slow ones. */
+/* Records where a request spends its time, so that the log and the metrics can say why it was slow.
+ *
+ * The handlers add each wait to the request's notes, which are allocated on first use. When a request has taken -slowMs or longer,
+ * phases_report_slow() counts it under its data directory and its longest phase. Time that no phase explains is PHASE_REST. */
 #include "volume/http/phases.h"
 
 #include <inttypes.h>
@@ -23,6 +26,7 @@ struct request_notes *request_notes_of(struct http_req *r)
     return r->notes;
 }
 
+/* Returns the part of ns that the recorded phases do not account for. */
 static uint64_t unexplained_ns(const struct request_notes *p, uint64_t ns)
 {
     for (enum phase i = 0; i < PHASES; i++)
@@ -96,7 +100,7 @@ static struct location_info dir_of(struct data_path *s, uint32_t slot)
     return location;
 }
 
-/* A file is named without its cookie, which would let the log's readers fetch it. */
+/* Logs a slow request with its phases. A file is named without its cookie, which would let the log's readers fetch it. */
 static void log_slow(struct http_req *r, const struct request_notes *p, uint64_t took_ns, uint64_t more)
 {
     struct text_buffer t = {0};

@@ -37,9 +37,9 @@ struct slow_requests {
     struct log_gate gates[PHASES];
 };
 
-/* Creates them if necessary.  Returns NULL if memory is exhausted.  On the request's loop. */
+/* Returns the request's notes, and creates them if necessary.  NULL if memory is exhausted.  On the request's loop. */
 struct request_notes *request_notes_of(struct http_req *r);
-/* On the request's loop.  phases_add_disk() clears *waits. */
+/* These add time to a request's phases, on its loop.  phases_add_disk() takes the times from the engine, and clears *waits. */
 void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);
 /* Records that the request's body is ready to be stored. */

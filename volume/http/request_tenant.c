@@ -1,4 +1,8 @@
-/* Keeps the tenant in the notes of a request. */
+/* Attributes a request to a tenant, which is the unit that gets a fair share of each disk and has its load counted.
+ *
+ * The tenant of a blob is its collection.  A gateway serves many tenants from the same volumes, so it names the tenant in each
+ * request.  That name is kept in the request's notes (phases.h), from where the disk queues and the calls to peer replicas take
+ * it. */
 #include "volume/http/request_tenant.h"
 
 #include "net/auth/gate.h"
@@ -10,8 +14,9 @@
 #include "volume/http/handlers.h"
 #include "volume/http/phases.h"
 
-/* The connections of a gateway carry all its tenants, so a busy one must not lower the priority of the others.  Without
- * a cluster key anybody can name a tenant, so then only this node's own gateway is believed. */
+/* Exempts a gateway's address from the limit on connections per client.  Its connections carry all its tenants, so a busy tenant
+ * must not lower the priority of the others.  Without a cluster key anybody can name a tenant, so then only this node's own gateway
+ * is believed. */
 static void exempt_gateway(const struct http_req *r)
 {
     const struct sockaddr_storage *peer = http_req_peer_addr(r);
