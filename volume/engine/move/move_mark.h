@@ -21,18 +21,19 @@
 struct disk_location;
 struct volume;
 
-/* Pure. */
+/* Encodes a mark. Pure. */
 void move_mark_encode(const struct move_mark *m, uint8_t out[MOVE_MARK_BYTES]);
-/* DFS_ECORRUPT. Pure. */
+/* Decodes a mark. DFS_ECORRUPT. Pure. */
 int move_mark_decode(struct bytes file, struct move_mark *out);
 /* Reads the mark beside v's files. Returns false, and zeroes *out, if there is no usable one. */
 bool move_mark_read(const struct volume *v, struct move_mark *out);
-/* Replaces it durably. */
+/* Replaces the mark beside v's files, durably. */
 [[nodiscard]] int move_mark_write(const struct volume *v, const struct move_mark *m);
 
 /* Gives a volume that is not yet in the table its pending move. Does not block. */
 void move_mark_attach(struct volume *v, const struct move_mark *m, bool vouched);
-/* Removes the remaining files and the trash of v's source, which has lost its .dat, is closed, and is not in the table. */
+/* Removes the remaining files and the trash of the volume that v was moved from. That source has lost its .dat, is closed, and is
+ * not in the table. */
 void move_finish_source(struct volume *v, struct volume *source);
 /* Removes the files of a target that is closed or was never opened, and its mark last. Logs a failure. */
 void move_remove_target(struct volume *target);

@@ -1,4 +1,7 @@
-/* Moves a volume to another data directory of the same server while it is served (DESIGN.md). */
+/* Moves a volume to another data directory of the same server while it is served (DESIGN.md).
+ *
+ * The files are copied and verified while writes continue. Then the store *switches* to the copy, and removes the source. The
+ * replica set names each replica's directory, so the move stays *pending* until the server confirms that the set has followed. */
 #ifndef DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 #define DFS_VOLUME_ENGINE_MOVE_STORE_MOVE_H
 
@@ -6,6 +9,7 @@
 
 struct store;
 
+/* The options, callbacks and results of one move. */
 struct store_move {
     /* in */
     uint32_t volume_id, to_dir;
@@ -19,7 +23,7 @@ struct store_move {
 
     /* out */
     uint64_t done_bytes, total_bytes; /* pace() may read them */
-    bool unreadable;                  /* it failed because the source cannot read a live record */
+    bool unreadable;                  /* the move failed because the source cannot read a live record */
     char why[256];                    /* the reason for a failure */
 };
 /* Copies and verifies the files, switches to the copy, and removes the source. After an error the volume is served from its source
@@ -31,10 +35,10 @@ struct store_move {
 struct pending_move {
     char from_uuid[40];
     uint32_t generation; /* of the replica set at the switch */
-    bool source_removed; /* by this move, so it has received no write since */
-    bool vouched;        /* the same holds as long as the replica set has that generation */
+    bool source_removed; /* this move removed the source, which has therefore received no write since */
+    bool vouched;        /* the source has received no write, as long as the replica set has that generation */
 };
-/* Returns false if the volume has none. Any thread; does not block. */
+/* Describes the volume's pending move. Returns false if it has none. Any thread; does not block. */
 bool store_move_pending(struct store *s, uint32_t volume_id, struct pending_move *out);
 /* Declares that the replica set names the volume's present directory. A volume whose source could not be removed accepts writes
  * only from now on. Any thread; does not block. */

@@ -1,7 +1,9 @@
-/* The temporary names of files being received from another server, and their recovery after a crash. Internal to the engine.
+/* The temporary names of the files of a volume that is being received (an *arrival*: store_raw.h), and their recovery after a
+ * crash. Internal to the engine.
  *
- * The .dat is created first, removed last and renamed first. While it has its temporary name none of the files is valid;
- * afterwards all are complete and verified. */
+ * The .dat is created first, removed last and renamed first. While it has its temporary name none of the files is valid; afterwards
+ * all are complete and verified. So the name of the .dat alone tells a start whether to remove the files or to finish renaming
+ * them. */
 #ifndef DFS_VOLUME_ENGINE_RAW_ARRIVAL_FILES_H
 #define DFS_VOLUME_ENGINE_RAW_ARRIVAL_FILES_H
 
@@ -12,8 +14,9 @@
 
 extern const char *const arriving_suffixes[ARRIVAL_FILES];
 
-/* The steps of an arrival that concern only its files, for a caller that has set a->volume itself (arrival.c). They block.
- * Discarding closes the files, and removes those that still have their temporary names. */
+/* The steps of an arrival that concern only its files, for a caller that has set a->volume itself (arrival.c). The first creates
+ * the files under their temporary names, and the second gives them their final names. Discarding closes the files, and removes
+ * those that still have their temporary names. All three block. */
 [[nodiscard]] int arrival_create_files(struct arrival *a);
 [[nodiscard]] int arrival_name_files(struct arrival *a);
 void arrival_discard_files(struct arrival *a);

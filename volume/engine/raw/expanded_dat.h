@@ -1,4 +1,6 @@
-/* A coded .dat as its readers outside the cluster see it: an ordinary one of version 3, with each stub replaced by its record.
+/* Shows an erasure-coded volume to programs that know no stubs, the short stand-ins for records whose bytes are in shards.
+ *
+ * Readers outside the cluster see a coded .dat as an ordinary one of version 3, with each stub replaced by its record:
  *
  *     stored:    | superblock, 32 bytes | stub | stub | ... | records |
  *     expanded:  | superblock, 8 bytes | record | record | ... | records |
@@ -12,17 +14,18 @@
 
 struct expanded_dat;
 
-/* The view is of a coded volume, and is borrowed. The first call for a .dat reads the index entries of all its stubs.
- * DFS_ECORRUPT: the index does not match the table. DFS_ENOMEM, or the errors of the view. */
+/* Opens the expanded form of the coded volume in `view`, which is borrowed. The first call for a .dat reads the index entries of
+ * all its stubs. DFS_ECORRUPT: the index does not match the table. DFS_ENOMEM, or the errors of the view. */
 int expanded_dat_open(struct replica_view *view, struct expanded_dat **out);
 void expanded_dat_close(struct expanded_dat *x); /* NULL is allowed */
 
-/* Translates a stored position at or after the end of the table. Does not block. */
+/* Returns the expanded position for a stored one at or after the end of the table. Does not block. */
 uint64_t expanded_dat_pos(const struct expanded_dat *x, uint64_t stored_pos);
-/* Translates the offset of any index entry. */
+/* Changes the offset of any index entry from the stored to the expanded one. */
 int expanded_dat_entry(struct expanded_dat *x, struct idx_row *row);
-/* Reads a range, which must be inside the file. A record that is lost to corruption is returned with its header and an invalid
- * body, so that it costs a copy no other record. DFS_EUNAVAILABLE: too few shards can be reached. DFS_EIO, DFS_ENOMEM. */
+/* Reads a range of the expanded file, which must be inside it. A record that is lost to corruption is returned with its header and
+ * an invalid body, so that a copy of the volume loses no other record by it. DFS_EUNAVAILABLE: too few shards can be reached.
+ * DFS_EIO, DFS_ENOMEM. */
 int expanded_dat_read(struct expanded_dat *x, uint64_t pos, size_t n, void *out);
 
 #endif

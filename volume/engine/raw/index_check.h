@@ -1,4 +1,5 @@
-/* Checks that the entries of a copied index point at intact records. Blocks; any thread. */
+/* Checks that the entries of a copied index point at intact records, before the copy is trusted. A key is *bad* if its last entry
+ * points at no intact record. Blocks; any thread. */
 #ifndef DFS_VOLUME_ENGINE_RAW_INDEX_CHECK_H
 #define DFS_VOLUME_ENGINE_RAW_INDEX_CHECK_H
 
@@ -10,7 +11,7 @@ struct index_check {
     /* in */
     int dat_fd, idx_fd;
     uint8_t version;
-    unsigned width; /* 0 = whichever fits */
+    unsigned width; /* of the index's offsets; 0 = whichever fits */
     uint64_t dat_bytes, idx_from, idx_bytes;
     bool lenient;                 /* tolerate fewer than BAD_KEYS_MAX bad keys, if some record is intact */
     bool (*cancelled)(void *arg); /* called before each entry */
@@ -22,7 +23,8 @@ struct index_check {
     uint64_t bad_keys[BAD_KEYS_MAX]; /* keys whose last entry so far points at no intact record */
 };
 
-/* DFS_ECORRUPT: there are bad keys, or the index ends inside an entry. DFS_ECANCELLED, DFS_ENOMEM, DFS_EIO. */
+/* Checks the entries in bytes [idx_from, idx_bytes) of the index. DFS_ECORRUPT: there are bad keys, or the index ends inside an
+ * entry. DFS_ECANCELLED, DFS_ENOMEM, DFS_EIO. */
 int index_check_run(struct index_check *k);
 
 /* Calls fn for the whole entries in bytes [from, to) of an index. A nonzero result of fn stops the iteration and is returned. */

@@ -1,7 +1,8 @@
 /* Finds and moves the files of volumes that SeaweedFS has erasure-coded: B.ec00 and so on, B.ecx, B.ecj, B.ecsum and B.vif.
  *
- * They are either in place, or held in the subdirectory dfs.adopted.  Held files do not take their volume id, so a replica of the
- * adopted volume can lie beside them.  Any thread; calls block unless noted otherwise. */
+ * dfs *adopts* such a volume by making a replica of its own from those shards.  The files are either in place, or *held* in the
+ * subdirectory dfs.adopted.  Held files do not take their volume id, so a replica of the adopted volume can lie beside them.  Any
+ * thread; calls block unless noted otherwise. */
 #ifndef DFS_VOLUME_ENGINE_RAW_STORE_LEGACY_H
 #define DFS_VOLUME_ENGINE_RAW_STORE_LEGACY_H
 
@@ -22,15 +23,16 @@ struct legacy_file {
     const char *suffix;
 };
 
-/* Calls fn for each such file, also for a .vif that belongs to an ordinary volume.  A nonzero result of fn stops the iteration and
- * is returned.  Directories that are not in use are skipped; *complete says whether all others could be listed. */
+/* Calls fn for each of those files, also for a .vif that belongs to an ordinary volume.  A nonzero result of fn stops the iteration
+ * and is returned.  Directories that are not in use are skipped; *complete says whether all others could be listed. */
 int store_legacy_each(struct store *s, int (*fn)(void *arg, const struct legacy_file *f), void *arg, bool *complete);
-/* Formats a path.  DFS_EUNAVAILABLE: the directory is not in use, or its disk hangs.  Does not block. */
+/* Formats the path of such a file.  DFS_EUNAVAILABLE: the directory is not in use, or its disk hangs.  Does not block. */
 int store_legacy_path(struct store *s, struct legacy_place place, const char *base, const char *suffix, char out[LEGACY_PATH_MAX]);
 
 /* Creates or replaces a small held file, durably. */
 [[nodiscard]] int store_legacy_write_held(struct store *s, uint8_t dir, const char *base, const char *suffix, struct bytes content);
-/* Holds all files of the volume, durably.  The store must not have a replica of it, unless they are all held already. */
+/* Moves all files of the volume to dfs.adopted, durably.  The store must not have a replica of the volume, unless the files are all
+ * held already. */
 [[nodiscard]] int store_legacy_hold(struct store *s, uint32_t volume_id);
 /* Moves the held files of the volume to the trash.  Those in -dir.idx, which has no trash, stay there under the trash's names. */
 [[nodiscard]] int store_legacy_retire(struct store *s, uint32_t volume_id);

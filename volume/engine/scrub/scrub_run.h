@@ -1,6 +1,12 @@
 /* The state of one scrub pass over one volume, shared by scrub_pass.c and the files named below. Internal to the engine.
  *
- * A pass works on a snapshot: the index entries up to its start, and the digest that the writer had for them. */
+ * A pass works on a snapshot: the index entries up to its start, and the digest that the writer had for them. The digest is a sum
+ * of hashes of the live records, kept in buckets of keys (store_replica.h). The pass has these steps:
+ *   1. It verifies the index, and finds the live entries (scrub_index.c).
+ *   2. It reads each record from the disk (scrub_inspect.c). One that fails a check becomes a *suspect*.
+ *   3. It asks the peers for their records of each live suspect, and chooses among these *candidates* (scrub_choose.c). The right
+ *      choice makes the hashes of a bucket add up to the writer's digest.
+ *   4. It overwrites the suspects in place, and reads them back (scrub_write.c). */
 #ifndef DFS_VOLUME_ENGINE_SCRUB_SCRUB_RUN_H
 #define DFS_VOLUME_ENGINE_SCRUB_SCRUB_RUN_H
 
@@ -16,6 +22,7 @@
 #define SCRUB_SUSPECTS_MAX   65536u
 #define SCRUB_CANDIDATES_MAX 8u
 
+/* What the inspection of one record has found. */
 enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
     RECORD_BAD_SUM, /* its field sum differs, and no peer shows that this is junk; only if live */
@@ -51,6 +58,7 @@ struct candidate {
     bool corroborated; /* the remaining local fields show that this is the same version */
 };
 
+/* A record that failed its inspection, and the candidates for its repair. */
 struct suspect {
     struct inspection seen;
     bool live;
@@ -61,11 +69,12 @@ struct suspect {
     uint32_t next;                                     /* next live suspect of its bucket, counted from 1; 0 = none */
 };
 
+/* What the pass knows of one digest bucket. */
 struct scrub_bucket {
     uint64_t kept;                     /* the writer's digest of the bucket */
     uint64_t found;                    /* the sum over the live records that are not suspect */
     uint32_t suspects;                 /* the first suspect, numbered like `next` */
-    bool adds_up;                      /* with the chosen candidates */
+    bool adds_up;                      /* with the chosen candidates, the hashes add up to `kept` */
     bool disputed;                     /* a peer has a different record */
     bool peer_unreachable;             /* a peer has not responded */
     uint16_t meta_sums, gap_meta_sums; /* the sums over all records except the live suspects */
@@ -106,6 +115,8 @@ static inline bool scrub_is_stub(const struct scrub_run *r, const struct idx_row
     return volume_gen_has_stub(r->gen, row->offset);
 }
 
+/* Returns the sum of metadata in which the suspect counts: that of the records which the writer's sums cover, or that of the
+ * rest. */
 static inline uint16_t *scrub_meta_sum_for(struct scrub_run *r, const struct suspect *d)
 {
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(d->seen.row.key)];
@@ -113,6 +124,7 @@ static inline uint16_t *scrub_meta_sum_for(struct scrub_run *r, const struct sus
     return d->meta_covered ? &b->meta_sums : &b->gap_meta_sums;
 }
 
+/* Returns whether the suspect can be overwritten: it is dead, or a candidate other than the local record was chosen. */
 static inline bool suspect_is_repairable(const struct suspect *d)
 {
     return !d->live || !d->candidates[d->chosen].keeps;
@@ -134,10 +146,11 @@ struct file_changes {
     bool idx_truncated;
     uint64_t idx_appended, dat_appended; /* bytes */
 };
-/* The volume must not be loading. Returns the errors of volume_try_on_writer(). */
+/* Finds out what another process has done to the volume's files. The volume must not be loading. Returns the errors of
+ * volume_try_on_writer(). */
 int scrub_find_changes(struct volume *v, struct file_changes *out);
-/* Truncates both files to what the writer has written, durably; the end of the .dat is saved first (volume_cut.h).  DFS_ENOSPC: it
- * does not fit.  DFS_EBUSY: the .dat still grows.  DFS_EREADONLY, DFS_ESTALE, DFS_EIO. */
+/* Truncates both files to what the writer has written, durably; the end of the .dat is saved first (open/volume_cut.h). DFS_ENOSPC:
+ * that end cannot be saved for lack of room. DFS_EBUSY: the .dat still grows. DFS_EREADONLY, DFS_ESTALE, DFS_EIO. */
 int scrub_remove_appended(struct scrub_run *r);
 
 /* ---- scrub_inspect.c ---- */
@@ -152,8 +165,9 @@ bool scrub_time_is_possible(const struct scrub_run *r, uint64_t time_ns);
 int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 
 /* ---- scrub_choose.c ---- */
-/* Queries the peers about a live record that is doubted.  It is confirmed if one of them has it with another padding, and none
- * differs.  It becomes RECORD_BAD_SUM if one has the original, or if none can tell.  Fails only if the pass is cancelled. */
+/* Queries the peers about a live record that is doubted (read/doubts.h). The record is confirmed if a peer has it with another
+ * padding, and no peer differs. It becomes RECORD_BAD_SUM if a peer has the original, or if none can tell. Fails only if the pass
+ * is cancelled. */
 int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d);
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);
@@ -161,7 +175,8 @@ int scrub_choose(struct scrub_run *r);
 int scrub_fetch_chosen(struct scrub_run *r, const struct suspect *d, uint8_t **record);
 
 /* ---- scrub_write.c. DFS_EREADONLY; DFS_ESTALE; DFS_EIO; DFS_ECORRUPT: the write could damage another record ---- */
-/* Both calls return after the bytes are durable and have been read back from the disk. */
+/* Overwrites n bytes of the .dat at pos. This call and scrub_reframe() return after the bytes are durable and have been read back
+ * from the disk. */
 [[nodiscard]] int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_t n);
 /* Writes the superblock that the volume was opened with to `out`, and returns its length. */
 size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES]);

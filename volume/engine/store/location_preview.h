@@ -1,5 +1,5 @@
 /* Predicts whether directories could be added to a running store, without writing to them.  It makes the checks of
- * store_directories.h with the same code, and has the same rule about threads. */
+ * store_directories.h with the same code, and has the same rule: one thread at a time, and no event loop. */
 #ifndef DFS_VOLUME_ENGINE_STORE_LOCATION_PREVIEW_H
 #define DFS_VOLUME_ENGINE_STORE_LOCATION_PREVIEW_H
 
@@ -8,8 +8,8 @@
 /* Returns what store_dirs_open() would, and leaves nothing open.  Blocks. */
 int store_dirs_check(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id, char why[DIR_WHY_MAX]);
 
-/* Like disk_location_open() for a directory that exists, but it creates no file.  `read_only` says whether that would fail.  The
- * result serves only for checks, and must be passed to store_dir_discard().  Internal to the engine.  Blocks. */
+/* Like disk_location_open() for a directory that exists, but creates no file.  The result's `read_only` says whether creating one
+ * would fail.  The result serves only for checks, and must be passed to store_dir_discard().  Internal to the engine.  Blocks. */
 int disk_location_preview(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX]);
 
 #endif

@@ -1,4 +1,5 @@
-/* Moves dead versions and dropped volumes into the trash. Internal to the engine; blocks. */
+/* Moves data into the trash (trash.h) just before it would be lost: the deleted and overwritten versions that a vacuum leaves out,
+ * and whole volumes that are dropped. Internal to the engine; blocks. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 #define DFS_VOLUME_ENGINE_TRASH_INTAKE_H
 

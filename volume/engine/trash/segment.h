@@ -12,7 +12,8 @@
 #include "volume/engine/core/volume.h"
 #include "volume/engine/trash/trash.h"
 
-/* past.file is either a segment's TIME or the revision of the .dat. */
+/* Returns whether the version is in a segment, and not in the .dat. file->file is either a segment's TIME, or the revision of the
+ * .dat, which has only 16 bits. */
 static inline bool past_is_in_segment(const struct file_version *file)
 {
     return file->file > UINT16_MAX;
@@ -20,7 +21,8 @@ static inline bool past_is_in_segment(const struct file_version *file)
 
 /* Writes a segment from a sorted list of dead versions. */
 [[nodiscard]] int segment_write(struct volume *v, const struct version_list *list, trash_source_fn *source, void *arg);
-/* Records that a write was rolled back. It is not flushed, because the writer calls this and the other replicas record it too. */
+/* Records that a write was rolled back. The entry is not flushed, because the writer thread calls this and the other replicas
+ * record the rollback too. */
 void segment_record_rollback(struct volume *v, uint64_t key, uint64_t written_ns);
 /* Calls fn for the versions that died at or after since_ns, and for all rolled-back writes. keys: sorted; NULL = all. */
 int segment_each(struct volume *v, uint64_t since_ns, const struct version_list *keys, file_version_fn *fn, void *arg);

@@ -35,10 +35,12 @@ struct trash_span {
 };
 #define TRASH_SPAN_BYTES    (1u << 20)
 #define TRASH_SPAN_VERSIONS 4096u
+/* Supplies the bytes of a span, as trash_read() does, but possibly from another server. */
 typedef int trash_source_fn(void *arg, const struct trash_span *span, char *out);
 /* Reads a span. Missing or unreadable parts are returned as zeros. DFS_ESTALE: a vacuum has moved a version since it was listed. */
 int trash_read(struct store *s, uint32_t volume_id, const struct trash_span *span, char *out);
-/* Stores the dead and rolled-back versions of the list, and modifies the list. If space is short, the oldest are skipped. */
+/* Stores the dead and rolled-back versions of the list in this replica's trash, with their bytes from `source`, and modifies the
+ * list. If space is short, the oldest are skipped. */
 [[nodiscard]] int trash_put(struct store *s, uint32_t volume_id, struct version_list *list, trash_source_fn *source, void *arg);
 /* Counts one failure to bring versions into this trash. Does not block. */
 void trash_count_loss(struct store *s, uint32_t volume_id);

@@ -1,5 +1,6 @@
-/* The digest of a conversion's new files. It is summed from what is read back from them, and must equal the volume's digest before
- * they may replace it. Internal to the engine. Calls block, and run on the vacuum's thread unless noted otherwise. */
+/* Proves that a conversion (store_coded.h) has lost and changed nothing. The digest of the new files is summed from what is read
+ * back from them, and must equal the volume's digest before they may replace it. Internal to the engine. Calls block, and run on
+ * the vacuum's thread unless noted otherwise. */
 #ifndef DFS_VOLUME_ENGINE_VACUUM_CONVERT_DIGEST_H
 #define DFS_VOLUME_ENGINE_VACUUM_CONVERT_DIGEST_H
 
@@ -7,10 +8,10 @@
 
 /* Sums the live records of the new files, once the table and the records from before the conversion are written and flushed. */
 int convert_digest_begin(struct vacuum *vacuum);
-/* Adds (sign 1) or subtracts (sign -1) the key's live record in the new files, if they have one. They must be flushed. */
+/* Adds (sign 1) or subtracts (sign -1) the key's live record in the new files, if they have one. The files must be flushed. */
 int convert_digest_count(struct vacuum *vacuum, uint64_t key, int sign);
 /* Compares the sum with the volume's digest, while writes are held. DFS_ESTALE: they differ, and scrub is told where. DFS_EBUSY:
- * the volume's digest is unknown. A seed may differ. Writer thread. */
+ * the volume's digest is unknown. The digests may differ in a conversion that seeds a new replica. Writer thread. */
 int convert_digest_verify(const struct vacuum *vacuum);
 
 #endif

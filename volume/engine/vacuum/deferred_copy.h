@@ -1,5 +1,7 @@
-/* Copies the deferred records of an in-place vacuum (deferred.h) into the new .dat, while the volume is served. Internal to the
- * engine. Every function blocks. */
+/* Finishes an in-place vacuum while the volume is served. Internal to the engine. Every function blocks.
+ *
+ * A vacuum without room for a copy swaps in a new .dat with a hole, and *defers* the records that belong there (core/deferred.h).
+ * These calls copy them from the old file in steps, and truncate the old file after each step, so little free space is needed. */
 #ifndef DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 #define DFS_VOLUME_ENGINE_VACUUM_DEFERRED_COPY_H
 
@@ -7,8 +9,8 @@
 
 /* Returns the free bytes that copying needs while the volume is served. */
 uint64_t deferred_copy_room(void);
-/* The bytes that a vacuum may take for a while, if the volume's directory has that space.  This is half of the room above the
- * reserve, so that writes go on, or half of all free space if they are rejected anyway.  Any thread. */
+/* Returns the bytes that a vacuum may take for a while, if the volume's directory has that `space`. This is half of the room above
+ * the reserve, so that writes go on, or half of all free space if they are rejected anyway. Any thread. */
 uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_space *space);
 /* Copies the bytes [from, to) of the new file from the old one, without flushing them. DFS_ENOMEM, or the error of a file call. */
 [[nodiscard]] int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);
@@ -17,7 +19,7 @@ uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_spa
  * must not be changed, or the function of store_on_vacuum_step() returned false. Otherwise the error of a file call. */
 [[nodiscard]] int deferred_copy_finish(struct volume *v);
 
-/* Whether the file at that path is a .dat that has DEFERRED_FLAG. */
+/* Returns whether the file at that path is a .dat that has DEFERRED_FLAG, and so still has a hole. */
 bool deferred_copy_is_pending(const char *path);
 /* Removes B.cpo and B.cpm, unless B.dat needs them. Errors of disk_unlink(). */
 int deferred_copy_remove_leftovers(const char *base);

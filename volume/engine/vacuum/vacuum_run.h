@@ -1,7 +1,13 @@
-/* One vacuum of one volume; shared by vacuum.c (the calls) and the files named below.  Internal to the engine.
+/* The steps of a *run*, which is one vacuum of one volume.  vacuum.c directs them, and the files named below define them.  Internal
+ * to the engine.
+ *
+ * A run writes new files, the *copy*, while the volume accepts writes.  It copies the live records, saves recently deleted ones in
+ * the trash, and then catches up in rounds with what was appended meanwhile.  Writes are held for the last round and the *swap*, in
+ * which the copy takes the volume's names.  vacuum.h says what a crash leaves, and files/vacuum_resources.h has the state of a run.
  *
  * The thread that called compact or commit works on the run; what concerns the volume is done by commands on its writer thread.
- * The old generation is held and read by descriptors of the run's own, so a volume that closes meanwhile takes nothing away. */
+ * The run holds the old generation, and reads it through descriptors of its own, so a volume that closes meanwhile takes nothing
+ * away. */
 #ifndef DFS_VOLUME_ENGINE_VACUUM_VACUUM_RUN_H
 #define DFS_VOLUME_ENGINE_VACUUM_VACUUM_RUN_H
 
@@ -9,74 +15,84 @@
 
 #include "volume/engine/files/vacuum_resources.h"
 
-/* Rows read, looked up and copied at a time. */
+/* How many index entries are read, looked up and copied at a time. */
 #define VACUUM_ROWS 4096u
 #define VACUUM_BUF_BYTES (1u << 20)
-/* The copy is written back in steps of this behind the writing, with so much of it dirty at most. */
+/* The copy is written back in steps of VACUUM_SYNC_STEP behind the writing, and at most VACUUM_DIRTY_MAX of it is dirty. */
 #define VACUUM_SYNC_STEP (2u << 20)
 #define VACUUM_DIRTY_MAX (16u << 20)
 
+/* Returns whether the run is a conversion that seeds a replica which is being backfilled (struct conversion). */
 static inline bool vacuum_seeds(const struct vacuum *r)
 {
     return r->conversion != NULL && r->conversion->seed != NULL;
 }
 
+/* Returns the number of entries in the copy's index. */
 static inline uint64_t vacuum_copy_rows(const struct vacuum *r)
 {
     return r->idx_bytes / idx_row_bytes(r->volume->offset_width);
 }
 
 /* ---- vacuum_digest.c; writer thread ---- */
-/* Whether the volume is being filled; for a seed, whether it is not.  Any thread. */
+/* Returns whether the replica's role forbids the run.  A replica that is being backfilled is vacuumed only to free space.  A seed,
+ * by contrast, needs a replica that is being backfilled in the seed's generation.  Any thread. */
 bool vacuum_is_in_wrong_role(const struct vacuum *r);
-/* Whether the run must not start or swap now, because the volume is being read, or filled by anything but this run. */
+/* Returns whether the run must not start or swap now, because a view is reading the volume, or the replica's role forbids the
+ * run. */
 bool vacuum_is_blocked(const struct vacuum *r);
-/* DFS_EBUSY: it is blocked, or is a conversion and the digest is unknown. */
+/* Takes from the digest state what the run needs, such as which tombstones must stay.  DFS_EBUSY: the run is blocked, or is a
+ * conversion and the digest is unknown. */
 int vacuum_digest_start(struct vacuum *r);
-/* Before the swap, when the copy is whole.  DFS_EBUSY: it lacks what has to stay by now; the errors of a checkpoint. */
+/* Checks the complete copy against the digest state just before the swap, and saves that state for a managed replica.  DFS_EBUSY:
+ * the copy lacks tombstones that have to stay by now.  Also returns the errors of a checkpoint. */
 [[nodiscard]] int vacuum_digest_save(struct vacuum *r);
-/* After the swap. */
+/* Makes the digest state describe the new files, after the swap. */
 void vacuum_digest_publish(const struct vacuum *r);
 
 /* ---- vacuum_copy.c ---- */
+/* Creates the files of the copy, and allocates the run's buffers and maps. */
 int vacuum_copy_open(struct vacuum *r);
-/* All that is live up to idx_end except for stubs, and the tombstones that stay. If `defers` is set, it leaves a hole for them. */
+/* Copies all that is live up to idx_end, except for stubs, and the tombstones that stay.  If `defers` is set, the copy gets a hole
+ * in their place, which an in-place vacuum fills after the swap. */
 [[nodiscard]] int vacuum_copy_live(struct vacuum *r);
-/* Writes and flushes the map of that hole. With a late index, vacuum_copy_live() has left the file empty. */
+/* Writes and flushes the map of that hole.  With a late index, vacuum_copy_live() has left the map's file empty. */
 [[nodiscard]] int vacuum_copy_save_map(struct vacuum *r);
-/* What that has left out goes to the trash, if it died lately: see trash_take_dead(). */
+/* Saves the recently dead versions that vacuum_copy_live() left out in the trash: see trash_take_dead(). */
 [[nodiscard]] int vacuum_copy_dead(struct vacuum *r, bool tolerates_outage);
-/* What was appended between idx_done and idx_end. */
+/* Catches up: copies what was appended to the volume between idx_done and idx_end. */
 [[nodiscard]] int vacuum_copy_tail(struct vacuum *r);
-/* Buffers to the files. */
+/* Writes the copy's buffers to its files. */
 [[nodiscard]] int vacuum_copy_flush(struct vacuum *r);
-/* The superblock again, if the volume's has changed. */
+/* Writes the copy's superblock again with the replica placement of sb, which may have changed in the volume meanwhile. */
 [[nodiscard]] int vacuum_copy_superblock(struct vacuum *r, const struct superblock *sb);
-/* Does the copy hold what the volume holds?  While nothing is written to either.  DFS_ESTALE. */
+/* Checks that the copy has as many live needles and bytes as the volume, apart from the expired ones, and returns DFS_ESTALE if
+ * not.  Call it while nothing is written to either. */
 int vacuum_copy_verify(const struct vacuum *r);
 
-/* These serve vacuum/convert_copy.c as well.  Appends n <= VACUUM_BUF_BYTES bytes to the new .dat. */
+/* Appends n <= VACUUM_BUF_BYTES bytes to the new .dat.  This call and the next four also serve convert_copy.c. */
 [[nodiscard]] int vacuum_put_bytes(struct vacuum *r, const void *p, size_t n);
 /* Appends an entry to the new .idx.  DFS_EFULL: its offset is too large for the index. */
 [[nodiscard]] int vacuum_put_row(struct vacuum *r, const struct idx_row *row);
-/* Takes back the bytes of the new .dat from pos on, which no entry points at yet. */
+/* Discards the bytes of the new .dat from pos on, which no entry points at yet. */
 int vacuum_copy_rewind(struct vacuum *r, uint64_t pos);
 /* Accounts for bytes that were read, and sleeps as the pace requires.  DFS_ECANCELLED. */
 int vacuum_breathe(struct vacuum *r, uint64_t bytes);
-/* Whether the needle has expired and may be left out.  If so, the caller must enter it in `dropped`. */
+/* Returns whether the needle has expired and may be left out.  If so, the caller must enter it in `dropped`. */
 bool vacuum_let_expire(struct vacuum *r, const struct needle *n);
 
 /* ---- late_index.c; the thread of the run ---- */
-/* Just before the swap, with writes held: writes a late index and its map, if necessary into the space of the old index.
- * DFS_ENOSPC, DFS_ENOMEM, or the error of a file call. */
+/* Writes a *late index*, which was kept in memory for lack of space, and its map, if necessary into the space of the old index.
+ * Call it just before the swap, with writes held.  DFS_ENOSPC, DFS_ENOMEM, or the error of a file call. */
 [[nodiscard]] int late_index_write(struct vacuum *r);
-/* If the swap has not happened after that, and before writes go on: restores the old index, or marks the volume as damaged. */
+/* Undoes late_index_write() if no swap followed it: restores the old index, and marks the volume as damaged if that fails.  Call it
+ * before writes go on. */
 void late_index_roll_back(struct vacuum *r);
 
 /* ---- vacuum_commit.c ---- */
-/* The files take the volume's names.  0: they have them.  *swapped tells, after a failure, whether there is no way back: then the
- * copy is the volume, the next start finishes what is missing, and until then nothing may be written: which of the two a crash
- * leaves is not known, and they are equal only as long as neither grows. */
+/* Gives the files of the copy the volume's names.  After a failure, *swapped tells whether there is no way back.  If so, the copy
+ * is the volume, and the next start finishes what is missing.  Until then nothing may be written, because it is not known which of
+ * the two a crash leaves, and they are equal only as long as neither grows. */
 [[nodiscard]] int vacuum_swap_files(struct vacuum *r, bool *swapped);
 /* Removes B.cpc, then B.cpd and B.cpx, and the leftovers of an in-place vacuum. */
 int vacuum_remove_files(const char *base);
