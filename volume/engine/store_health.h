@@ -83,7 +83,7 @@ struct scrub_pass {
     uint32_t volume_id;
     const struct scrub_part *part; /* NULL = the whole volume; empty = only the index */
     bool same_times;               /* peers store each version with the same append time */
-    /* Receives the number of bytes read or fetched, may sleep, and cancels the pass by returning an error. */
+    /* Limits the rate of the pass: receives the number of bytes read or fetched, and may sleep. An error cancels the pass. */
     int (*pace)(void *arg, uint64_t bytes);
     /* Passes each peer's live record to use() until use() returns 0. DFS_ENOTFOUND: all peers responded and no record was used.
      * Any other error says why a peer was unreachable. NULL if the volume is not replicated. */

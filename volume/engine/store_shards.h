@@ -138,8 +138,9 @@ int store_shards_restore(struct store *s, uint64_t set_id);
 void store_shard_request_scrub(struct store *s, struct shard_place place, uint64_t since_ms);
 /* Restores verified_ms after a start.  If the file has changed since that time, a scrub becomes due instead.  Any thread. */
 void store_shard_recall_scrub(struct store *s, struct shard_place place, uint64_t verified_ms);
-/* Reads the manifest and every block from the disk, and replaces the list of bad blocks.  Returns 0 also if it found faults,
- * and otherwise the error of `pace` or of opening the file.  Blocks. */
+/* Verifies the manifest and every block on the disk, and records which blocks are bad.  Returns 0 if it has reached a verdict, even
+ * that the shard is damaged: store_shard_info() tells which.  An error means that the check is incomplete: DFS_ENOMEM,
+ * DFS_EUNAVAILABLE (the disk hangs or is released), or the error of `pace` or of opening the file.  Blocks. */
 int stored_shard_scrub(struct stored_shard *shard, struct shard_pace pace);
 /* Advances *block to the first bad block at or after it.  Returns false if there is none.  Any thread; does not block. */
 bool stored_shard_next_bad(struct stored_shard *shard, uint64_t *block);

@@ -46,8 +46,9 @@
 #include "volume/sets/near_peers.h"
 #include "volume/sets/write_evidence.h"
 
-/* A write that waits for a peer to be marked OUT retries that peer at this interval, because the peer may return first.  The first
- * retry comes sooner, for short outages.  The later ones must not use up REPLICA_ROUNDS_MAX before the OUT. */
+/* The interval at which a write retries an unreachable peer while it waits for the leader to mark that peer OUT, because the peer
+ * may return first.  The first retry comes sooner (patience_ms()), for short outages.  A retry may take one of the write's
+ * REPLICA_ROUNDS_MAX rounds, so a much shorter interval would fail the write before the peer is OUT. */
 #define AWAY_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);

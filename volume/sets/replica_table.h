@@ -166,7 +166,8 @@ void local_replica_forget(struct replica_table *t, struct local_replica *replica
 bool local_replica_serves(const struct local_replica *replica);
 /* Returns the generation of the replica's set, or 0 if it has none. */
 uint32_t local_replica_generation(const struct local_replica *replica);
-/* Reads `uses` from the store again.  Returns false if the store cannot tell. */
+/* Updates replica->uses, the erasure-coding shard sets that its files refer to, and has a change reported to the leader.  Returns
+ * false, and keeps the old value, if the volume is absent or store_shard_set_uses() fails. */
 bool local_replica_read_uses(struct replica_table *t, struct local_replica *replica);
 /* Whether the replica's superblock names a shard set that its replica set lists as neither current nor old. */
 bool local_replica_uses_retired_shards(const struct local_replica *replica);

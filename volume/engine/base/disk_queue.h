@@ -30,7 +30,7 @@ struct disk_queue {
     struct fair_queue fair;
     bool is_draining;
     uint64_t served_ms;    /* when a turn last ended */
-    uint64_t saturated_ms; /* when a turn last ended while others waited */
+    uint64_t saturated_ms; /* when a turn last ended while others waited, which shows that the disk is busy and not hanging */
     uint64_t slowest_ms;   /* the longest service among the last few turns */
 };
 

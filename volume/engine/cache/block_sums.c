@@ -41,7 +41,7 @@ struct block_sums {
 LIST_HEAD(bucket, block_sums);
 
 static struct {
-    pthread_mutex_t lock;           /* only the lock of a stripe is taken under it */
+    pthread_mutex_t lock;           /* guards the cache; its holder may take a stripe's lock, and no other */
     TAILQ_HEAD(, block_sums) order; /* eviction begins with the first */
     uint64_t memory_bytes;
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .order = TAILQ_HEAD_INITIALIZER(cache.order)};

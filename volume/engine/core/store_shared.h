@@ -74,7 +74,8 @@ void shared_nudge_loops(struct store_shared *s);
 /* Registers fn(arg) to run on `loop` after shared_changed(). Changes that come before it runs share one call. A store has at most
  * STORE_WATCHERS_MAX watchers. Any thread. */
 void shared_watch(struct store_shared *s, struct loop *loop, void (*fn)(void *arg), void *arg);
-/* Signals that something reported in heartbeats has changed. Any thread; never blocks. */
+/* Schedules the callbacks of shared_watch(). Call it when a volume, shard or directory has changed its state, so that the server
+ * tells the masters. Any thread; never blocks. */
 void shared_changed(struct store_shared *s);
 
 #endif

@@ -13,8 +13,8 @@
 
 struct store;
 
-/* Reads the file like disk_read_file(), with its errors, and corrects one flipped bit.  Sets *is_intact, which may be NULL, to
- * whether the file matches its checksum as it is. */
+/* Reads the file like disk_read_file(), with its errors, and corrects one flipped bit in a file of up to 4 KiB.  Sets
+ * *is_intact, which may be NULL, to whether the file matches its checksum as it is. */
 int checked_file_read(const char *path, size_t max, char **content, size_t *n, bool *is_intact);
 
 /* Writes the checksum and then the file with `replace`, which is disk_replace_file() or disk_replace_private_file().  Returns the

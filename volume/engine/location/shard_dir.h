@@ -86,8 +86,8 @@ int shard_dir_check(const struct shard_dir *d);
 void shard_dir_changed(struct shard_dir *d);
 /* Returns the total length of the files in the table.  Any thread; no I/O. */
 uint64_t shard_dir_stored_bytes(struct shard_dir *d);
-/* Returns the free space that the directories on loc's disk need so that any of their coded volumes can be encoded again.  Any
- * thread; no I/O. */
+/* Returns the free space that the directories which share loc's space (location_space.h) need so that any of their coded volumes
+ * can be encoded again.  Any thread; no I/O. */
 uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);
 /* Adds to the directory's loan that `bytes` were written to a shard of that volume's new set.  Any thread; no I/O. */
 void shard_dir_borrow(struct shard_dir *d, uint64_t set_id, uint32_t volume_id, uint64_t bytes);

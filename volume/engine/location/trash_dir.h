@@ -52,8 +52,8 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
 /* Removes expired files and counts the rest. Then evicts the oldest files on the disk until `bytes` can be written without
  * approaching -minFreeSpace, no file is left, or evicting frees nothing (trash_guard.h). */
 void trash_dir_evict(struct disk_location *loc, uint64_t bytes);
-/* Evicts trash files until the disk has free_bytes free, without the other steps of trash_dir_evict(). Returns whether a file was
- * removed. Never on a loop. */
+/* Evicts trash files until the disk has free_bytes free. Only if it has evicted one does it also remove expired files and count
+ * the rest. Returns whether a file was evicted. Never on a loop. */
 bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes);
 /* Returns how many bytes the trash could accept if all of its present files were evicted. */
 uint64_t trash_dir_capacity(struct disk_location *loc);

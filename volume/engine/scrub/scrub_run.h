@@ -166,8 +166,8 @@ int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 
 /* ---- scrub_choose.c ---- */
 /* Queries the peers about a live record that is doubted (read/doubts.h). The record is confirmed if a peer has it with another
- * padding, and no peer differs. It becomes RECORD_BAD_SUM if a peer has the original, or if none can tell. Fails only if the pass
- * is cancelled. */
+ * padding, and no peer differs. It becomes RECORD_BAD_SUM if a peer has the original, or if all have responded and none can tell.
+ * While a peer is unreachable, it otherwise stays doubted. Fails only if the pass is cancelled. */
 int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d);
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);

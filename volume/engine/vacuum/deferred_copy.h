@@ -10,7 +10,8 @@
 /* Returns the free bytes that copying needs while the volume is served. */
 uint64_t deferred_copy_room(void);
 /* Returns the bytes that a vacuum may take for a while, if the volume's directory has that `space`. This is half of the room above
- * the reserve, so that writes go on, or half of all free space if they are rejected anyway. Any thread. */
+ * the reserve, so that writes go on, or deferred_copy_room() if that is more. It never exceeds half of all free space, which is the
+ * result if writes are rejected anyway. Any thread. */
 uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_space *space);
 /* Copies the bytes [from, to) of the new file from the old one, without flushing them. DFS_ENOMEM, or the error of a file call. */
 [[nodiscard]] int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to);

@@ -18,7 +18,7 @@
 /* How many index entries are read, looked up and copied at a time. */
 #define VACUUM_ROWS 4096u
 #define VACUUM_BUF_BYTES (1u << 20)
-/* The copy is written back in steps of VACUUM_SYNC_STEP behind the writing, and at most VACUUM_DIRTY_MAX of it is dirty. */
+/* The copy is written back in steps of VACUUM_SYNC_STEP behind the writing, and about VACUUM_DIRTY_MAX of it may be dirty. */
 #define VACUUM_SYNC_STEP (2u << 20)
 #define VACUUM_DIRTY_MAX (16u << 20)
 
@@ -45,7 +45,8 @@ bool vacuum_is_blocked(const struct vacuum *r);
  * conversion and the digest is unknown. */
 int vacuum_digest_start(struct vacuum *r);
 /* Checks the complete copy against the digest state just before the swap, and saves that state for a managed replica.  DFS_EBUSY:
- * the copy lacks tombstones that have to stay by now.  Also returns the errors of a checkpoint. */
+ * the replica's role now forbids the run, or the copy lacks tombstones that have to stay by now.  Also returns the errors of
+ * convert_digest_verify() and of a checkpoint. */
 [[nodiscard]] int vacuum_digest_save(struct vacuum *r);
 /* Makes the digest state describe the new files, after the swap. */
 void vacuum_digest_publish(const struct vacuum *r);
@@ -67,7 +68,7 @@ int vacuum_copy_open(struct vacuum *r);
 /* Writes the copy's superblock again with the replica placement of sb, which may have changed in the volume meanwhile. */
 [[nodiscard]] int vacuum_copy_superblock(struct vacuum *r, const struct superblock *sb);
 /* Checks that the copy has as many live needles and bytes as the volume, apart from the expired ones, and returns DFS_ESTALE if
- * not.  Call it while nothing is written to either. */
+ * not.  A conversion's bytes are not compared.  Call it while nothing is written to either. */
 int vacuum_copy_verify(const struct vacuum *r);
 
 /* Appends n <= VACUUM_BUF_BYTES bytes to the new .dat.  This call and the next four also serve convert_copy.c. */
