@@ -20,10 +20,11 @@
 #include "volume/replica/group_format.h"
 #include "volume/replica/replicate.h"
 
-#define BUSY_PUTS   3u /* a put waits while this many are under way */
-#define WAIT_MS     4u /* but no longer than this after the last start */
-/* The peers count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its local flush.  That flush must have
- * taken less than WAIT_MS, because on a slower disk the puts share flushes anyway, and a wait would only add to them. */
+#define BUSY_PUTS   3u /* a put may have to wait while at least this many others are under way */
+#define WAIT_MS     4u /* the wait ends at most this long after the queue last started puts */
+/* The peers (the servers of the other replicas) count as near for NEAR_FOR_MS after they have confirmed a put within NEAR_MS of its
+ * local flush. That flush must have taken less than WAIT_MS, because on a slower disk the puts share flushes anyway, and a wait
+ * would only add to their time. */
 #define NEAR_MS     1u
 #define NEAR_FOR_MS 1000u
 /* A leaky bucket measures the rate of arrivals.  Each put adds PUT_NS to the bucket, up to FULL_NS, and the bucket drains in real
@@ -35,12 +36,12 @@
 struct put_queue {
     struct put_queues *all;
     uint32_t volume_id;
-    uint32_t running; /* the puts of this era that have not ended */
-    uint64_t era;     /* a new one begins when the queue stops waiting for the running puts */
+    uint32_t running; /* the number of puts that started in the current era and have not ended */
+    uint64_t era;     /* increases when the queue stops waiting for the running puts, so that those no longer count */
     uint64_t started_ms, near_until_ms;
     uint64_t drained_ns; /* when the bucket will be empty */
     STAILQ_HEAD(, queued_put) waiting;
-    struct event look_event; /* runs at the end of the loop's step */
+    struct event look_event; /* runs look() after the loop has handled the events that are ready */
     struct loop_timer timer;
 };
 
@@ -60,8 +61,8 @@ static _Atomic(struct vs_loop *) *hint_of(struct data_path *s, uint32_t volume_i
     return &s->gathering[volume_id % GATHERING_SLOTS];
 }
 
-/* Whether the loop serves the clients that are over their connection limit.  Such a loop neither runs the puts of other loops, nor
- * has its own run at a higher priority. */
+/* Whether the loop is a low-priority one, which serves the clients that are over their connection limit. Such a loop neither takes
+ * puts from other loops, nor sends its own puts away, which would raise their priority. */
 static bool has_low_priority(const struct vs_loop *l)
 {
     return (uint32_t)loop_index(l->loop) >= l->data->node->o.loops;
@@ -81,8 +82,8 @@ static void count_arrival(struct put_queue *q)
     q->drained_ns = min_u64(max_u64(q->drained_ns, now_ns) + PUT_NS, now_ns + FULL_NS);
 }
 
-/* Whether the queued puts should go on waiting.  A wait saves CPU time, which is short only under heavy arrivals.  A few puts under
- * way are no sign of those, because a slow flush has the same effect. */
+/* Whether the queued puts should go on waiting. Waiting saves CPU time, which is scarce only when puts arrive quickly. So the
+ * arrival rate is checked too: the number of running puts is no proof of load, because a slow flush also raises it. */
 static bool is_worth_waiting(const struct put_queue *q, uint64_t now_ms)
 {
     return q->running >= BUSY_PUTS && now_ms < q->near_until_ms && q->drained_ns >= clock_mono_ns() + HEAVY_NS;
@@ -191,7 +192,7 @@ static void send_away(struct replicated_write *w, struct vs_loop *to)
     static const struct disk_wait_ops watch_ops = {.is_moving = is_moving};
     struct queued_put *p = &w->queued;
 
-    if (w->stage != NULL) /* the other loop may only read the stage */
+    if (w->stage != NULL) /* let other uploads use the disk now, because the other loop may only read the buffered body */
         stage_end_turn(w->stage);
     disk_wait_start(&p->watch, w->request, &watch_ops);
     p->home = w->l;
@@ -212,8 +213,8 @@ static void on_return(struct loop_msg *msg)
 
 /* ---- the interface ---- */
 
-/* Whether the write is a small put of a blob to an in-sync member with peers.  The puts of gateways never wait, because gateways
- * collect their small writes themselves. */
+/* Whether the write may be queued: it must be a small put of a user's blob, and the local replica must be in sync and have peers.
+ * The puts of gateways (servers that keep their own data in volumes) never wait, because gateways batch small writes themselves. */
 static bool may_wait(const struct replicated_write *w)
 {
     struct data_path *s = w->l->data;

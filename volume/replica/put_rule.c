@@ -1,8 +1,9 @@
-/* Counts the members of a replica set that a put can reach, and compares them with -minReplicas.
+/* Decides whether a put can reach enough of a volume's replicas (the members of its replica set) for the option -minReplicas.
  *
  * `wanted` is the number of replicas that the volume should have, and `required` is the least number that -minReplicas accepts. If
- * both are equal, a put needs the complete set and fails without it. Otherwise a put may wait for the leader to remove an
- * unreachable member (OUT), or to admit one whose backfill has ended (IN). In a set view, the first `full` peers are in sync. */
+ * both are equal, a put needs the complete set and fails without it. Otherwise a put may wait for the leading master to remove an
+ * unreachable member (PUT_AWAIT_OUT), or to declare a member in sync after its backfill, in which it copies the volume from another
+ * member (PUT_AWAIT_IN). set->peers lists the members other than the local one, and the first set->full of them are in sync. */
 #include "volume/replica/put_rule.h"
 
 #include <string.h>
@@ -35,8 +36,8 @@ enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, u
         members += reachable;
         in_sync += reachable && i < set->full;
     }
-    /* A backfilling member counts toward a complete set. It does not count toward `required`, because it cannot serve reads if its
-     * source is lost. */
+    /* A member that is being backfilled counts toward `wanted`. It does not count toward `required`, because it cannot serve reads
+     * if the member that it copies from is lost. */
     if (required >= wanted)
         return members >= wanted ? PUT_SEND : PUT_REJECT;
     if (members >= wanted || in_sync >= required)

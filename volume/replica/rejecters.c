@@ -1,7 +1,8 @@
-/* Remembers, for each volume, the member that rejected its last put or delete, so that this member gets the next one first.
+/* Remembers, for each volume, the replica ("member") that rejected the last put or delete. That replica gets the next write before
+ * the others do, so that a second rejection leaves nothing to roll back.
  *
- * Each loop has one table for puts and one for deletes. An entry with a NULL peer means the local replica. The tables have no
- * chaining: a volume replaces the entry of another that has the same slot. */
+ * Each event loop has one hash table for puts and one for deletes. An entry with a NULL peer means the local replica. The tables
+ * have no chaining: a volume replaces the entry of another that has the same slot. */
 #include "volume/replica/rejecters.h"
 
 #include "needle/check.h"
@@ -25,8 +26,8 @@ uint32_t rejecter_find(const struct replicated_write *w, bool space_decides)
     return NO_MEMBER;
 }
 
-/* A gateway's delete (before.meta_only) is not noted. It is never rolled back, so it frees space on the other members even if it
- * fails. */
+/* Remembers that `member` rejected the write, unless the write is a delete by a gateway (before.meta_only). Such a delete should go
+ * to all members: it is never rolled back, so it frees space on the others even if one rejects it. */
 void rejecter_note(const struct replicated_write *w, uint32_t member)
 {
     if (member != NO_MEMBER && w->generation != 0 && w->replica_count > 0 && !w->before.meta_only)
@@ -47,7 +48,7 @@ uint32_t rejecter_first_member(const struct replicated_write *w)
     for (uint32_t i = 0; i < w->replica_count; i++)
         if (w->replicas[i].peer == m->peer)
             return i;
-    return w->replica_count; /* also for a peer that has left the set, so that the entry is cleared */
+    return w->replica_count; /* the local replica; also chosen if the noted peer has left, so that the entry gets cleared */
 }
 
 bool rejecter_exists_for_puts(struct vs_loop *l, uint32_t volume_id)

@@ -1,8 +1,8 @@
-/* The first check of a replicated write on the peer that receives it, before the body is read.
+/* Checks a replicated write on the server that receives it, before the body is read. The code runs on the request's event loop.
  *
- * The primary names the generation of the replica set that it wrote to. If this server has a newer one, the write is rejected, and
- * the primary repeats it with the right members. If this server has an older one, the request is held for up to REPLICA_SET_WAIT_MS
- * while the set is fetched. The code runs on the request's loop. */
+ * The sender ("primary") names the generation of the volume's replica set, a number that grows whenever the set's members change.
+ * If this server has a newer generation, the write is rejected, and the primary repeats it with the right members. If this server
+ * has an older one, the request is held for up to REPLICA_SET_WAIT_MS while the set is fetched. */
 #include "volume/replica/replica_admit.h"
 
 #include "needle/check.h"
@@ -11,7 +11,7 @@
 #include "volume/engine/injected_bugs.h"
 #include "volume/sets/sets.h"
 
-/* A request that waits for a generation. */
+/* A request that is held until this server has the generation that the request names. */
 struct entry {
     struct set_wait wait;
     struct http_req *r;
@@ -29,9 +29,9 @@ bool replica_is_alone(struct data_path *s, uint32_t volume_id)
     return set.role == SET_UNMANAGED && v.copies == 1;
 }
 
-/* Compares the write's generation with the local set. Returns 0, DFS_EVERSION to reject the write, or DFS_EAGAIN if this server is
- * behind. The engine's writer checks the generation again. This check avoids receiving the body, and covers sets that have become
- * unmanaged. */
+/* Compares the write's generation with that of the local set. Returns 0 to accept the write, DFS_EVERSION to reject it, or
+ * DFS_EAGAIN if this server is behind. The storage engine checks the generation again when it writes. This earlier check avoids
+ * receiving the body, and also covers sets that have become unmanaged, whose writes must name no generation. */
 static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
 {
     struct set_view set;
@@ -43,7 +43,8 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
         return 0;
     if (generation == 0)
         return set.role == SET_UNMANAGED || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;
-    /* A member that has stepped down is about to be marked OUT, so the sender should wait for that generation. */
+    /* A replica that has withdrawn from the set rejects even the current generation. The leading master is about to remove it, and
+     * the sender should wait for the generation without it. */
     return set.generation == generation && (set.role == SET_IN_SYNC || set.role == SET_BACKFILLING) ? 0 : DFS_EVERSION;
 }
 
@@ -81,8 +82,8 @@ static bool is_in_sync_member(struct http_req *r, uint32_t volume_id)
 int replica_admit(struct http_req *r, uint32_t volume_id, struct replica_params *t, void (*go_on)(struct http_req *r))
 {
     http_req_allow_mux(r);
-    /* Ignore the timestamp of a sender without the cluster key. Such a sender could set the clock of all volumes ahead, or date a
-     * delete back so that it misses the trash. */
+    /* Ignore the timestamp of a sender that lacks the key shared by the cluster's servers. Such a sender could set the clock of all
+     * volumes ahead, or backdate a delete so that the file is not kept in the trash. */
     if (t->generation == 0 && !t->relayed && t->undo.count == 0 && gate_admits_keyless() && gate_lacks_key(r))
         t->stamp_ns = 0;
     if (!stamp_is_credible(t->stamp_ns)) {

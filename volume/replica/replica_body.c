@@ -1,8 +1,8 @@
-/* Builds the request that carries a file to a peer replica, and decodes its headers on the receiving side.
+/* Builds the request that carries a file to the server of another replica (a peer), and decodes its headers on the receiving side.
  *
  * The request has one of two formats: a multipart form, which SeaweedFS understands too, or the raw ("bare") bytes with the name
  * and media type in headers. Both share one array of pieces, in which the form's head and tail surround the data, so the data is
- * never copied. Each format is built on first use, and then serves all peers and rounds of the write. */
+ * never copied. Each format is built on first use, and then serves all peers and all retries of the write. */
 #include "volume/replica/replica_body.h"
 
 #include <jansson.h>
@@ -59,8 +59,8 @@ static int make_envelope(struct replica_body *b, const char *boundary)
     return 0;
 }
 
-/* Writes a header "Seaweed-Key: value" for each of the needle's pairs, and returns their length. Pairs that cannot be headers are
- * skipped. */
+/* Writes a header "Seaweed-Key: value" for each of the file's custom attributes (`pairs`, a JSON object), and returns the total
+ * length. Attributes that cannot be headers are skipped. */
 static size_t put_pairs(struct bytes pairs, char *out, size_t cap)
 {
     json_t *doc = pairs.n > 0 ? json_loadb(pairs.p, pairs.n, 0, NULL) : NULL;
@@ -184,7 +184,7 @@ int replica_body_init_staged(struct replica_body *b, const struct needle *meta, 
     b->stage = stage;
     if (stage == NULL)
         return replica_body_init(b, meta, more_headers, NULL, 0, text_bytes, 0);
-    if (!stage_in_memory(stage)) { /* it is sent from the staging file */
+    if (!stage_in_memory(stage)) { /* the upload is buffered in a file, so the one piece gives only its length */
         struct bytes whole = bytes_of(NULL, stage_bytes(stage));
         return replica_body_init(b, meta, more_headers, &whole, 1, text_bytes, stage_crc(stage));
     }

@@ -1,13 +1,14 @@
-/* Sends one write, delete or rollback to one peer replica over HTTP, and turns the response into a result.
+/* Sends one write, delete or rollback over HTTP to one peer (the server of another replica), and turns the response into a result.
  *
  * call_now() chooses the best format that the peer is known to accept: a place in a group of small puts (put_group.h), raw bytes,
- * or a multipart form (replica_body.h).  The headers of the response set the flags of struct replica_call.  call_ended() then
- * judges the call.  A write needs the size and checksum that were sent.  SeaweedFS's responses can be ambiguous, so a second
- * request may have to read the file back or ask for the volume (replica_query.h).  A call is retried only for a closed connection
- * or a wrong format.  All other retries of a write are the rounds of replicate.c.
+ * or a multipart form (replica_body.h). The headers of the response set the flags of struct replica_call. call_ended() then judges
+ * the call. A write succeeds if the peer reports the size and checksum that were sent. A peer may run SeaweedFS, whose responses
+ * can be ambiguous, so a second request may have to read the file back or ask for the volume (replica_query.h). A call is retried
+ * only for a closed connection or a wrong format. For other failures, replicate.c may repeat the whole write; each such attempt is
+ * a *round*. A write names the *generation* of the volume's replica set, which grows when its members change.
  *
- * The last section is the queue that delivers rollbacks after their write has ended.  The queue is only in memory, so a rollback is
- * lost if the server stops first.  Everything here runs on the call's event loop. */
+ * The last section is the queue that delivers rollbacks, which undo a failed write, after that write has ended. The queue is only
+ * in memory, so a rollback is lost if the server stops first. Everything here runs on the call's event loop. */
 #include "volume/replica/replica_call.h"
 
 #include <inttypes.h>
@@ -32,10 +33,11 @@
 #include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
-/* Each version of dfs accepts what those before it in this list do. */
+/* The SOFTWARE_DFS_* values are ordered: a peer with a later value also accepts the request formats of the earlier ones. */
 enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_DFS_GROUPS, SOFTWARE_KINDS };
 
-/* Returns the cache slot, which holds the hash of the address (*name) plus the enum value. */
+/* Returns the cache slot for the call's address, and sets *name to a hash of that address. The slot holds the sum of such a hash
+ * and an enum software. */
 static uint64_t *software_slot(const struct replica_call *call, uint64_t *name)
 {
     uint64_t h = call->addr.port;
@@ -89,7 +91,7 @@ void replica_call_note_head(struct replica_call *call, const struct http_head *h
     note_status(call, head->status, reason);
     if (bytes_u64(last, &ns))
         call->last_ns = ns;
-    if (call->grouped) /* the rest is in its result */
+    if (call->grouped) /* the other facts differ for each put of a group: see replica_call_note_result() */
         return;
     if (call->relays && bytes_u64(http_header_get(head, STORED_ON_HEADER), &count) && count <= SET_MEMBERS_MAX)
         call->stored_on = (uint32_t)count;
@@ -215,8 +217,8 @@ static void judge_write(struct replica_call *call, int status)
         end(call, rc);
 }
 
-/* Judges a 404 without a reason to a delete.  SeaweedFS responds alike for a missing file and a missing volume, and only the first
- * counts as deleted, so the server is asked whether it has the volume. */
+/* Judges a delete that got a 404 without an X-Dfs-Reason saying that the file is gone. SeaweedFS responds alike for a missing file
+ * and a missing volume, and only the first counts as deleted, so such a server is asked whether it has the volume. */
 static void judge_missing(struct replica_call *call, int status)
 {
     struct fid fid;
@@ -241,8 +243,8 @@ static void judge_delete(struct replica_call *call, int status)
         end_rejected(call, status);
 }
 
-/* Retries once on a new connection if the pooled one was closed, or in an older format if the address now belongs to a server
- * that does not support groups or raw bytes. */
+/* Sends the request again if that can help, and returns whether it did. It retries once on a new connection if the pooled one was
+ * closed, or in an older format if the address now belongs to a server that does not support groups or raw bytes. */
 static bool try_again(struct replica_call *call, int rc)
 {
     bool unknown = rc == 0 && (call->grouped ? !call->takes_groups : call->bare && !call->takes_bare);
@@ -255,8 +257,8 @@ static bool try_again(struct replica_call *call, int rc)
     return call_now(call, true) == 0;
 }
 
-/* Tells the leader if the peer that refused the connection is being backfilled.  Such a peer blocks the volume's writes, although
- * the leader may still hear from it. */
+/* Reports a peer that refused the connection to the leading master, if that peer is still copying the volume (being backfilled).
+ * Such a peer blocks the volume's writes, and the master may not notice, because the peer may still reach it. */
 static void report_refusal(const struct replica_call *call)
 {
     struct set_view set;
@@ -318,8 +320,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 }
 
 /* ---- the body, from its staging file ---- */
-/* Continues after a read of the staging file.  If the request ended during that read, the call is judged only now, because its
- * owner may then free the buffer. */
+/* Continues after a read of the temporary file that holds the body. If the request ended during that read, the call is judged only
+ * now, because the call's owner may then free the buffer that the read was filling. */
 static void on_piece(struct stage_send *feed, int rc)
 {
     struct replica_call *call = CONTAINER_OF(feed, struct replica_call, feed);
@@ -339,9 +341,9 @@ static int more(void *arg, struct http_call *, uint64_t off, struct bytes *out)
     return stage_send_next(&replica_call->feed, off, out);
 }
 
-/* Handles a slow call that is making progress, and tells the write's client to go on waiting.  The transfer does not count against
- * the time that the write has for further rounds, and parallel calls account for that time only once.  Once the local write is
- * done, the body no longer holds up the uploads that wait for the disk. */
+/* Handles a slow call that is making progress, and tells the write's client to go on waiting. Moves w->begun_ms forward, so that
+ * the transfer does not use up the time that the write has for further rounds; parallel calls credit that time only once. If the
+ * local write is done, also marks the body as stored, so that it no longer holds up the uploads that wait for the disk. */
 void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms)
 {
     struct replicated_write *w = call->owner;
@@ -353,7 +355,8 @@ void replica_call_note_progress(struct replica_call *call, uint32_t spent_ms)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
     w->progress_ms = now_ms;
-    if (!call->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
+    /* A forwarded write is not noted: its receiver may wait for memory too, and each would keep the other waiting. */
+    if (!call->relays)
         slow_writes_note(now_ms);
     if (w->queued.home != NULL) {
         atomic_store(&w->queued.has_progress, true);
@@ -372,13 +375,13 @@ static void on_progress(void *arg, uint32_t spent_ms)
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
 
-/* The texts that a request points to. */
+/* Buffers for the cluster key's header and the URL, to which a struct http_call_request points. */
 struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
 };
 
-/* Whether the request is exempt from encryption between the servers: blobs are, and so is the data of an exempt tenant, except in
- * the log of a journal. */
+/* Whether the request may be sent without encryption between the servers. That holds for the volumes of users' blobs. It also holds
+ * for the data of a tenant that is exempt from encryption, unless the volume holds the log of a journal. */
 static bool may_be_plain(const struct replica_call *call)
 {
     struct volume_facts v;
@@ -408,7 +411,8 @@ static int build_request(struct replica_call *call, struct request_texts *texts,
 {
     call->bare = call->body != NULL && known_software(call) >= SOFTWARE_DFS_BARE;
     *req = replica_call_request(call, texts->target, mempcpy(texts->target, call->target, call->target_len));
-    req->headers = bytes_str(cluster_key_line(call->l->data->cluster_key, texts->key)); /* for a delete; a body has its own */
+    /* For a delete; a body brings its own headers. */
+    req->headers = bytes_str(cluster_key_line(call->l->data->cluster_key, texts->key));
     req->on_progress = on_progress;
     req->more = more;
     req->ops = &call_ops;
@@ -442,8 +446,8 @@ static bool is_needless(struct watched_call *c)
     return replica_call_is_needless(CONTAINER_OF(c, struct replica_call, watched));
 }
 
-/* Clears the previous response and sends the request: in a group, by completing an early request (early_send.h), or by itself.
- * fresh: a pooled connection must not be used. */
+/* Clears the previous response and sends the request: in a group, by completing a request that began while the upload was still
+ * arriving (early_send.h), or by itself. With `fresh`, a pooled connection must not be used. */
 static int call_now(struct replica_call *call, bool fresh)
 {
     struct request_texts texts;
@@ -543,7 +547,7 @@ struct queued_rollback {
     struct replica_body body;
     char *data;
     uint32_t tries;
-    uint32_t confirms; /* remaining repetitions, because the write to roll back may still be in flight */
+    uint32_t confirms; /* how often to repeat the rollback after a success, because the failed write may still arrive */
 };
 struct rollback_queue {
     struct vs_loop *l;
@@ -593,7 +597,7 @@ static void rollback_again(struct queued_rollback *u);
 static void rollback_done(struct replica_call *call)
 {
     struct queued_rollback *u = (struct queued_rollback *)call;
-    if (call->rc == 0 || call->rc == DFS_ESTALE || call->rc == DFS_EVERSION) { /* or the peer has a newer version, which wins */
+    if (call->rc == 0 || call->rc == DFS_ESTALE || call->rc == DFS_EVERSION) { /* ESTALE, EVERSION: the peer's newer state wins */
         if (u->confirms == 0 || call->rc != 0 || atomic_load(&u->queue->l->data->node->stopping)) {
             rollback_remove(u);
         } else {
@@ -605,7 +609,7 @@ static void rollback_done(struct replica_call *call)
     rollback_again(u);
 }
 
-/* Sends a queued rollback, unless the peer turned out to be SeaweedFS, which could remove another write with it. */
+/* Sends a queued rollback, unless the peer turned out to be SeaweedFS, which would apply the rollback even to a later write. */
 static void rollback_try(void *arg)
 {
     struct queued_rollback *u = arg;
@@ -616,7 +620,8 @@ static void rollback_try(void *arg)
         rollback_again(u);
 }
 
-/* Returns how much of "/3,01637037d6?..." may be logged. The cookie would give readers of the log access to the file. */
+/* Returns the length of the part of a target such as "/3,01637037d6?..." that may be logged. It leaves out the query and the
+ * cookie, the file id's last 8 digits, which would give readers of the log access to the file. */
 static int before_cookie(struct bytes target)
 {
     const char *query = memchr(target.p, '?', target.n);
@@ -624,8 +629,8 @@ static int before_cookie(struct bytes target)
     return (int)(n - min_u64(n, 2 * sizeof(uint32_t)));
 }
 
-/* Schedules the next try of a rollback with exponential backoff, or gives up.  In a managed set that happens sooner and silently,
- * because repair makes the replicas equal. */
+/* Schedules the next try of a rollback with exponential backoff, or gives up. If the replica set is managed (call.peer is set), it
+ * gives up sooner and without a log entry, because background repair makes the replicas of such a set equal. */
 static void rollback_again(struct queued_rollback *u)
 {
     struct data_path *s = u->queue->l->data;
@@ -660,7 +665,7 @@ static int rollback_body(struct queued_rollback *u, const struct needle *meta, s
     int rc = replica_body_init(&u->body, meta, cluster_key_line(u->queue->l->data->cluster_key, key), &copy, 1, data.n, crc);
     for (int bare = 0; bare < 2 && rc == 0; bare++)
         rc = replica_body_request(&u->body, bare != 0, &headers, &pieces, &count);
-    u->body.meta = NULL; /* nor is the key header needed any more */
+    u->body.meta = NULL; /* meta and the key header are borrowed, and not needed any more */
     u->body.more_headers = NULL;
     return rc;
 }

@@ -1,7 +1,8 @@
 /* Converts struct replica_params to and from the query string of a replicated write.
  *
- * The primary formats the query with replica_target(), and the peer parses it. Both then configure their local write with
- * replica_params_apply(), so all replicas store the write under the same terms. Most parameters are omitted at their defaults. */
+ * The server that got the write from the client formats the query with replica_target(), and the servers of the other replicas
+ * parse it. All of them then configure their local write with replica_params_apply(), so that every replica stores the write alike.
+ * Most parameters are omitted at their defaults. */
 #include "volume/replica/replica_params.h"
 
 #include <string.h>

@@ -22,7 +22,11 @@
  *   - A write that fails after a round has begun is handed to rollback(), unless it was forwarded.
  *
  * The primary keeps no log of its writes.  If it crashes in a round, the client gets no acknowledgement, and some replicas may have
- * the write.  In a managed set, repair (volume/repair) later makes the replicas equal. */
+ * the write.  In a managed set, repair (volume/repair) later makes the replicas equal.
+ *
+ * Terms: the *leader* is the leading master. A *managed* set is one whose writes name its generation; a set with a single replica
+ * or with a replica on SeaweedFS is unmanaged. A *backfilling* member is still copying the volume from an in-sync one. A *put* is a
+ * write that is not a delete. A *gateway* is a server that keeps its own data in volumes, as opposed to users' blobs. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -46,9 +50,9 @@
 #include "volume/sets/near_peers.h"
 #include "volume/sets/write_evidence.h"
 
-/* The interval at which a write retries an unreachable peer while it waits for the leader to mark that peer OUT, because the peer
- * may return first.  The first retry comes sooner (patience_ms()), for short outages.  A retry may take one of the write's
- * REPLICA_ROUNDS_MAX rounds, so a much shorter interval would fail the write before the peer is OUT. */
+/* The interval at which a write retries an unreachable peer while it waits for the leader to remove that peer, because the peer may
+ * return first. The first retry comes sooner (patience_ms()), for short outages. A write may have only REPLICA_ROUNDS_MAX rounds
+ * and a retry may take one, so a much shorter interval would fail the write before the peer is removed. */
 #define AWAY_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);
@@ -77,15 +81,17 @@ static uint64_t age_ms(const struct replicated_write *w)
     return loop_now_ms(w->l->loop) - w->begun_ms;
 }
 
-/* Whether the client may have timed out without this server's knowledge.  Only a client that gets interim responses is known to
- * wait, and a server that forwarded the write does not pass those on to every client. */
+/* Whether the client may have timed out without this server's knowledge. A client is known to keep waiting only if it has asked for
+ * interim responses that show progress. A forwarded write gives no such certainty, because the forwarding server does not pass
+ * those responses on to every client. */
 static bool may_give_up_unnoticed(const struct replicated_write *w)
 {
     return w->request == NULL || !w->request->head.wants_progress || w->asked.relayed;
 }
 
-/* Returns the time since the client sent its request, at least 1 ms.  The time spent on a forwarding server counts only once the
- * write needs a new timestamp, because the timestamp that came with the write cannot replace a later write. */
+/* Returns the time since the client sent its request, at least 1 ms. For a forwarded write, the time on the forwarding server is
+ * included only once the write needs a new timestamp. Until then the delay is harmless, because the old timestamp that came with
+ * the write cannot replace a later write. */
 static uint64_t client_waited_ms(const struct replicated_write *w)
 {
     uint64_t now_ms = loop_now_ms(w->l->loop);
@@ -154,8 +160,8 @@ static void fail(struct replicated_write *w, int rc)
         rollback(w, finish);
 }
 
-/* Like fail(), but reports DFS_ENOSPC in a gateway's volume if any replica has no space.  The gateway needs that code, because a
- * journal then turns to the disk's reserve. */
+/* Like fail(), but reports DFS_ENOSPC in a gateway's volume if any replica has no space. The gateway needs that code, because its
+ * journal then asks for the space that the disks hold in reserve. */
 static void fail_rejected(struct replicated_write *w, int rc)
 {
     struct volume_facts v;
@@ -181,7 +187,8 @@ static uint32_t wait_limit_ms(const struct replicated_write *w)
     return w->awaits_members ? REPLICA_PUT_WAIT_MS : REPLICA_OUT_WAIT_MS;
 }
 
-/* Continues a write when its wait for the set has ended.  After a timeout, a write that waits for a member tries again. */
+/* Continues a write when its wait for a newer replica set has ended. After a timeout, a delete or a put that waits for a change of
+ * members tries again while it has time left. Any other write fails. */
 static void on_set(struct set_wait *wait, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(wait, struct replicated_write, set_wait);
@@ -194,8 +201,9 @@ static void on_set(struct set_wait *wait, int rc)
         fail_because(w, "its replica set is changing, and no master has sent the new one yet");
 }
 
-/* Returns the timeout of the next wait for the set.  A volume without a set gets all the remaining time: ids of a new volume are
- * assigned before it has a set, which needs a flush of the Raft log and several local flushes. */
+/* Returns the timeout of the next wait for the replica set. A write that retries its peers waits briefly. A put to a volume without
+ * a set gets all the remaining time, because clients get file ids in a new volume before its set exists, and creating the set takes
+ * a flush of the masters' Raft log and several local flushes. */
 static uint32_t patience_ms(const struct replicated_write *w)
 {
     uint32_t left_ms = wait_limit_ms(w) - (uint32_t)min_u64(age_ms(w), wait_limit_ms(w) - 1);
@@ -217,14 +225,14 @@ static void await_set(struct replicated_write *w, uint32_t generation)
     sets_await(data_of(w)->sets, &w->set_wait);
 }
 
-/* Lets a put wait for the next generation, unless that could not help it either. */
+/* Lets a put wait for the set's next generation if `decision` says that a change of members could help. Otherwise fails the put. */
 static void await_members(struct replicated_write *w, enum put_decision decision)
 {
     if (decision != PUT_AWAIT_OUT && decision != PUT_AWAIT_IN) {
         fail(w, DFS_EUNAVAILABLE);
         return;
     }
-    if (w->stage != NULL && w->queued.home == NULL) /* other volumes may not need the member that is away */
+    if (w->stage != NULL && w->queued.home == NULL) /* let other uploads go ahead, which may not need the missing member */
         stage_end_turn(w->stage);
     if (decision == PUT_AWAIT_OUT)
         sets_report_put_needs_out(data_of(w)->sets, w->fid.volume_id, w->known_generation);
@@ -240,8 +248,9 @@ static bool may_degrade(struct replicated_write *w, struct set_view *set)
     return min_replicas_required(set->min_replicas, wanted) < wanted;
 }
 
-/* Waits for a newer set after a replica rejected the write's generation.  A peer that has stepped down rejects the generation
- * before its OUT is committed, so a put gets the longer wait for members if it could do without that peer. */
+/* Waits for a newer set after a replica rejected the write's generation. A put that may succeed on fewer replicas gets the longer
+ * time limit (awaits_members), because the peer may have withdrawn from the set, and then rejects writes before the leader has
+ * committed its removal. */
 static void await_next_generation(struct replicated_write *w)
 {
     struct set_view set;
@@ -256,7 +265,7 @@ static enum put_decision decide_without(struct replicated_write *w, uint32_t awa
     struct set_view set;
     if (!may_degrade(w, &set))
         return PUT_REJECT;
-    if (w->relaying || set.generation != w->generation) /* the next member, or the next generation, decides */
+    if (w->relaying || set.generation != w->generation) /* wait and retry: another member, or a newer set, decides */
         return PUT_AWAIT_OUT;
     return put_rule_decide(&set, replicas_wanted(w), away | set.stopped);
 }
@@ -278,9 +287,9 @@ static void replica_is_away(struct replicated_write *w, uint32_t away)
 
 /* ---- one round ---- */
 
-/* Whether this server is the primary of a run, which is one request that deletes several keys (net/delete_run.h).  The primary
- * deletes first, and sends its peers only the keys that it has deleted.  A peer that lacks a needle cannot check its cookie, and
- * would store a tombstone for another writer's needle. */
+/* Whether this server is the primary of a run, which is one request that deletes several keys (net/delete_run.h). The primary
+ * deletes first, and sends its peers only the keys that it has deleted. The reason is that a peer that lacks a file cannot check
+ * the cookie (the secret part of the file id), and would record a delete for what may be another writer's file. */
 static bool leads_run(const struct replicated_write *w)
 {
     return w->asked.further_keys != 0 && w->generation != 0;
@@ -346,8 +355,8 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     atomic_store(&w->queued.is_storing, w->local_rc == 0);
 }
 
-/* Returns the kind of directory that a timeout casts suspicion on.  The local replica tells, because all replicas of a volume are
- * on the same kind of disk. */
+/* Returns which directories of a peer to suspect after a timeout: those for journals or those for data. The local replica's
+ * directory decides, because all replicas of a volume are on the same kind of disk. */
 static enum suspect_scope scope_of(struct replicated_write *w)
 {
     return store_is_in_journal_dir(data_of(w)->store, w->fid.volume_id) ? SUSPECT_JOURNAL : SUSPECT_DATA;
@@ -364,7 +373,7 @@ static bool is_evidence(const struct replica_call *call)
     return call->rc != DFS_ESTALE && call->rc != DFS_EVERSION && call->rc != DFS_ECANCELLED;
 }
 
-/* Reports a call's result to this loop's list of suspected peers and, if it is evidence, to the leader. */
+/* Reports a call's result to this loop's list of suspected peers and, if is_evidence() holds, to the leader. */
 static void note_outcome(struct replicated_write *w, const struct replica_call *call)
 {
     enum suspect_scope scope = scope_of(w);
@@ -374,7 +383,7 @@ static void note_outcome(struct replicated_write *w, const struct replica_call *
         .rc = call->rc,
         .status = call->rejected ? call->end_status : 0,
         .rejects_key = call->rejects_key,
-        .bytes = call->sent_ms != 0 ? bytes_of_body(w) : 0, /* a head's recipient got it over another link */
+        .bytes = call->sent_ms != 0 ? bytes_of_body(w) : 0, /* 0 if another peer passed the write on, over a different link */
         .sent_ms = w->started_ns / NS_PER_MS,
         .ended_ms = clock_mono_ms(),
     };
@@ -387,7 +396,7 @@ static void note_outcome(struct replicated_write *w, const struct replica_call *
 
 static void note_result(struct replicated_write *w, struct replica_call *call)
 {
-    if (!call->touched) { /* a later round only replaces what this one stored */
+    if (!call->touched) { /* keep the facts of the first round that changed the peer; later ones only replace its version */
         call->had_other = call->replaced;
         call->touched = !replica_call_did_nothing(call);
     }
@@ -412,9 +421,9 @@ static void on_replica(struct replica_call *call)
     part_done(w);
 }
 
-/* Before a write of a blob, advances the timestamp clock to the latest possible time, because the blob's TTL runs from its
- * timestamp (lifetime_stamp.h).  That time may be wrong, and timestamps never go back, so the writes of gateways do not follow it.
- * Gateways keep dates of their own. */
+/* Advances the clock that issues timestamps to the latest time that it may be now, if the volume holds users' blobs. A blob's TTL
+ * runs from its timestamp, so an earlier one could expire it too soon (lifetime_stamp.h). The writes of gateways do not advance the
+ * clock: that time may be wrong, timestamps never go back, and gateways keep dates of their own. */
 static void advance_stamps(struct data_path *s, uint32_t volume_id)
 {
     uint64_t least_ns = lifetime_stamp_ns();
@@ -424,19 +433,20 @@ static void advance_stamps(struct data_path *s, uint32_t volume_id)
         stamps_seen(s->stamps, least_ns);
 }
 
-/* Chooses the round's timestamp: the one that came with a forwarded write, the one that early requests already named
- * (early_send.h), or else a new one.  w->tried keeps the latest timestamps for a rollback. */
+/* Chooses the round's timestamp: the one that came with a forwarded write, the one already sent to the peers while the upload was
+ * arriving (the early timestamp, early_send.h), or else a new one. w->tried keeps the latest timestamps for a rollback. */
 static void take_stamp(struct replicated_write *w)
 {
     struct needle_undo *tried = &w->tried;
-    /* Only a managed set rejects a write whose early timestamp another version has overtaken meanwhile. */
+    /* The early timestamp is used only in a managed set, because only there is it rejected if a newer version has overtaken it. */
     uint64_t given_ns = w->asked.stamp_ns != 0 || w->generation == 0 ? w->asked.stamp_ns : early_send_stamp(w->early);
     advance_stamps(data_of(w), w->fid.volume_id);
     w->stamp_ns = given_ns != 0 ? given_ns : stamps_next(data_of(w)->stamps);
     if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
         memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
     tried->stamps_ns[tried->count++] = w->stamp_ns;
-    /* A run reaches the peers a flush later, so it holds the watermarks back as a large write does. */
+    /* Hold back the watermark, the time up to which replicas compare their data and reject writes, while the write is in flight. A
+     * run of deletes counts as a large write here, because it reaches the peers only after the local flush. */
     stamps_hold(data_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, leads_run(w) ? UINT64_MAX : bytes_of_body(w));
 }
 
@@ -492,7 +502,7 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     return true;
 }
 
-/* Takes the results of the members to which a finished call was to pass the put on (fan_out.h).  A member without a result is
+/* Takes the results of the peers to which the finished call `head` was to pass the put on (fan_out.h). A peer without a result is
  * called directly. */
 static void settle_recipients(struct replicated_write *w, const struct replica_call *head)
 {
@@ -504,13 +514,13 @@ static void settle_recipients(struct replicated_write *w, const struct replica_c
         if (fan_out_take_result(head, position++, t))
             note_result(w, t);
         else if (send_to(w, t, (struct fan_out_list){0}))
-            continue; /* the new call has taken the watch over */
+            continue; /* t->watched now belongs to the new call, so it must stay registered */
         peer_watch_remove(&t->watched);
     }
 }
 
-/* Whether the round may reach the members of another data center through one of them, the head (fan_out.h).  Only the first round
- * of a put may, so that a problem with heads cannot keep a write from succeeding. */
+/* Whether the round may send the put to just one member of another data center, the head, which passes it on to the others there
+ * (fan_out.h). Only the first round may do so, so that a problem with heads cannot keep a write from succeeding. */
 static bool may_fan_out(const struct replicated_write *w)
 {
     return w->rounds == 1 && w->generation != 0 && w->first == NO_MEMBER && bytes_of_body(w) >= FAN_OUT_BYTES_MIN;
@@ -550,7 +560,7 @@ static void round_send(struct replicated_write *w, bool to_first)
     struct replica_params terms = round_terms(w);
     CHECK(w->running == 0);
     w->sends_to_first = to_first;
-    w->running = 1; /* this function */
+    w->running = 1; /* this function counts as a part, so that the round cannot end before all parts have started */
     if (may_fan_out(w))
         send_through_heads(w);
     else
@@ -629,10 +639,11 @@ static enum verdict replica_verdict(struct replicated_write *w, const struct rep
     return t->rc != DFS_ECANCELLED && (!t->rejected || t->absent) ? AWAY : REJECTED;
 }
 
-/* Returns the verdict on the members that have no space for a put, or STORED if there are none or all may skip it.  If the other
- * members are enough, the put waits until the leader has marked a member without space OUT.  That member is then backfilled, and
- * skips puts until it has space; *skipped gets a bit for each such peer.  The leader does not do this in a volume with a shard
- * set. */
+/* Returns the verdict on the members that have no space for the write. It is STORED if there are none, or if all of them are
+ * backfilling and will fetch the put later; *skipped gets a bit for each peer that says so. It is NO_SPACE if the other members are
+ * enough: the put then waits until the leader has removed a full member, which is then backfilled. The leader does not do that in
+ * an erasure-coded volume, so there the verdict is REJECTED, as it is for deletes, in unmanaged sets, and with too few other
+ * members. */
 static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
 {
     bool is_full_here = w->local_rc == DFS_ENOSPC;
@@ -679,7 +690,7 @@ static void judge_first(struct replicated_write *w)
         round_send(w, false);
         return;
     }
-    /* The others count as unreachable: they were not called, so they need no rollback. */
+    /* Mark the other replicas as unreachable. They were not called, and this result spares them a rollback. */
     for (uint32_t i = 0; i < w->replica_count; i++) {
         if (i == w->first)
             (void)replica_verdict(w, &w->replicas[i]);
@@ -709,7 +720,7 @@ static void judge(struct replicated_write *w)
     uint32_t away = 0, skipped = 0;
     enum verdict of_full = space_verdict(w, &skipped), all = w->local_rc == DFS_ENOSPC ? of_full : here;
     w->peers_ns += took_ns - w->local_ns;
-    /* A peer is named as the slow one only if it alone caused at least half of the wait. */
+    /* Keep the name of the last peer to respond, as the slow one, only if it alone caused at least half of the wait. */
     if (2 * w->last_lead_ns < took_ns - w->local_ns)
         w->last_peer[0] = '\0';
     if (w->relaying && (w->replicas->rc == 0 || w->replicas->wrong_cookie)) {
@@ -728,7 +739,8 @@ static void judge(struct replicated_write *w)
     rejecter_note(w, rejecter_find(w, of_full == REJECTED));
     metric_observe_ns(&m->replica_write_seconds, took_ns);
     server_metrics_replicated(m, w->is_delete, w->replica_count, took_ns);
-    /* Only the forwarding server, for which the client still waits, may replace the timestamp that it sent. */
+    /* Fail a forwarded write whose timestamp is too old here. Only the forwarding server may choose a newer one, because only it
+     * knows that the client still waits. */
     if (here == TOO_OLD && w->asked.stamp_ns != 0) {
         w->error[0] = '\0';
         fail(w, DFS_ESTALE);
@@ -745,7 +757,7 @@ static void judge(struct replicated_write *w)
         server_metrics_event(m, EVENT_STALE_RETRY);
         choose(w);
         return;
-    case LAGS: /* the peer has already waited before it responded */
+    case LAGS: /* retry at once, because the peer has already waited for the set before it responded */
         choose(w);
         return;
     case NO_SPACE:
@@ -785,7 +797,7 @@ static void on_prepared(struct replicated_write *w, int rc)
 {
     if (rc == 0)
         rc = local_rejection(w);
-    w->error[0] = '\0'; /* it may say why the write had to wait */
+    w->error[0] = '\0'; /* clear the reason for an earlier wait */
     if (rc != 0)
         finish(w, rc);
     else
@@ -793,7 +805,7 @@ static void on_prepared(struct replicated_write *w, int rc)
 }
 
 /* Returns a bit for each peer to which a write timed out recently, unless it is time to probe that peer again (replica_suspects.h).
- * No round starts while a bit is set. */
+ * The caller starts no round while a bit is set. */
 static uint32_t silent_replicas(struct replicated_write *w)
 {
     uint32_t silent = 0;
@@ -889,8 +901,8 @@ static void on_locations(struct volume_lookup_wait *wait, int rc, const struct v
     replicas_chosen(w);
 }
 
-/* Whether the lookup lists a server that is not in the set.  That may be a replaced replica that has returned, and on SeaweedFS it
- * would accept the writes meant for the current member. */
+/* Whether the master's list of locations (`at`) has a server that is not in the set. That server may hold a replica that was
+ * replaced and has returned. If it runs SeaweedFS, it would accept the writes meant for the current member. */
 static bool names_a_stranger(struct replicated_write *w, const struct volume_locations *at, const struct set_view *set)
 {
     for (uint32_t i = 0; set->count > 0 && i < at->count; i++) {
@@ -940,7 +952,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     }
     w->generation = set->generation;
     w->relaying = false;
-    if (w->is_delete && set->stopped != 0 && w->rounds == 0) { /* a call to a host that is switched off would only time out */
+    if (w->is_delete && set->stopped != 0 && w->rounds == 0) { /* skip the round: a call to a stopped host would only time out */
         replica_is_away(w, set->stopped);
         return;
     }
@@ -980,8 +992,8 @@ static const struct peer *relay_target(struct replicated_write *w, const struct 
     return suspect != NULL ? suspect : stopped;
 }
 
-/* Forwards the write to an in-sync member, unless it was forwarded to this server.  What the local replica has already stored of
- * the write does not matter, because that replica will be backfilled or quarantined. */
+/* Forwards the write to an in-sync member. Fails the write if there is none, or if the write was already forwarded to this server.
+ * What the local replica has stored of the write does not matter, because that replica will be backfilled or set aside. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
     const struct peer *to = relay_target(w, set);
@@ -995,9 +1007,9 @@ static void choose_relay(struct replicated_write *w, const struct set_view *set)
     }
 }
 
-/* Whether the write was held up and its client has closed the connection.  Such a client may have written the file again through
- * another server, and a new timestamp would replace that version.  A client may also close only its sending side and still wait, so
- * a put that was not held up is executed. */
+/* Whether the write was held up and its client has closed the connection. Such a write must fail: the client may have written the
+ * file again through another server, and a new timestamp would replace that version. A write that was not held up is executed,
+ * because a client may also close only its sending side and still wait. */
 static bool is_abandoned(const struct replicated_write *w)
 {
     uint64_t waited_ms = w->awaits_members ? loop_now_ms(w->l->loop) - w->arrived_ms : w->begun_ms - w->arrived_ms;
@@ -1010,8 +1022,8 @@ static uint64_t age_limit_ms(const struct replicated_write *w)
     return REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w);
 }
 
-/* Whether the client may have timed out unnoticed by now.  age_ms() cannot tell, because it leaves out slow transfers, which can
- * delay a write for any time. */
+/* Whether the client has waited so long that it may have timed out without this server's knowledge. This does not use age_ms(),
+ * which leaves out the time of slow transfers, and those can delay a write without limit. */
 static bool is_late(const struct replicated_write *w)
 {
     return may_give_up_unnoticed(w) && client_waited_ms(w) > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
@@ -1022,7 +1034,7 @@ static bool is_late(const struct replicated_write *w)
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
-    /* After a stall, the process must not give a new timestamp to a write that its client abandoned long ago. */
+    /* The age limit keeps a process that has stalled from giving a new timestamp to a write that its client abandoned long ago. */
     if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > age_limit_ms(w)) {
         fail_because(w, "its replicas did not accept the same version in time");
         return;
@@ -1036,8 +1048,8 @@ static void choose(struct replicated_write *w)
         return;
     }
     sets_view(data_of(w)->sets, w->fid.volume_id, &set);
-    /* In an unchanged generation, the calls of the last round are reused.  A put that has waited for members may have to count them
-     * again, because its last round may belong to an earlier generation, or a member may have stopped. */
+    /* Reuse the peers of the last round if the generation is unchanged. A put that has waited for members chooses again if its last
+     * round belongs to an earlier generation or a member has stopped, because there may no longer be enough members. */
     bool same = w->rounds > 0 && !w->relaying && set.generation == w->known_generation &&
                 (!w->awaits_members || (set.generation == w->generation && set.stopped == 0));
     w->known_generation = set.generation;
@@ -1064,7 +1076,8 @@ static void on_turn(struct fid_turn *turn)
     put_queue_enter(CONTAINER_OF(turn, struct replicated_write, turn), begin);
 }
 
-/* Asks for the key's turn.  This runs from the loop's mailbox, because done() must be called asynchronously. */
+/* Queues the write behind this server's earlier writes to the same key; on_turn() runs when those have ended. This function is
+ * posted to the loop rather than called, because done() must be called asynchronously. */
 static void start_later(struct loop_msg *msg)
 {
     struct replicated_write *w = CONTAINER_OF(msg, struct replicated_write, msg);

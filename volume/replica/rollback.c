@@ -14,7 +14,10 @@
  * give_up_before() logs. An error thus does not promise that nothing was stored.
  *
  * The state is in struct replicated_write, where "before" means the previous version. The code runs on the write's loop, except for
- * the functions run_*(), which run on the work pool. */
+ * the functions run_*(), which run on the work pool.
+ *
+ * Terms: the *peers* are the servers of the other replicas. A *tombstone* is the record of a delete. A replica set is *managed* if
+ * its writes name its version number (w->generation is not 0); background repair then makes its replicas equal. */
 #include "volume/replica/rollback.h"
 
 #include <inttypes.h>
@@ -33,7 +36,8 @@
 /* ---- the memory limit for versions that are read back ---- */
 static _Atomic uint64_t spill_bytes;
 
-/* Reserves n bytes of REPLICA_SPILL_BYTES_MAX. A version that exceeds the limit is allowed if it is the only one. */
+/* Reserves n bytes of the memory limit REPLICA_SPILL_BYTES_MAX, and returns whether there was room. A version that exceeds the
+ * limit is allowed if it is the only one. */
 static bool spill_take(uint64_t n)
 {
     uint64_t before = atomic_fetch_add(&spill_bytes, n);
@@ -49,12 +53,13 @@ static void spill_give(uint64_t n)
 }
 
 /* ---- the previous version ---- */
-/* Notes that a previous version exists. A small one is copied, because the read's buffer may not outlive this step of the loop. */
+/* Notes that a previous version exists. A small one is copied, because the read's buffer may be reused once control returns to the
+ * event loop. */
 static int keep_before(struct replicated_write *w)
 {
     struct needle *n = &w->before.needle;
     w->had_before = true;
-    w->fid.cookie = n->cookie; /* for the rollback of a delete that skipped the cookie check */
+    w->fid.cookie = n->cookie; /* the rollback needs the stored cookie, which a delete with any_cookie may lack */
     if (!w->before.in_memory || w->before.meta_only)
         return 0;
     w->before_copy = malloc(w->before.data.n + n->name.n + n->mime.n + n->pairs.n + 1);
@@ -81,7 +86,7 @@ static void before_known(struct replicated_write *w, int rc)
     else if (rc == DFS_ECOOKIE && w->is_delete)
         rc = DFS_ENOTFOUND;
     else if (rc == DFS_ECORRUPT || rc == DFS_EIO)
-        rc = 0, w->before_unread = true; /* nothing can be restored, and the write gives the file a readable version */
+        rc = 0, w->before_unread = true; /* go on: nothing could be restored, and the write makes the file readable */
     w->step_done(w, rc);
 }
 
@@ -90,9 +95,9 @@ static void on_before(struct needle_read *r, int rc)
     before_known(CONTAINER_OF(r, struct replicated_write, before), rc);
 }
 
-/* Whether the write is a gateway's delete in a managed set, which is never rolled back. A gateway deletes only garbage, and repeats
- * a delete that failed. Restoring the record would gain nothing, and preparing for that would read all the data that is ever
- * deleted. */
+/* Whether the write is a delete by a gateway (a server that keeps its own data in volumes) in a managed set. Such a delete is never
+ * rolled back, because a gateway deletes only garbage, and repeats a delete that failed. Restoring the record would gain nothing,
+ * and preparing for that would read all the data that is ever deleted. */
 static bool is_final_delete(const struct replicated_write *w)
 {
     struct volume_facts v;
@@ -150,7 +155,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
         struct replica_call *t = &w->replicas[i];
         if (replica_call_did_nothing(t))
             continue;
-        if (!restore && t->had_other) { /* its previous version is missing here, so a rollback would leave it nothing */
+        if (!restore && t->had_other) { /* only the peer had a previous version, so a rollback would leave it nothing */
             server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
             log_error("%s keeps the new version of %u,%" PRIx64 ": it had a previous version, which this server lacks", t->url,
                       w->fid.volume_id, w->fid.key);
@@ -165,7 +170,7 @@ static void rollback_replicas(struct replicated_write *w, struct replica_params 
 static void on_local_rolled_back(struct late_write *late, int rc)
 {
     struct replicated_write *w = CONTAINER_OF(late, struct replicated_write, local);
-    /* No rollback is needed once there is another version or another generation. */
+    /* Log a failure, unless the file is gone or the replica has a newer version or generation: then no rollback is needed. */
     if (rc != 0 && rc != DFS_ENOTFOUND && rc != DFS_ESTALE && rc != DFS_EVERSION) {
         server_metrics_event(&w->l->data->metrics, EVENT_UNDO_LOST);
         log_error("cannot roll back %u,%" PRIx64 ": %s", w->fid.volume_id, w->fid.key, dfs_err_text(rc));
@@ -280,8 +285,8 @@ static void give_up_before(struct replicated_write *w, const char *why)
     w->step_done(w, w->rc);
 }
 
-/* Reads a large previous version into memory piece by piece, verifies its checksum, and rolls back. The open read still holds the
- * generation of the volume in which the record lies, so a vacuum cannot have moved the record. */
+/* Reads a large previous version into memory piece by piece, verifies its checksum, and rolls back. Compaction ("vacuum") cannot
+ * have moved the record since rollback_prepare(), because the open read keeps the data file that contains it. */
 static void read_back(struct replicated_write *w, int rc)
 {
     uint64_t all = w->before.needle.data_bytes;
@@ -295,7 +300,7 @@ static void read_back(struct replicated_write *w, int rc)
         rc = needle_read_piece(&w->before, w->before_pos, left < CHUNK_BYTES ? left : CHUNK_BYTES, p);
         if (rc == DFS_EAGAIN)
             return;
-        if (rc == 0) { /* the loop serves others between two pieces */
+        if (rc == 0) { /* the work pool computes the checksum, and the loop serves other requests meanwhile */
             memcpy(w->before_copy + w->before_pos, p->mem.p, p->mem.n);
             w->work = (struct work){.loop = w->l->loop, .privileged = true, .run = run_read_back, .done = done_read_back};
             work_submit(w->l->data->pool, &w->work);
@@ -332,8 +337,8 @@ static void done_fetch_back(struct work *work)
         rollback_all(w);
 }
 
-/* Fetches the previous version of an erasure-coded record from the shards. This happens only now, so that a write that succeeds
- * needs no shard. */
+/* Fetches a previous version that is erasure-coded from the shards that hold its data. This is not done in rollback_prepare(), so
+ * that a write that succeeds needs no shard. */
 static void fetch_back(struct replicated_write *w)
 {
     if (w->l->data->pool == NULL) {
@@ -354,20 +359,21 @@ void rollback(struct replicated_write *w, void (*done)(struct replicated_write *
         w->step_done(w, w->rc);
         return;
     }
-    /* Reject all timestamps up to this write's from now on. The write may still reach a peer and win there, so no older write may
-     * be acknowledged after it has failed. */
+    /* If the write was not stored here, make the local replica reject all timestamps up to the write's. The failed write may still
+     * reach a peer and replace older versions there, so no older write may be acknowledged from now on. */
     if (w->generation != 0 && w->local_rc != 0)
         store_replica_close_async(w->l->data->store, w->fid.volume_id, w->stamp_ns);
     if (w->before.meta_only) { /* see is_final_delete(); repair gives the tombstone to the replicas that lack it */
         w->step_done(w, w->rc);
         return;
     }
-    /* SeaweedFS executes a rollback whatever version it has by then. In a set, the comparison would copy a local rollback to it. */
+    /* Do not roll back if a replica may be on SeaweedFS, which executes a rollback whatever version it has by then. If the volume
+     * has a replica set, even a local rollback is unsafe, because the comparison of replicas would copy it there. */
     if (may_involve_seaweedfs(w) && (w->known_generation != 0 || may_be_on_a_replica(w))) {
         give_up_before(w, "on SeaweedFS a rollback could remove another write");
         return;
     }
-    if (w->unchecked) { /* the previous version may come from a backup, and would get a new timestamp */
+    if (w->unchecked) { /* the local version may be an old one from a backup, and a rollback would make it the newest */
         give_up_before(w, "this replica has not been compared yet");
         return;
     }

@@ -1,6 +1,6 @@
-/* Feeds an HTTP request from an upload's staging file. The loop must not wait for a disk, so the work pool reads the file, one
- * piece of STAGE_SEND_BYTES at a time, into a single buffer. The next read begins when the request asks for bytes beyond that
- * piece. */
+/* Supplies the body of an HTTP request from the temporary file that holds an upload. The event loop must not wait for a disk, so
+ * worker threads read the file, one piece of STAGE_SEND_BYTES at a time, into a single buffer. The next read begins when the
+ * request asks for bytes beyond that piece. */
 #include "volume/replica/stage_send.h"
 
 #include <stdlib.h>
@@ -43,7 +43,7 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
         s->buf = memory_io_buffer(STAGE_SEND_BYTES);
     if (s->buf == NULL)
         return DFS_ENOMEM;
-    if (off != s->from.pos) { /* a retry on another connection */
+    if (off != s->from.pos) { /* the request starts over on another connection */
         CHECK(off == 0);
         s->from = stage_reader_of(s->stage);
     }

@@ -1,8 +1,8 @@
-/* Sends a staged upload to another server from its staging file, one piece at a time. The memory needed does not depend on the
- * size of the upload, so any number of them can be in progress.
+/* Sends an upload to another server from the temporary file in which it is buffered (its *stage*), one piece at a time. The memory
+ * needed does not depend on the size of the upload, so any number of uploads can be in progress.
  *
- * Like every reader of a stage, it learns with the last piece whether the file matches what was received; if not, the call ends
- * before that piece is sent. Embedded in its owner, zeroed before use. Loop thread; the file is read on the work pool. */
+ * Reading the last piece checks that the file matches what was received. If it does not, the read fails and that piece is not sent.
+ * The caller embeds and zeroes the struct, and uses it on the thread of `loop`. The file is read on the work pool. */
 #ifndef DFS_VOLUME_REPLICA_STAGE_SEND_H
 #define DFS_VOLUME_REPLICA_STAGE_SEND_H
 
@@ -13,10 +13,10 @@
 
 struct stage_send {
     const struct stage *stage; /* must stay valid while `busy` */
-    bool growing;              /* the stage is not finished yet, so only what is in its file can be sent */
+    bool growing;              /* the upload is still arriving, so only what is already in the file can be sent */
     struct loop *loop;
     struct work_pool *const *pool; /* *pool is NULL once the server is being freed */
-    void (*ready)(struct stage_send *s, int rc); /* follows DFS_EAGAIN: 0 to call again, or the read error */
+    void (*ready)(struct stage_send *s, int rc); /* ends a read: with rc 0, call stage_send_next() again */
     bool busy;                                   /* a read is in progress, so this must not be freed */
 
     /* private */
@@ -29,8 +29,9 @@ struct stage_send {
     struct work work;
 };
 
-/* Returns 0 with the bytes from `off` on in *out, valid until the next call. off must continue the previous piece, or be 0.
- * DFS_EAGAIN: ready() will be called, unless a growing stage has no more bytes in its file yet. DFS_ENOMEM. */
+/* Sets *out to the bytes from `off` on, which stay valid until the next call, and returns 0. `off` must continue the previous
+ * piece, or be 0. Returns DFS_EAGAIN if the bytes are not read yet; ready() is then called, unless a growing stage has no more
+ * bytes in its file yet. Fails with DFS_ENOMEM, or with DFS_ECANCELLED if the pool is gone. */
 int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out);
 /* Frees the buffer. Must not be called while `busy`. */
 void stage_send_release(struct stage_send *s);

@@ -10,7 +10,11 @@
  *
  * That order is the main invariant: no lease is renewed before all sets and orders that preceded it are in effect. The lease counts
  * from the moment when the heartbeat was sent, so a delayed response cannot extend it. After any error the stream is closed, and
- * the next one starts with a full report. Meanwhile the lease runs out by itself. The code runs on the control loop. */
+ * the next one starts with a full report. Meanwhile the lease runs out by itself. The code runs on the control loop.
+ *
+ * Terms: the *leader* is the leading master. A *replica set* lists the replicas of a volume, and its *generation* grows with each
+ * change. The *lease* is a short-lived permission to serve reads without asking the other replicas. A *heartbeat* is this server's
+ * report to the leader. The *fencing token* is the leader's cluster id and election term. */
 #include "volume/sets/leader_stream.h"
 
 #include <stdio.h>
@@ -76,8 +80,9 @@ static DfsPb__MoveReport *describe_move(struct local_move *m, DfsPb__MoveReport 
     return out;
 }
 
-/* Reports the shard sets that the replica uses. They are read after the generation, so a conversion that begins later sees at least
- * that generation, and is cancelled by it. */
+/* Reports the erasure-coding shard sets that the replica's files refer to (`uses`). Call this after the report's generation has
+ * been read. A conversion to shards that begins too late for this report then sees at least that generation, and is cancelled by
+ * it. */
 static void describe_uses(struct replica_table *t, struct local_replica *replica, uint64_t uses[2], DfsPb__ReplicaReport *r)
 {
     r->compared = local_replica_read_uses(t, replica) && replica->compared;
@@ -158,8 +163,8 @@ static void add_faults(const struct leader_stream *stream, struct set_heartbeat 
     }
 }
 
-/* Builds the next heartbeat from the unreported entries, and returns whether reports remain. A replica whose new set is still being
- * written to disk is reported later, with that set. */
+/* Builds the next heartbeat from the table's unreported entries, and returns whether reports remain. Except in a stream's first
+ * full report, a replica whose new set is still being written to disk is reported later, with that set. */
 static bool fill_heartbeat_locked(struct leader_stream *stream, struct set_heartbeat *b)
 {
     struct local_replica *replica = NULL;
@@ -217,7 +222,7 @@ static int send_heartbeat(struct leader_stream *stream, const struct set_heartbe
     return b->sets.failed ? DFS_ENOMEM : grpc_call_send(stream->call, &b->m.base);
 }
 
-/* Closes the stream, and schedules a new one. The orders and leases of its pending messages are then ignored. */
+/* Closes the stream, and schedules a new one. The orders and leases in the old stream's pending messages are then ignored. */
 static void hang_up(struct leader_stream *stream)
 {
     if (stream->call != NULL)
@@ -238,7 +243,7 @@ static void give_up(struct leader_stream *stream, const char *why)
 
 struct disks_summary {
     uint64_t background_bytes_per_s;
-    uint32_t count, slow, recovering, fast; /* without the journal directory, because a fast SSD must not hide a slow array */
+    uint32_t count, slow, recovering, fast; /* these omit the journal directory, because a fast SSD must not hide a slow array */
     bool journal_dir_keeps_up;
 };
 
@@ -264,7 +269,7 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
     return sum;
 }
 
-/* Sends heartbeats until everything is reported. even_empty: one is sent even without news, as the lease needs. */
+/* Sends heartbeats until everything is reported. With even_empty, one is sent even if nothing has changed, to renew the lease. */
 static void send_reports(struct leader_stream *stream, bool even_empty)
 {
     if (stream->call == NULL || grpc_call_pending_bytes(stream->call) > UNSENT_MAX)
@@ -332,8 +337,8 @@ static void on_left(void *arg)
         left(stream->left_arg);
 }
 
-/* Gives up the lease, and tells the leader that this server is stopping. Without a lease a member asks its peers before it serves a
- * read, so the leader can mark it OUT without waiting. */
+/* Gives up the lease, and tells the leader that this server is stopping. Without a lease this server asks the other replicas before
+ * it serves a read, so the leader can remove it from its replica sets without waiting for the lease to expire. */
 void leader_stream_leave(struct leader_stream *stream, void (*left)(void *arg), void *arg)
 {
     stream->leaving = true;
@@ -375,7 +380,7 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
     t->changed(t);
 }
 
-/* Passes the leader's time to the cluster clock, unless the response took too long to be accurate. */
+/* Passes the leader's time to the cluster clock, unless the response took so long that the time is no longer accurate. */
 static void take_time(const struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
     if (stream->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
@@ -411,7 +416,8 @@ static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceO
     take_room_requests(t->store, order);
 }
 
-/* Renews the lease, and takes the settings that come with it. A response counts only if it covers this stream's full report. */
+/* Handles the leader's response to a heartbeat: renews the lease, and takes the settings that come with it. The response is ignored
+ * unless the leader had by then received this stream's first report of all replicas. */
 static void take_response_locked(struct leader_stream *stream, const DfsPb__SetUpdate *m)
 {
     if (stream->listed_heartbeat == 0 || m->acked_heartbeat < stream->listed_heartbeat || m->acked_heartbeat > stream->heartbeat)
@@ -437,8 +443,8 @@ static bool passes_fence(struct leader_stream *stream)
     return false;
 }
 
-/* Applies a message's orders, and then its response to a heartbeat. The sets in this message, and in all earlier ones, are already
- * installed. */
+/* Applies a message's orders, and then the leader's response to a heartbeat that the message contains. The sets in this message,
+ * and in all earlier ones, are already installed. */
 static void take_orders_and_respond(struct leader_stream *stream, const DfsPb__SetUpdate *m, uint64_t received_ms)
 {
     pthread_mutex_lock(&stream->table->lock);
@@ -502,7 +508,8 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
         loop_timer_set(&stream->leave_timer, 0);
 }
 
-/* Withdraws a request for an OUT that was not renewed in time, and returns whether it did. */
+/* Withdraws a request to the leader to remove a member from a replica set, if the request's deadline *until_ms has passed. Returns
+ * whether it did. */
 static bool expire_request(uint64_t *until_ms)
 {
     bool expired = *until_ms != 0 && clock_mono_ms() >= *until_ms;
@@ -531,8 +538,8 @@ static void mark_unreported(struct leader_stream *stream, bool all)
     pthread_mutex_unlock(&t->lock);
 }
 
-/* Returns the time until the next heartbeat. It is short while all disks are busy, because they may turn out to be slow, and writes
- * then wait until the leader knows that. */
+/* Returns the time until the next heartbeat. The time is short while no disk is known to be fast but not all are known to be slow,
+ * because the disks may all turn out to be slow, and writes then wait until the leader knows that. */
 static uint32_t heartbeat_interval_ms(const struct leader_stream *stream)
 {
     struct disks_summary disks = summarize_disks(&stream->deps);
@@ -553,7 +560,7 @@ static void on_timer(void *arg)
         stream->listed_heartbeat = 0;
         shard_reports_reset(&stream->shard_reports);
         (void)grpc_call_start(stream->channel, "/dfs_pb.Sets/Attend", &ops, stream, 0,
-                              &stream->call); /* retried at the next heartbeat */
+                              &stream->call); /* a failure is retried at the next heartbeat */
     }
     send_reports(stream, true);
 }

@@ -17,7 +17,14 @@
  *
  *   - The generation never decreases while the replica exists.
  *   - The guard has a generation before any view shows it.
- *   - A managed member that asks to be marked OUT first becomes SET_OUTSIDE, and stays so for that generation. */
+ *   - A managed member that asks to be marked OUT first becomes SET_OUTSIDE, and stays so for that generation.
+ *
+ * Terms: the *leader* is the leading master, and a *heartbeat* is this server's periodic report to it. A set's *generation* grows
+ * with each change of the set. A set is *unmanaged* if it has a single replica or one on SeaweedFS; its writes name no generation.
+ * A member is either in sync ("full"), or *backfilling*: still copying the volume from an in-sync member. A member *steps down* by
+ * asking to be marked OUT. A *loss* means that a replica lacks acknowledged writes, and is *open* while a peer may still supply
+ * them. A *shard set* holds erasure-coded data of a volume. A *move* takes a replica to another directory of this server, and
+ * *switches* when the new directory begins to serve. */
 #include "volume/sets/replica_table.h"
 
 #include <inttypes.h>
@@ -66,7 +73,8 @@ bool local_replica_serves(const struct local_replica *replica)
     return replica->shown.role == SET_IN_SYNC || replica->shown.role == SET_BACKFILLING;
 }
 
-/* Whether the replica has moved, and acts as the member in its source directory until the set follows. */
+/* Whether the replica has moved to another directory, but acts as the member that m still lists in the old one. That requires that
+ * the old copy has received no write since the switch. */
 static bool stands_in(const struct local_replica *replica, const struct members *m)
 {
     const struct pending_move *p = &replica->move.switched;
@@ -81,7 +89,7 @@ uint32_t local_replica_dir(const struct local_replica *replica, const struct mem
                                                                                                  : replica->dir_index;
 }
 
-/* Whether the replica's files are in the directory in which the set m expects them, or stand in for that directory. */
+/* Whether the replica's files are in the directory in which the set m expects them, or have just moved from there (stands_in()). */
 static bool is_at_home(const struct local_replica *replica, const struct members *m)
 {
     return replica->present && (replica->dir_index == local_replica_dir(replica, m) || stands_in(replica, m));
@@ -115,8 +123,8 @@ bool local_replica_uses_retired_shards(const struct local_replica *replica)
     return replica->uses.by_superblock != 0 && state != LISTED(CURRENT) && state != LISTED(OLD);
 }
 
-/* Whether the leader waits for a comparison with the peers, in order to retire a shard set. The comparison is of use only once this
- * replica has been converted, and no longer uses that shard set. */
+/* Whether the replica must be compared with its peers, because the leader waits for that to retire an old shard set. The comparison
+ * is requested only once this replica no longer uses that shard set. */
 static bool must_compare(const struct local_replica *replica)
 {
     for (uint32_t i = 0; replica->set != NULL && i < ARRAY_LEN(replica->set->shard_sets); i++)
@@ -125,7 +133,8 @@ static bool must_compare(const struct local_replica *replica)
     return false;
 }
 
-/* Whether the replica is too damaged to remain a member. The last in-sync member keeps serving whatever it can. */
+/* Whether the replica is too damaged to remain a member. The last in-sync member remains as long as its volume is open, and serves
+ * whatever it can. */
 static bool is_of_no_use(const struct local_replica *replica)
 {
     bool last = replica->set == NULL || (is_full(replica->set) && replica->set->full == 1);
@@ -165,8 +174,8 @@ static enum set_role role_without_set(const struct replica_table *t, const struc
     return replica->present && waits ? SET_UNKNOWN : SET_UNMANAGED;
 }
 
-/* Whether the replica is an outdated source or target of a move between directories. An unmanaged set follows files that an
- * operator has put into another directory, but must not follow such a leftover. */
+/* Whether the replica is an outdated copy that a move between directories has left. In an unmanaged set, a replica normally stays a
+ * member when an operator puts its files into another directory, but such a leftover must not. */
 static bool is_left_by_move(const struct replica_table *t, const struct local_replica *replica)
 {
     return replica->present && replica->set->unmanaged && !names_its_dir(replica) && !stands_in(replica, replica->set) &&
@@ -183,7 +192,7 @@ static enum set_role role_of(const struct replica_table *t, const struct local_r
         return replica->set_task == SET_TASK_CREATE ? SET_UNKNOWN : SET_OUTSIDE;
     if (replica->move.state == MOVE(SWITCHED) && !replica->move.switched.source_removed && !replica->move.continuous &&
         !replica->confirmed_by_leader)
-        return SET_UNKNOWN; /* its source may have been served since, which only the leader's generation shows */
+        return SET_UNKNOWN; /* the old copy may have got writes since the switch; only the leader can tell */
     if (replica->set == NULL)
         return role_without_set(t, replica);
     if (replica->stepped_down || members_ours(replica->set) == NOT_OURS || is_left_by_move(t, replica))
@@ -198,7 +207,7 @@ static int set_guard(struct replica_table *t, struct local_replica *replica, enu
     if (replica->set == NULL)
         return 0;
     bool awaits = replica->set->awaits ||
-                  replica->set->count > replica->set->full; /* a returning member needs the tombstones until it is IN */
+                  replica->set->count > replica->set->full; /* keep the records of deletes until a returning member is in sync */
     if (role != SET_UNMANAGED)
         g = (struct replica_guard){replica->unsaved ? UINT32_MAX : replica->set->generation, replica->partial, awaits};
     int rc = store_replica_guard(t->store, replica->id, g);
@@ -206,13 +215,14 @@ static int set_guard(struct replica_table *t, struct local_replica *replica, enu
     return rc;
 }
 
-/* Publishes the view, and returns whether it changed. An unchanged view is not written, so readers keep its cache line. */
+/* Publishes the entry's view to readers, and returns whether it changed. Unless `again` is set, an unchanged view is not written,
+ * so that readers keep it in their CPU caches. */
 static bool show(const struct replica_table *t, struct local_replica *replica, enum set_role role, bool again)
 {
     const struct members *m = t->masters != MASTERS_KEEP_NONE ? replica->set : NULL;
     uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
     bool checked = role == SET_IN_SYNC && (replica->checked || (m != NULL && m->full == 1));
-    bool is_sole_member = is_managed_member(m) && m->full == 1; /* it is not verified, so its loss must be known before a read */
+    bool is_sole_member = is_managed_member(m) && m->full == 1; /* no peer checks it, so reads wait until opening shows any loss */
     bool decided = (replica->set != NULL && !(is_sole_member && replica->present)) || replica->open || replica->broken;
     bool lacks_writes = loss_is_open(replica->loss) && role != SET_UNMANAGED;
     if (!again && replica->shown.role == role && replica->shown.generation == generation && replica->shown.checked == checked &&
@@ -268,8 +278,8 @@ static void note_loss(struct replica_table *t, struct local_replica *replica)
     t->changed(t);
 }
 
-/* Turns the truncation of the last in-sync member into a loss (store_loss.h), which its peers can supply. Otherwise the set could
- * not recover, because no backfill from a truncated replica can end. */
+/* If the set's only in-sync member has a truncated data file, records that as a loss (store_loss.h), which its peers can supply.
+ * Otherwise the set could not recover, because no backfill from a truncated replica can finish. */
 static void concede_truncation(struct replica_table *t, struct local_replica *replica)
 {
     bool is_only_source =
@@ -282,8 +292,8 @@ static void concede_truncation(struct replica_table *t, struct local_replica *re
 }
 
 /* Handles a replica that has lost acknowledged writes. A member of a managed set steps down, but only once, because the leader
- * reinstates it when no peer is any better. The loss of any other replica is closed, because it has no peer to be backfilled
- * from. */
+ * reinstates it when no peer is any better. In an unmanaged set the loss is closed, which ends the wait for those writes, because
+ * no backfill can supply them. */
 static void settle_loss(struct replica_table *t, struct local_replica *replica)
 {
     if (!loss_is_open(replica->loss))
@@ -301,8 +311,8 @@ static void settle_loss(struct replica_table *t, struct local_replica *replica)
     snprintf(replica->why, sizeof replica->why, "it has lost acknowledged writes");
 }
 
-/* Derives the guard, the view and the reported state from the entry, and announces a change. again: the view is published and the
- * entry reported even if they seem unchanged. */
+/* Derives the guard, the view and the reported state from the entry, and announces a change. With `again`, the view is published
+ * and the entry is reported even if they seem unchanged. */
 static void settle(struct replica_table *t, struct local_replica *replica, bool again)
 {
     settle_move(t, replica);
@@ -312,14 +322,14 @@ static void settle(struct replica_table *t, struct local_replica *replica, bool 
         (!is_at_home(replica, replica->set) || is_of_no_use(replica)))
         replica->stepped_down = true;
     if (is_full(replica->set) && replica->set->full == 1 && replica->open && replica->confirmed_by_leader)
-        replica->checked = true; /* later members are backfilled from this one */
+        replica->checked = true; /* it needs no comparison, because later members are backfilled from it */
     enum set_role role = role_of(t, replica);
     DfsPb__ReplicaState state = state_of(replica);
     CHECK(role != SET_IN_SYNC || (!replica->partial && is_at_home(replica, replica->set)));
     if (set_guard(t, replica, role) != 0)
-        role = SET_UNKNOWN;                                        /* until the next scan */
+        role = SET_UNKNOWN;                                        /* requests wait until the next scan retries */
     if (state == STATE(ABSENT) &&
-        (replica->present || replica->opening == 0)) /* without a reason, the leader waits for it as unmounted */
+        (replica->present || replica->opening == 0)) /* else the leader takes it as unmounted, and waits */
         snprintf(replica->why, sizeof replica->why, "its files %s",
                  replica->present ? "are in a different directory" : "were missing at startup");
     bool changed = show(t, replica, role, again) || state != replica->state;
@@ -342,7 +352,7 @@ void replica_table_refresh_all(struct replica_table *t)
 }
 
 /* ---- changes to an entry ---- */
-/* Takes the entry out of the lease until the leader has responded to a new report of it. */
+/* Excludes the entry from the lease until the leader has responded to a heartbeat that reports the entry anew. */
 static void needs_confirmation(struct local_replica *replica)
 {
     replica->confirmed_by_leader = false;
@@ -376,7 +386,8 @@ static bool is_in_sync(const struct members *m, const struct member_location *lo
     return false;
 }
 
-/* Whether the step from `old` to m proves that the other replicas have every write that the local one acknowledged. */
+/* Whether the change from the set `old` to m removes the local replica, and proves that the remaining in-sync members have every
+ * write that the local one acknowledged. */
 static bool makes_redundant(const struct members *old, const struct members *m)
 {
     if (!is_full(old) || old->unmanaged || m->generation != old->generation + 1 || members_ours(m) != NOT_OURS || m->full == 0)
@@ -390,12 +401,13 @@ static bool makes_redundant(const struct members *old, const struct members *m)
 /* Resets what held only for the old generation, before m replaces the current set. */
 static void begin_generation(struct local_replica *replica, const struct members *m)
 {
-    if (replica->stepped_down) /* the OUT that it asked for may still be in flight */
+    if (replica->stepped_down) /* the leader may still be about to mark it OUT, as it asked */
         needs_confirmation(replica);
-    /* A set from disk that no leader has confirmed may come from a backup, so the check may have used the wrong peers. */
+    /* Require a new comparison with the peers unless the replica stays in sync in a managed set. Also require it if no leader has
+     * confirmed the old set: that set may come from a backup, so the last comparison may have used the wrong peers. */
     if (!is_full(m) || m->unmanaged || (replica->set != NULL ? !replica->confirmed_by_leader : m->generation > 1))
         replica->checked = false;
-    if (loss_is_open(replica->loss)) /* a new member may have some of the writes */
+    if (loss_is_open(replica->loss)) /* compare again: a new member may have some of the lost writes */
         replica->checked = false;
     replica->set_task = (replica->kind != NULL || replica->set_task == SET_TASK_CREATE) && local_replica_needs_creating(replica, m)
                             ? SET_TASK_CREATE
@@ -403,15 +415,15 @@ static void begin_generation(struct local_replica *replica, const struct members
     replica->partial = local_replica_is_partial(replica, m);
     replica->brought &= members_ours(m) == NOT_OURS;
     replica->deleted &= !is_backfilling(m);
-    /* Step down if the replica was made in sync although it has skipped puts. An IN that was in flight during a restart does not
-     * cover the puts that were skipped since. */
+    /* Step down if the new set lists the replica as in sync although it has skipped puts for lack of space. That can happen if the
+     * leader's decision was in flight during a restart, and the replica has skipped puts since. */
     replica->stepped_down = replica->skipped_ns != 0 && is_full(m) && m->full > 1;
     replica->skipped_ns = 0;
     replica->compared = false;
     replica->reported_state = STATE(HEALTHY);
     replica->done_bytes = replica->total_bytes = 0;
     replica->source = 0;
-    if (replica->set != NULL && m->full < replica->set->full) /* other changes of the set leave the stopped member in it */
+    if (replica->set != NULL && m->full < replica->set->full) /* an in-sync member has left, so the requests to mark one OUT end */
         replica->needs_out_until_ms = replica->put_needs_out_until_ms = 0;
     if (!replica->deleted)
         replica->since_ms = clock_mono_ms();
@@ -476,7 +488,7 @@ void local_replica_deleted(struct replica_table *t, struct local_replica *replic
     disappeared(replica);
     replica->deleted = true;
     if (replica->set_task !=
-        SET_TASK_CREATE) /* a pending removal would hit the next replica here, such as one that an undo restores */
+        SET_TASK_CREATE) /* a pending removal would hit the next replica here, such as a restored one */
         replica->set_task = SET_TASK_NONE;
     replica->scrub.corrupt = 0; /* the count must not carry over to the next replica here */
     replica->partial = is_backfilling(replica->set);
@@ -512,13 +524,13 @@ static void appeared(struct replica_table *t, struct local_replica *replica, uin
     replica->present = true;
     replica->dir_index = dir_index;
     replica->since_ms = clock_mono_ms();
-    replica->checked = t->started && replica->set == NULL; /* a new volume has missed nothing: see opened() */
-    if (replica->deleted) {                          /* this is a different replica */
+    replica->checked = t->started && replica->set == NULL; /* a new volume has missed nothing; opened() checks that it is empty */
+    if (replica->deleted) {                          /* a new replica has replaced a deleted one */
         replica->replaced_ms = replica->since_ms;
         drop_set(t, replica);
     }
     if (replica->deleted && replica->coming != NULL &&
-        replica->coming->count == 0) { /* nor does the end of the old set apply to it */
+        replica->coming->count == 0) { /* a pending empty set ends the old replica, not this one */
         free(replica->coming);
         replica->coming = NULL;
     }
@@ -526,8 +538,8 @@ static void appeared(struct replica_table *t, struct local_replica *replica, uin
     needs_confirmation(replica);
 }
 
-/* Records that the volume was opened. Its files may have been replaced while it was closed, so it must be verified again unless it
- * is new and empty. */
+/* Records that the volume was opened. Its files may have been replaced while it was closed, so it must be compared with its peers
+ * again unless it is new and empty. */
 static void opened(struct replica_table *t, struct local_replica *replica, const struct volume_info *v,
                    const struct replica_facts *facts)
 {
@@ -558,8 +570,8 @@ static void note_disk(const struct replica_table *t, struct local_replica *repli
     replica->stalled = stalled;
 }
 
-/* Records whether the replica is low on space. The leader abandons a backfill that is STUCK for any other reason than space, so
- * low_space and that state must change in one report. */
+/* Records whether the replica is low on space. When space returns, a backfill that was STUCK resumes in the same report, because
+ * the leader abandons a backfill that is reported as STUCK without low_space. */
 static void note_space(struct replica_table *t, struct local_replica *replica, unsigned no_write)
 {
     bool low_space = replica->partial ? (no_write & VOLUME_DISK_LOW) != 0 : no_write == VOLUME_DISK_LOW;
@@ -605,7 +617,8 @@ static void look(struct replica_table *t, struct local_replica *replica)
         note_loss(t, replica);
         (void)local_replica_read_uses(t, replica);
         replica->replicated = replica_placement_copies(v.placement) > 1 || replica->uses.by_superblock != 0;
-        /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
+        /* Ignore damage in a volume that an operator made read-only with chmod, or the leader would replace it by a writable
+         * one. */
         unsigned no_write = v.no_write & ((v.no_write & VOLUME_PROTECTED) != 0 ? ~VOLUME_DAMAGED : ~0);
         note_disk(t, replica, no_write & (OF_NO_USE | VOLUME_DISK_STALLED));
         note_space(t, replica, no_write);
@@ -741,8 +754,8 @@ static void read_shown(struct replica_table *t, struct local_replica *replica, s
     }
 }
 
-/* Reads a view without the lock. Returns false if there is no entry, if the entry changed meanwhile, or if the view is not
- * `decided` because the store may have opened the volume since. */
+/* Reads a view without the lock. Returns false if there is no entry, or if the entry changed meanwhile. Also returns false if the
+ * view is not `decided`: it was made before the store had opened the volume, and may be outdated by now. */
 static bool view_at_once(struct replica_table *t, uint32_t volume_id, struct set_view *out)
 {
     struct local_replica *replica = replica_table_find(t, volume_id);

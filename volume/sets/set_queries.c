@@ -8,7 +8,11 @@
  * A newer set in any response goes to set_updates.h, which stores and installs it. A peer that fails to respond is marked as
  * silent. Polls then skip it and are inconclusive, so that no request waits for it, until a probe in the background succeeds.
  *
- * Everything runs on the control loop. Each result is posted to the loop of its waiter. */
+ * Everything runs on the control loop. Each result is posted to the loop of its waiter.
+ *
+ * Terms: a *replica set* lists the replicas (*members*) of a volume, and the *peers* are the servers of the other members. The
+ * *leader*, which is the leading master, raises a set's *generation* with each change. The *lease* is the leader's short-lived
+ * permission to serve reads without asking the peers. */
 #include "volume/sets/set_queries.h"
 
 #include <stdlib.h>
@@ -19,10 +23,10 @@
 #include "net/sys/clock.h"
 
 #define RESPONSE_MS      1000u
-#define ASK_FIRST_MS     10u /* the leader's update is usually already in flight */
+#define ASK_FIRST_MS     10u /* the delay before the first query, because the leader's update is usually already in flight */
 #define ASK_EVERY_MS 100u
 #define REFRESH_EVERY_MS 1000u
-#define PROBE_FOR_MS     10000u /* counted from when an unresponsive peer was last needed */
+#define PROBE_FOR_MS     10000u /* a silent peer is probed for this long after a poll last needed it */
 
 /* One query about one volume, to all other members. A waiter that arrives while the query is in flight waits for the next one,
  * because a response proves nothing about later times. */
@@ -44,7 +48,7 @@ struct set_query {
 static void deliver(struct loop_msg *msg)
 {
     struct set_wait *w = CONTAINER_OF(msg, struct set_wait, msg);
-    w->done(w, loop_is_current(w->loop) ? w->rc : DFS_ETIMEOUT); /* else the store has stopped meanwhile */
+    w->done(w, loop_is_current(w->loop) ? w->rc : DFS_ETIMEOUT); /* off the waiter's loop, the store has stopped meanwhile */
 }
 
 static void end_wait(struct set_wait *w, int rc)
@@ -276,8 +280,8 @@ void set_queries_await(struct set_queries *q, struct set_wait *w)
     q->awaiting = w;
 }
 
-/* Takes the sets from any master's response. Only masters of this cluster are asked. What a master has applied stays true after it
- * is deposed, so no term is checked. */
+/* Takes the sets from any master's response. The master need not be the leader, and its election term is not checked, because a set
+ * that a master has applied stays valid after that master is deposed. Only masters of this cluster are asked. */
 static void on_master_response(void *arg, enum grpc_status status, struct bytes, const ProtobufCMessage *response)
 {
     if (status == GRPC_OK)
@@ -312,8 +316,8 @@ static void on_tick(void *arg)
         tick_in(q, ASK_EVERY_MS);
 }
 
-/* Asks a master for the sets of replicas that were deleted here or moved away. The leader sends no updates for such a replica, but
- * this server forwards writes by its set until the entry is forgotten. */
+/* Periodically asks a master for the sets of replicas that were deleted here or moved away. The leader sends no updates for such a
+ * replica, but this server still uses the set to forward writes, until it forgets the volume. */
 static void on_refresh(void *arg)
 {
     struct set_queries *q = arg;

@@ -8,7 +8,11 @@
  *
  * So a server accepts writes of a generation only after that generation is on its disk, and a crash cannot take it back to an older
  * one.  If a set file cannot be written, its sets are installed as `unsaved`, and those replicas reject writes until a later save
- * succeeds.  If a set file is unusable at startup, the volumes of that directory wait for the leader. */
+ * succeeds.  If a set file is unusable at startup, the volumes of that directory wait for the leader.
+ *
+ * Terms: a *replica set* lists the replicas of a volume, and the *leader* (the leading master) raises its *generation* with each
+ * change. An *entry* is a volume's record in the replica table. A *set file* stores the sets of one data directory. A *shard set*
+ * describes erasure-coded data of a volume, and its *holders* are the directories that store the shards. */
 #include "volume/sets/set_updates.h"
 
 #include <stdlib.h>
@@ -25,7 +29,8 @@
 
 #define WAITING_BYTES_MAX (64u << 20)
 #define MAINTAIN_EVERY_MS 5000u
-/* A set is kept after its volume is gone for as long as a cached lookup may still name this server. */
+/* How long a set is kept after its volume is gone: as long as a client's cached list of the volume's locations may name this
+ * server. */
 #define FORGET_AFTER_MS VOLUME_LOOKUP_TTL_MS
 
 /* ---- from a message ---- */
@@ -48,8 +53,8 @@ static const struct members *newest(const struct local_replica *replica)
     return replica->coming != NULL ? replica->coming : replica->set;
 }
 
-/* Whether m should replace the set `had`.  Within a generation only the leader can update a set: `awaits` changes, and a recovered
- * Raft log may reuse a number. */
+/* Whether m should replace the set `had`. A higher generation always does. Within one generation only the leader can update a set,
+ * which is needed because the flag `awaits` can change, and because a recovered Raft log may reuse a number. */
 static bool is_newer(const struct members *m, const struct members *had, enum update_source source)
 {
     if (had == NULL || m->generation != had->generation)
@@ -57,8 +62,8 @@ static bool is_newer(const struct members *m, const struct members *had, enum up
     return source == UPDATE_FROM_LEADER && (!members_equal(m, had) || m->awaits != had->awaits);
 }
 
-/* Makes m the coming set of its volume, if it is newer, and marks the directories whose files must change.  Takes ownership of
- * m. */
+/* Makes m the volume's next set (`coming`), if m is newer, and marks the directories whose set files must change. Takes ownership
+ * of m. */
 static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, struct members *m, const struct set_update *n)
 {
     struct local_replica *replica = replica_table_get(t, told->volume_id);
@@ -66,8 +71,9 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
 
     if (replica != NULL && newest(replica) != NULL && newest(replica)->generation == m->generation && told->source != 0)
-        replica->advised_source = told->source; /* a peer may have sent the set first */
-    /* The end of a set does not apply to a replica that was put here later, or the leader would have that replica quarantined. */
+        replica->advised_source = told->source; /* take the advised backfill source even if a peer sent the set first */
+    /* Ignore a set that is not newer, or that needs a new replica without describing it (`kind`). Also ignore an empty set, which
+     * ends a volume, if the local replica may have been put here later, or the leader would have that replica quarantined. */
     if (replica == NULL || !is_newer(m, newest(replica), source) ||
         (may_lack_kind && told->kind == NULL && local_replica_needs_creating(replica, m)) ||
         (m->count == 0 && replica->present && replica->set == NULL && (may_lack_kind || n->received_ms < replica->replaced_ms))) {
@@ -95,7 +101,8 @@ static bool replica_needs(const struct local_replica *replica, uint64_t id)
             replica->uses.by_superblock == id);
 }
 
-/* One bit for each directory whose file stores the shard set: those of its holders, and that of the volume's replica. */
+/* Returns a bit for each local directory whose set file stores the shard set: those that hold a shard, and that of the volume's
+ * replica. */
 static uint64_t dirs_of(struct replica_table *t, const struct known_shard_set *set)
 {
     const struct local_replica *replica = replica_table_find(t, set->volume_id);
@@ -115,8 +122,8 @@ static bool is_ours(const struct set_updates *in, const char *uuid)
     return false;
 }
 
-/* Puts a shard set into the table, if it is newer.  The leader's version always counts, because a lost log restarts the
- * generations.  Takes ownership of `set`. */
+/* Puts a shard set into the table, if it is newer. A version from the leader is always taken, because generations restart if the
+ * masters lose their Raft log. Takes ownership of `set`. */
 static int stage_shard_set_locked(struct set_updates *in, const DfsPb__ShardSet *told, struct known_shard_set *set,
                                   const struct set_update *n)
 {
@@ -151,7 +158,7 @@ static int stage_shard_sets(struct set_updates *in, const struct set_update *n, 
         pthread_mutex_unlock(&in->table->lock);
     }
     pthread_mutex_lock(&in->table->lock);
-    if (n->source == UPDATE_FROM_LEADER && n->m->acked_heartbeat != 0) /* the next update may be in the same batch */
+    if (n->source == UPDATE_FROM_LEADER && n->m->acked_heartbeat != 0) /* noted now: the same batch may have a later update */
         in->table->shards.briefed_stream = n->stream;
     pthread_mutex_unlock(&in->table->lock);
     return rc;
@@ -290,8 +297,8 @@ static void save(struct set_updates *in, uint64_t dirs)
 }
 
 /* ---- into the table ---- */
-/* Makes all coming sets current.  That includes sets that could not be written, so that one bad disk does not cost the other
- * directories their lease. */
+/* Makes all coming sets current. That includes sets that could not be written. The server's permission to serve reads (its lease)
+ * is renewed only once all sets are installed, so one bad disk would otherwise cost all the others that lease. */
 static void install(struct set_updates *in)
 {
     struct replica_table *t = in->table;
@@ -322,8 +329,9 @@ static bool is_over(struct replica_table *t, const struct local_replica *replica
     return replica->deleted || (members_ours(replica->set) == NOT_OURS && !store_has_unserved(t->store, replica->id));
 }
 
-/* Whether this server must still know the shard set.  A holder without a file needs it only if the present leader has not left it
- * out. */
+/* Whether this server must still know the shard set. It must until the leader has first responded, and while the local replica or a
+ * local shard file belongs to the shard set. A local holder that has no file yet needs it only if the present leader has sent
+ * it. */
 static bool is_needed(struct replica_table *t, const struct known_shard_set *set)
 {
     struct shard_file_info file;
@@ -368,14 +376,14 @@ struct dir_change {
     uint32_t dir_index;
     bool added;
     const char *uuid;
-    struct set_file file; /* and the result of reading it: */
+    struct set_file file; /* the directory's set file; the next three fields are the result of reading it */
     char *body;
     size_t bytes;
     int read_rc;
     int rc;
 };
 
-/* Returns false for a directory that is released. */
+/* Reads the set file of the directory into d. Returns false if the server has released that directory. */
 static bool read_dir(struct dir_change *d)
 {
     struct location_info info;
@@ -400,7 +408,7 @@ static int take_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__Se
     for (size_t i = 0; i < kept->n_partial; i++) {
         struct local_replica *replica = replica_table_find(t, kept->partial[i]);
         if (replica == NULL || (replica->present && replica->set != NULL && members_ours(replica->set) < replica->set->full))
-            continue; /* the mark is not about a replica that is in sync in another directory */
+            continue; /* an incomplete copy here says nothing about an in-sync replica in another directory */
         if (replica->coming != NULL || (replica->set != NULL && !replica->present))
             replica->partial = replica->coming != NULL || members_ours(replica->set) >= replica->set->full;
     }
@@ -484,8 +492,8 @@ static void on_dir_change(struct loop_call *call, void *arg)
     set_updates_wake(d->in);
 }
 
-/* The set file is read here, on the caller's thread, so that a new disk that hangs cannot hold up the sets of the other
- * directories. */
+/* Adds or removes a data directory. A new directory's set file is read here, on the caller's thread, so that a new disk that hangs
+ * cannot hold up the sets of the other directories. */
 int set_updates_change_dir(struct set_updates *in, uint32_t dir_index, bool added)
 {
     struct dir_change d = {.in = in, .dir_index = dir_index, .added = added};
@@ -615,7 +623,7 @@ void set_updates_stop(struct set_updates *in)
 {
     work_pool_free(in->pool);
     in->pool = NULL;
-    loop_timer_release(&in->timer); /* its loop is freed before set_updates_release() */
+    loop_timer_release(&in->timer); /* done here, because the timer's loop is freed before set_updates_release() */
 }
 
 void set_updates_release(struct set_updates *in)

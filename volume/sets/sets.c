@@ -5,7 +5,11 @@
  * parts create, remove and move replicas and shards as the leader orders.
  *
  * Most functions here run on the caller's thread: they lock the table, and read or change one entry.  Every change of a view posts
- * one message to the control loop, where on_wake() lets each part react.  Changes that happen before it runs share that message. */
+ * one message to the control loop, where on_wake() lets each part react.  Changes that happen before it runs share that message.
+ *
+ * Terms: a *replica set* lists the replicas (*members*) of a volume, and the *leader*, which is the leading master, decides it. A
+ * *view* is what requests see of a set: the local replica's role and the other members, its *peers*. The *lease* is the leader's
+ * short-lived permission to serve reads. */
 #include "volume/sets/sets.h"
 
 #include <stdlib.h>
@@ -28,8 +32,9 @@
 #include "volume/sets/sets_read.h"
 
 #define HOUR_S 3600
-/* How long the leader is asked to take stopped members OUT.  A write that waits renews its request; a local change makes only
- * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
+/* How long a request to the leader to remove stopped members from a set stays in force. A write that waits keeps renewing its
+ * request. An administrator's change of the local replica asks only once, so that request must outlast the time that the leader
+ * needs to notice a server that has just been killed. */
 #define NEEDS_OUT_WRITE_MS  2500u
 #define NEEDS_OUT_CHANGE_MS 5000u
 
@@ -48,7 +53,7 @@ struct sets {
 
     struct loop *control;
     struct loop_msg wake;
-    atomic_bool woken; /* `wake` is posted, or must not be */
+    atomic_bool woken; /* true while `wake` is posted, and before the start and after the stop, when it must not be */
     atomic_bool stopped;
     void (*listener)(void *arg);
     void *listener_arg;
@@ -208,8 +213,8 @@ static void on_confirm(struct loop_msg *msg)
     set_queries_confirm(&w->sets->set_queries, w);
 }
 
-/* Hands a wait to the control loop.  After a stop, `run` is called directly, because the control loop's mailbox is drained later
- * than those of the waiters. */
+/* Hands a wait to the control loop, where `run` begins it. After a stop, `run` is called directly, because the control loop handles
+ * its last messages after the waiters' loops do, which would then miss the result. */
 static void post_wait(struct sets *s, struct set_wait *w, void (*run)(struct loop_msg *msg))
 {
     w->sets = s;
@@ -264,7 +269,8 @@ bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns)
 uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening, uint64_t watermark_ns)
 {
     pthread_mutex_lock(&s->table.lock);
-    struct local_replica *replica = replica_table_get(&s->table, volume_id); /* an opening that is noticed later voids the report */
+    /* Refresh first: a reopening noticed later voids the report. */
+    struct local_replica *replica = replica_table_get(&s->table, volume_id);
     uint64_t skipped_ns = replica != NULL && replica->skipped_ns > watermark_ns ? replica->skipped_ns : 0;
     if (replica != NULL && replica->open && replica->opening == opening && local_replica_generation(replica) == generation &&
         skipped_ns == 0) {
@@ -376,7 +382,8 @@ void sets_report_loss(struct sets *s, uint32_t volume_id)
     unlock(s);
 }
 
-/* Asks the leader, for the next for_ms, to mark a member OUT.  until_ms is the entry's field for this kind of request. */
+/* Asks the leader, for the next for_ms, to remove a member from the replica's set. until_ms points to the field of `replica` that
+ * holds the deadline for this kind of request. */
 static void need_out_locked(struct sets *s, struct local_replica *replica, uint64_t *until_ms, uint32_t for_ms)
 {
     replica->unreported |= *until_ms == 0;
@@ -421,7 +428,8 @@ void sets_report_silent(struct sets *s, const char *url)
     leader_stream_report_silent(&s->leader_stream, url);
 }
 
-/* Returns the contact that contains a peer.  Dropping the const is safe, because only the peer is immutable. */
+/* Returns the struct contact in which `peer` is embedded. Dropping the const is safe, because only the embedded peer is
+ * immutable. */
 static struct contact *contact_of(const struct peer *peer)
 {
     return CONTAINER_OF((uintptr_t)peer, struct contact, peer);
@@ -440,8 +448,9 @@ void sets_report_write(struct sets *s, const struct peer *peer, const struct wri
         sets_report_no_response(s, peer);
 }
 
-/* Keeps the peer's quickest put, scaled down to 1 MiB.  Small puts are ignored because they are quick on a slow link too, and other
- * sites because their links are expected to be slow.  If two loops race, either time will do. */
+/* Records the time of the peer's quickest put, for the next report to the leader. The time of a put above 1 MiB is scaled down to 1
+ * MiB. Small puts are ignored because they are quick on a slow link too, and peers at other sites because their links are expected
+ * to be slow. If two threads race, either time will do. */
 void sets_report_put_time(struct sets *s, const struct peer *peer, uint64_t bytes, uint64_t took_ms)
 {
     if (bytes < TIMED_PUT_BYTES_MIN || (site_is_set() && !site_is_near(peer->at.data_center)))
@@ -533,7 +542,7 @@ void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
         replica_table_refresh_all(&s->table);
     }
     unlock(s);
-    if (leader != NULL && !keeps_sets) /* such a master tells no time */
+    if (leader != NULL && !keeps_sets) /* a master that keeps no replica sets does not send its time either */
         cluster_clock_hear((struct clock_reading){.time_ns = 0});
     leader_stream_follow(&s->leader_stream, keeps_sets ? leader : NULL);
 }

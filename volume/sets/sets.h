@@ -12,7 +12,11 @@
  * the volume's guard (store_replica.h), and only then becomes visible here. A call that names a newer generation waits for that. So
  * when a server rejects older generations, it always knows the members of the current one.
  *
- * Any thread may call these functions, unless stated otherwise. */
+ * Any thread may call these functions, unless stated otherwise.
+ *
+ * More terms: the *peers* are the other members. A member that is being *backfilled* copies the volume from an in-sync one. The
+ * leader marks a member *OUT* to remove it, and a member *steps down* by asking for that. A *shard set* holds erasure-coded data of
+ * a volume. An `opening` identifies one time that the store opened the volume, so that a report about older files is ignored. */
 #ifndef DFS_VOLUME_SETS_SETS_H
 #define DFS_VOLUME_SETS_SETS_H
 
@@ -31,12 +35,12 @@ struct write_outcome;
 /* The server of a member. It is immutable and lives as long as `struct sets`. A new address makes a new peer. */
 struct peer {
     struct volume_location at; /* addr includes the gRPC port */
-    bool is_legacy;            /* a legacy replica, which knows no generations */
+    bool is_legacy;            /* the server runs SeaweedFS, which knows no generations */
 };
 
 enum set_role {
     SET_UNMANAGED, /* no set, or an unmanaged one: the master's lookups say where the replicas are */
-    SET_UNKNOWN,   /* it may be in a set that the leader has not sent yet */
+    SET_UNKNOWN,   /* the replica may be in a set that the leader has not sent yet */
     SET_OUTSIDE,   /* not a member, or it has stepped down */
     SET_BACKFILLING,
     SET_IN_SYNC,
@@ -46,15 +50,17 @@ struct set_view {
     enum set_role role;
     uint32_t generation;
     bool leased;   /* the lease from the leader's last response still covers the role */
-    bool checked;  /* verified: compared with its in-sync peers since it was opened, or it has none */
-    bool lacks_writes; /* it has lost writes that a peer may still supply, so it serves no read; never in an unmanaged set */
-    bool must_compare; /* the leader waits for a comparison in this generation, to retire a shard set */
+    bool checked;  /* the replica was compared with its in-sync peers since it was opened, or has none */
+    bool lacks_writes; /* the replica lacks writes that a peer may supply, so it serves no read; managed sets only */
+    bool must_compare; /* the leader needs the replica compared with its peers before it retires a shard set */
     bool is_coded;     /* the set lists a shard set, in any state */
-    uint32_t replicas; /* how many the volume needs; 0 = as many as its replication asks for */
-    uint32_t rank; /* of an in-sync member: how many members are listed before it */
+    uint32_t replicas; /* how many replicas the volume needs; 0 = as many as its replication setting asks for */
+    uint32_t rank; /* if the local replica is in sync: how many members the set lists before it */
     uint32_t full; /* the first `full` peers are in sync, and the others are being backfilled */
     uint32_t count;
-    enum min_replicas min_replicas;            /* as a leader last said; MIN_REPLICAS_ALL before, or if a member lacks support */
+    /* How many replicas a put needs, as the leader last said. It is MIN_REPLICAS_ALL until then, and if a member does not support
+     * puts on fewer replicas. */
+    enum min_replicas min_replicas;
     uint32_t stopped;                          /* one bit for each peer that the leader reports as stopped; 0 without a lease */
     const struct peer *peers[SET_MEMBERS_MAX]; /* the other members */
 };
@@ -67,8 +73,8 @@ int sets_list(struct sets *s, uint32_t **out, uint32_t *count);
  * block. */
 void sets_on_change(struct sets *s, void (*fn)(void *arg), void *arg);
 
-/* Waits until the role is known and the generation is at least the given one, and queries masters and peers meanwhile. It is
- * embedded in its owner, which must stay valid until done() is called. */
+/* A wait for sets_await(). It lasts until the local replica's role is known and the set's generation is at least `generation`.
+ * Masters and peers are queried meanwhile. The caller provides the struct, which must stay valid until done() is called. */
 struct set_wait {
     struct loop *loop;
     uint32_t volume_id, generation;
@@ -89,11 +95,13 @@ void sets_await(struct sets *s, struct set_wait *w);
 /* Reports the state of the replica, unless the set has a different generation by now. STEPPED_DOWN and BROKEN change the role to
  * SET_OUTSIDE before the leader learns of them. why may be NULL. */
 void sets_report(struct sets *s, uint32_t volume_id, uint32_t generation, DfsPb__ReplicaState state, const char *why);
-/* For a put that the replica has no space for, with a timestamp of at most time_ns.  Returns true if the put may be acknowledged
- * without this replica: it is being backfilled, and will not report BACKFILLED for a watermark before time_ns. */
+/* Asks whether a put for which the replica has no space may be acknowledged without this replica. The put's timestamp is at most
+ * time_ns. Returns true if the replica is still being backfilled. The backfill must then reach time_ns before it can be reported as
+ * complete. */
 bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns);
-/* Reports BACKFILLED for a replica that, in that opening (replica_facts), equals its source at the watermark, and returns 0.  If it
- * has skipped a later put, reports nothing, and returns the watermark that it must reach. */
+/* Reports that the backfill is complete: the replica equals its source for all writes up to watermark_ns. Returns 0 normally. If
+ * the replica has skipped a later put (sets_skip_put()), reports nothing, and returns the timestamp that the backfill must
+ * reach. */
 uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening, uint64_t watermark_ns);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
 /* For a backfilling member: sets *peer to the in-sync peer in its view that the leader has chosen as the source.
@@ -101,16 +109,16 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
 bool sets_advised_source(struct sets *s, uint32_t volume_id, const struct set_view *view, uint32_t *peer);
 /* Reports the peer that the backfill reads from, as an index into the view of that generation. */
 void sets_report_source(struct sets *s, uint32_t volume_id, uint32_t generation, uint32_t peer);
-/* Call these before and after an operator's VolumeCopy mounts a replica, which would otherwise be quarantined as
- * over-replicated. Deletions by the store are reported automatically. */
+/* Call these before and after an operator's VolumeCopy request mounts a replica here. Otherwise the leader would take the replica
+ * for a surplus one, and have it quarantined. Deletions need no call, because the store reports them itself. */
 void sets_report_arriving(struct sets *s, uint32_t volume_id);
 void sets_report_brought(struct sets *s, uint32_t volume_id, bool mounted);
-/* Reports that the replica, in that opening (replica_facts), has everything that its in-sync peers of that generation have.
- * Returns false, and reports nothing, if it uses a shard set that is closed or no longer listed. */
+/* Reports that the replica has everything that its in-sync peers of that generation have. Returns false, and reports nothing, if
+ * the replica refers to a shard set that is closed or that its set no longer lists. */
 bool sets_report_checked(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
-/* The same after a comparison that `must_compare` has asked for. */
+/* Reports that the replica has been compared with its peers, as set_view.must_compare has asked. */
 void sets_report_compared(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening);
-/* The scrub results of any volume, whether or not it has a set. */
+/* The results of the scrub, the background check of a volume's checksums. They are reported whether or not the volume has a set. */
 #define SCRUB_KEYS_REPORTED 8u
 struct scrub_report {
     uint32_t corrupt, repaired;
@@ -118,16 +126,17 @@ struct scrub_report {
     uint64_t corrupt_keys[SCRUB_KEYS_REPORTED];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
-/* The loss mark of an open volume has been set (store_loss.h).  Its view shows that on return. */
+/* Call this after marking an open volume as lacking acknowledged writes (store_loss.h). Its view shows that on return. */
 void sets_report_loss(struct sets *s, uint32_t volume_id);
 /* Reports that a delete cannot reach a member of that generation. For a few seconds the leader then marks stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
-/* The same for a put, which may also be waiting for a member that is low on space.  The leader complies only if as many in-sync
- * members remain as a put needs. */
+/* Like sets_report_needs_out(), but for a put, which may also be waiting for a member that is low on space. The leader complies
+ * only if as many in-sync members remain as a put needs. */
 void sets_report_put_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* Reports that the replica has had no space for a put of that generation. For a few seconds the leader may then mark it OUT. */
 void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t generation);
-/* As sets_report_needs_out(), after an admin request has changed this replica alone: a stopped member has missed that. */
+/* Reports that an admin request has changed this replica alone. For a few seconds the leader then marks stopped members OUT,
+ * because they have missed the change. */
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
 /* Reports that the server at "host:port" responded to neither a write nor a Ping, or has refused the connection for a write. */
 void sets_report_silent(struct sets *s, const char *url);

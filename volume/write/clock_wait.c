@@ -1,5 +1,5 @@
-/* Delays a client's write or delete just after this machine's clock has jumped ahead, until the masters' vote shows which time is
- * right (clock_wait.h). Each waiting request polls the clock's guard with a timer of its own, because a wait is rare and short. */
+/* Delays a client's write or delete just after this machine's clock has jumped ahead, until the master servers have voted on which
+ * time is right (clock_wait.h). Each waiting request polls for that with a timer of its own, because a wait is rare and short. */
 #include "volume/write/clock_wait.h"
 
 #include "needle/err.h"
@@ -7,7 +7,7 @@
 #include "volume/http/handlers.h"
 
 #define POLL_MS     50u
-#define WAIT_MAX_MS 5000u /* for a clock that keeps jumping */
+#define WAIT_MAX_MS 5000u /* the longest wait, in case the clock keeps jumping */
 
 struct clock_wait {
     struct http_req *r;
@@ -16,8 +16,8 @@ struct clock_wait {
     uint64_t until_ms;
 };
 
-/* Lets the request go on, unless the server is stopping or the client has left. A client that gave up may have written the blob
- * again through another server, and this write would replace that version. */
+/* Lets the request go on, or rejects it if the server is stopping or the client has left. A client that gave up may have written
+ * the blob again through another server, and this write would replace that version. */
 static void end_wait(struct clock_wait *w, bool is_stopping)
 {
     if (is_stopping) {
@@ -47,7 +47,8 @@ static void on_poll(void *arg)
     http_req_drop(r);
 }
 
-/* Whether the volume holds users' blobs. Only those wait: gateways keep dates of their own, and their journals must not stall. */
+/* Whether the volume holds users' blobs. Only writes to such volumes wait. The others belong to gateways, servers that keep dates
+ * of their own in their data, and whose journals must not stall. */
 static bool holds_blobs(struct http_req *r, uint32_t volume_id)
 {
     struct volume_facts v;

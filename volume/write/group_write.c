@@ -7,7 +7,10 @@
  *   4. reply() sends 200 with one result for each put, when the last one has ended.
  *
  * A group is not atomic: each put succeeds or fails by itself, and the primary retries it or rolls it back.  Everything here runs
- * on the request's loop. */
+ * on the request's loop.
+ *
+ * Terms: the *primary* is the server that got the puts from their clients. A *stage* is the buffer in which the storage engine
+ * takes a body. *Admission control* makes a stage wait while the disk is behind. */
 #include "volume/write/group_write.h"
 
 #include <stdio.h>
@@ -27,7 +30,7 @@
 struct put {
     struct group_op *op;
     struct needle_write w;
-    struct stage *stage; /* NULL once it has ended, or without data */
+    struct stage *stage; /* NULL once the put has ended, or if it has no data */
     struct bytes rest;   /* the part of the data that is not staged yet */
     struct group_result result;
     char text[UINT8_MAX + 1];
@@ -35,13 +38,13 @@ struct put {
 
 struct group_op {
     struct vs_request q;
-    struct upload u; /* has the path, the query and the share of the upload limit, but no stage */
+    struct upload u; /* holds the request's path, query and share of the upload limit; its stage is unused */
     char *body;
     size_t body_bytes;
     struct put *puts;
     uint32_t count, running;
     uint64_t started_ns;
-    struct disk_waits waits; /* of the put that has ended last */
+    struct disk_waits waits; /* how long the put that ended last waited for the disk, for the request's timings */
     struct disk_wait wait;
 };
 
@@ -83,7 +86,8 @@ static void part_done(struct group_op *op)
     http_req_drop(r);
 }
 
-/* Records a put's result.  Its stage is freed at once, because other puts of the group may be waiting for that admission. */
+/* Records a put's result. Its stage is freed at once, because admission control may hold other puts of the group back until
+ * then. */
 static void end_put(struct put *put, int status, const char *reason)
 {
     put->result.status = status;
@@ -206,12 +210,13 @@ static bool is_moving(struct disk_wait *wait, uint64_t since_ms)
     return store_writes_are_moving(op->u.l->data->store, op->u.path.fid.volume_id, wait->began_ms, since_ms);
 }
 
-/* Drops the puts that still wait for admission, after the primary has left.  Puts that have reached the writer go on. */
+/* Drops the puts that admission control still holds back, after the primary has abandoned the request. Puts that have reached the
+ * writer thread go on. */
 static void drop_waiting(struct disk_wait *wait)
 {
     struct group_op *op = CONTAINER_OF(wait, struct group_op, wait);
 
-    op->running++; /* this function */
+    op->running++; /* count this function, so that the request cannot end during the loop */
     for (struct put *put = op->puts; put < op->puts + op->count; put++)
         if (put->stage != NULL && put->w.stage == NULL && stage_waits_for_admission(put->stage))
             drop_put(put);
@@ -254,7 +259,7 @@ static void on_end(struct http_req *r)
     op->started_ns = clock_mono_ns();
     phases_received(r, op->started_ns);
     op->count = count;
-    op->running = count + 1; /* and this function */
+    op->running = count + 1; /* this function counts too, so that the response waits until all puts have started */
     http_req_hold(r);
     disk_wait_start(&op->wait, r, &wait_ops);
     for (uint32_t i = 0; i < count; i++)
